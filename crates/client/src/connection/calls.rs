@@ -201,7 +201,8 @@ async fn converse(shared: Arc<Shared>, channel: Channel) {
     // If the runtime drops this future early, that also ends the stream.
     let mut ending =
         Ending { shared: shared.clone(), end: End::Broken("the runtime of the connection ended".into()) };
-    ending.end = match KvClient::new(channel).calls(Requests(shared.clone())).await {
+    let requests = Requests { shared: shared.clone(), has_gathered: false };
+    ending.end = match KvClient::new(channel).calls(requests).await {
         Ok(response) => listen(&shared, response.into_inner()).await,
         Err(status) => End::Refused(status),
     };
@@ -254,24 +255,83 @@ impl Drop for Ending {
 }
 
 /// The requests that the connection takes and sends.
-struct Requests(Arc<Shared>);
+///
+/// Several callers often get their answers together, and each then makes its next call. The connection is woken
+/// by the first of these, and lets the others come before it takes any, so that all leave together.
+struct Requests {
+    shared: Arc<Shared>,
+    /// Whether other callers have had their turn since the connection was woken.
+    has_gathered: bool,
+}
 
 impl Stream for Requests {
     type Item = CallRequest;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<CallRequest>> {
-        let mut state = self.0.state.lock().unwrap();
+        let Requests { shared, has_gathered } = self.get_mut();
+        let mut state = shared.state.lock().unwrap();
         // By now the waiting callers have been told that the remaining requests were not sent.
         if state.end.is_some() {
             return Poll::Ready(None);
+        }
+        if !*has_gathered && !state.queue.is_empty() && state.waiting.len() > 1 {
+            *has_gathered = true;
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
         }
         match state.queue.pop_front() {
             Some(request) => Poll::Ready(Some(request)),
             None if state.closed => Poll::Ready(None),
             None => {
+                *has_gathered = false;
                 state.connection = Some(cx.waker().clone());
                 Poll::Pending
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::task::Wake;
+
+    use proto::v1::GetRequest;
+
+    use super::*;
+
+    #[derive(Default)]
+    struct Woken(AtomicUsize);
+
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn calls_that_follow_answers_leave_together_and_a_single_one_at_once() {
+        let shared = Arc::new(Shared { state: Mutex::default(), room: Semaphore::new(CALLS_MAX) });
+        let mut requests = Requests { shared: shared.clone(), has_gathered: false };
+        let woken = Arc::new(Woken::default());
+        let waker = woken.clone().into();
+        let mut take = || match Pin::new(&mut requests).poll_next(&mut Context::from_waker(&waker)) {
+            Poll::Ready(request) => request.map(|request| request.tag),
+            Poll::Pending => None,
+        };
+        let call = || shared.enqueue(Call::Get(GetRequest::default())).expect("the stream is open");
+
+        assert_eq!(take(), None, "nobody calls");
+        let first = call();
+        assert_eq!(woken.0.load(Ordering::Relaxed), 1);
+        assert_eq!(take(), Some(0), "nobody else can call");
+        assert_eq!(take(), None);
+
+        let second = call();
+        assert_eq!(take(), None, "others may be about to call");
+        assert_eq!(woken.0.load(Ordering::Relaxed), 3, "so it is asked again at once");
+        let third = call();
+        assert_eq!([take(), take(), take()], [Some(1), Some(2), None]);
+        drop((first, second, third));
     }
 }

@@ -69,6 +69,8 @@ pub struct Calls {
     /// The number of the latest request to the engine.
     next_number: u64,
     replies: UnboundedReceiver<(u64, Reply)>,
+    /// Whether the engine has had time to give more replies since the first of them came.
+    has_gathered: bool,
     reply_to: UnboundedSender<(u64, Reply)>,
     /// In the order of their deadlines.
     writes: BTreeMap<u64, Write>,
@@ -119,6 +121,7 @@ impl Calls {
             broken: None,
             next_number: 0,
             replies,
+            has_gathered: false,
             reply_to,
             writes: BTreeMap::new(),
             writes_bytes: 0,
@@ -273,6 +276,12 @@ impl Stream for Calls {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let calls = self.get_mut();
         if calls.answers.is_empty() {
+            // The engine wakes this task with the first reply, and has more to give. So they leave together.
+            if !calls.has_gathered && calls.under_way() > 1 && !calls.replies.is_empty() {
+                calls.has_gathered = true;
+                cx.waker().wake_by_ref();
+                return Poll::Pending;
+            }
             calls.take_requests(cx);
             calls.take_replies(cx);
             calls.reads.look(cx, &calls.node, &mut calls.answers);
@@ -281,7 +290,10 @@ impl Stream for Calls {
         match calls.answers.pop_front() {
             Some(answer) => Poll::Ready(Some(Ok(answer))),
             None if calls.has_ended(cx) => Poll::Ready(calls.broken.take().map(Err)),
-            None => Poll::Pending,
+            None => {
+                calls.has_gathered = false;
+                Poll::Pending
+            }
         }
     }
 }
