@@ -178,6 +178,9 @@ function ask(kind, words) {
   dialog.returnValue = '';
   dialog.showModal();
   return new Promise((resolve) => {
-    dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), { once: true });
+    // Browsers tell of a closed dialog with their next frame. It may be open again by then, for the next question.
+    dialog.onclose = () => {
+      if (!dialog.open) resolve(dialog.returnValue === 'yes');
+    };
   });
 }
