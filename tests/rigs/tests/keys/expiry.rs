@@ -17,6 +17,7 @@ const LATE: Duration = Duration::from_secs(5);
 /// What a restart of all boards may cost a short time to live, and an election.
 const LOST_MAX: Duration = Duration::from_secs(90);
 const IDLE: Duration = Duration::from_secs(8);
+const STATUS_LAG_MAX: Duration = Duration::from_millis(500);
 
 async fn set(client: &Client, key: &str, seconds: u64) -> (String, Instant, Duration) {
     // The earliest time at which it can have been written.
@@ -119,6 +120,8 @@ async fn keys_end_at_the_same_revision_for_all_nodes_and_never_early_though_boar
         (leader.term, leader.last_index)
     };
     loop {
+        // The status is that of the latest tick, which may be older than the entry that ended the key.
+        tokio::time::sleep(STATUS_LAG_MAX).await;
         let before = last().await;
         tokio::time::sleep(IDLE).await;
         let after = last().await;
