@@ -52,6 +52,8 @@ pub enum Peer {
 #[derive(Debug, PartialEq)]
 pub struct BenchRequest {
     pub beside: Option<Peer>,
+    /// Whether to measure programs that are optimized as those for the boards are.
+    pub as_shipped: bool,
     /// Passed on to the `bench` program of the rigs, which interprets them.
     pub rest: Vec<String>,
 }
@@ -65,7 +67,7 @@ pub fn usage() -> String {
          cargo xtask demo                               watch three nodes survive the loss of their leader\n \
                \
          cargo xtask bench [--beside etcd|nats | --tls] [--seconds N] [--clients N,N...] [--only \
-         PART,PART...] [--failovers N] [--unary]\n       \
+         PART,PART...] [--failovers N] [--unary] [--shipped]\n       \
          cargo xtask bench idle [--seconds N]           measure a cluster on this machine; parts: writes \
          reads each uploads http files failover size\n       \
          cargo xtask soak --minutes N [--seed S]        simulate one seed after the other; failing ones are \
@@ -136,10 +138,14 @@ fn parse_test(mut words: impl Iterator<Item = String>) -> Result<Command, String
 }
 
 fn parse_bench(mut words: impl Iterator<Item = String>) -> Result<Command, String> {
-    let mut request = BenchRequest { beside: None, rest: Vec::new() };
+    let mut request = BenchRequest { beside: None, as_shipped: false, rest: Vec::new() };
     while let Some(word) = words.next() {
         if is_help(&word) {
             return Ok(Command::Help);
+        }
+        if word == "--shipped" {
+            request.as_shipped = true;
+            continue;
         }
         if matches!(word.as_str(), "--tls" | "--unary" | "idle") {
             request.rest.push(word);
@@ -301,8 +307,8 @@ mod tests {
     fn a_bench_hands_on_what_the_rigs_understand() {
         let rest = ["--tls", "--seconds", "3", "--only", "writes"].map(String::from).into();
         assert_eq!(
-            parse_line("bench --tls --seconds 3 --only writes"),
-            Ok(Command::Bench(BenchRequest { beside: None, rest }))
+            parse_line("bench --tls --shipped --seconds 3 --only writes"),
+            Ok(Command::Bench(BenchRequest { beside: None, as_shipped: true, rest }))
         );
     }
 

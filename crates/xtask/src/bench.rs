@@ -37,8 +37,15 @@ fn complain(complaint: &str) -> ExitCode {
 
 fn prepare(request: &BenchRequest) -> Result<Command, String> {
     packages::install_missing(packages::BUILD)?;
-    workspace::build_with(&["server", "client", "bench"], &["--config", FAST_CLIENTS])?;
-    let mut command = Command::new(workspace::binary("bench"));
+    let (programs, more) = (["server", "client", "bench"], ["--config", FAST_CLIENTS]);
+    let bench = match request.as_shipped {
+        true => workspace::build_as_shipped(&programs, &more)?.join("bench"),
+        false => {
+            workspace::build_with(&programs, &more)?;
+            workspace::binary("bench")
+        }
+    };
+    let mut command = Command::new(bench);
     command.args(&request.rest);
     match request.beside {
         Some(Peer::Etcd) => drop(command.arg("--beside-etcd").arg(ETCD.fetch()?)),

@@ -21,22 +21,8 @@ use crate::shown;
 use crate::workspace;
 
 pub const TRIPLE: &str = "aarch64-unknown-linux-gnu";
-const BUILD: [&str; 13] = [
-    "build",
-    "--release",
-    "--locked",
-    "--target",
-    TRIPLE,
-    "--package",
-    "rusty-kvd",
-    "--package",
-    "rusty-kv",
-    // Optimization across crates. It takes too long for tests, and makes an answer come up to a fifth sooner.
-    "--config",
-    "profile.release.lto=true",
-    "--config",
-    "profile.release.codegen-units=1",
-];
+const BUILD: [&str; 9] =
+    ["build", "--release", "--locked", "--target", TRIPLE, "--package", "rusty-kvd", "--package", "rusty-kv"];
 /// The newest release. `packaging/cross/shim` is written for it.
 const CROSS_VERSION: &str = "0.2.5";
 /// Time to compile the programs and RocksDB for the boards on two cores, once the image and `cross` itself are
@@ -105,7 +91,11 @@ fn build_in_container() -> Result<(), String> {
     }
 
     let mut cross = workspace::cargo_like(tools.join("bin/cross"));
-    cross.args(BUILD).env("CARGO_TARGET_DIR", target_dir()).env("CARGO_NET_OFFLINE", "true");
+    cross
+        .args(BUILD)
+        .args(workspace::AS_SHIPPED)
+        .env("CARGO_TARGET_DIR", target_dir())
+        .env("CARGO_NET_OFFLINE", "true");
     cross
         .env("PATH", workspace::path_behind(&folder.join("shim")))
         .env("CROSS_CUSTOM_TOOLCHAIN", "1")
@@ -119,7 +109,11 @@ fn build_on_this_machine() -> Result<(), String> {
         packages::as_root(&[&folder().join("install").to_string_lossy()])?;
     }
     let mut cargo = workspace::cargo_like("/usr/bin/cargo");
-    cargo.args(BUILD).env("CARGO_TARGET_DIR", target_dir()).env("CARGO_NET_OFFLINE", "true");
+    cargo
+        .args(BUILD)
+        .args(workspace::AS_SHIPPED)
+        .env("CARGO_TARGET_DIR", target_dir())
+        .env("CARGO_NET_OFFLINE", "true");
     // The path leaves out rustup, which would use its own compiler. The variables below are those that
     // Cross.toml sets in a container.
     cargo.env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");

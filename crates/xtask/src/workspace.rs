@@ -5,6 +5,11 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// Arguments for cargo that optimize across crates, as for the boards. That takes too long for tests, and makes
+/// an answer come up to a fifth sooner.
+pub const AS_SHIPPED: [&str; 4] =
+    ["--config", "profile.release.lto=true", "--config", "profile.release.codegen-units=1"];
+
 /// The repository's top directory.
 pub fn root() -> PathBuf {
     let own = env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| env!("CARGO_MANIFEST_DIR").into());
@@ -60,11 +65,16 @@ pub fn rocksdb_is_built() -> bool {
 
 /// The same for the directory of another build.
 pub fn holds_rocksdb(release: &Path) -> bool {
-    let Ok(builds) = std::fs::read_dir(release.join("build")) else { return false };
-    builds.flatten().any(|entry| {
-        entry.file_name().to_string_lossy().starts_with("librocksdb-sys-")
-            && entry.path().join("out/librocksdb.a").is_file()
-    })
+    rocksdb_in(release).is_some()
+}
+
+/// The directory that holds the compiled library.
+fn rocksdb_in(release: &Path) -> Option<PathBuf> {
+    let builds = std::fs::read_dir(release.join("build")).ok()?.flatten();
+    builds
+        .filter(|entry| entry.file_name().to_string_lossy().starts_with("librocksdb-sys-"))
+        .map(|entry| entry.path().join("out"))
+        .find(|out| out.join("librocksdb.a").is_file())
 }
 
 /// Builds these programs with the same features as the tests, so that both share the compiled crates.
@@ -75,9 +85,25 @@ pub fn build(programs: &[&str]) -> Result<(), String> {
 /// The same, with further arguments for cargo.
 pub fn build_with(programs: &[&str], more: &[&str]) -> Result<(), String> {
     let wait = if rocksdb_is_built() { "" } else { " (the first time: 10 to 20 minutes)" };
+    build_by(cargo(), wait, programs, more)
+}
+
+/// The same, but optimized as the programs for the boards are. Returns the directory that contains them.
+pub fn build_as_shipped(programs: &[&str], more: &[&str]) -> Result<PathBuf, String> {
+    let dir = target_dir().join("shipped");
+    let mut cargo = cargo();
+    cargo.env("CARGO_TARGET_DIR", &dir).args(AS_SHIPPED);
+    if let Some(rocksdb) = rocksdb_in(&target_dir().join("release")) {
+        cargo.env("ROCKSDB_LIB_DIR", rocksdb).env("ROCKSDB_STATIC", "1");
+    }
+    build_by(cargo, " (the first time: half an hour)", programs, more)?;
+    Ok(dir.join("release"))
+}
+
+fn build_by(mut cargo: Command, wait: &str, programs: &[&str], more: &[&str]) -> Result<(), String> {
     println!("Building{wait} ...");
     let programs = programs.iter().flat_map(|program| ["--bin", program]);
-    match cargo().args(["build", "--release", "--workspace"]).args(programs).args(more).status() {
+    match cargo.args(["build", "--release", "--workspace"]).args(programs).args(more).status() {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(format!("the build failed ({status})")),
         Err(error) => Err(format!("cargo did not start: {error}")),

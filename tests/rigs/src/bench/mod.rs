@@ -6,6 +6,7 @@
 //! - Servers and clients share the machine, so what a client costs counts against its store. The part of the
 //!   loops that is the same for every store is kept small: bytes are drawn before, a request costs a key and
 //!   a slice.
+//! - Clients do not displace servers, see [`give_way`]: elsewhere they would not share a processor.
 //! - Keys and values are random bytes. Every write brings a new key until [`KEYS`] are there, and every read
 //!   asks for one that was written, so neither compression, overwriting nor absence makes anybody fast.
 //! - Bytes written are the disk's own count, taken when the store has stood still: a database goes on
@@ -19,6 +20,7 @@ mod disk;
 mod etcd;
 mod failover;
 mod files;
+mod give_way;
 mod handshakes;
 mod http;
 mod idle;
@@ -37,6 +39,7 @@ pub use disk::{disk_written_bytes, written_bytes, written_bytes_at_rest};
 pub use etcd::Etcd;
 pub use failover::failovers;
 pub use files::files;
+pub use give_way::give_way;
 pub use handshakes::{Handshakes, handshakes};
 pub use http::over_http;
 pub use idle::idle;

@@ -6,11 +6,14 @@ use rigs::{
     Cluster,
     bench::{
         Amount, Connections, Etcd, Figures, IMAGE_BYTES, KEY_BYTES, KEYS, Kind, Load, Measured, Nats, Rival,
-        RustyKv, Table, VALUE_BYTES, WRITES_MIN, Way, failovers, files, handshakes, idle, in_turns,
+        RustyKv, Table, VALUE_BYTES, WRITES_MIN, Way, failovers, files, give_way, handshakes, idle, in_turns,
         over_http, size, uploads,
     },
 };
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::{
+    runtime::Builder,
+    signal::unix::{SignalKind, signal},
+};
 
 const USAGE: &str =
     "usage: bench [--tls] [--seconds N] [--clients N,N...] [--only PART,PART...] [--failovers N] [--unary]
@@ -83,8 +86,7 @@ impl Beside {
     }
 }
 
-#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
-async fn main() -> ExitCode {
+fn main() -> ExitCode {
     let plan = match parse(std::env::args().skip(1)) {
         Ok(plan) => plan,
         Err(complaint) => {
@@ -92,11 +94,15 @@ async fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    // Whatever was started ends with the future that started it, and takes its files along.
-    tokio::select! {
-        code = run(plan) => code,
-        () = interrupted() => ExitCode::from(130),
-    }
+    let clients =
+        Builder::new_multi_thread().worker_threads(2).on_thread_start(give_way).enable_all().build();
+    clients.expect("the system has threads left").block_on(async {
+        // Whatever was started ends with the future that started it, and takes its files along.
+        tokio::select! {
+            code = run(plan) => code,
+            () = interrupted() => ExitCode::from(130),
+        }
+    })
 }
 
 async fn interrupted() {

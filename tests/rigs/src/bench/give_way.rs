@@ -1,0 +1,14 @@
+//! Clients that share the processors with the servers they measure.
+
+/// Lets this thread, when it is woken, wait until a processor is free.
+///
+/// Otherwise each answer lets a client take the processor from a server that has more answers to send. Neither
+/// the programs nor the threads that this thread starts inherit it.
+#[allow(unsafe_code)]
+pub fn give_way() {
+    let priority = libc::sched_param { sched_priority: 0 };
+    // SAFETY: the kernel only reads the parameter, which outlives the call.
+    let done =
+        unsafe { libc::sched_setscheduler(0, libc::SCHED_BATCH | libc::SCHED_RESET_ON_FORK, &priority) };
+    assert_eq!(done, 0, "{}", std::io::Error::last_os_error());
+}
