@@ -12,6 +12,7 @@ mod election;
 mod flow;
 mod member;
 mod membership;
+mod quick_quorum;
 mod reads;
 mod reports;
 mod room;
