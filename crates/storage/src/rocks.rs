@@ -61,8 +61,8 @@ const OPEN_FILES_MAX: i32 = 512;
 const BACKGROUND_JOBS: i32 = 2;
 const BLOCK_BYTES: usize = 16 << 10;
 /// Tables are written to the disk in steps of this size, so that a compaction does not pile up unwritten data
-/// that a sync of the log would have to wait for.
-const TABLE_SYNC_STEP_BYTES: u64 = 1 << 20;
+/// that a sync of the log would have to wait for. Each step waits for the one before (`strict_bytes_per_sync`).
+const TABLE_SYNC_STEP_BYTES: u64 = 256 << 10;
 const FILTER_BITS_PER_KEY: f64 = 12.0;
 /// Share of a write buffer used for a filter that quickly tells that the buffer lacks a key.
 const MEMTABLE_FILTER_RATIO: f64 = 0.02;
@@ -77,7 +77,8 @@ const INFO_LOG_FILES: usize = 2;
 /// Options for which the binding has no setter. By default, the open tables are divided into 64 groups, each with
 /// its own share of the limit. That would be so few that tables are opened anew all the time.
 const OPTIONS_BY_NAME: &str = "max_bgerror_resume_count=0;avoid_flush_during_recovery=false;reuse_manifest_on_open=false;\
-     manifest_preallocation_size=65536;max_manifest_file_size=4194304;table_cache_numshardbits=1";
+     manifest_preallocation_size=65536;max_manifest_file_size=4194304;table_cache_numshardbits=1;\
+     strict_bytes_per_sync=true";
 
 impl Default for RocksTuning {
     fn default() -> RocksTuning {
@@ -144,6 +145,7 @@ impl RocksTuning {
         options.set_max_open_files(self.open_files_max);
         options.set_max_background_jobs(BACKGROUND_JOBS);
         options.set_bytes_per_sync(TABLE_SYNC_STEP_BYTES);
+        options.set_writable_file_max_buffer_size(TABLE_SYNC_STEP_BYTES);
         // Bandwidth and wear of the SD card cost more than processor time. RocksDB stores blocks uncompressed
         // if they do not shrink.
         options.set_compression_type(DBCompressionType::Lz4);

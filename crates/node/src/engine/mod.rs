@@ -9,6 +9,7 @@
 //!   catch up on all the ticks that it missed.
 
 mod apply;
+mod apply_pace;
 mod inbox;
 mod log_reads;
 mod persist;
@@ -45,6 +46,7 @@ pub use status::{EngineStatus, PeerStatus};
 pub use waiting::PATIENCE as ROOM_PATIENCE;
 
 use self::{
+    apply_pace::ApplyPace,
     run::{Jobs, Run},
     waiting::Waiting,
 };
@@ -140,6 +142,7 @@ impl Engine {
             next_tick: Instant::now() + TICK,
             settled,
             jobs,
+            apply_pace: ApplyPace::default(),
             outbound: around.outbound,
             publish,
             tickets: BTreeMap::new(),

@@ -12,7 +12,8 @@ use replica::{Effects, Input, Replica, Reply, Ticket};
 use tokio::sync::{mpsc::UnboundedSender, watch};
 
 use super::{
-    Condemn, EngineStatus, ReplyTo, Request, TICK, Worker, inbox::Mail, persist, upkeep, waiting::Waiting,
+    Condemn, EngineStatus, ReplyTo, Request, TICK, Worker, apply_pace::ApplyPace, inbox::Mail, persist,
+    upkeep, waiting::Waiting,
 };
 use crate::{
     blobs::News,
@@ -44,6 +45,7 @@ pub(super) struct Run {
     /// The last entry that is committed and durable here, for the anchor.
     pub settled: Arc<Mutex<LogId>>,
     pub jobs: Jobs,
+    pub apply_pace: ApplyPace,
     pub outbound: Outbound,
     pub publish: watch::Sender<Arc<EngineStatus>>,
     pub tickets: BTreeMap<Ticket, ReplyTo>,
@@ -80,6 +82,7 @@ impl Run {
         }
         let ticked = self.pass_time();
         if ticked {
+            self.apply_pace.tick();
             let is_refusing = || self.replica.node().is_refusing();
             for request in self.waiting.ended(is_refusing, Instant::now()) {
                 self.admit(request);
@@ -163,7 +166,7 @@ impl Run {
             self.jobs.persist.give(persist::Job { seq, batch });
         }
         self.outbound.send(effects.send);
-        if let Some(job) = effects.apply {
+        if let Some(job) = self.apply_pace.next(effects.apply, !self.tickets.is_empty()) {
             if let replica::ApplyJob::Switch { generation } = job {
                 self.generation = generation;
             }

@@ -189,41 +189,48 @@ pub fn apply(store: &dyn StateStore, entries: &[Entry]) -> Result<Applied, Error
 
 /// Like [`apply`], with other rules.
 pub fn apply_by(rules: &Rules, store: &dyn StateStore, entries: &[Entry]) -> Result<Applied, Error> {
-    apply_run(rules, store, &mut Sessions::default(), entries)
+    apply_run(rules, store, &mut None, entries)
 }
 
-/// Applies entries to a state that nobody else writes. It remembers the sessions, which each write needs.
+/// Applies entries to a state that nobody else writes. So it need not read again what it has written.
 pub struct Applier {
     rules: Rules,
     store: Arc<dyn StateStore>,
+    known: Option<Known>,
+}
+
+/// What every write needs of the state, as it is in the store.
+struct Known {
+    applied: LogId,
+    tally: Tally,
     sessions: Sessions,
 }
 
 impl Applier {
     pub fn new(rules: Rules, store: Arc<dyn StateStore>) -> Applier {
-        Applier { rules, store, sessions: Sessions::default() }
+        Applier { rules, store, known: None }
     }
 
     /// See [`apply`].
     pub fn apply(&mut self, entries: &[Entry]) -> Result<Applied, Error> {
-        apply_run(&self.rules, &*self.store, &mut self.sessions, entries)
+        apply_run(&self.rules, &*self.store, &mut self.known, entries)
     }
 }
 
 impl fmt::Debug for Applier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Applier").field("sessions", &self.sessions.len()).finish_non_exhaustive()
+        f.debug_struct("Applier").finish_non_exhaustive()
     }
 }
 
-/// `sessions`: those that are known to be as in the store. After an error none are.
+/// After an error, nothing is `known` any more.
 fn apply_run(
     rules: &Rules,
     store: &dyn StateStore,
-    sessions: &mut Sessions,
+    known: &mut Option<Known>,
     entries: &[Entry],
 ) -> Result<Applied, Error> {
-    let mut run = Run::on(store, *rules, std::mem::take(sessions), entries.len())?;
+    let mut run = Run::on(store, *rules, known.take(), entries.len())?;
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut hashes = Vec::new();
     for entry in entries {
@@ -250,10 +257,11 @@ fn apply_run(
     }
     run.commit()?;
     let bytes = entries.iter().map(Entry::size_bytes).sum();
-    *sessions = run.sessions;
+    let mut sessions = run.sessions;
     if sessions.len() > rules.sessions_max {
         sessions.retain(|_, session| session.is_some());
     }
+    *known = Some(Known { applied: run.through, tally: run.tally, sessions });
     Ok(Applied {
         through: run.through,
         hash: run.tally.hash,
@@ -351,26 +359,29 @@ impl<'a> Run<'a> {
     fn on(
         store: &'a dyn StateStore,
         rules: Rules,
-        sessions: Sessions,
+        known: Option<Known>,
         entries: usize,
     ) -> Result<Run<'a>, Error> {
-        let applied = store.applied()?;
+        let Known { applied, tally, sessions } = match known {
+            Some(known) => known,
+            None => Known { applied: store.applied()?, tally: Tally::of(store)?, sessions: Sessions::new() },
+        };
         Ok(Run {
             store,
             rules,
-            keys: HashMap::default(),
+            keys: HashMap::with_capacity_and_hasher(entries, Xxh3DefaultBuilder),
             sessions,
             membership: None,
             trust: None,
             ruled: HashMap::default(),
             expiry_time: None,
-            tally: Tally::of(store)?,
+            tally,
             entry: Bytes::new(),
             through: applied,
             stored: applied,
             writes: Vec::with_capacity(2 * entries + 1),
             blobs: Vec::new(),
-            changes: Changes::default(),
+            changes: Changes { keys: Vec::with_capacity(entries), locks: false },
             dereferenced: false,
         })
     }
@@ -511,7 +522,7 @@ impl<'a> Run<'a> {
     fn remove(&mut self, index: Index, key: &[u8], held: Held, why: Why) -> Result<(), Error> {
         self.release(key, held)?;
         self.writes.push(Write::Delete(record_key(key)));
-        let key = self.share(key);
+        let key = self.share(key, key.len());
         self.changes.keys.push(Change { revision: index, key, what: What::Deleted(why) });
         Ok(())
     }
@@ -568,8 +579,10 @@ impl<'a> Run<'a> {
         let held = record.as_held(is_apart);
         self.list_by_age(key, held.meta, place)?;
         self.list_by_expiry(key, expires)?;
-        let what = What::written(&record, |value| self.share(value));
-        self.changes.keys.push(Change { revision: index, key: self.share(key), what });
+        let kept_bytes =
+            key.len() + if let Value::Inline(value) = &record.value { value.as_ref().len() } else { 0 };
+        let what = What::written(&record, |value| self.share(value, kept_bytes));
+        self.changes.keys.push(Change { revision: index, key: self.share(key, kept_bytes), what });
         Ok(held)
     }
 
@@ -588,12 +601,12 @@ impl<'a> Run<'a> {
         Ok(false)
     }
 
-    /// The newest changes stay in memory. A value that makes up most of its entry is not copied for them. A smaller
-    /// part would keep the whole entry, which may have long headers, and nobody counts those.
-    fn share(&self, bytes: &[u8]) -> Bytes {
+    /// The newest changes stay in memory. Their key and value are not copied if these `kept_bytes` make up most of
+    /// the entry. A smaller part would keep the whole entry, which may have long headers, and nobody counts those.
+    fn share(&self, bytes: &[u8], kept_bytes: usize) -> Bytes {
         let (entry, part) = (self.entry.as_ptr_range(), bytes.as_ptr_range());
         let is_part = entry.start <= part.start && part.end <= entry.end;
-        match is_part && 2 * bytes.len() > self.entry.len() {
+        match is_part && 2 * kept_bytes > self.entry.len() {
             true => self.entry.slice_ref(bytes),
             false => Bytes::copy_from_slice(bytes),
         }

@@ -21,7 +21,6 @@ use raft::{
 };
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
-use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 use super::{Outcome, Run};
 use crate::{Error, Malformed, Stamp};
@@ -45,7 +44,7 @@ pub(super) struct Session {
 }
 
 /// Sessions that were read or written before, as they are now; `None` if evicted.
-pub(super) type Sessions = HashMap<u64, Option<Session>, Xxh3DefaultBuilder>;
+pub(super) type Sessions = HashMap<u64, Option<Session>>;
 
 /// What to do with a stamped write.
 pub(super) enum Verdict {

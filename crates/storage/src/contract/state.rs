@@ -1,5 +1,7 @@
 //! Contract tests for a state.
 
+use std::collections::BTreeMap;
+
 use raft::{Index, LogId, Term};
 
 use super::StateDisk;
@@ -8,6 +10,7 @@ use crate::{Scan, StateStore, Write};
 run_on_every_engine! { MemStateDisk, crate::rocks::tests::RocksStateDisk:
     a_new_state_is_empty
     writes_are_seen_at_once_and_in_order
+    the_last_write_of_each_key_counts_in_a_long_batch
     a_crash_falls_back_to_the_flush_as_a_whole
     what_is_durable_already_is_not_flushed_again
     callers_keys_never_meet_ours
@@ -54,6 +57,23 @@ fn writes_are_seen_at_once_and_in_order<D: StateDisk>() {
     assert_eq!(state.applied().unwrap(), at(1));
     state.write(vec![], at(2)).unwrap();
     assert_eq!(state.applied().unwrap(), at(2), "a no-op moves the position too");
+}
+
+fn the_last_write_of_each_key_counts_in_a_long_batch<D: StateDisk>() {
+    let disk = D::create();
+    let (mut writes, mut expected) = (Vec::new(), BTreeMap::new());
+    for number in 0..1_000_u32 {
+        let (key, value) = (vec![(number * 7 % 31) as u8], number.to_be_bytes().to_vec());
+        if number.is_multiple_of(3) {
+            expected.remove(&key);
+            writes.push(Write::Delete(key));
+        } else {
+            writes.push(put(&key, &value));
+            expected.insert(key, value);
+        }
+    }
+    disk.state().write(writes, at(1)).unwrap();
+    assert_eq!(disk.state().scan(&everything()).unwrap(), Vec::from_iter(expected));
 }
 
 fn a_crash_falls_back_to_the_flush_as_a_whole<D: StateDisk>() {

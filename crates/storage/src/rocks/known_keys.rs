@@ -58,12 +58,17 @@ pub(super) struct Filters {
 }
 
 struct Filter {
-    blocks: Box<[[AtomicU64; BLOCK_WORDS]]>,
+    blocks: Box<[Block]>,
     /// Different keys added so far.
     keys: AtomicU64,
     /// How many there were when the filter was whole.
     found: u64,
 }
+
+/// One line of the processor's cache.
+#[derive(Default)]
+#[repr(align(64))]
+struct Block([AtomicU64; BLOCK_WORDS]);
 
 impl KnownKeys {
     pub fn of(database: Arc<Database>) -> KnownKeys {
@@ -223,7 +228,7 @@ impl Filter {
     }
 
     fn bits(&self, KeyHash(hash): KeyHash) -> impl Iterator<Item = (&AtomicU64, u64)> {
-        let block = &self.blocks[(hash >> (u64::BITS - BLOCKS_BITS)) as usize];
+        let Block(block) = &self.blocks[(hash >> (u64::BITS - BLOCKS_BITS)) as usize];
         (0..BITS_PER_KEY).map(move |number| {
             let place = (hash >> (number * BLOCK_INDEX_BITS)) as usize % (BLOCK_WORDS * u64::BITS as usize);
             (&block[place / u64::BITS as usize], 1 << (place % u64::BITS as usize))

@@ -146,10 +146,10 @@ impl StateStore for RocksState {
             Write::Delete(key) => key.len() + WRITE_EXTRA_BYTES,
         });
         let mut batch = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + APPLIED_BYTES);
+        batch.put(APPLIED_KEY, codec::seal(&applied));
         let known = self.known.as_ref().map(KnownKeys::filters);
         let mut prefixed = vec![DATA_PREFIX];
-        for write in &writes {
-            let (Write::Put(key, _) | Write::Delete(key)) = write;
+        for (key, write) in last_of_each_key(&writes) {
             prefixed.truncate(1);
             prefixed.extend_from_slice(key);
             let hash = KeyHash::of(&prefixed);
@@ -167,7 +167,6 @@ impl StateStore for RocksState {
                 }
             }
         }
-        batch.put(APPLIED_KEY, codec::seal(&applied));
         let mut options = WriteOptions::default();
         options.disable_wal(true);
         self.database.write(batch, &options)?;
@@ -205,6 +204,19 @@ impl StateStore for RocksState {
             false => Ok(()),
         }
     }
+}
+
+/// The writes that count, in the order of their keys. A busy client's session is written many times in a batch, and
+/// RocksDB finds the place of a key sooner if it has just been near it.
+fn last_of_each_key(writes: &[Write]) -> Vec<(&[u8], &Write)> {
+    let mut keyed: Vec<(&[u8], &Write)> = writes
+        .iter()
+        .rev()
+        .map(|write @ (Write::Put(key, _) | Write::Delete(key))| (&key[..], write))
+        .collect();
+    keyed.sort_by_key(|(key, _)| *key);
+    keyed.dedup_by_key(|(key, _)| *key);
+    keyed
 }
 
 fn data_key(key: &[u8]) -> Vec<u8> {

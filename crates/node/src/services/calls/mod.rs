@@ -18,6 +18,7 @@
 mod reads;
 
 use std::{
+    cell::OnceCell,
     collections::{BTreeMap, VecDeque},
     pin::Pin,
     sync::Arc,
@@ -26,7 +27,7 @@ use std::{
 };
 
 use proto::v1::{CallRequest, CallResponse, Reason, call_request::Call, call_response::Answer};
-use replica::{Command, Reply, state::Outcome};
+use replica::{Command, Reply, WallTime, state::Outcome};
 use tokio::{
     sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
     time::{Instant, Sleep, sleep},
@@ -100,6 +101,8 @@ enum Kind {
 /// Calls that arrived together.
 struct Arrivals {
     now: Instant,
+    /// The time of their writes. Asking the kernel whether it is certain takes a system call.
+    written: OnceCell<Option<WallTime>>,
     requests: Vec<Request>,
     reads: Vec<Read>,
 }
@@ -138,7 +141,12 @@ impl Calls {
     }
 
     fn take_requests(&mut self, cx: &mut Context<'_>) {
-        let mut arrivals = Arrivals { now: Instant::now(), requests: Vec::new(), reads: Vec::new() };
+        let mut arrivals = Arrivals {
+            now: Instant::now(),
+            written: OnceCell::new(),
+            requests: Vec::new(),
+            reads: Vec::new(),
+        };
         while self.under_way() + arrivals.reads.len() < CALLS_MAX && self.writes_bytes < WRITES_MAX_BYTES {
             let Some(requests) = &mut self.requests else { break };
             match Pin::new(requests).poll_next(cx) {
@@ -159,8 +167,8 @@ impl Calls {
             Some(Call::Set(request)) => {
                 let bytes = request.key.len() + request.value.len();
                 let write = Write { tag, kind: Kind::Set, bytes, begun: arrivals.now };
-                messages::set(request, self.node.features.time_of_write())
-                    .map(|command| self.write(write, command, arrivals))
+                let written = *arrivals.written.get_or_init(|| self.node.features.time_of_write());
+                messages::set(request, written).map(|command| self.write(write, command, arrivals))
             }
             Some(Call::Delete(request)) => {
                 let bytes = request.key.len();
