@@ -66,8 +66,8 @@ pub fn usage() -> String {
          TIME as in 90s, 80m or 2h\n       \
          cargo xtask demo                               watch three nodes survive the loss of their leader\n \
                \
-         cargo xtask bench [--beside etcd|nats | --tls] [--seconds N] [--clients N,N...] [--only \
-         PART,PART...] [--failovers N] [--unary] [--shipped]\n       \
+         cargo xtask bench [--beside etcd|nats | --beside-build PROGRAM | --tls] [--seconds N] \
+         [--clients N,N...] [--only PART,PART...] [--failovers N] [--unary] [--shipped]\n       \
          cargo xtask bench idle [--seconds N]           measure a cluster on this machine; parts: writes \
          reads each uploads http files failover size\n       \
          cargo xtask soak --minutes N [--seed S]        simulate one seed after the other; failing ones are \
@@ -163,7 +163,9 @@ fn parse_bench(mut words: impl Iterator<Item = String>) -> Result<Command, Strin
             "--seconds" | "--failovers" if value.parse::<u64>().is_err() => {
                 return Err(format!("xtask bench: {word} takes a number, not '{value}'"));
             }
-            "--seconds" | "--failovers" | "--clients" | "--only" => request.rest.extend([word, value]),
+            "--seconds" | "--failovers" | "--clients" | "--only" | "--beside-build" => {
+                request.rest.extend([word, value])
+            }
             _ => return Err(format!("xtask bench: unknown flag '{word}'")),
         }
     }

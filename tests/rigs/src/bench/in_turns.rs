@@ -9,8 +9,8 @@ use super::{
 };
 use crate::Memory;
 
-/// How often each of two stores has its turn in one measurement.
-const TURNS: u32 = 3;
+/// How long each of two stores is measured before the other has its turn.
+const TURN: Duration = Duration::from_secs(1);
 const CONNECTIONS: usize = 8;
 /// The size at which stores are compared, and at which memory is read.
 pub const WRITES_MIN: u64 = 170_000;
@@ -100,9 +100,9 @@ impl<A: Store, B: Store> Sides<'_, A, B> {
             return self.ours.note(kind, clients, connections, figures);
         };
         let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
-        for _ in 0..TURNS {
-            their_turns.push(theirs.turn(kind, clients, connections, self.time / TURNS).await);
-            our_turns.push(self.ours.turn(kind, clients, connections, self.time / TURNS).await);
+        for _ in 0..self.time.div_duration_f64(TURN).ceil() as u32 {
+            their_turns.push(theirs.turn(kind, clients, connections, TURN).await);
+            our_turns.push(self.ours.turn(kind, clients, connections, TURN).await);
         }
         theirs.note(kind, clients, connections, Figures::of_turns(&their_turns));
         self.ours.note(kind, clients, connections, Figures::of_turns(&our_turns));

@@ -46,6 +46,7 @@ pub enum Way {
 
 /// Our cluster, and where its leader was found.
 pub struct RustyKv<'a> {
+    name: &'static str,
     cluster: &'a Cluster,
     leader: usize,
     way: Way,
@@ -53,13 +54,18 @@ pub struct RustyKv<'a> {
 
 impl RustyKv<'_> {
     pub async fn new(cluster: &Cluster, way: Way) -> RustyKv<'_> {
-        RustyKv { cluster, leader: cluster.settled().await, way }
+        RustyKv { name: "rusty-kv", cluster, leader: cluster.settled().await, way }
+    }
+
+    /// For one of two clusters that are compared.
+    pub fn named(self, name: &'static str) -> Self {
+        RustyKv { name, ..self }
     }
 }
 
 impl Store for RustyKv<'_> {
     fn name(&self) -> &'static str {
-        if self.cluster.login().is_some() { "with TLS" } else { "rusty-kv" }
+        self.name
     }
 
     fn pids(&self) -> Vec<u32> {

@@ -1,6 +1,10 @@
 //! `cargo xtask bench`: measures a cluster of this machine's making, and another store beside it.
 
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
 
 use rigs::{
     Cluster,
@@ -17,9 +21,10 @@ use tokio::{
 
 const USAGE: &str =
     "usage: bench [--tls] [--seconds N] [--clients N,N...] [--only PART,PART...] [--failovers N] [--unary]
-             [--beside-etcd PROGRAM | --beside-nats PROGRAM]
+             [--beside-etcd PROGRAM | --beside-nats PROGRAM | --beside-build PROGRAM]
        bench idle [--seconds N]
 --tls: a closed cluster beside an open one; handshakes too
+--beside-build: writes and reads beside a cluster of another rusty-kvd
 parts: writes reads each uploads http failover; each: writes and reads again, with a connection per client
 only when named:
   files: 10,000 pictures by one command, beside cp -r; 36 GB
@@ -46,6 +51,8 @@ struct Plan {
     failovers: u64,
     way: Way,
     beside: Option<Beside>,
+    /// Another build of our server.
+    other_build: Option<PathBuf>,
     idle: bool,
     tls: bool,
 }
@@ -142,6 +149,10 @@ async fn run(plan: Plan) -> ExitCode {
             }
         },
     };
+    if let Some(program) = &plan.other_build {
+        beside_build(&plan, program).await;
+        return ExitCode::SUCCESS;
+    }
     if plan.tls {
         beside_tls(&plan).await;
         return ExitCode::SUCCESS;
@@ -152,7 +163,8 @@ async fn run(plan: Plan) -> ExitCode {
         in_turns(&RustyKv::new(&cluster, plan.way).await, rival.as_ref(), &plan.load()).await;
     drop(rival);
     let mut table = Table::new("rusty-kv", plan.beside.as_ref().map_or("-", Beside::name));
-    compare(&mut table, &ours, theirs.as_ref());
+    let aims = if matches!(plan.beside, Some(Beside::Etcd(_))) { aims_beside_etcd } else { no_aims };
+    compare(&mut table, &ours, theirs.as_ref(), aims);
     if plan.does("uploads") {
         measure_uploads(&mut table, &cluster).await;
     }
@@ -190,23 +202,32 @@ async fn by_size() {
     table.print();
 }
 
+/// What a change has gained.
+async fn beside_build(plan: &Plan, program: &Path) {
+    let this = Cluster::new("bench", 3, rigs::Way::Peers).with_usual_marks().formed().await;
+    let mut other = Cluster::new("bench-other", 3, rigs::Way::Peers).with_usual_marks();
+    for node in &mut other.nodes {
+        node.program = program.into();
+    }
+    let other = other.formed().await;
+    let theirs = RustyKv::new(&other, plan.way).await.named("other");
+    let (ours, theirs) = in_turns(&RustyKv::new(&this, plan.way).await, Some(&theirs), &plan.load()).await;
+    let mut table = Table::new("this build", "other");
+    compare(&mut table, &ours, theirs.as_ref(), no_aims);
+    table.print();
+}
+
 /// What encryption and proof cost.
 async fn beside_tls(plan: &Plan) {
     let open = Cluster::new("bench", 3, rigs::Way::Peers).with_usual_marks().formed().await;
     let closed = Cluster::new("bench-tls", 3, rigs::Way::Mdns).with_usual_marks().closed().await;
     let without = RustyKv::new(&open, Way::Library).await;
     let (with, without) =
-        in_turns(&RustyKv::new(&closed, Way::Library).await, Some(&without), &plan.load()).await;
-    let without = without.expect("both are measured");
+        in_turns(&RustyKv::new(&closed, Way::Library).await.named("with TLS"), Some(&without), &plan.load())
+            .await;
     drop(open);
     let mut table = Table::new("with TLS", "without");
-    for (at, (kind, clients, connections, figures)) in with.runs.iter().enumerate() {
-        let what = format!("{} {clients} clients, {}", kind.name(), connections.name(*clients));
-        let beside = without.runs[at].3;
-        table.add(format!("{what}, per s"), figures.per_second, Some(beside.per_second), "");
-        let ms = |figures: Figures| figures.p99.as_secs_f64() * 1e3;
-        table.add(format!("{what}, p99 ms"), ms(*figures), Some(ms(beside)), "");
-    }
+    compare(&mut table, &with, without.as_ref(), |_, _| (">= 0.8x", ""));
     if plan.does("uploads") {
         measure_uploads(&mut table, &closed).await;
     }
@@ -248,6 +269,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
         failovers: 20,
         way: Way::Library,
         beside: None,
+        other_build: None,
         idle: false,
         tls: false,
     };
@@ -288,8 +310,18 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
             "--only" => plan.parts = value.split(',').map(String::from).collect(),
             "--beside-etcd" => plan.beside = Some(Beside::Etcd(value.into())),
             "--beside-nats" => plan.beside = Some(Beside::Nats(value.into())),
+            "--beside-build" => {
+                // Nodes run in directories of their own.
+                let program = std::fs::canonicalize(&value);
+                plan.other_build = Some(program.map_err(|error| format!("{word} {value}: {error}"))?);
+            }
             _ => return Err(format!("{word}?")),
         }
+    }
+    if [plan.tls, plan.beside.is_some(), plan.other_build.is_some()].iter().filter(|given| **given).count()
+        > 1
+    {
+        return Err("a run makes one comparison: choose --tls, --beside or --beside-build".into());
     }
     if plan.seconds == 0 {
         plan.seconds = if plan.idle { IDLE_SECONDS } else { SECONDS };
@@ -301,14 +333,20 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
     }
 }
 
-fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>) {
+/// The ratios of the rate and of p99 that are expected with so many clients on shared connections.
+type Aims = fn(Kind, usize) -> (&'static str, &'static str);
+
+fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>, aims: Aims) {
     for (at, (kind, clients, connections, figures)) in ours.runs.iter().enumerate() {
         let beside = theirs.map(|theirs| theirs.runs[at].3);
         let what = format!("{} {clients} clients, {}", kind.name(), connections.name(*clients));
-        let (rate, latency) = expected(*kind, *clients, *connections);
-        table.add(format!("{what}, per s"), figures.per_second, beside.map(|beside| beside.per_second), rate);
-        let ms = |figures: Figures| figures.p99.as_secs_f64() * 1e3;
-        table.add(format!("{what}, p99 ms"), ms(*figures), beside.map(ms), latency);
+        let (rate, p99) = if *connections == Connections::OneEach { ("", "") } else { aims(*kind, *clients) };
+        let mut line = |unit: &str, of: fn(Figures) -> f64, aim| {
+            table.add(format!("{what}, {unit}"), of(*figures), beside.map(of), aim);
+        };
+        line("per s", |figures| figures.per_second, rate);
+        line("p50 ms", |figures| figures.p50.as_secs_f64() * 1e3, "");
+        line("p99 ms", |figures| figures.p99.as_secs_f64() * 1e3, p99);
     }
     if let Some(written) = ours.written_per_byte {
         let beside = theirs.and_then(|theirs| theirs.written_per_byte);
@@ -325,16 +363,18 @@ fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>) {
     }
 }
 
-/// Rate and p99 against etcd's.
-fn expected(kind: Kind, clients: usize, connections: Connections) -> (&'static str, &'static str) {
-    match (kind, clients, connections) {
-        (_, _, Connections::OneEach) => ("", ""),
-        (Kind::Writes, 1, _) => (">= 1x", ""),
-        (Kind::Writes, 64, _) => (">= 2x", ""),
-        (Kind::Writes, 500, _) => (">= 3x, aim 6x", "<= 0.5x"),
-        (Kind::Writes, ..) => ("", ""),
-        (Kind::Reads, ..) => (">= 3x", ""),
+fn aims_beside_etcd(kind: Kind, clients: usize) -> (&'static str, &'static str) {
+    match (kind, clients) {
+        (Kind::Writes, 1) => (">= 1x", ""),
+        (Kind::Writes, 64) => (">= 3x", "< 1x"),
+        (Kind::Writes, 500) => (">= 6x", "<= 0.5x"),
+        (Kind::Writes, _) => ("", ""),
+        (Kind::Reads, _) => (">= 3x", ""),
     }
+}
+
+fn no_aims(_: Kind, _: usize) -> (&'static str, &'static str) {
+    ("", "")
 }
 
 async fn measure_uploads(table: &mut Table, cluster: &Cluster) {
