@@ -186,6 +186,8 @@ fn the_word_of_a_peer_that_forgot_is_none() {
         stage.hear(2, term, Message::Accepted { matched: end, durable: end, round, report });
     }
     stage.reports.insert(2, report);
+    // Member 2 answered first so far. The leader turns to member 3 with the next tick.
+    stage.tick();
     assert_eq!(upload(&mut stage, 10, 0, &[1, 2]), NOT_HELD, "what it told before may be lost as well");
     assert!(matches!(upload(&mut stage, 11, 0, &[1, 2, 3]), Some(Reply::Written(_))));
 }
