@@ -125,7 +125,7 @@ impl Node {
             leader.pace = Pace { older: leader.pace.newer, newer: commit.max(leader.noop), at: now };
         }
         // The open round may wait for a peer that has failed, while others were not asked.
-        let lacks_answers = leader.rounds.open_round().is_some() && leader.quick.skips_rounds();
+        let lacks_answers = leader.rounds.open_round().is_some() && leader.quick.rounds_skip_any_peer();
         leader.quick.tick(self.log.last().index, leader.rounds.latest());
         if now >= leader.heartbeat_due || lacks_answers {
             self.heartbeat();
@@ -267,10 +267,10 @@ impl Node {
     /// Sends the first messages of a round. They stand in for a heartbeat if they go to all peers.
     fn ask_round(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        if !leader.quick.skips_rounds() {
+        if !leader.quick.rounds_skip_any_peer() {
             return self.heartbeat();
         }
-        let is_due = |peer: &NodeId| !leader.quick.skips_round(*peer);
+        let is_due = |peer: &NodeId| !leader.quick.rounds_skip(*peer);
         let peers: Vec<NodeId> = leader.peers.keys().copied().filter(is_due).collect();
         for peer in peers {
             self.probe(peer);

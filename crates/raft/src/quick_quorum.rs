@@ -78,12 +78,12 @@ impl QuickQuorum {
     }
 
     /// Whether a new round leaves this peer out.
-    pub fn skips_round(&self, id: NodeId) -> bool {
+    pub fn rounds_skip(&self, id: NodeId) -> bool {
         self.rounds.late().contains(&id) && !self.readers.contains(&id)
     }
 
     /// Whether rounds may leave some peer out.
-    pub fn skips_rounds(&self) -> bool {
+    pub fn rounds_skip_any_peer(&self) -> bool {
         !self.rounds.late().is_empty()
     }
 }
