@@ -281,6 +281,7 @@ fn stories() -> Vec<Step> {
         "cluster::snapshots::a_follower_that_missed_a_cut_log_comes_back_by_a_snapshot_though_the_leader_dies_on_the_way",
         "cluster::suspects::a_log_that_lost_its_tail_makes_a_new_node_and_so_does_one_without_its_anchor",
         "cluster::mdns::two_clusters_form_beside_each_other_and_stay_apart",
+        "cluster::reads::",
         "cluster::released::",
         "keys::backup::one_moment_under_load_comes_back_whole_on_new_boards_though_the_leader_dies",
         "keys::damage::a_board_whose_tables_are_damaged_comes_back_by_itself_while_writes_go_on",

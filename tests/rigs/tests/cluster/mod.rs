@@ -13,6 +13,7 @@ mod mdns;
 mod membership;
 mod metrics;
 mod ports;
+mod reads;
 mod recovery;
 mod released;
 mod returning;

@@ -15,6 +15,7 @@
 //!   together;
 //! - a write without a reply by its deadline has an unknown outcome; a reply that comes later is dropped.
 
+mod early;
 mod reads;
 
 use std::{
@@ -118,6 +119,7 @@ impl Calls {
             })
         };
         Calls {
+            reads: Reads::new(&node),
             node,
             caller,
             requests: Some(requests),
@@ -128,7 +130,6 @@ impl Calls {
             reply_to,
             writes: BTreeMap::new(),
             writes_bytes: 0,
-            reads: Reads::default(),
             answers: VecDeque::new(),
             timer: Box::pin(sleep(SWEEP_PERIOD)),
             timer_runs: false,
@@ -208,14 +209,18 @@ impl Calls {
 
     /// Hands the engine what arrived together, with a single request for all reads.
     fn hand_over(&mut self, mut requests: Vec<Request>, reads: Vec<Read>) {
-        if !reads.is_empty() {
+        let asked = (!reads.is_empty()).then(|| {
             let (number, reply) = self.number();
             self.reads.ask(number, reads);
             requests.push(Request::Read { reply });
-        }
+            number
+        });
         if !requests.is_empty() {
             let member = self.node.member().expect("only a member takes calls");
             member.engine.inbox().requests(requests);
+        }
+        if let Some(number) = asked {
+            self.reads.look_early(number, &self.node);
         }
     }
 
@@ -228,7 +233,7 @@ impl Calls {
                     self.answer_write(&write, answer);
                 }
                 None => match reply {
-                    Reply::ReadNow => self.reads.confirmed(number),
+                    Reply::ReadNow => self.reads.confirmed(number, &self.node),
                     Reply::NotExecuted(failure) => {
                         self.reads.refused(number, failure);
                         self.timer_runs = false;

@@ -3,20 +3,27 @@
 //! Lookups run on threads that may wait for the disk. Each lookup takes many keys, and several run at a time,
 //! because an SD card answers several requests in hardly more time than one. Reads that are confirmed while
 //! the maximum number of lookups is running go into the next one together: the busier the stream, the fewer
-//! switches to another thread.
+//! switches to another thread. A read that is alone on its stream may be looked up [early](super::early).
 
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,
+    pin::Pin,
     task::{Context, Poll},
 };
 
 use proto::v1::{CallResponse, call_response::Answer};
-use replica::{Failure, Key, state};
+use replica::{
+    Failure, Key,
+    state::{self, Record},
+};
 use storage::StateStore;
 use tokio::{task::JoinSet, time::Instant};
 
-use super::failed;
+use super::{
+    early::{Early, Lookup},
+    failed,
+};
 use crate::{
     Node,
     metrics::Counts,
@@ -42,7 +49,6 @@ pub struct Read {
     pub refusal: Option<Failure>,
 }
 
-#[derive(Default)]
 pub struct Reads {
     /// Reads that wait for their read index, by the number of the request for it.
     asked: BTreeMap<u64, Vec<Read>>,
@@ -51,6 +57,9 @@ pub struct Reads {
     /// Reads for which the state here holds everything that they must see.
     confirmed: Vec<Read>,
     looks: JoinSet<Looked>,
+    early: Early,
+    /// A confirmed read whose early lookup counts.
+    ahead: Option<(Read, Lookup)>,
     /// The number of reads without an answer.
     count: usize,
 }
@@ -62,6 +71,18 @@ struct Looked {
 }
 
 impl Reads {
+    pub fn new(node: &Node) -> Reads {
+        Reads {
+            asked: BTreeMap::new(),
+            refused: Vec::new(),
+            confirmed: Vec::new(),
+            looks: JoinSet::new(),
+            early: Early::new(node.changes.through()),
+            ahead: None,
+            count: 0,
+        }
+    }
+
     pub fn len(&self) -> usize {
         self.count
     }
@@ -72,8 +93,24 @@ impl Reads {
         self.asked.insert(number, reads);
     }
 
-    pub fn confirmed(&mut self, number: u64) {
-        self.confirmed.extend(self.asked.remove(&number).into_iter().flatten());
+    /// Uses the time in which this request for a read index is under way, if it is for the only read.
+    pub fn look_early(&mut self, number: u64, node: &Node) {
+        if self.count == 1
+            && let Some([read @ Read { refusal: None, .. }]) = self.asked.get(&number).map(Vec::as_slice)
+        {
+            self.early.begin(number, &read.key, node.changes.through(), node.state.get());
+        }
+    }
+
+    pub fn confirmed(&mut self, number: u64, node: &Node) {
+        let mut reads = self.asked.remove(&number).unwrap_or_default();
+        if !reads.is_empty()
+            && let Some(lookup) = self.early.take(number, || node.changes.through())
+        {
+            let other = self.ahead.replace((reads.remove(0), lookup));
+            assert!(other.is_none() && reads.is_empty(), "only a single read is looked up early");
+        }
+        self.confirmed.append(&mut reads);
     }
 
     pub fn refused(&mut self, number: u64, failure: Failure) {
@@ -93,6 +130,7 @@ impl Reads {
 
     /// Looks up the confirmed reads and answers them.
     pub fn look(&mut self, cx: &mut Context<'_>, node: &Node, answers: &mut VecDeque<CallResponse>) {
+        self.answer_ahead(cx, &node.counts, answers);
         loop {
             while self.looks.len() < LOOKS_MAX && !self.confirmed.is_empty() {
                 let keys = self.confirmed.len().min(LOOK_MAX_KEYS);
@@ -105,6 +143,19 @@ impl Reads {
             self.count -= looked.answers.len();
             answers.extend(looked.answers);
             self.confirmed.extend(looked.left);
+        }
+    }
+
+    fn answer_ahead(&mut self, cx: &mut Context<'_>, counts: &Counts, answers: &mut VecDeque<CallResponse>) {
+        let Some((read, mut lookup)) = self.ahead.take() else { return };
+        match Pin::new(&mut lookup).poll(cx) {
+            Poll::Ready(Ok(found)) => {
+                self.count -= 1;
+                answers.push_back(answer(&read, found, counts));
+            }
+            // The runtime is shutting down, which ends this stream too.
+            Poll::Ready(Err(_)) => {}
+            Poll::Pending => self.ahead = Some((read, lookup)),
         }
     }
 
@@ -129,16 +180,21 @@ fn look_up(store: &dyn StateStore, counts: &Counts, reads: Vec<Read>) -> Looked 
     while bytes < LOOK_MAX_BYTES
         && let Some(read) = reads.next()
     {
-        let answer = match state::get(store, &read.key) {
-            Ok(record) => {
-                let found = messages::found(record);
-                bytes += found.value.len();
-                counts.reads.add(read.begun.elapsed());
-                CallResponse { tag: read.tag, answer: Some(Answer::Get(found)) }
-            }
-            Err(error) => failed(read.tag, &unreadable(&error)),
-        };
+        let answer = answer(&read, state::get(store, &read.key), counts);
+        if let Some(Answer::Get(found)) = &answer.answer {
+            bytes += found.value.len();
+        }
         answers.push(answer);
     }
     Looked { answers, left: reads.collect() }
+}
+
+fn answer(read: &Read, found: Result<Option<Record>, replica::Error>, counts: &Counts) -> CallResponse {
+    match found {
+        Ok(record) => {
+            counts.reads.add(read.begun.elapsed());
+            CallResponse { tag: read.tag, answer: Some(Answer::Get(messages::found(record))) }
+        }
+        Err(error) => failed(read.tag, &unreadable(&error)),
+    }
 }
