@@ -225,3 +225,16 @@ fn one_who_applies_reads_a_session_once() {
     store.write(vec![Write::Delete(session)], log[0].id).unwrap();
     assert_eq!(applier.apply(&log[1..]).unwrap().outcomes[0].1, first);
 }
+
+/// The same holds for the state hash and the counters.
+#[test]
+fn one_who_applies_reads_the_tally_once() {
+    let log = entries(1, &[stamped(7, 0, 1, put("a", "x")), stamped(7, 0, 2, put("b", "y"))]);
+    let expected = state::apply_by(&RULES, &MemState::new(), &log).unwrap().hash;
+    let store = MemState::new();
+    let mut applier = Applier::new(RULES, Arc::new(store.clone()));
+    applier.apply(&log[..1]).unwrap();
+    assert!(store.get(b"mtally").unwrap().is_some());
+    store.write(vec![Write::Delete(b"mtally".to_vec())], log[0].id).unwrap();
+    assert_eq!(applier.apply(&log[1..]).unwrap().hash, expected);
+}

@@ -2,7 +2,7 @@
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
-    About, Command, Condition, Etag, Key, Operation, Stamp, Value, WallTime,
+    About, Command, Condition, Etag, Key, LEVEL, Operation, Stamp, Value, WallTime,
     state::{
         self, AccessChange, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock, LockChange, Rules,
         Transaction, TransactionWrite, UploadChange, WhenFull,
@@ -167,7 +167,7 @@ fn one_of_few(choice: u8) -> Key {
 fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut Script<'_>) -> Operation {
     let (at, about) = (WallTime::default(), About::default());
     match kind % 12 {
-        0 => Operation::Level(script.below(2) as u32),
+        0 => Operation::Level(script.below(u64::from(LEVEL) + 1) as u32),
         1 => Operation::Clock { at: script.near(9) },
         2 => Operation::Bucket(BucketChange::Make { name: bucket(script), at }),
         3 => Operation::Bucket(BucketChange::Remove { name: bucket(script) }),
@@ -271,4 +271,25 @@ fn transaction(key: Key, index: u64, script: &mut Script<'_>) -> Operation {
 
 fn bucket(script: &mut Script<'_>) -> String {
     char::from(b'a' + script.below(3) as u8).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Some records exist only at the newest level, and few random inputs begin by raising it.
+    #[test]
+    fn random_entries_at_the_newest_level_keep_the_promises() {
+        let empty_state = [0, 0, 0];
+        let raise_level = [ENTRIES_MAX as u8 - 1, 3, 0, 2, LEVEL_1, LEVEL as u8, 0];
+        let first = entries(LogId::ZERO, &mut Script::new(&raise_level)).remove(0);
+        let raised: Command = Command { session: None, operation: Operation::Level(LEVEL) };
+        assert_eq!(first.payload, Payload::Command(raised.encode().into()));
+
+        for seed in 0..20_000_u32 {
+            let mut random = [0; 256];
+            blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut random);
+            state_records(&[&empty_state[..], &raise_level, &random].concat());
+        }
+    }
 }
