@@ -15,6 +15,7 @@
 //!   together;
 //! - a write without a reply by its deadline has an unknown outcome; a reply that comes later is dropped.
 
+mod alarm;
 mod early;
 mod reads;
 
@@ -31,13 +32,16 @@ use proto::v1::{CallRequest, CallResponse, Reason, call_request::Call, call_resp
 use replica::{Command, Reply, WallTime, state::Outcome};
 use tokio::{
     sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
-    time::{Instant, Sleep, sleep},
+    time::{Instant, sleep},
 };
 use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 use trust::Role;
 
-use self::reads::{Read, Reads};
+use self::{
+    alarm::Alarm,
+    reads::{Read, Reads},
+};
 use super::{
     failure::{detail, refused, rejected, session_expired},
     messages,
@@ -79,8 +83,7 @@ pub struct Calls {
     writes_bytes: usize,
     reads: Reads,
     answers: VecDeque<CallResponse>,
-    timer: Pin<Box<Sleep>>,
-    timer_runs: bool,
+    alarm: Alarm,
     /// Ready when a stopping node no longer reads calls.
     farewell: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
@@ -131,8 +134,7 @@ impl Calls {
             writes: BTreeMap::new(),
             writes_bytes: 0,
             answers: VecDeque::new(),
-            timer: Box::pin(sleep(SWEEP_PERIOD)),
-            timer_runs: false,
+            alarm: Alarm::new(),
             farewell,
         }
     }
@@ -234,10 +236,7 @@ impl Calls {
                 }
                 None => match reply {
                     Reply::ReadNow => self.reads.confirmed(number, &self.node),
-                    Reply::NotExecuted(failure) => {
-                        self.reads.refused(number, failure);
-                        self.timer_runs = false;
-                    }
+                    Reply::NotExecuted(failure) => self.reads.refused(number, failure),
                     // A reply to a write whose deadline has passed.
                     _ => {}
                 },
@@ -251,19 +250,17 @@ impl Calls {
         self.answers.push_back(CallResponse { tag: write.tag, answer: Some(answer) });
     }
 
-    /// Ends calls whose deadline has passed and repeats refused reads. The timer runs only while calls are
+    /// Ends calls whose deadline has passed and repeats refused reads. The alarm is set only while calls are
     /// under way.
     fn pass_time(&mut self, cx: &mut Context<'_>) {
-        if self.timer_runs && self.timer.as_mut().poll(cx).is_ready() {
-            self.timer_runs = false;
+        if self.alarm.has_rung(cx) {
             self.expire(Instant::now());
             let again = self.reads.take_refused();
             self.hand_over(Vec::new(), again);
         }
-        if !self.timer_runs && self.under_way() > 0 {
+        if self.under_way() > 0 {
             let pause = if self.reads.has_refused() { READ_RETRY_PAUSE } else { SWEEP_PERIOD };
-            self.timer.as_mut().reset(Instant::now() + pause);
-            self.timer_runs = self.timer.as_mut().poll(cx).is_pending();
+            self.alarm.ring_within(pause, cx);
         }
     }
 

@@ -1,0 +1,64 @@
+//! The one timer of a stream.
+//!
+//! Invariant: an alarm that is set can be brought forward, but never put off. Otherwise a steady flow of refused
+//! reads would keep it from ringing, and no call would meet its deadline.
+
+use std::{pin::Pin, task::Context, time::Duration};
+
+use tokio::time::{Instant, Sleep, sleep};
+
+pub struct Alarm {
+    timer: Pin<Box<Sleep>>,
+    is_set: bool,
+}
+
+impl Alarm {
+    pub fn new() -> Alarm {
+        Alarm { timer: Box::pin(sleep(Duration::ZERO)), is_set: false }
+    }
+
+    /// Wakes the task after this time at the latest.
+    pub fn ring_within(&mut self, time: Duration, cx: &mut Context<'_>) {
+        let latest = Instant::now() + time;
+        if !self.is_set || latest < self.timer.deadline() {
+            self.timer.as_mut().reset(latest);
+            self.is_set = true;
+            if self.timer.as_mut().poll(cx).is_ready() {
+                cx.waker().wake_by_ref();
+            }
+        }
+    }
+
+    /// True once each time that it rings.
+    pub fn has_rung(&mut self, cx: &mut Context<'_>) -> bool {
+        let has_rung = self.is_set && self.timer.as_mut().poll(cx).is_ready();
+        self.is_set &= !has_rung;
+        has_rung
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    const SOON: Duration = Duration::from_millis(200);
+    const PATIENCE: Duration = Duration::from_secs(10);
+
+    #[tokio::test]
+    async fn it_is_brought_forward_and_rings_once_however_often_it_is_set() {
+        let mut cx = Context::from_waker(Waker::noop());
+        let mut alarm = Alarm::new();
+        assert!(!alarm.has_rung(&mut cx), "it is not set");
+        let begun = Instant::now();
+        alarm.ring_within(2 * PATIENCE, &mut cx);
+        while !alarm.has_rung(&mut cx) {
+            assert!(begun.elapsed() < PATIENCE, "it is put off again and again");
+            alarm.ring_within(SOON, &mut cx);
+            sleep(Duration::from_millis(1)).await;
+        }
+        assert!(begun.elapsed() >= SOON);
+        assert!(!alarm.has_rung(&mut cx));
+    }
+}
