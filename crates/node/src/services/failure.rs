@@ -78,7 +78,7 @@ pub fn refused(node: &Node, failure: Failure) -> Status {
         Failure::NoRoom => not_executed(
             Reason::NoRoom,
             "the leader or a quorum of nodes is short of disk space (`rusty-kv status` shows which); delete \
-             data or free space there",
+             data or free space there. If none is, a quorum has not reported its space yet; try again",
         ),
         Failure::Overwritten => {
             not_executed(Reason::LeaderChanged, "the leader changed and the write was dropped; try again")
