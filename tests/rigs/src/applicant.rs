@@ -38,6 +38,8 @@ pub fn invented_board(node_id: u64, cluster_name: &str) -> Identity {
         cluster_name: cluster_name.into(),
         name: "board".into(),
         port: 1,
+        // Otherwise it would be refused as too old as soon as the cluster has raised its level.
+        feature_level: u32::MAX,
         ..Default::default()
     }
 }

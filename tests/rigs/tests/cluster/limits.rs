@@ -28,6 +28,7 @@ use tonic::Code;
 const KIB: usize = 1 << 10;
 const HEADER_LIST_BYTES: usize = 16 * KIB;
 const FRAME_BYTES: usize = 16 * KIB;
+const FRAME_MAX_BYTES: usize = 64 * KIB;
 const RESETS: u32 = 20;
 const ERROR_RESETS: u32 = 128;
 const STREAM_WINDOW_BYTES: usize = 256 * KIB;
@@ -152,12 +153,12 @@ async fn what_http_carries_is_bounded() {
     assert!(again.is_ok(), "{again:?}");
 
     // The size of a frame.
-    frames.send(&[frame(DATA, 0, after, &[0; FRAME_BYTES])]).await.unwrap();
+    frames.send(&[frame(DATA, 0, after, &[0; FRAME_MAX_BYTES])]).await.unwrap();
     frames.send(&[frame(PING, 0, 0, b"12345678")]).await.unwrap();
     assert!(
         frames.next_of(&[PING, GOAWAY]).await.is_some_and(|frame| frame.kind == PING && frame.flags == ACK)
     );
-    frames.send(&[frame(DATA, 0, after, &[0; FRAME_BYTES + 1])]).await.unwrap();
+    frames.send(&[frame(DATA, 0, after, &[0; FRAME_MAX_BYTES + 1])]).await.unwrap();
     assert_eq!(frames.next_of(&[GOAWAY]).await.unwrap().reason(), FRAME_SIZE_ERROR);
 
     // Streams that are opened and cancelled at once.

@@ -19,6 +19,8 @@ const MIB: usize = 1 << 20;
 const CONNECTIONS: usize = 8;
 const CONNECTION_S: u64 = 5;
 const HEAD_BYTES: usize = 8 << 10;
+/// Absent until the node has seen its disk fill for a while.
+const FORECAST: &str = "rusty_kv_disk_full_seconds";
 const PROMTOOL_MISSING: &str = "promtool is not there: the stage could not fetch Debian's package prometheus";
 
 /// A node and its port for metrics.
@@ -133,13 +135,30 @@ async fn figures_follow_what_happens() {
         (after.has("rusty_kv_is_leader"), after.has("rusty_kv_voters"), after.has("rusty_kv_blobs_missing")),
         (1.0, 3.0, 0.0)
     );
-    let page: BTreeSet<String> = page_names().collect();
-    assert_eq!(
-        after.families(),
-        page,
-        "a leader of a closed cluster tells everything that the page promises, and no more"
-    );
-    lint(&after.body);
+
+    // Some figures exist only with a bucket that has rules, and after a backup.
+    eventually(
+        20,
+        "buckets are known",
+        async || cluster.command(&["bucket", "create", "door"]),
+        |made| made.status.success(),
+    )
+    .await;
+    cluster.told(&["bucket", "set", "door", "--keep", "30d"], 0);
+    cluster.told(&["backup", &cluster.path().join("backup").to_string_lossy()], 0);
+    let but_forecast = |mut families: BTreeSet<String>| {
+        families.remove(FORECAST);
+        families
+    };
+    let page = but_forecast(page_names().collect());
+    let all = eventually(
+        20,
+        "a leader of a closed cluster tells everything that the page promises, and no more",
+        || watched[leader].figures(),
+        |answer| but_forecast(answer.families()) == page,
+    )
+    .await;
+    lint(&all.body);
 
     let heir = &watched[cluster.followers(leader)[0]];
     let changes = heir.figures().await.has("rusty_kv_leader_changes_total");
