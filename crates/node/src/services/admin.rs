@@ -497,10 +497,9 @@ fn why_not_add(now: &EngineStatus, node: &Node, gets_on: impl Fn(NodeId) -> bool
         let names: Vec<String> =
             down.iter().map(|id| node.book.name_of(*id).unwrap_or_else(|| id.to_string())).collect();
         format!(
-            "with one voter more, the cluster would stop if that one failed, for some voters are off, or \
-             their disks take nothing: {}; put \
-             the new one in the place of such a voter (`rusty-kv member replace OLD NEW`), or start that \
-             voter first",
+            "the cluster would stop if the new voter failed, because these voters are off or cannot write to \
+             their disks: {}; until they are back or replaced, a node can join only as a learner \
+             (`rusty-kv member add --learner`)",
             names.join(", ")
         )
     })
