@@ -7,7 +7,7 @@
 //!   removed.
 //! - Traffic stays on loopback, or in networks that a test creates for itself. Ports are taken from below the
 //!   range that the system uses for outgoing connections, so that the port of a killed node is still free
-//!   when the node is restarted.
+//!   when the node is restarted. A story that needs certain ports runs [`with_fixed_ports`].
 //! - The user's settings and directories are neither read nor changed.
 //!
 //! An ordinary `cargo test` ignores the tests of this crate. The stages of `cargo xtask test` build the
@@ -61,7 +61,7 @@ pub use memory::Memory;
 pub use node::{Node, Stop, blob_file};
 pub use noise::Noise;
 pub use pass::Pass;
-pub use ports::free_ports;
+pub use ports::{free_ports, network_reserving, with_fixed_ports};
 pub use raw::call_raw;
 pub use scratch::Scratch;
 pub use service_manager::ServiceManager;

@@ -1,7 +1,11 @@
 //! Free TCP ports on loopback.
 
+use std::io;
 use std::net::TcpListener;
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU16, Ordering};
+
+use crate::lan::Namespace;
 
 /// The ports are below 32768, where Linux begins to assign ports to outgoing connections. Such a connection
 /// could otherwise use a node's port just when the node restarts.
@@ -24,4 +28,25 @@ pub fn free_port() -> u16 {
         }
     }
     panic!("no free port on loopback");
+}
+
+/// Runs a story whose nodes cannot choose their ports, in a network where nothing else takes them. On the
+/// machine's own network, an outgoing connection may have such a port, and keeps it for a minute after its end.
+/// The story runs there only if the machine allows no other network.
+pub fn with_fixed_ports(ports: RangeInclusive<u16>, story: impl FnOnce() + Send) {
+    match network_reserving(ports) {
+        Ok(network) => network.run(story),
+        Err(error) => {
+            println!("this story shares its ports with the whole machine: {error}");
+            story();
+        }
+    }
+}
+
+/// A new network with only loopback, in which no outgoing connection gets one of these ports. Needs root.
+pub fn network_reserving(ports: RangeInclusive<u16>) -> io::Result<Namespace> {
+    let network = Namespace::new()?;
+    let reserved = format!("{}-{}", ports.start(), ports.end());
+    network.run(|| std::fs::write("/proc/sys/net/ipv4/ip_local_reserved_ports", reserved))?;
+    Ok(network)
 }

@@ -4,7 +4,7 @@
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use rigs::{Cluster, ServiceManager, Way, eventually, free_ports};
+use rigs::{Cluster, ServiceManager, Way, eventually, free_ports, network_reserving, skip};
 
 const WATCHDOG: Duration = Duration::from_secs(30);
 /// The node informs the service manager after two seconds.
@@ -61,4 +61,24 @@ async fn a_node_waits_for_its_ports_and_asks_the_service_manager_for_time() {
     let warnings = cluster.nodes[0].log_text().matches("cannot listen for those who ask for metrics").count();
     assert_eq!(warnings, 1, "it says so once");
     cluster.assert_no_panics();
+}
+
+/// The stories whose nodes cannot choose their ports rely on this.
+#[test]
+#[ignore = "needs root"]
+fn no_connection_takes_a_reserved_port() {
+    // Nearly all ports that Linux gives to outgoing connections.
+    let reserved = 32_768..=60_000;
+    let network = match network_reserving(reserved.clone()) {
+        Ok(network) => network,
+        Err(error) => return skip(&format!("reserving ports needs a network namespace: {error}")),
+    };
+    network.run(|| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        for _ in 0..50 {
+            let connection = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+            let port = connection.local_addr().unwrap().port();
+            assert!(!reserved.contains(&port), "a connection took port {port}");
+        }
+    });
 }

@@ -1,20 +1,35 @@
 //! Data of a released version can be opened completely, whether the cluster was stopped, killed or closed.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rigs::{Node, Scratch, client, client_ok, skip};
+use rigs::{Node, Scratch, client, client_ok, skip, with_fixed_ports};
 use serde_json::Value;
 
 const RELEASE: &str = "5be94bf";
 /// The fields that `list -o json` printed for each key when the data was made. Later versions may add more.
 const FIELDS: [&str; 5] = ["key", "create_revision", "modify_revision", "size", "hash"];
 const PICTURE: &str = "photos/astronaut.png";
+/// The ports that are stored in the data.
+const PORTS: RangeInclusive<u16> = 42_051..=42_073;
+/// Longer than a node waits for its port, for machines on which the ports cannot be reserved.
+const FORM_LIMIT: &str = "120s";
 
 #[test]
 #[ignore = "runs the cluster"]
 fn open_clusters_of_a_released_version_come_back_whole() {
+    with_fixed_ports(PORTS, open_clusters);
+}
+
+#[test]
+#[ignore = "runs the cluster"]
+fn a_closed_cluster_of_a_released_version_knows_its_members_and_its_old_login() {
+    with_fixed_ports(PORTS, closed_cluster);
+}
+
+fn open_clusters() {
     let Some(scratch) = unpacked("released-open") else { return };
     let picture = fs::read(tests().join("photo/astronaut.png")).unwrap();
     for (set, first_port) in [("open", 42_051), ("killed", 42_071)] {
@@ -23,16 +38,14 @@ fn open_clusters_of_a_released_version_come_back_whole() {
         for node in &nodes {
             let told =
                 |args: &[&str]| client_ok(scratch.path(), &[&["--addr", &node.address()], args].concat());
-            told(&["wait", "--healthy", "--timeout", "60s"]);
+            told(&["wait", "--healthy", "--timeout", FORM_LIMIT]);
             assert_eq!(listing(&told(&["list", "-o", "json"])), listed, "{set}, {}", node.name);
             assert!(told(&["get", PICTURE]) == picture, "{set}, {}: other bytes", node.name);
         }
     }
 }
 
-#[test]
-#[ignore = "runs the cluster"]
-fn a_closed_cluster_of_a_released_version_knows_its_members_and_its_old_login() {
+fn closed_cluster() {
     let Some(scratch) = unpacked("released-closed") else { return };
     let logins = scratch.path().join(".config/rusty-kv/logins");
     fs::create_dir_all(logins.parent().unwrap()).unwrap();
@@ -41,7 +54,7 @@ fn a_closed_cluster_of_a_released_version_knows_its_members_and_its_old_login() 
     for node in &nodes {
         // The login may only read keys that begin with "cam/".
         let told = |args: &[&str]| {
-            client(scratch.path(), &[&["--addr", &node.address(), "--timeout", "60s"], args].concat())
+            client(scratch.path(), &[&["--addr", &node.address(), "--timeout", FORM_LIMIT], args].concat())
         };
         let value = told(&["get", "cam/1"]);
         assert_eq!(String::from_utf8_lossy(&value.stdout).trim(), "one", "{}: {value:?}", node.name);
@@ -74,8 +87,7 @@ fn unpacked(test: &str) -> Option<Scratch> {
     }
 }
 
-/// Starts nodes on the ports that are stored in their data. The system may assign these ports to outgoing
-/// connections; a node waits until its port is free.
+/// Starts nodes on the ports that are stored in their data.
 fn start(scratch: &Scratch, set: &str, names: &[&str], first_port: u16, args: &[&str]) -> Vec<Node> {
     let ports = first_port..;
     let start = |(name, port): (&&str, u16)| {

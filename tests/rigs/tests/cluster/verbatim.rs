@@ -1,7 +1,7 @@
 //! Runs exactly the commands that the README gives to a new user: three nodes with a list of peers in one
 //! working directory, a key, a picture, and a restart.
 
-use rigs::{Node, Scratch, client, client_ok, eventually, free_ports};
+use rigs::{Node, Scratch, client, client_ok, eventually, free_ports, with_fixed_ports};
 use rustix::process::Signal;
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -10,37 +10,39 @@ use tokio::net::TcpSocket;
 
 const PORTS: [u16; 3] = [50051, 50052, 50053];
 const STOP_LIMIT: Duration = Duration::from_secs(15);
-/// The system may assign these ports to outgoing connections. A closed connection can keep its port for
-/// another minute, and a node waits for that.
+/// Longer than a node waits for its port, for machines on which the ports cannot be reserved.
 const FORM_LIMIT: Duration = Duration::from_secs(120);
 
 #[test]
 #[ignore = "runs the cluster"]
 fn a_picture_survives_ctrl_c_on_every_node() {
-    story("ctrl-c", |node| {
+    let ctrl_c = |node: &mut Node| {
         let stop = node.stop(Signal::INT);
         assert!(stop.status.success(), "{}: {}", node.name, stop.status);
         assert!(stop.took < STOP_LIMIT, "{} took {:?} to stop", node.name, stop.took);
-    });
+    };
+    with_the_readmes_ports(|| story("ctrl-c", ctrl_c));
 }
 
 #[test]
 #[ignore = "runs the cluster"]
 fn a_picture_survives_sigkill_on_every_node() {
-    story("sigkill", Node::kill);
+    with_the_readmes_ports(|| story("sigkill", Node::kill));
 }
 
 #[test]
 #[ignore = "runs the cluster"]
 fn sigterm_stops_a_node_like_ctrl_c() {
-    let scratch = Scratch::new("verbatim-sigterm");
-    let mut nodes = start(&scratch);
-    wait_until_it_serves(&scratch);
-    for node in &mut nodes {
-        let stop = node.stop(Signal::TERM);
-        assert!(stop.status.success() && stop.took < STOP_LIMIT, "{}: {stop:?}", node.name);
-        node.assert_no_panic();
-    }
+    with_the_readmes_ports(|| {
+        let scratch = Scratch::new("verbatim-sigterm");
+        let mut nodes = start(&scratch);
+        wait_until_it_serves(&scratch);
+        for node in &mut nodes {
+            let stop = node.stop(Signal::TERM);
+            assert!(stop.status.success() && stop.took < STOP_LIMIT, "{}: {stop:?}", node.name);
+            node.assert_no_panic();
+        }
+    });
 }
 
 /// Any program on the board may have opened the connection while the node was down.
@@ -62,6 +64,10 @@ async fn a_port_that_a_connection_has_taken_is_waited_for() {
     drop(outgoing);
     eventually(10, "the node listens", async || node.kv().status().await.is_ok(), |up| *up).await;
     assert!(node.stop(Signal::TERM).status.success());
+}
+
+fn with_the_readmes_ports(story: impl FnOnce() + Send) {
+    with_fixed_ports(PORTS[0]..=PORTS[2], story);
 }
 
 fn story(test: &str, end: impl Fn(&mut Node)) {
