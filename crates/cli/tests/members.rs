@@ -242,6 +242,8 @@ fn a_board_that_was_removed_is_told_to_be_wiped_and_leaves_its_name_to_the_new_o
     let text = String::from_utf8(stdout).unwrap();
     assert!(text.contains("outside: pi4 (3333000000000001) at : was removed\npending"), "{text}");
     assert_eq!(text.matches("member add").count(), 1, "{text}");
+    let status = String::from_utf8(user.run(&["--addr", &leader.addr, "status"]).stdout).unwrap();
+    assert!(status.contains("outside: pi4 (33330000) at : was removed\npending"), "{status}");
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "add", "3333000000000001"]), 5);
     assert!(
         stderr.contains("was removed from this cluster") && stderr.contains("wipe its board"),
@@ -264,8 +266,8 @@ fn a_new_node_on_a_dead_voters_board_is_offered_its_place() {
     list(&["rusty-kv member add 44440000"]);
     with_member(&leader, |members| members[1].last_contact_ms = Some(60_000));
     list(&[
-        "rusty-kv member add 44440000",
-        "or, if it takes the place of pi2: rusty-kv member replace 22220000 44440000",
+        "to give it the place of pi2: rusty-kv member replace 22220000 44440000",
+        "or, to have one voter more once pi2 is back: rusty-kv member add 44440000",
     ]);
     leader.state.identity.lock().unwrap().pending[0].earlier_id = PI3;
     list(&["rusty-kv member replace 33330000 44440000"]);
@@ -274,6 +276,19 @@ fn a_new_node_on_a_dead_voters_board_is_offered_its_place() {
     (identity.pending[0].earlier_id, identity.pending[0].name) = (0, "pi2".into());
     drop(identity);
     list(&["rusty-kv member replace 22220000 44440000"]);
+}
+
+#[test]
+fn an_unknown_name_is_answered_with_all_nodes() {
+    let (user, leader) = (User::new("unknown"), leader());
+    for names in [["pi9", "pi4"], ["pi2", "pi9"]] {
+        let (_, stderr) =
+            expect(user.run(&[&["--addr", &leader.addr, "member", "replace"][..], &names].concat()), 1);
+        assert!(
+            stderr.contains("pi4 (44440000, pending)") && stderr.contains("pi3 (33330000, voter)"),
+            "{stderr}"
+        );
+    }
 }
 
 #[test]

@@ -89,7 +89,7 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
         Some(new) => Some(new),
         None => meant(&args.new, &voters)?,
     };
-    let Some(new) = new else { return Ok(nobody(console, &args.new, &outside)) };
+    let Some(new) = new else { return Ok(nobody(console, &args.new, &work.everybody())) };
     refuse_removed(&new)?;
     let votes = voters.contains(&new);
     let Some(old) = meant(&args.old, &voters)? else {
@@ -102,7 +102,7 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
                 .because(Reason::NotAMember));
         }
         if !votes || !named::is_full_id(&args.old) {
-            return Ok(nobody(console, &args.old, &voters));
+            return Ok(nobody(console, &args.old, &work.everybody()));
         }
         let state = format!("is a voter, and {} is not", args.old);
         return work.carry_out("replace", new.node_id, None, Goal::Voter(new.node_id), state).await;
@@ -239,7 +239,7 @@ impl<'a> Work<'a> {
         Ok(Work { client, console, view, waits: !patience.no_wait, deadline, time })
     }
 
-    /// All nodes that may be added: those outside the cluster, and those that are members already.
+    /// All nodes that can be named: those outside the cluster, and those that are members already.
     fn everybody(&self) -> Vec<Candidate> {
         [named::pending(&self.view), named::members(&self.view)].concat()
     }

@@ -65,8 +65,7 @@ fn report(view: &ClusterView) -> String {
     for node in &view.pending {
         let (name, address, why) =
             (name_or_id(&node.name, node.node_id), clean(&node.address), clean(&node.why));
-        let state = if node.removed { "outside" } else { "pending" };
-        text += &format!("{state}: {name} ({}) at {address}: {why}\n", id(node.node_id));
+        text += &format!("{}: {name} ({}) at {address}: {why}\n", state_of(node), id(node.node_id));
         text += &to_type(node, view, id);
     }
     text
@@ -85,19 +84,23 @@ fn to_type(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> String) -
     if let Some(old) = node.earlier {
         return format!("  rusty-kv member replace {} {new}\n", id(old));
     }
-    let add = format!("  rusty-kv member add {new}\n");
+    let add = format!("rusty-kv member add {new}\n");
     let dead: Vec<&MemberView> = view.voters().filter(|voter| voter.is_silent()).collect();
-    match dead[..] {
-        [] => add,
-        [one] => {
-            add + &format!(
-                "  or, if it takes the place of {}: rusty-kv member replace {} {new}\n",
-                clean(&one.label),
-                id(one.node_id)
-            )
-        }
-        _ => add + &format!("  or, if it takes a dead member's place: rusty-kv member replace OLD {new}\n"),
-    }
+    // A small cluster refuses a further voter while one is off, so replacing comes first.
+    let (whose, old, when) = match dead[..] {
+        [] => return format!("  {add}"),
+        [one] => (clean(&one.label), id(one.node_id), format!("{} is back", clean(&one.label))),
+        _ => ("a dead voter".into(), "OLD".into(), "all are back".into()),
+    };
+    format!(
+        "  to give it the place of {whose}: rusty-kv member replace {old} {new}\n  \
+         or, to have one voter more once {when}: {add}"
+    )
+}
+
+/// What a node that is no member is called. One that was removed does not wait for anything.
+pub fn state_of(node: &PendingView) -> &'static str {
+    if node.removed { "outside" } else { "pending" }
 }
 
 fn row(member: &MemberView, id: String, leader_id: Option<u64>) -> [String; 7] {

@@ -2,6 +2,7 @@
 
 use crate::{
     args::Status,
+    commands::member_list::state_of,
     exit::Exit,
     json_output,
     judge::goal::{becomes, catching_up},
@@ -74,7 +75,8 @@ fn details(view: &ClusterView) -> String {
     }
     for node in &view.pending {
         text += &format!(
-            "pending: {} ({}) at {}: {}\n",
+            "{}: {} ({}) at {}: {}\n",
+            state_of(node),
             name_or_id(&node.name, node.node_id),
             short_id(node.node_id),
             clean(&node.address),
