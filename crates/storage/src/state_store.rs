@@ -79,6 +79,12 @@ pub trait StateStore: Send + Sync + 'static {
         false
     }
 
+    /// The bytes that deleted values take and that no new values have made up for, if the disk has so much free
+    /// space that they may stay for a while. Cheap, too.
+    fn room_that_can_wait(&self, _room: &RoomReport) -> Option<u64> {
+        None
+    }
+
     /// Gives their room back to the disk. It may take minutes, in which others can use the state.
     fn give_room_back(&self, _room: &RoomReport) -> Result<(), Error> {
         Ok(())

@@ -1,5 +1,8 @@
 //! Gives the room of small values back that were deleted. The tables of the state have them or refer to them
 //! until they are merged, and RocksDB merges them by itself only when enough new ones have come.
+//!
+//! A merge writes all tables anew. Deleting a large folder would bring about one merge after the other, so a merge
+//! waits for the end of the deletions, unless the disk is short of room.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,28 +11,95 @@ use tokio::{task::spawn_blocking, time::sleep};
 use crate::Node;
 
 const PERIOD_S: u64 = 1;
+/// Deletions count as ended after this time without one.
+const QUIET_S: u64 = 3;
+/// A merge begins after this time even if the deletions go on.
+const WAIT_MAX_S: u64 = 60;
 
 /// Merges tables of the state when that is worth the writing. Runs as long as the node.
 pub async fn merge_tables(node: Arc<Node>) {
+    let mut timing = Timing::default();
     while !node.is_stopping() {
         sleep(Duration::from_secs(PERIOD_S)).await;
         let (state, room) = (node.state.get(), *node.disk.room.borrow());
         let merged = spawn_blocking(move || {
-            if !state.owes_room(&room) {
-                return Ok(None);
+            if !timing.is_time(state.owes_room(&room), state.room_that_can_wait(&room)) {
+                return Ok((timing, None));
             }
             let applied = state.applied()?;
             state.give_room_back(&room)?;
-            Ok::<_, storage::Error>(Some(applied.index))
+            Ok::<_, storage::Error>((Timing::default(), Some(applied.index)))
         });
-        match merged.await {
-            Ok(Ok(None)) => {}
-            Ok(Ok(Some(through))) => {
-                node.disk.set_merged(through);
-                log::info!(applied = through; "the room of deleted small values is free again");
-            }
+        let through;
+        (timing, through) = match merged.await {
+            Ok(Ok(looked)) => looked,
             Ok(Err(error)) => return node.fatal.report("the state", &error),
             Err(_) => return,
+        };
+        if let Some(through) = through {
+            node.disk.set_merged(through);
+            log::info!(applied = through; "the room of deleted small values is free again");
         }
+    }
+}
+
+/// Decides when the next merge begins.
+#[derive(Default)]
+struct Timing {
+    /// What deleted values took at the last look.
+    deleted_bytes: u64,
+    /// The time until the deletions count as ended.
+    quiet_in_s: u64,
+    /// For how long a merge has been worth the writing.
+    waited_s: u64,
+}
+
+impl Timing {
+    /// Called once a period. `can_wait`: see [`storage::StateStore::room_that_can_wait`].
+    fn is_time(&mut self, is_worth_it: bool, can_wait: Option<u64>) -> bool {
+        let Some(deleted_bytes) = can_wait else { return is_worth_it };
+        let goes_on = deleted_bytes > self.deleted_bytes;
+        self.deleted_bytes = deleted_bytes;
+        self.quiet_in_s = if goes_on { QUIET_S } else { self.quiet_in_s.saturating_sub(PERIOD_S) };
+        self.waited_s = if is_worth_it { self.waited_s + PERIOD_S } else { 0 };
+        is_worth_it && (self.quiet_in_s == 0 || self.waited_s >= WAIT_MAX_S)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The second at which the merge begins. It is worth the writing from 10 bytes on.
+    fn begins_at(deleted_bytes_at: impl Fn(u64) -> u64, is_short_from: u64) -> Option<u64> {
+        let mut timing = Timing::default();
+        (1..1_000).find(|second| {
+            let bytes = deleted_bytes_at(*second);
+            timing.is_time(bytes >= 10, (*second < is_short_from).then_some(bytes))
+        })
+    }
+
+    #[test]
+    fn a_merge_waits_for_the_end_of_a_long_deletion() {
+        assert_eq!(begins_at(|second| second.min(30), u64::MAX), Some(30 + QUIET_S));
+        let with_stalls = |second: u64| second.min(30) / QUIET_S * QUIET_S;
+        assert_eq!(begins_at(with_stalls, u64::MAX), Some(30 + QUIET_S));
+    }
+
+    #[test]
+    fn deletions_without_an_end_do_not_keep_their_room() {
+        assert_eq!(begins_at(|second| second, u64::MAX), Some(9 + WAIT_MAX_S));
+    }
+
+    #[test]
+    fn a_disk_that_is_short_of_room_does_not_wait() {
+        assert_eq!(begins_at(|second| second, 0), Some(10));
+        assert_eq!(begins_at(|second| second, 20), Some(20));
+    }
+
+    #[test]
+    fn nothing_is_merged_for_little() {
+        assert_eq!(begins_at(|second| second.min(9), u64::MAX), None);
+        assert_eq!(begins_at(|second| second.min(9), 0), None);
     }
 }

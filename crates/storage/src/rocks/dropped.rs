@@ -109,6 +109,12 @@ impl Dropped {
         is_enough && fits
     }
 
+    /// The unmatched bytes, unless the disk is short of room, or would be while the tables are written anew.
+    pub fn bytes_that_can_wait(&self, sizes: &Sizes, room: &RoomReport) -> Option<u64> {
+        let free_bytes = room.free_bytes.saturating_sub(sizes.table_bytes);
+        (!is_short(&RoomReport { free_bytes, ..*room })).then(|| self.sum().unmatched_bytes)
+    }
+
     fn sum(&self) -> MutexGuard<'_, Sum> {
         self.sum.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -177,5 +183,8 @@ mod tests {
         assert!(any(400, 400, 0, 5_000) && !any(399, 399, 0, 5_000), "pictures lie outside the tables");
         assert!(worth(25, 0, 900) && !worth(24, 24, 900));
         assert!(!worth(400, 400, 500), "the merge would not fit");
+
+        let can_wait = |free_mib| Dropped::new().bytes_that_can_wait(&sizes, &room(free_mib)).is_some();
+        assert!(can_wait(1_424) && !can_wait(1_423), "two low marks and the tables");
     }
 }

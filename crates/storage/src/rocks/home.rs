@@ -280,6 +280,10 @@ impl StateStore for Open {
         self.state().owes_room(room)
     }
 
+    fn room_that_can_wait(&self, room: &RoomReport) -> Option<u64> {
+        self.state().room_that_can_wait(room)
+    }
+
     fn give_room_back(&self, room: &RoomReport) -> Result<(), Error> {
         self.home.noting(self.generation, self.state().give_room_back(room))
     }

@@ -194,6 +194,10 @@ impl StateStore for RocksState {
         self.dropped.is_worth_a_merge(&sizes, room) || is_worth_emptying(&sizes, room)
     }
 
+    fn room_that_can_wait(&self, room: &RoomReport) -> Option<u64> {
+        self.dropped.bytes_that_can_wait(&self.sizes(), room)
+    }
+
     fn give_room_back(&self, room: &RoomReport) -> Result<(), Error> {
         if let Some((first, last)) = self.dropped.take().range {
             self.database.merge(&first, &last)?;

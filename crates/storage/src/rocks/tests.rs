@@ -365,6 +365,8 @@ fn small_pictures_give_their_room_back_after_they_are_deleted_and_the_others_are
     assert_eq!(owes_room(), (true, false));
     pictures.delete(20..300);
     assert_eq!(owes_room(), (true, true));
+    assert_eq!(state.room_that_can_wait(&room(ROOMY)), Some(300 * PICTURE_BYTES as u64));
+    assert_eq!(state.room_that_can_wait(&room(SHORT)), None);
     state.give_room_back(&room(SHORT)).unwrap();
     pictures.settles_below(110);
     assert_eq!(owes_room(), (false, false));

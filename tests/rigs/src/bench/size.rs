@@ -25,6 +25,8 @@ const WRITERS: usize = 256;
 const UPLOADERS: u64 = 32;
 const PAGE_KEYS: u64 = 100;
 const PAGES: u64 = 200;
+/// By then a node has noticed that the deletions have ended.
+const MERGE_BEGINS: Duration = Duration::from_secs(6);
 const READY_LIMIT_S: u64 = 1_200;
 
 /// How much is stored.
@@ -48,6 +50,8 @@ pub struct Grown {
     pub new_board: Duration,
     /// To delete all images by their prefix.
     pub deletion: Duration,
+    /// What a node writes for that, on average, with the merges that follow.
+    pub deletion_bytes: u64,
 }
 
 /// Fills a cluster of its own and tries it.
@@ -83,9 +87,14 @@ pub async fn size(amount: Amount) -> Grown {
     whole(&cluster, follower).await;
     let new_board = begun.elapsed();
 
+    let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
+    let written_before = written_bytes_at_rest(&pids).await;
     let begun = Instant::now();
     cluster.told(&["delete", "--prefix", IMAGE_PREFIX, "--yes", "--timeout", "20m"], 0);
-    Grown { start, rss, page, new_board, deletion: begun.elapsed() }
+    let deletion = begun.elapsed();
+    tokio::time::sleep(MERGE_BEGINS).await;
+    let deletion_bytes = (written_bytes_at_rest(&pids).await - written_before) / pids.len() as u64;
+    Grown { start, rss, page, new_board, deletion, deletion_bytes }
 }
 
 async fn put_images(cluster: &Cluster, images: u64) {

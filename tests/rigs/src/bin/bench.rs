@@ -28,7 +28,8 @@ const USAGE: &str =
 parts: writes reads each uploads http failover; each: writes and reads again, with a connection per client
 only when named:
   files: 10,000 pictures by one command, beside cp -r; 36 GB
-  size: ten times as much data as usual beside the usual amount; half an hour and 50 GB";
+  size: ten times as much data as usual beside the usual amount; half an hour and 50 GB
+The column `expected` shows what the project aims at. A miss does not change the exit code.";
 
 const PARTS: [&str; 6] = ["writes", "reads", "each", "uploads", "http", "failover"];
 /// Takes longer than all others together.
@@ -94,6 +95,10 @@ impl Beside {
 }
 
 fn main() -> ExitCode {
+    if std::env::args().any(|word| word == "--help" || word == "-h") {
+        println!("{USAGE}");
+        return ExitCode::SUCCESS;
+    }
     let plan = match parse(std::env::args().skip(1)) {
         Ok(plan) => plan,
         Err(complaint) => {
@@ -192,13 +197,20 @@ async fn by_size() {
     let mut line =
         |what: &str, large: f64, usual: f64, expected| table.add(what, large, Some(usual), expected);
     let seconds = |time: Duration| time.as_secs_f64();
+    let megabytes = |bytes: u64| bytes as f64 / 1e6;
     line("keys of 1 KiB", LARGE.keys as f64, USUAL.keys as f64, "");
     line("images of 50 KiB", LARGE.images as f64, USUAL.images as f64, "");
     line("start after a kill, s", seconds(large.start), seconds(usual.start), "<= 10x");
-    line("RSS at rest, largest node, MB", large.rss as f64 / 1e6, usual.rss as f64 / 1e6, "<= 10x");
+    line("RSS at rest, largest node, MB", megabytes(large.rss), megabytes(usual.rss), "<= 10x");
     line("list 100 keys, median, ms", 1e3 * seconds(large.page), 1e3 * seconds(usual.page), "<= 10x");
     line("a new board has everything, s", seconds(large.new_board), seconds(usual.new_board), "<= 10x");
     line("delete all images by prefix, s", seconds(large.deletion), seconds(usual.deletion), "<= 10x");
+    line(
+        "written for that by a node, MB",
+        megabytes(large.deletion_bytes),
+        megabytes(usual.deletion_bytes),
+        "<= 10x",
+    );
     table.print();
 }
 
