@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use crate::common::cluster::{NEW, PI3, another_cluster, follower_of, leader};
 use crate::common::fake::{Fake, member, not_executed};
 use crate::common::{User, expect, object};
-use proto::v1::{LearnerIntent, Member, MemberKind, Reason};
+use proto::v1::{LearnerIntent, Member, MemberKind, Reason, Role};
 use serde_json::{Value, json};
 
 #[test]
@@ -51,6 +51,24 @@ fn two_clusters_behind_one_list_of_addresses_are_refused_by_every_command() {
             if name == "home" { 2 } else { 0 },
         );
     }
+}
+
+#[test]
+fn a_member_whose_address_only_the_leader_knows_is_asked_too() {
+    let (user, leader) = (User::new("hearsay"), leader());
+    let follower = follower_of(&leader);
+    let third = Fake::start();
+    let mut known = leader.state.identity.lock().unwrap();
+    known.members[2].addresses = vec![third.addr.clone()];
+    let mut own = known.clone();
+    drop(known);
+    (own.node_id, own.name) = (PI3, "pi3".into());
+    own.set_role(Role::Follower);
+    *third.state.identity.lock().unwrap() = own;
+    let status = object(user.run(&["--addr", &follower.addr, "-o", "json", "status"]).stdout);
+    let members = status["members"].as_array().unwrap();
+    let reachable: Vec<&Value> = members.iter().map(|member| &member["reachable"]).collect();
+    assert_eq!(reachable, [true; 3], "{status:#}");
 }
 
 #[test]

@@ -16,7 +16,8 @@ use crate::{
 };
 use client::{Client, ClusterId, Error, Kind, Survey, admission, explain, is_meant, view::ClusterView};
 
-/// Time limit for asking all nodes once: half of it for the given addresses, half for those that they name.
+/// Time limit for asking all nodes once: at most half of it for the given addresses, the rest for those that
+/// they name.
 pub const LOOK_MS: u64 = 4_000;
 pub const PAUSE_MS: u64 = 250;
 

@@ -7,8 +7,12 @@ use std::time::Duration;
 use discovery::Peer;
 use proto::v1::StatusResponse;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use crate::connection::pool::{Miss, Pool};
+
+/// A follower that has just started may know only where the leader is, and the leader knows where all are.
+const FURTHER_ROUNDS: usize = 2;
 
 /// The nodes' answers, and the addresses that gave none. This needs no quorum: each node answers for itself.
 #[derive(Clone, Debug, Default)]
@@ -19,22 +23,33 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Asks all known addresses at once, then those that the answers name. Each of the two rounds takes at
-    /// most half of `time`.
+    /// Asks all known addresses at once, then those that the answers name, and so on. A round takes at most half
+    /// of `time`, and all of them end within it.
     pub async fn take(pool: &Arc<Pool>, time: Duration) -> Survey {
+        let deadline = Instant::now() + time;
         let mut survey = Survey::default();
-        let first = pool.candidates();
-        survey.ask(pool, &first, time / 2).await;
-        let known: BTreeSet<u64> = survey.answers.iter().map(|(_, status)| status.node_id).collect();
-        let members = survey.answers.iter().flat_map(|(_, status)| &status.members);
+        let mut asked = pool.candidates();
+        survey.ask(pool, &asked, time / 2).await;
+        for _ in 0..FURTHER_ROUNDS {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let further = survey.further_addresses(&asked);
+            survey.ask(pool, &further, left.min(time / 2)).await;
+            asked.extend(further);
+        }
+        survey
+    }
+
+    /// The addresses of the members that have not answered, except those that were asked.
+    fn further_addresses(&self, asked: &[Peer]) -> Vec<Peer> {
+        let known: BTreeSet<u64> = self.answers.iter().map(|(_, status)| status.node_id).collect();
+        let members = self.answers.iter().flat_map(|(_, status)| &status.members);
         let addresses =
             members.filter(|member| !known.contains(&member.node_id)).flat_map(|member| &member.addresses);
         let further: BTreeSet<Peer> = addresses
             .filter_map(|address| address.parse().ok())
-            .filter(|peer| !first.contains(peer))
+            .filter(|peer| !asked.contains(peer))
             .collect();
-        survey.ask(pool, &Vec::from_iter(further), time / 2).await;
-        survey
+        Vec::from_iter(further)
     }
 
     /// Why the node at one of these addresses has not answered.
