@@ -3,10 +3,15 @@
 //! RocksDB knows how many values were deleted, but not how large they were. Whoever deletes or replaces a
 //! value has just looked at it, though. So the sizes of the values seen last are remembered, and nothing is
 //! read for this. The sum is an estimate, which only decides when tables are merged.
+//!
+//! The state keeps a [`Note`] of the sum, so that a merge that is due survives a restart.
 
-use std::sync::{
-    Mutex, MutexGuard, PoisonError,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    collections::HashMap,
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use super::{KeyHash, Sizes, is_short, separate::SEPARATE_MIN_BYTES};
@@ -14,7 +19,7 @@ use crate::RoomReport;
 
 /// Smaller values take too little room to count.
 const VALUE_MIN_BYTES: usize = 1 << 10;
-/// How many sizes are remembered: those of all values that one batch deletes.
+/// How many sizes of values that were looked at are remembered.
 const SEEN_MAX: usize = 4_096;
 /// A remembered size has so many bits. The others tell to which key it belongs.
 const SIZE_BITS: u32 = 24;
@@ -30,7 +35,35 @@ const SHORT_BUFFERS_MIN: u64 = 1;
 
 pub(super) struct Dropped {
     seen: Box<[AtomicU64]>,
+    /// The sizes of the values that the next batch deletes unseen, by the hashes of their keys. A node that
+    /// catches up deletes far more in one batch than `seen` holds.
+    expected: Mutex<HashMap<u64, usize>>,
     sum: Mutex<Sum>,
+    /// What the merge that is under way gives back.
+    merging: Mutex<Note>,
+}
+
+/// The three numbers of a [`Sum`], in their order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Note([u64; 3]);
+
+impl Note {
+    pub fn encode(self) -> Vec<u8> {
+        self.0.map(u64::to_le_bytes).concat()
+    }
+
+    /// What cannot be read counts as nothing, because it is only an estimate.
+    pub fn decode(bytes: &[u8]) -> Note {
+        match bytes.as_chunks() {
+            (&[a, b, c], []) => Note([a, b, c].map(u64::from_le_bytes)),
+            _ => Note::default(),
+        }
+    }
+
+    fn and(self, sum: &Sum) -> Note {
+        let more = [sum.bytes, sum.unmatched_bytes, sum.unmatched_in_tables_bytes];
+        Note(std::array::from_fn(|at| self.0[at].saturating_add(more[at])))
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,7 +80,30 @@ pub(super) struct Sum {
 
 impl Dropped {
     pub fn new() -> Dropped {
-        Dropped { seen: (0..SEEN_MAX).map(|_| AtomicU64::new(0)).collect(), sum: Mutex::default() }
+        let seen = (0..SEEN_MAX).map(|_| AtomicU64::new(0)).collect();
+        Dropped { seen, expected: Mutex::default(), sum: Mutex::default(), merging: Mutex::default() }
+    }
+
+    /// Goes on from the note of an earlier process. Its values may have been anywhere between these keys.
+    pub fn resume(&self, note: Note, first: &[u8], last: &[u8]) {
+        let Note([bytes, unmatched_bytes, unmatched_in_tables_bytes]) = note;
+        let range = (bytes > 0).then(|| (first.to_vec(), last.to_vec()));
+        *self.sum() = Sum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range };
+    }
+
+    /// All that no finished merge has given back.
+    pub fn note(&self) -> Note {
+        lock(&self.merging).and(&self.sum())
+    }
+
+    /// The next batch deletes a value of this size.
+    pub fn expect(&self, key: KeyHash, size: usize) {
+        lock(&self.expected).insert(key.0, size);
+    }
+
+    /// For the batch that is written now.
+    pub fn take_expected(&self) -> HashMap<u64, usize> {
+        std::mem::take(&mut lock(&self.expected))
     }
 
     /// Somebody looked at a value.
@@ -87,9 +143,16 @@ impl Dropped {
         }
     }
 
-    /// Begins anew, and returns what was counted so far.
-    pub fn take(&self) -> Sum {
-        std::mem::take(&mut self.sum())
+    /// Counts anew, and returns what was counted so far. That stays in the note until the merge ends.
+    pub fn begin_merge(&self) -> Sum {
+        let mut merging = lock(&self.merging);
+        let sum = std::mem::take(&mut *self.sum());
+        *merging = merging.and(&sum);
+        sum
+    }
+
+    pub fn end_merge(&self) {
+        *lock(&self.merging) = Note::default();
     }
 
     pub fn is_worth_a_merge(&self, sizes: &Sizes, room: &RoomReport) -> bool {
@@ -116,8 +179,12 @@ impl Dropped {
     }
 
     fn sum(&self) -> MutexGuard<'_, Sum> {
-        self.sum.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.sum)
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Where the size of a key's value is remembered, and what names the key there.
@@ -156,8 +223,14 @@ mod tests {
         }
         let range = Some((b"a".to_vec(), b"b".to_vec()));
         let (unmatched_bytes, unmatched_in_tables_bytes) = (5_000 - 4_000 + 3_000, 3_000);
-        assert_eq!(dropped.take(), Sum { bytes: 8_000, unmatched_bytes, unmatched_in_tables_bytes, range });
-        assert_eq!(dropped.take(), Sum::default());
+        assert_eq!(
+            dropped.begin_merge(),
+            Sum { bytes: 8_000, unmatched_bytes, unmatched_in_tables_bytes, range }
+        );
+        assert_eq!(dropped.begin_merge(), Sum::default());
+        assert_eq!(Note::decode(&dropped.note().encode()), Note([8_000, 4_000, 3_000]), "the merge may fail");
+        dropped.end_merge();
+        assert_eq!(dropped.note(), Note::default());
     }
 
     #[test]

@@ -2,21 +2,25 @@
 //! supplies the rest.
 //!
 //! Everything is in ONE column family, so that a flush is atomic and the applied position always matches the
-//! data. Keys from callers get the prefix `d`, which keeps them apart from the key used here:
+//! data. Keys from callers get the prefix `d`, which keeps them apart from the keys used here:
 //!
 //! | key | value |
 //! |---|---|
 //! | `a` | applied position |
+//! | `b` | how much room deleted values still take; may be absent |
 //! | `d` + key | the caller's value |
 
-use std::{path::Path, sync::Arc};
+use std::{
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use raft::LogId;
 use rocksdb::{ReadOptions, ReadTier, WriteBatch, WriteOptions, properties::TOTAL_SST_FILES_SIZE};
 
 use super::{
     Database, KeyHash, RocksTuning, Sizes,
-    dropped::Dropped,
+    dropped::{Dropped, Note},
     engine_error,
     known_keys::KnownKeys,
     next_pair,
@@ -25,13 +29,14 @@ use super::{
 use crate::{Error, Pair, Rest, RoomReport, Scan, StateStore, Write, codec, durable};
 
 const APPLIED_KEY: &[u8] = b"a";
+const DROPPED_KEY: &[u8] = b"b";
 const DATA_PREFIX: u8 = b'd';
 /// Sorts after every data key.
 const DATA_END: &[u8] = b"e";
 
-/// What a batch needs besides the keys and values: at most so much for each write, and for the position.
+/// What a batch needs besides the keys and values: at most so much for each write, and for the keys `a` and `b`.
 const WRITE_EXTRA_BYTES: usize = 12;
-const APPLIED_BYTES: usize = 64;
+const OWN_KEYS_BYTES: usize = 96;
 
 /// `state.<g>/`: see [`StateStore`].
 pub struct RocksState {
@@ -39,6 +44,8 @@ pub struct RocksState {
     known: Option<KnownKeys>,
     database: Arc<Database>,
     dropped: Dropped,
+    /// The value of `b`. It is locked while a batch is written, so that an older value never replaces a newer one.
+    noted: Mutex<Note>,
     write_buffer_bytes: u64,
     merge_max_bytes: u64,
 }
@@ -51,7 +58,11 @@ impl RocksState {
         options.create_if_missing(true);
         let database = Arc::new(Database::open(&options, dir)?);
         let known = Some(KnownKeys::of(database.clone()));
-        Ok(RocksState { known, ..RocksState::of(database, tuning) })
+        let note = database.get(DROPPED_KEY, &ReadOptions::default())?;
+        let note = note.map_or_else(Note::default, |bytes| Note::decode(&bytes));
+        let state = RocksState { known, noted: Mutex::new(note), ..RocksState::of(database, tuning) };
+        state.dropped.resume(note, &[DATA_PREFIX], DATA_END);
+        Ok(state)
     }
 
     fn of(database: Arc<Database>, tuning: &RocksTuning) -> RocksState {
@@ -59,6 +70,7 @@ impl RocksState {
             known: None,
             database,
             dropped: Dropped::new(),
+            noted: Mutex::default(),
             write_buffer_bytes: tuning.write_buffer_bytes as u64,
             merge_max_bytes: tuning.merge_max_bytes(),
         }
@@ -84,6 +96,18 @@ impl RocksState {
             write_buffer_bytes: self.write_buffer_bytes,
             merge_max_bytes: self.merge_max_bytes,
         }
+    }
+
+    /// Writes the batch, and with it how much room deleted values take if that has changed.
+    fn write_with_note(&self, mut batch: WriteBatch) -> Result<(), Error> {
+        let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
+        let note = self.dropped.note();
+        if std::mem::replace(&mut *noted, note) != note {
+            batch.put(DROPPED_KEY, note.encode());
+        }
+        let mut options = WriteOptions::default();
+        options.disable_wal(true);
+        self.database.write(batch, &options)
     }
 
     fn applied_from(&self, tier: ReadTier) -> Result<LogId, Error> {
@@ -145,9 +169,10 @@ impl StateStore for RocksState {
             Write::Put(key, value) => key.len() + value.len() + WRITE_EXTRA_BYTES,
             Write::Delete(key) => key.len() + WRITE_EXTRA_BYTES,
         });
-        let mut batch = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + APPLIED_BYTES);
+        let mut batch = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + OWN_KEYS_BYTES);
         batch.put(APPLIED_KEY, codec::seal(&applied));
         let known = self.known.as_ref().map(KnownKeys::filters);
+        let expected = self.dropped.take_expected();
         let mut prefixed = vec![DATA_PREFIX];
         for (key, write) in last_of_each_key(&writes) {
             prefixed.truncate(1);
@@ -162,14 +187,15 @@ impl StateStore for RocksState {
                     batch.put(&prefixed, value);
                 }
                 Write::Delete(_) => {
+                    if let Some(size) = expected.get(&hash.0) {
+                        self.dropped.saw(hash, *size);
+                    }
                     self.dropped.write(&prefixed, hash, 0);
                     batch.delete(&prefixed);
                 }
             }
         }
-        let mut options = WriteOptions::default();
-        options.disable_wal(true);
-        self.database.write(batch, &options)?;
+        self.write_with_note(batch)?;
         drop(known);
         if let Some(known) = &self.known {
             known.renew_if_worn();
@@ -178,7 +204,7 @@ impl StateStore for RocksState {
     }
 
     fn expect_delete(&self, key: &[u8], size: u64) {
-        self.dropped.saw(KeyHash::of(&data_key(key)), usize::try_from(size).unwrap_or(usize::MAX));
+        self.dropped.expect(KeyHash::of(&data_key(key)), usize::try_from(size).unwrap_or(usize::MAX));
     }
 
     fn flush(&self) -> Result<(), Error> {
@@ -199,8 +225,12 @@ impl StateStore for RocksState {
     }
 
     fn give_room_back(&self, room: &RoomReport) -> Result<(), Error> {
-        if let Some((first, last)) = self.dropped.take().range {
+        if let Some((first, last)) = self.dropped.begin_merge().range {
             self.database.merge(&first, &last)?;
+            self.dropped.end_merge();
+            // The merge has flushed the old note. Each start after a power cut would merge again for it.
+            self.write_with_note(WriteBatch::default())?;
+            self.database.flush()?;
         }
         // Only a merge shows which values are garbage.
         match is_worth_emptying(&self.sizes(), room) {

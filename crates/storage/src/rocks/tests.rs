@@ -13,7 +13,7 @@ use super::{RocksHome, RocksState, RocksTuning, is_unreadable};
 use crate::{
     Error, RoomReport, RoomState, Scan, StateHome as _, StateStore, Write,
     contract::{HomeDisk, StateDisk},
-    scratch::{Killable, Scratch},
+    scratch::{Killable, Scratch, copy_as_killed},
 };
 
 /// RocksDB in a directory.
@@ -373,6 +373,39 @@ fn small_pictures_give_their_room_back_after_they_are_deleted_and_the_others_are
     let is_new = |name: &&String| name.ends_with(".blob") && !files.contains(name);
     assert_eq!(pictures.files().0.iter().find(is_new), None, "a picture that stays was written again");
     pictures.has(0..400, |number| number >= 300);
+}
+
+#[test]
+fn a_merge_that_is_due_survives_a_restart_and_one_that_has_ended_is_not_repeated() {
+    let killed = |old: Pictures| {
+        let dir = Scratch::new();
+        copy_as_killed(&old.dir, &dir);
+        Pictures { state: RocksState::open(&dir, &tuning()).unwrap(), dir, applied: old.applied.clone() }
+    };
+    // So few that RocksDB merges nothing by itself.
+    let pictures = Pictures::new();
+    pictures.put(0..60);
+    pictures.delete(0..45);
+    pictures.state.flush().unwrap();
+    let pictures = killed(pictures);
+    assert!(pictures.state.owes_room(&room(ROOMY)));
+    pictures.state.give_room_back(&room(ROOMY)).unwrap();
+    pictures.settles_below(30);
+    let pictures = killed(pictures);
+    assert!(!pictures.state.owes_room(&room(SHORT)));
+    pictures.has(0..60, |number| number >= 45);
+}
+
+/// As when a node applies its log after a restart.
+#[test]
+fn all_values_count_that_one_large_batch_deletes_unseen() {
+    const COUNT: u64 = 20_000;
+    let pictures = Pictures::new();
+    let state = &pictures.state;
+    (0..COUNT).for_each(|number| state.expect_delete(&key(number), PICTURE_BYTES as u64));
+    let deletes = (0..COUNT).map(|number| Write::Delete(key(number))).collect();
+    state.write(deletes, raft::LogId::new(raft::Term(1), 1)).unwrap();
+    assert_eq!(state.room_that_can_wait(&room(ROOMY)), Some(COUNT * PICTURE_BYTES as u64));
 }
 
 #[test]
