@@ -79,13 +79,13 @@ pub trait StateStore: Send + Sync + 'static {
         false
     }
 
-    /// The bytes that deleted values take and that no new values have made up for, if the disk has so much free
-    /// space that they may stay for a while. Cheap, too.
+    /// How many bytes were deleted beyond those that were written since. `None` if the disk is too full to put off
+    /// giving them back. Cheap, as it is called every second.
     fn room_that_can_wait(&self, _room: &RoomReport) -> Option<u64> {
         None
     }
 
-    /// Gives their room back to the disk. It may take minutes, in which others can use the state.
+    /// Gives the room of deleted values back to the disk. It may take minutes, in which others can use the state.
     fn give_room_back(&self, _room: &RoomReport) -> Result<(), Error> {
         Ok(())
     }

@@ -35,15 +35,15 @@ const SHORT_BUFFERS_MIN: u64 = 1;
 
 pub(super) struct Dropped {
     seen: Box<[AtomicU64]>,
-    /// The sizes of the values that the next batch deletes unseen, by the hashes of their keys. A node that
-    /// catches up deletes far more in one batch than `seen` holds.
+    /// The sizes of the values that the next batch deletes without reading them, by the hashes of their keys. A
+    /// node that catches up deletes far more in one batch than `seen` holds.
     expected: Mutex<HashMap<u64, usize>>,
     sum: Mutex<Sum>,
     /// What the merge that is under way gives back.
     merging: Mutex<Note>,
 }
 
-/// The three numbers of a [`Sum`], in their order.
+/// What is stored of a [`Sum`]: its three counts of bytes, in the order of its fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Note([u64; 3]);
 
@@ -91,7 +91,7 @@ impl Dropped {
         *self.sum() = Sum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range };
     }
 
-    /// All that no finished merge has given back.
+    /// The room that is still taken, including what a merge under way is about to give back.
     pub fn note(&self) -> Note {
         lock(&self.merging).and(&self.sum())
     }
@@ -101,7 +101,7 @@ impl Dropped {
         lock(&self.expected).insert(key.0, size);
     }
 
-    /// For the batch that is written now.
+    /// Returns the sizes that were announced for the batch that is written now, and forgets them.
     pub fn take_expected(&self) -> HashMap<u64, usize> {
         std::mem::take(&mut lock(&self.expected))
     }

@@ -228,7 +228,7 @@ impl StateStore for RocksState {
         if let Some((first, last)) = self.dropped.begin_merge().range {
             self.database.merge(&first, &last)?;
             self.dropped.end_merge();
-            // The merge has flushed the old note. Each start after a power cut would merge again for it.
+            // The note on the disk still asks for this merge, so a start after a power cut would repeat it.
             self.write_with_note(WriteBatch::default())?;
             self.database.flush()?;
         }
