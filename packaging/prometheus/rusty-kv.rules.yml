@@ -135,10 +135,10 @@ groups:
             them.
 
       - alert: RustyKvCardWearsOut
-        expr: rusty_kv_blobs_damaged_total > 1
+        expr: rusty_kv_blobs_damaged_total > 1 or rusty_kv_values_repaired_total > 1
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} has damaged {{ $value }} large values"
+          summary: "The disk of {{ $labels.instance }} has damaged {{ $value }} values"
           description: >-
             They are fetched again from other nodes. Replace the card before it damages more, and let the board join as a new node.
 

@@ -85,7 +85,8 @@ pub async fn store(
     session.admit(&guest).await?;
     let key = spot.file().ok_or_else(Refusal::bad_name)?;
     let condition = condition(&session, &guest, &key).await?;
-    let (mut intake, mut shape) = (Intake::new(&session.door.node), Shape::default());
+    let limit = node::retention::Limit::of(&session.door.node, key.as_bytes(), None).await?;
+    let (mut intake, mut shape) = (Intake::new(&session.door.node, limit), Shape::default());
     let is_client_here = loop {
         match pieces.recv().await {
             Some(Piece::Bytes(bytes)) => {

@@ -18,7 +18,11 @@ pub fn refused(status: Status) -> S3Error {
         (_, Reason::NoRoom) => with_status(
             StatusCode::INSUFFICIENT_STORAGE,
             "InsufficientStorage",
-            "the cluster is short of disk space; delete something",
+            "the cluster's disks or the bucket have no space for this; delete something",
+        ),
+        (_, Reason::ValueSize) => s3_error!(
+            EntityTooLarge,
+            "the file is larger than its whole bucket; `rusty-kv bucket set NAME --max SIZE` raises the limit"
         ),
         (_, Reason::Overloaded | Reason::Busy) => {
             s3_error!(SlowDown, "as much as allowed is under way; try again")

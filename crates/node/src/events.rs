@@ -34,6 +34,8 @@ events! {
     BLOB_LOST = "bd16442f32554b30ae26134551b849ca";
     /// The copy of a blob on this disk is damaged, and another node's is fetched.
     BLOB_DAMAGED = "2318592197ea4d5795af2e376d6138f3";
+    /// Values in the database are damaged on this disk.
+    VALUES_DAMAGED = "523c9993284e4353913784e159237b39";
     CERTIFICATE_NOT_RENEWED = "03a9cb1e9f6440cc8a310bb6ab9101eb";
     /// Anyone who can reach the node may do everything.
     OPEN_TO_ALL = "b7de407fb76a41dea35a37aae5304e2d";

@@ -10,7 +10,7 @@
 //! - [`retention`]: what buckets with rules keep, and for how long;
 //! - `changes`: the latest changes of the keys, for those who watch them; `locks`: locks as the leader keeps them;
 //! - `blobs`: storage and transfer of large values; `scrub`: finds those that the disk has damaged; `snapshots`: transfer of the whole state to another node;
-//! - [`healing`]: a state that the disk has damaged comes anew from the leader;
+//! - [`healing`]: a state that the disk has damaged comes anew from the leader; `repair`: single damaged values come from peers;
 //! - [`supervision`]: reports to systemd, and upkeep; [`metrics`]: metrics and health checks;
 //! - [`events`]: events that the operator should know about; [`fatal`]: errors that end the process;
 //! - [`thumbnails`]: small JPEGs of stored pictures, made by a process of their own;
@@ -39,6 +39,7 @@ mod blobs;
 mod changes;
 mod locks;
 mod node;
+mod repair;
 mod scrub;
 mod snapshots;
 

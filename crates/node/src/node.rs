@@ -20,6 +20,7 @@ use crate::{
     metrics::Counts,
     objects::Relay,
     peers::{Book, Identity, PROTOCOL_VERSION},
+    repair::Damage,
     retention::Timekeeper,
     scrub::Scrub,
     snapshots::OfferedSnapshot,
@@ -63,6 +64,7 @@ pub struct Node {
     pub thumbnails: Thumbnails,
     pub timekeeper: Timekeeper,
     pub scrub: Scrub,
+    pub damage: Damage,
     /// Whose turn it is to be given the state anew.
     pub turns: Turns,
     member: OnceLock<Member>,
@@ -117,6 +119,7 @@ impl Node {
             thumbnails: Thumbnails::default(),
             timekeeper: Timekeeper::default(),
             scrub: Scrub::default(),
+            damage: Damage::default(),
             turns: Turns::default(),
             member: OnceLock::new(),
             formed: watch::Sender::new(false),

@@ -110,6 +110,8 @@ pub enum Bug {
     PartsWithoutReference,
     /// A value that is replaced or deleted stays on the list of its bucket's values by age.
     ReplacedStaysListed,
+    /// A value is stored that is larger than its bucket, whose rules then delete all others.
+    OversizedValueStored,
     /// An upload is completed although its parts have changed since they were read.
     StaleUploadCompleted,
     /// A value that is replaced or deleted stays on the list of those that expire.

@@ -22,7 +22,7 @@ pub const INLINE_VALUE_MAX_BYTES: usize = 64 << 10;
 
 /// The feature level of this version: it understands the commands and records of this level and of all below.
 /// Nodes that announce no level have level 0.
-pub const LEVEL: u32 = 4;
+pub const LEVEL: u32 = 5;
 
 const FORMAT: u8 = 1;
 

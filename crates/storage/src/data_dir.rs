@@ -195,6 +195,11 @@ impl DataDir {
         self.path.join(ANCHOR)
     }
 
+    /// Whether this name in a data directory is one of the parts that take space: log, state, blobs or reserve.
+    pub fn is_store(name: &std::ffi::OsStr) -> bool {
+        [RAFT, BLOBS, RESERVE].iter().any(|part| name == *part) || crate::rocks::is_state(name)
+    }
+
     pub fn reserve_path(&self) -> PathBuf {
         self.path.join(RESERVE)
     }

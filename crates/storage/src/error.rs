@@ -24,6 +24,13 @@ pub enum Error {
     #[error("the database in {} is damaged: {detail}", path.display())]
     DamagedTables { path: PathBuf, detail: String },
 
+    /// One value of the state is damaged, and no copy of it is available. All other records can be read.
+    #[error(
+        "a value on this disk is damaged, and no board that responds has an intact copy; `rusty-kv status` \
+             names its key ({detail})"
+    )]
+    DamagedValue { key: Vec<u8>, detail: String },
+
     #[error("no node lives in {}; name its directory with --data-dir", path.display())]
     Uninhabited { path: PathBuf },
 

@@ -29,6 +29,7 @@ mod contract;
 mod data_dir;
 mod durable;
 mod error;
+mod fallback;
 mod latch;
 mod log_image;
 mod log_store;
@@ -51,6 +52,7 @@ pub use codec::{MembershipRecord, entry_crc};
 #[cfg(feature = "rocksdb")]
 pub use data_dir::{DataDir, Opened};
 pub use error::Error;
+pub use fallback::{Fallback, Fetched};
 pub use log_store::{Formation, LogImage, LogStore, Started};
 pub use mem::{MemLog, MemState};
 pub use mem_home::MemHome;

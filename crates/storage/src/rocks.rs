@@ -14,6 +14,7 @@
 //! - *Small pictures are written once, and go when they are deleted.* Values of some size lie in files of their
 //!   own (`separate`), so that merging tables moves only keys.
 
+mod damaged_values;
 mod dropped;
 mod home;
 mod known_keys;
@@ -47,6 +48,7 @@ pub struct RocksTuning {
     pub write_buffer_bytes: usize,
     /// Cache of recently read data.
     pub block_cache: Cache,
+    block_cache_bytes: usize,
     /// Most files that may be open at a time.
     pub open_files_max: i32,
     /// Free space that merges can count on. The more it is, the fewer merges are needed.
@@ -85,6 +87,7 @@ impl Default for RocksTuning {
         RocksTuning {
             write_buffer_bytes: WRITE_BUFFER_BYTES,
             block_cache: Cache::new_lru_cache(BLOCK_CACHE_BYTES),
+            block_cache_bytes: BLOCK_CACHE_BYTES,
             open_files_max: OPEN_FILES_MAX,
             spare_bytes: 0,
         }
@@ -97,9 +100,17 @@ impl RocksTuning {
         RocksTuning {
             write_buffer_bytes,
             block_cache: Cache::new_lru_cache(block_cache_bytes),
+            block_cache_bytes,
             spare_bytes,
             ..RocksTuning::default()
         }
+    }
+
+    /// Evicts all blocks that are not in use.
+    fn empty_block_cache(&self) {
+        let mut cache = self.block_cache.clone();
+        cache.set_capacity(0);
+        cache.set_capacity(self.block_cache_bytes);
     }
 
     /// The number of new tables that are merged at a time, and the size of the level that they are merged into.

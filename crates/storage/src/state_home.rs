@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use crate::{Error, StateStore};
+use crate::{Error, Fallback, StateStore};
 
 /// Holds the states of one member.
 ///
@@ -39,6 +39,10 @@ pub trait StateHome: Send + Sync + 'static {
     /// Deletes all other generations, checkpoints and leftovers. Call it at the start, before any generation
     /// is open.
     fn keep_only(&self, generation: u64) -> Result<(), Error>;
+
+    /// Sets the fallback of all generations and checkpoints, once. Without one, a damaged value counts as damage
+    /// of the whole state.
+    fn set_fallback(&self, _fallback: Arc<dyn Fallback>) {}
 }
 
 /// The error for a generation that the log refers to and the disk no longer has.

@@ -28,6 +28,12 @@ pub trait StateStore: Send + Sync + 'static {
         Ok(found)
     }
 
+    /// Like [`get`](StateStore::get), but a damaged value is an error even if the [`Fallback`](crate::Fallback) has
+    /// a copy.
+    fn get_local(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        self.get(key)
+    }
+
     /// The pairs with keys in `start..end` (without `end`: to the last key), in byte order, until a limit of
     /// `scan` is reached. They come from one consistent view of the state.
     fn scan(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
@@ -72,6 +78,12 @@ pub trait StateStore: Send + Sync + 'static {
     fn damage(&self) -> Option<String> {
         None
     }
+
+    /// Marks the whole state as damaged, so that the next start replaces it.
+    fn mark_damaged(&self, _detail: &str) {}
+
+    /// Makes the following reads come from the disk instead of a cache.
+    fn drop_caches(&self) {}
 
     /// Whether deleted and replaced values still take so much of the disk that
     /// [`give_room_back`](StateStore::give_room_back) is worth the writing. Cheap, as it is called every second.

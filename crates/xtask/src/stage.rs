@@ -285,9 +285,12 @@ fn stories() -> Vec<Step> {
         "cluster::released::",
         "keys::backup::one_moment_under_load_comes_back_whole_on_new_boards_though_the_leader_dies",
         "keys::damage::a_board_whose_tables_are_damaged_comes_back_by_itself_while_writes_go_on",
+        "keys::small_values::damage_on_every_node_is_repaired",
         "keys::transactions::money_that_moves_between_accounts_is_never_lost_nor_doubled_though_leaders_are_killed",
         "keys::watch::each_watcher_sees_every_change_once_and_in_order_though_the_leader_is_killed_again_and_again",
         "http::everyday::every_node_takes_and_gives_pictures_though_the_leader_dies",
+        "pictures::eviction::oversized_file_is_rejected_on_every_path",
+        "pictures::eviction::old_files_do_not_evict_newer_ones",
         "pictures::many::folders_go_in_and_out_by_one_command_that_goes_on_after_interruptions",
         "power::one_node_after_the_other_loses_power",
         // The control experiment: a rig that cannot detect a loss proves nothing.

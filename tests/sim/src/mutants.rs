@@ -69,6 +69,7 @@ pub const ALL: &[Mutant] = &[
     Mutant { bug: Bug::CopyWithoutReference, found_by: &[Property::BlobsAreHeld] },
     Mutant { bug: Bug::ReferenceStays, found_by: &[Property::BlobsAreHeld] },
     Mutant { bug: Bug::PartsWithoutReference, found_by: &[Property::BlobsAreHeld] },
+    Mutant { bug: Bug::OversizedValueStored, found_by: &[Property::ExactlyOnce] },
     Mutant {
         bug: Bug::ReplacedStaysListed,
         found_by: &[Property::StateMachineSafety, Property::ExactlyOnce],

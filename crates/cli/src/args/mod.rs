@@ -127,7 +127,7 @@ pub enum Verb {
     Backup(Backup),
     /// Bring back keys, images and buckets from a backup
     Restore(Restore),
-    /// Read every image now, and replace damaged copies
+    /// Read every image and value now, and replace damaged copies
     Scrub,
     /// Create, list and delete buckets, in which HTTP clients see keys, and say how long they keep them
     #[command(subcommand)]

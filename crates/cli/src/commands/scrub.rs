@@ -1,4 +1,4 @@
-//! `scrub`: each board reads all its images and replaces damaged copies.
+//! `scrub`: each board reads all its images and its database, and replaces damaged copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -120,7 +120,19 @@ fn silent(member: &MemberView) -> Error {
 
 /// What a board has found, as one line.
 fn summary(done: &ScrubNowResponse) -> String {
-    let read = format!("{} read ({})", counted(done.images, "image"), size(done.bytes));
+    let database = done.database_bytes.map(|bytes| format!(" and the database ({})", size(bytes)));
+    let read = format!(
+        "{} read ({}){}",
+        counted(done.images, "image"),
+        size(done.bytes),
+        database.unwrap_or_default()
+    );
+    if done.database_damaged {
+        return format!(
+            "{read}: the database is damaged; the board fetches a copy from the leader once the others can do \
+             without it. Run this again when `rusty-kv status` says healthy"
+        );
+    }
     let repaired = match (done.damaged, done.repaired) {
         (0, _) => String::new(),
         (damaged, repaired) if damaged == repaired => format!(", {damaged} damaged and repaired"),
@@ -146,6 +158,8 @@ fn to_json(member: &MemberView, result: &Result<ScrubNowResponse, Error>) -> jso
         name: member.name.clone(),
         images: done.images,
         bytes: done.bytes,
+        database_bytes: done.database_bytes,
+        database_damaged: done.database_damaged,
         damaged: done.damaged,
         repaired: done.repaired,
         not_repaired: done.not_repaired,

@@ -1,5 +1,7 @@
 //! `status`: every member, reachable or not, and one verdict.
 
+use proto::v1::DiskUsage;
+
 use crate::{
     args::Status,
     commands::member_list::state_of,
@@ -96,6 +98,15 @@ fn details(view: &ClusterView) -> String {
     for wait in view.waits.iter().filter(|wait| !pending(wait.node_id)) {
         text += &format!("{}\n", clean(&wait.text));
     }
+    for member in &view.members {
+        if let Some(usage) = member.status.as_ref().and_then(|status| status.disk_usage) {
+            let label = clean(&member.label);
+            text += &format!(
+                "on the disk of {label}, {}; `rusty-kv doctor` there says more\n",
+                disk_usage(usage)
+            );
+        }
+    }
     for warning in &view.warnings {
         text += &format!("warning: {}\n", clean(warning));
     }
@@ -103,6 +114,11 @@ fn details(view: &ClusterView) -> String {
         text += &format!("{}\n", lost_image(lost));
     }
     text
+}
+
+/// What fills a disk.
+pub fn disk_usage(DiskUsage { store_bytes, other_bytes }: DiskUsage) -> String {
+    format!("other files take {} and the store {}", size(other_bytes), size(store_bytes))
 }
 
 /// Names an upload in parts that is not complete.

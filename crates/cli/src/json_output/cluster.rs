@@ -140,6 +140,15 @@ pub struct OwnWords {
     pub free_bytes: u64,
     pub low_mark_bytes: u64,
     pub room_low: bool,
+    /// What the store and what other files take of its disk; only while it is short of space.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub store_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_bytes: Option<u64>,
+    /// Values in its database that are damaged and not repaired yet.
+    pub values_damaged: u64,
+    /// Whether the tables of its database are damaged.
+    pub database_damaged: bool,
     pub last_index: u64,
     pub durable_index: u64,
     pub commit_index: u64,
@@ -289,6 +298,10 @@ impl From<&proto::v1::StatusResponse> for OwnWords {
             free_bytes: status.free_bytes,
             low_mark_bytes: status.low_mark_bytes,
             room_low: status.room_low,
+            store_bytes: status.disk_usage.map(|usage| usage.store_bytes),
+            other_bytes: status.disk_usage.map(|usage| usage.other_bytes),
+            values_damaged: status.values_damaged,
+            database_damaged: status.database_damaged,
             last_index: status.last_index,
             durable_index: status.durable_index,
             commit_index: status.commit_index,

@@ -66,6 +66,11 @@ pub struct Scrubbed {
     pub name: String,
     pub images: u64,
     pub bytes: u64,
+    /// What was read of its database; absent if its version does not verify that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub database_bytes: Option<u64>,
+    /// Whether the tables of its database are damaged.
+    pub database_damaged: bool,
     pub damaged: u64,
     pub repaired: u64,
     /// Images of which the node has no whole copy.

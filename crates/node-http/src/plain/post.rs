@@ -10,11 +10,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hyper::{
     HeaderMap, Request, Response, StatusCode,
-    header::{CONTENT_TYPE, HeaderValue, LOCATION},
+    header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, LOCATION},
 };
 use node::{
     Node,
     objects::{self, Intake, Received},
+    retention::Limit,
     services::requests::blocking,
 };
 use replica::{
@@ -42,6 +43,8 @@ use crate::{
 /// How many pictures can have the same time in one folder.
 const SAME_TIME_MAX: usize = 100;
 const TYPE_MAX_BYTES: usize = 100;
+/// Assumed for all of a form but its file.
+const FORM_EXTRA_BYTES: u64 = 1 << 20;
 /// Longest name of a picture in its folder.
 const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100.".len() + ENDING_MAX_BYTES;
 
@@ -64,7 +67,8 @@ pub async fn store(
         return Err(s3_error!(InvalidRequest, "the picture is empty; nothing was stored"));
     };
     let ending = ending(picture.content_type.as_deref(), picture.name.as_deref(), &first);
-    let received = receive(node, first, &mut picture).await?;
+    let limit = Limit::of(node, stem.as_bytes(), picture.least_size(&head.headers)).await.map_err(refused)?;
+    let received = receive(Intake::new(node, limit), first, &mut picture).await?;
     let about = about(came, &received, picture.content_type.as_deref());
     let key = keep(node, &stem, &ending, about, received).await?;
     let mut answer = told(StatusCode::CREATED, &format!("stored as /{key}"));
@@ -112,6 +116,12 @@ struct Picture {
 }
 
 impl Picture {
+    /// The size by the request's length, less what the rest of a form may take.
+    fn least_size(&self, headers: &HeaderMap) -> Option<u64> {
+        let length: u64 = headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
+        length.checked_sub(if self.form.is_some() { FORM_EXTRA_BYTES } else { 0 })
+    }
+
     async fn open(headers: &HeaderMap, body: Arrival) -> Result<Picture, S3Error> {
         let given = headers.get(CONTENT_TYPE).and_then(|given| given.to_str().ok());
         let Some(boundary) = given.and_then(boundary) else {
@@ -175,8 +185,7 @@ fn broken_off() -> S3Error {
     s3_error!(IncompleteBody, "the picture did not arrive whole, or came too slowly; nothing was stored")
 }
 
-async fn receive(node: &Arc<Node>, first: Bytes, picture: &mut Picture) -> Result<Received, S3Error> {
-    let mut intake = Intake::new(node);
+async fn receive(mut intake: Intake, first: Bytes, picture: &mut Picture) -> Result<Received, S3Error> {
     let mut bytes = Some(first);
     while let Some(part) = bytes {
         intake.write(part).await.map_err(refused)?;
@@ -239,7 +248,7 @@ async fn again(node: &Arc<Node>, received: Received) -> Result<Received, Status>
         return Ok(received);
     }
     let mut bytes = objects::outgoing(node, &received.value, 0, received.size).await?;
-    let mut intake = Intake::new(node);
+    let mut intake = Intake::new(node, Limit::default());
     while let Some(part) = bytes.recv().await {
         intake.write(part?).await?;
     }

@@ -125,7 +125,7 @@ impl Sums {
 
 /// What a client has said about the body that it sends.
 pub struct Promise {
-    length: Option<u64>,
+    pub length: Option<u64>,
     md5: Option<String>,
     sums: Sums,
     trailers: Option<TrailingHeaders>,

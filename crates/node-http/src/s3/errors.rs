@@ -73,7 +73,7 @@ pub fn declined(outcome: Outcome) -> S3Error {
         Outcome::Object(ObjectOutcome::BucketFull) => with_status(
             StatusCode::INSUFFICIENT_STORAGE,
             "InsufficientStorage",
-            "the bucket has the size that its rules allow; delete something, or allow it more",
+            "the bucket would be larger than its rules allow; delete something, or allow it more",
         ),
         Outcome::ConditionFalse(_) => s3_error!(PreconditionFailed, "the object is not as demanded"),
         _ => fate_unknown(),

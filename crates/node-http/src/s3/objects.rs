@@ -1,6 +1,9 @@
 //! Calls that store and delete objects.
 
-use node::objects::{self, Intake, now};
+use node::{
+    objects::{self, Intake, now},
+    retention::Limit,
+};
 use replica::{About, Condition, Key, Operation, state::Outcome};
 use s3s::{
     S3Error, S3Request, S3Response, S3Result,
@@ -39,7 +42,8 @@ pub async fn put(door: &Door, request: S3Request<PutObjectInput>) -> S3Result<S3
     // Looked at before the bytes come, so that none are sent in vain.
     let condition = door.condition(bucket, &key, &demand).await?;
     let promise = Promise::of(headers, request.trailing_headers.clone())?;
-    let (received, sums) = receive(Intake::new(&door.node), request.input.body, promise).await?;
+    let limit = Limit::of(&door.node, key.as_bytes(), promise.length).await.map_err(refused)?;
+    let (received, sums) = receive(Intake::new(&door.node, limit), request.input.body, promise).await?;
     own.extend(sums.iter().cloned());
     let about = About { written: now(), etag: received.etag(), headers: own };
     let operation =

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use node::{
     Node,
     objects::{self, Intake, Received, now, outgoing},
+    retention::Limit,
     services::requests::blocking,
 };
 use replica::{
@@ -75,7 +76,10 @@ pub async fn put(door: &Door, request: S3Request<UploadPartInput>) -> S3Result<S
     let number = number(input.part_number)?;
     let upload = door.upload(&input.upload_id, &key).await?.id;
     let promise = Promise::of(&request.headers, request.trailing_headers.clone())?;
-    let (received, sums) = receive(Intake::for_part(&door.node), request.input.body, promise).await?;
+    let limit = Limit::of_part(&door.node, key.as_bytes(), (upload, number), promise.length)
+        .await
+        .map_err(refused)?;
+    let (received, sums) = receive(Intake::for_part(&door.node, limit), request.input.body, promise).await?;
     let etag = add(&door.node, upload, number, received).await?;
     let output = UploadPartOutput { e_tag: Some(etag), ..Default::default() };
     Ok(S3Response::with_headers(output, map(&sums)))
@@ -96,7 +100,9 @@ pub async fn copy(
     let record = door.source(&source, &conditions).await?;
     let (start, length) = copied(input.copy_source_range.as_deref(), record.meta().size)?;
     let _place = door.place().await?;
-    let mut intake = Intake::for_part(&door.node);
+    let limit =
+        Limit::of_part(&door.node, key.as_bytes(), (upload, number), Some(length)).await.map_err(refused)?;
+    let mut intake = Intake::for_part(&door.node, limit);
     let mut chunks = outgoing(&door.node, &record.value, start, length).await.map_err(refused)?;
     while let Some(chunk) = chunks.recv().await {
         intake.write(chunk.map_err(refused)?).await.map_err(refused)?;

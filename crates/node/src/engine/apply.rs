@@ -1,6 +1,11 @@
-//! The thread that applies committed entries to the state, and replaces the state with a fetched snapshot.
+//! The thread that applies committed entries to the state, and replaces the state with a fetched snapshot. It is
+//! the only one that writes to the state, so it also repairs damaged values.
 
-use std::{sync::Arc, thread, time::Duration};
+use std::{
+    sync::{Arc, mpsc},
+    thread,
+    time::Duration,
+};
 
 use replica::{
     ApplyJob, Input,
@@ -15,6 +20,15 @@ use crate::{blobs::News, changes::Changes, engine::state_in_force::StateInForce,
 /// Interval between two checks whether the last reader of a replaced state is done.
 const OLD_READERS_PERIOD_MS: u64 = 100;
 
+pub enum Job {
+    Replica(ApplyJob),
+    /// Replace a damaged record by a peer's copy, and report whether that succeeded.
+    Repair {
+        record_key: Vec<u8>,
+        done: mpsc::Sender<bool>,
+    },
+}
+
 /// What the thread works on.
 pub struct Apply {
     pub log: Arc<dyn LogStore>,
@@ -28,13 +42,26 @@ pub struct Apply {
     pub changes: Arc<Changes>,
 }
 
-pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<ApplyJob> {
+pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
     match apply.state.get().applied() {
         Ok(applied) => apply.changes.begin(applied.index),
         Err(error) => fatal.report("the state", &error),
     }
     Worker::spawn("apply", move |jobs| {
         for job in jobs {
+            let job = match job {
+                Job::Replica(job) => job,
+                Job::Repair { record_key, done } => {
+                    let repaired = state::repair(&*apply.state.get(), &record_key);
+                    match repaired {
+                        Ok(()) | Err(Error::DamagedValue { .. } | Error::DamagedTables { .. }) => {
+                            let _ = done.send(repaired.is_ok());
+                            continue;
+                        }
+                        Err(error) => return fatal.report("the state", &error),
+                    }
+                }
+            };
             let done = match job {
                 ApplyJob::Entries(entries) => apply.entries(&entries),
                 ApplyJob::FromLog { first, last, max_bytes } => {
@@ -50,7 +77,13 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<ApplyJob> {
             };
             match done {
                 Ok(input) => apply.inbox.complete([input]),
-                Err(error) => return fatal.report("the state", &error),
+                Err(error) => {
+                    // The entry needs a value that no peer has any more, and would fail again after a restart.
+                    if let replica::Error::Storage(Error::DamagedValue { detail, .. }) = &error {
+                        apply.state.get().mark_damaged(detail);
+                    }
+                    return fatal.report("the state", &error);
+                }
             }
         }
     })

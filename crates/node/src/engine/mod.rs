@@ -79,6 +79,8 @@ pub struct Engine {
     status: watch::Receiver<Arc<EngineStatus>>,
     pulse: Arc<Pulse>,
     sync_pulse: Arc<Pulse>,
+    /// The queue of the apply thread. It is dropped to let that thread end.
+    repairs: Mutex<Option<mpsc::Sender<apply::Job>>>,
     thread: Mutex<Option<thread::JoinHandle<()>>>,
 }
 
@@ -137,6 +139,7 @@ impl Engine {
             log_reads: log_reads::start(log, inbox.clone(), fatal.clone()),
             upkeep: upkeep::start(home, state, around.offered.clone(), inbox.clone(), fatal.clone()),
         };
+        let repairs = Mutex::new(Some(jobs.apply.jobs.clone()));
         let run = Run {
             replica,
             next_tick: Instant::now() + TICK,
@@ -164,7 +167,7 @@ impl Engine {
                 move || inbox.run(run, &pulse)
             })
             .expect("the system has threads left");
-        Engine { inbox, status, pulse, sync_pulse, thread: Mutex::new(Some(thread)) }
+        Engine { inbox, status, pulse, sync_pulse, repairs, thread: Mutex::new(Some(thread)) }
     }
 
     pub fn inbox(&self) -> &Arc<Inbox> {
@@ -218,8 +221,18 @@ impl Engine {
         timeout(patience, handed_over).await.unwrap_or(Err(NoHeir::TooSlow))
     }
 
+    /// Has the apply thread replace a damaged record by a peer's copy, and returns whether it did. Blocks until
+    /// then.
+    pub fn repair(&self, record_key: Vec<u8>) -> bool {
+        let (done, result) = mpsc::channel();
+        let job = apply::Job::Repair { record_key, done };
+        let is_queued = self.repairs.lock().unwrap().as_ref().is_some_and(|jobs| jobs.send(job).is_ok());
+        is_queued && result.recv().unwrap_or(false)
+    }
+
     /// Stops all threads after they have finished the disk work already queued. Blocks until then.
     pub fn stop(&self) {
+        self.repairs.lock().unwrap().take();
         self.inbox.stop();
         if let Some(thread) = self.thread.lock().unwrap().take() {
             let _ = thread.join();

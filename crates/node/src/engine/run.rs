@@ -12,8 +12,8 @@ use replica::{Effects, Input, Replica, Reply, Ticket};
 use tokio::sync::{mpsc::UnboundedSender, watch};
 
 use super::{
-    Condemn, EngineStatus, ReplyTo, Request, TICK, Worker, apply_pace::ApplyPace, inbox::Mail, persist,
-    upkeep, waiting::Waiting,
+    Condemn, EngineStatus, ReplyTo, Request, TICK, Worker, apply, apply_pace::ApplyPace, inbox::Mail,
+    persist, upkeep, waiting::Waiting,
 };
 use crate::{
     blobs::News,
@@ -33,7 +33,7 @@ const TICKETS_MAX: usize = 16_384;
 /// wait for a disk. The core already limits the work in progress (uncommitted bytes, window per peer).
 pub(super) struct Jobs {
     pub persist: Worker<persist::Job>,
-    pub apply: Worker<replica::ApplyJob>,
+    pub apply: Worker<apply::Job>,
     pub log_reads: Worker<raft::NeedEntries>,
     pub upkeep: Worker<upkeep::Job>,
 }
@@ -170,7 +170,7 @@ impl Run {
             if let replica::ApplyJob::Switch { generation } = job {
                 self.generation = generation;
             }
-            self.jobs.apply.give(job);
+            self.jobs.apply.give(apply::Job::Replica(job));
         }
         if let Some(index) = effects.flush {
             self.jobs.upkeep.give(upkeep::Job::Flush(index));

@@ -52,7 +52,9 @@ pub async fn keep_state_whole(node: Arc<Node>) {
 
 async fn damage(node: &Node) -> Option<String> {
     let state = node.state.get();
-    spawn_blocking(move || state.damage()).await.ok().flatten()
+    let damage = spawn_blocking(move || state.damage()).await.ok().flatten();
+    node.damage.set_in_tables(damage.is_some());
+    damage
 }
 
 async fn may_stop(node: &Node) -> Result<(), String> {

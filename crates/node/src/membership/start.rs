@@ -20,10 +20,11 @@ use crate::{
     membership::{features::keep_level, replacing::fill_places},
     objects::expire_uploads,
     peers::{Link, NewPeer, Outbound},
+    repair::{PeerFallback, keep_repaired},
     retention::{keep_buckets, keep_expiry_time},
     scrub::keep_verified,
     snapshots::{Fetcher, SnapshotRequests},
-    supervision::{merge_tables, upkeep},
+    supervision::{keep_usage_measured, merge_tables, upkeep},
 };
 
 /// Everything that is needed to become a member; used once.
@@ -90,6 +91,7 @@ impl Entrance {
 fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, fatal: Fatal) {
     let applied = replica.applied();
     let home = stores.home.clone();
+    home.set_fallback(Arc::new(PeerFallback::new(&node)));
     let (outbound, new_peers) = Outbound::new();
     let (blobs, news) = mpsc::unbounded_channel();
     let (wanted, requests) = SnapshotRequests::channel();
@@ -128,6 +130,8 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     tokio::spawn(follow_backups(node.clone()));
     tokio::spawn(keep_verified(node.clone()));
     tokio::spawn(keep_state_whole(node.clone()));
+    tokio::spawn(keep_repaired(node.clone()));
+    tokio::spawn(keep_usage_measured(node.clone()));
     if node.guard.current().is_some() {
         tokio::spawn(guard::keep_time(node.clone()));
         tokio::spawn(guard::found(node.clone()));

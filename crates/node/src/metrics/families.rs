@@ -61,7 +61,7 @@ pub struct Look<'a> {
     status: Option<Arc<EngineStatus>>,
 }
 
-pub static FAMILIES: [Family; 37] = [
+pub static FAMILIES: [Family; 39] = [
     Family {
         name: "rusty_kv_build_info",
         kind: Kind::Gauge,
@@ -283,6 +283,20 @@ pub static FAMILIES: [Family; 37] = [
         labels: &[],
         help: "Large values whose copies on this node's disk were found damaged.",
         read: |look| one(look.node.blobs.damaged()),
+    },
+    Family {
+        name: "rusty_kv_values_damaged",
+        kind: Kind::Gauge,
+        labels: &[],
+        help: "Values in this node's database that are damaged and not repaired yet.",
+        read: |look| one(look.node.damage.values()),
+    },
+    Family {
+        name: "rusty_kv_values_repaired_total",
+        kind: Kind::Counter,
+        labels: &[],
+        help: "Damaged values in this node's database that were replaced by another node's copy.",
+        read: |look| one(look.node.damage.repaired.get()),
     },
     Family {
         name: "rusty_kv_watchers",

@@ -18,6 +18,6 @@ mod serve;
 mod text;
 mod written;
 
-pub use counts::Counts;
+pub use counts::{Count, Counts};
 pub use families::{FAMILIES, Family, Kind};
 pub use serve::{bind, serve};

@@ -19,6 +19,7 @@ use tonic::Status;
 use crate::{
     Node,
     blobs::{CHUNK_BYTES, Upload, UploadError, is_here},
+    retention::Limit,
     services::{
         failure::{not_executed, upload_failed},
         requests::member,
@@ -30,6 +31,8 @@ const TURN_TIMEOUT_MS: u64 = 30_000;
 
 pub struct Intake {
     node: Arc<Node>,
+    limit: Limit,
+    received_bytes: u64,
     md5: Md5,
     /// Bytes that are not sent on yet: at most a chunk, or a small value.
     waiting: BytesMut,
@@ -99,9 +102,11 @@ impl Drop for Unnamed {
 }
 
 impl Intake {
-    pub fn new(node: &Arc<Node>) -> Intake {
+    pub fn new(node: &Arc<Node>, limit: Limit) -> Intake {
         Intake {
             node: node.clone(),
+            limit,
+            received_bytes: 0,
             md5: Md5::new(),
             waiting: BytesMut::new(),
             large: None,
@@ -110,12 +115,14 @@ impl Intake {
     }
 
     /// For a part of a larger value: it becomes a blob, however small it is.
-    pub fn for_part(node: &Arc<Node>) -> Intake {
-        Intake { is_always_blob: true, ..Intake::new(node) }
+    pub fn for_part(node: &Arc<Node>, limit: Limit) -> Intake {
+        Intake { is_always_blob: true, ..Intake::new(node, limit) }
     }
 
     /// Takes bytes of any length. Waits while the disks cannot keep up.
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Status> {
+        self.received_bytes += bytes.len() as u64;
+        self.limit.check(self.received_bytes)?;
         self.md5.update(&bytes);
         while !bytes.is_empty() {
             let room = if self.large.is_some() { CHUNK_BYTES } else { INLINE_VALUE_MAX_BYTES };

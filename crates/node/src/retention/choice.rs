@@ -10,6 +10,7 @@
 //! - nothing goes from a bucket while values from before its rules are not on its list yet: they are older;
 //! - for the sake of the disks, only buckets give way whose rules say so, and the oldest values of all of
 //!   them go first;
+//! - the newest value of a bucket goes only by its age;
 //! - a list is read only when something on it may have to go.
 
 use std::collections::BTreeMap;
@@ -21,7 +22,10 @@ use replica::{
 };
 use storage::StateStore;
 
-use super::clock::Clock;
+use super::{
+    clock::Clock,
+    planted::{Bug, is_planted},
+};
 
 /// Values that one entry deletes. All members apply it in one step, and requests wait meanwhile.
 const RETIRED_MAX: usize = 250;
@@ -97,7 +101,10 @@ impl Lists {
             let age_s = clock.now().saturating_sub(clock.written_by(value.at));
             keep_s.is_some_and(|keep_s| u64::try_from(age_s).is_ok_and(|age_s| age_s >= keep_s))
         };
-        let choice = take(bucket, &page, |value, bytes| bytes < excess || is_too_old(value));
+        let newest = newest(bucket, &page);
+        let choice = take(bucket, &page, |value, bytes| {
+            bytes < excess && value.revision < newest || is_too_old(value)
+        });
         if choice.is_none() {
             // Nothing changes before the clock advances.
             let next = clock.now().saturating_add(1);
@@ -123,6 +130,10 @@ impl Lists {
         let is_full = |page: &&[Aged]| page.len() >= most;
         let ends = pages.iter().map(|(_, page)| &page[..]).filter(is_full).filter_map(<[Aged]>::last);
         let end = ends.map(|last| last.revision).min().unwrap_or(Index::MAX);
+        for (bucket, page) in &mut pages {
+            let newest = newest(bucket, page);
+            page.retain(|value| value.revision < newest);
+        }
         let mut oldest: Vec<&Aged> = pages.iter().flat_map(|(_, page)| page).collect();
         oldest.sort_by_key(|value| value.revision);
         let mut bytes = 0_u64;
@@ -159,8 +170,31 @@ impl Known {
     }
 }
 
+/// The revision of the bucket's newest value if the first page of its list has it, and otherwise a later one.
+fn newest(bucket: &Bucket, page: &[Aged]) -> Index {
+    let is_all = bucket.usage.is_none_or(|usage| usage.values <= page.len() as u64);
+    page.last().filter(|_| is_all && !is_planted(Bug::NewestGoes)).map_or(Index::MAX, |last| last.revision)
+}
+
+/// The buckets that can lose values for the sake of the disks now.
+pub fn giving(buckets: &[Bucket]) -> impl Iterator<Item = &Bucket> {
+    buckets.iter().filter(|bucket| gives_way(bucket) && !bucket.is_being_listed)
+}
+
+pub fn held_by_giving(buckets: &[Bucket]) -> u64 {
+    giving(buckets).filter_map(|bucket| bucket.usage).map(|usage| usage.bytes).sum()
+}
+
+/// All bytes that ever came into these buckets and were not deleted by a user.
+pub fn taken_in<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
+    buckets
+        .filter_map(|bucket| bucket.usage)
+        .map(|usage| usage.bytes.saturating_add(usage.retired_bytes))
+        .sum()
+}
+
 /// Whether a bucket loses its oldest values when the disks are nearly full.
-pub fn gives_way(bucket: &Bucket) -> bool {
+fn gives_way(bucket: &Bucket) -> bool {
     bucket.rules.when_full == WhenFull::DeleteOldest
 }
 
@@ -170,8 +204,8 @@ pub fn holds_values(bucket: &Bucket) -> bool {
 
 /// How many bytes must go so that the bucket has its size again.
 fn excess(bucket: &Bucket) -> u64 {
-    let (Some(usage), Some(max)) = (bucket.usage, bucket.rules.max_bytes) else { return 0 };
-    match gives_way(bucket) && usage.bytes > max {
+    let (Some(usage), Some(max)) = (bucket.usage, bucket.rules.deletes_above()) else { return 0 };
+    match usage.bytes > max {
         true => usage.bytes - (max - max / SLACK_DIVISOR),
         false => 0,
     }

@@ -8,11 +8,17 @@
 //!   end by it, too;
 //! - `choice`: what the rules delete next;
 //! - `room`: how much has to go before disks are full; `rate`: how fast data comes in; `members`: what the
-//!   other boards tell of their disks.
+//!   other boards tell of their disks; `peak`: how much stays in any case;
+//! - `limit`: values that can never fit.
 
 mod choice;
 mod clock;
+mod limit;
 mod members;
+mod peak;
+mod planted;
+#[cfg(test)]
+mod properties;
 mod rate;
 mod room;
 #[cfg(test)]
@@ -31,13 +37,17 @@ use replica::{
     Command, Input, Operation,
     state::{self, Bucket},
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep, timeout},
+};
 use tonic::Status;
 
 use self::{
-    choice::{Choice, Lists, gives_way, holds_values},
+    choice::{Choice, Lists, held_by_giving, holds_values, taken_in},
     clock::pause_s,
     members::Members,
+    peak::Peak,
     rate::Rate,
     room::{Load, Making, Need},
 };
@@ -49,6 +59,7 @@ use crate::{
     },
 };
 
+pub use limit::Limit;
 pub use members::{disk_of, disk_of_member};
 pub use timekeeper::{Timekeeper, date, keep_expiry_time};
 
@@ -67,7 +78,9 @@ const TELL_EACH: Duration = Duration::from_secs(3_600);
 /// Applies the rules of buckets while this node is the leader. Runs as long as the node.
 pub async fn keep_buckets(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
-    let mut keeper = Keeper::new();
+    let data_dir = node.config.data_dir.clone();
+    let Ok(peak) = spawn_blocking(move || Peak::load(&data_dir)).await else { return };
+    let mut keeper = Keeper::new(peak);
     while !node.is_stopping() {
         let pause = keeper.look(&node, member).await.unwrap_or_else(|status| {
             log::debug!(reason = status.message(); "the rules of buckets wait");
@@ -85,6 +98,7 @@ pub async fn keep_buckets(node: Arc<Node>) {
 
 struct Keeper {
     seen: Seen,
+    peak: Peak,
     /// Large values, as written to this disk, and all values of buckets with rules.
     rates: [Rate; 2],
     leading: Leading,
@@ -121,22 +135,11 @@ impl Seen {
         let holding = self.buckets.iter().filter(|bucket| bucket.is_being_listed || holds_values(bucket));
         pause_s(holding.filter_map(|bucket| bucket.rules.keep_s).min(), self.has_uploads)
     }
-
-    fn held_by_giving(&self) -> u64 {
-        let giving = self.buckets.iter().filter(|bucket| gives_way(bucket) && !bucket.is_being_listed);
-        giving.filter_map(|bucket| bucket.usage).map(|usage| usage.bytes).sum()
-    }
-
-    /// All bytes that ever came into buckets with rules and were not deleted by somebody else.
-    fn taken_in(&self) -> u64 {
-        let usages = self.buckets.iter().filter_map(|bucket| bucket.usage);
-        usages.map(|usage| usage.bytes.saturating_add(usage.retired_bytes)).sum()
-    }
 }
 
 impl Keeper {
-    fn new() -> Keeper {
-        Keeper { seen: Seen::default(), rates: Default::default(), leading: Leading::default() }
+    fn new(peak: Peak) -> Keeper {
+        Keeper { seen: Seen::default(), peak, rates: Default::default(), leading: Leading::default() }
     }
 
     /// Does what is due, and returns the pause until the next look.
@@ -152,7 +155,7 @@ impl Keeper {
         }
         let now = Instant::now();
         self.rates[0].note(node.blobs.files.written_bytes(), now);
-        self.rates[1].note(self.seen.taken_in(), now);
+        self.rates[1].note(taken_in(self.seen.buckets.iter()), now);
         if !member.engine.status().settled_leader || level < 2 {
             self.leading = Leading::default();
             return Ok(PERIOD);
@@ -170,21 +173,31 @@ impl Keeper {
         self.seen = blocking(move || Seen::read(&*state)).await?;
         node.counts.set_buckets(&self.seen.buckets);
         node.timekeeper.set_pause(self.seen.pause_s());
-        node.disk.is_room_coming.store(self.seen.held_by_giving() > 0, Ordering::Relaxed);
+        node.disk.is_room_coming.store(held_by_giving(&self.seen.buckets) > 0, Ordering::Relaxed);
+        let unsaved = self.peak.observe(&self.seen.buckets);
+        node.disk.protected_bytes.store(self.peak.protected_bytes(), Ordering::Relaxed);
+        let data_dir = node.config.data_dir.clone();
+        if let Some(bytes) = unsaved
+            && let Ok(Err(error)) = spawn_blocking(move || peak::save(&data_dir, bytes)).await
+        {
+            log::warn!(error:%; "cannot write the file `retention`; after a restart, buckets may keep less");
+        }
         Ok(())
     }
 
     /// How much room the disks need. Nobody is asked unless there is a bucket that gives way.
     async fn need(&mut self, node: &Arc<Node>, member: &Member) -> Need {
-        let held_bytes = self.seen.held_by_giving();
+        let held_bytes = held_by_giving(&self.seen.buckets);
         if held_bytes == 0 {
             return Need::default();
         }
         let disks = self.leading.members.disks(node, member).await;
         let rate = self.rates.iter().map(Rate::per_s).max().unwrap_or(0);
         let low_mark_bytes = node.disk.room.borrow().low_mark_bytes;
-        let collect = member.engine.status().collect.unwrap_or(0);
-        self.leading.making.need(&disks, Load { held_bytes, rate, low_mark_bytes }, collect, Instant::now())
+        let status = member.engine.status();
+        let (protected_bytes, quorum) = (self.peak.protected_bytes(), status.membership.voters.len() / 2 + 1);
+        let load = Load { held_bytes, protected_bytes, quorum, rate, low_mark_bytes };
+        self.leading.making.need(&disks, load, status.collect.unwrap_or(0), Instant::now())
     }
 
     /// Makes the changes that are due. Returns whether there are no more.

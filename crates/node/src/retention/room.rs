@@ -9,12 +9,16 @@
 //!   more is deleted because a disk is slow, or because deleting does not help;
 //! - a board that holds much more than the others does not count: something else fills its disk, and all the
 //!   pictures in the world would not be enough for that;
-//! - at least half of what these buckets could hold stays, however fast data comes in.
+//! - at least half of what these buckets could hold stays, however fast data comes in;
+//! - nothing more goes once they are down to their protected bytes (`peak`), whatever fills the disks;
+//! - nothing goes for a disk that would still refuse data afterwards, or if a quorum of the disks would.
 
 use std::{collections::VecDeque, time::Duration};
 
 use raft::Index;
 use tokio::time::Instant;
+
+use super::planted::{Bug, is_planted};
 
 /// Room that is kept free beyond the low mark: half of the mark, but no more than this.
 const MARGIN_MAX_BYTES: u64 = 512 << 20;
@@ -51,6 +55,10 @@ pub struct Disk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
     pub held_bytes: u64,
+    /// So much of that stays in any case.
+    pub protected_bytes: u64,
+    /// How many disks must have space for a write to be accepted.
+    pub quorum: usize,
     /// What comes in each second.
     pub rate: u64,
     /// The leader's.
@@ -106,14 +114,23 @@ impl Making {
 
     /// `disks`: of the voters that are up. `collect`: the newest `collect` entry in the log.
     pub fn need(&mut self, disks: &[Disk], load: Load, collect: Index, now: Instant) -> Need {
-        let counted = counted(disks, load.held_bytes);
+        let deletable = load.held_bytes.saturating_sub(load.protected_bytes);
+        let can_help = |disk: &Disk| {
+            disk.spare_bytes.saturating_add_unsigned(self.owed_by(disk) + deletable) > 0
+                || is_planted(Bug::DeletesInVain)
+        };
+        if disks.iter().filter(|disk| can_help(disk)).count() < load.quorum {
+            return Need::default();
+        }
+        let mut counted = counted(disks, load.held_bytes);
+        counted.retain(can_help);
         self.forget(&counted, now);
         let Some(spare) = counted.iter().map(|disk| disk.spare_bytes).min() else { return Need::default() };
         let soon = counted.iter().map(|disk| disk.spare_bytes.saturating_add_unsigned(self.owed_by(disk)));
         let soon = soon.min().unwrap_or(spare);
         let (mark, portion) = self.marks(load, soon);
         let bytes = match u64::try_from(mark - soon) {
-            Ok(short) if short > 0 => (short + portion).min(load.held_bytes),
+            Ok(short) if short > 0 => (short + portion).min(deletable),
             _ => 0,
         };
         let uncollected: u64 =
@@ -174,6 +191,7 @@ mod tests {
         second: u64,
         disks: [Disk; 3],
         held: u64,
+        peak: u64,
         /// Where the log is. Each second has an entry.
         making: Making,
         /// Deleted values: when they give back their room on each board, and their bytes.
@@ -186,7 +204,7 @@ mod tests {
             let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed: 0 };
             let (making, garbage) = (Making::default(), VecDeque::new());
             let start = Instant::now();
-            Boards { start, second: 0, disks: [disk; 3], held: 0, making, garbage, refused: 0 }
+            Boards { start, second: 0, disks: [disk; 3], held: 0, peak: 0, making, garbage, refused: 0 }
         }
 
         /// `delays`: how long each board takes to give back room.
@@ -212,7 +230,14 @@ mod tests {
                     }
                 }
             }
-            let load = Load { held_bytes: self.held, rate, low_mark_bytes };
+            self.peak = self.peak.max(self.held);
+            let load = Load {
+                held_bytes: self.held,
+                protected_bytes: self.peak / 2,
+                quorum: 2,
+                rate,
+                low_mark_bytes,
+            };
             let now = self.start + Duration::from_secs(self.second);
             let need = self.making.need(&told, load, 0, now);
             if need.bytes > 0 {
@@ -221,6 +246,20 @@ mod tests {
                 self.making.deleted(need.bytes, self.garbage.len() as u64, now);
             }
         }
+    }
+
+    fn idle(held_bytes: u64) -> Load {
+        Load { held_bytes, protected_bytes: held_bytes / 2, quorum: 1, rate: 0, low_mark_bytes: 512 * MB }
+    }
+
+    #[test]
+    fn nothing_goes_unless_a_quorum_gains_space() {
+        let disk = |spare: i64| Disk { spare_bytes: spare * MB as i64, used_bytes: 0, reclaimed: 0 };
+        let load = Load { quorum: 2, ..idle(100 * MB) };
+        let need = |disks: &[Disk]| Making::default().need(disks, load, 0, Instant::now()).bytes;
+        assert_eq!(need(&[disk(-10), disk(-60), disk(-60)]), 0);
+        assert_eq!(need(&[disk(900), disk(900), disk(-60)]), 0, "the others need nothing");
+        assert_eq!(need(&[disk(-40), disk(-40), disk(-60)]), 50 * MB);
     }
 
     #[test]
@@ -257,7 +296,7 @@ mod tests {
     #[test]
     fn a_board_that_something_else_has_filled_does_not_count() {
         let disk = |spare: i64, used: u64| Disk { spare_bytes: spare, used_bytes: used * MB, reclaimed: 9 };
-        let load = Load { held_bytes: 10_000 * MB, rate: 0, low_mark_bytes: 512 * MB };
+        let load = idle(10_000 * MB);
         let need = |disks: &[Disk]| Making::default().need(disks, load, 9, Instant::now()).bytes;
         let usual = disk(5_000 * MB as i64, 12_000);
         assert_eq!(need(&[usual, usual, disk(-(MB as i64), 17_000)]), 0);
@@ -268,7 +307,7 @@ mod tests {
     #[test]
     fn room_is_asked_for_at_once_only_when_it_is_short_or_much() {
         let start = Instant::now();
-        let load = Load { held_bytes: 1_000 * MB, rate: 0, low_mark_bytes: 512 * MB };
+        let load = idle(1_000 * MB);
         let collects = |deleted: u64, spare: u64, collect| {
             let mut making = Making::default();
             making.deleted(deleted, 7, start);

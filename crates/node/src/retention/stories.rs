@@ -273,7 +273,7 @@ fn a_thousand_old_values_go_in_steps_and_each_once() {
     let made = story.look(u64::MAX);
     assert!(made.len() >= 4 && made.iter().all(|choice| choice.values <= 250), "{}", made.len());
     let used = state::bucket(&story.state, "cams").unwrap().unwrap().usage.unwrap();
-    assert_eq!((used.values, used.retired_values, used.retired_bytes), (0, 1_000, 10_000));
+    assert_eq!((used.values, used.retired_values, used.retired_bytes), (1, 999, 9_990), "the newest stays");
     assert!(story.look(u64::MAX).is_empty());
 }
 

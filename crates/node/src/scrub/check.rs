@@ -65,7 +65,7 @@ pub async fn check(node: &Node, blob: BlobRef, mut pace: impl FnMut(u64) -> Dura
 }
 
 /// Other requests to the disk go before those of `work`, if the system and the disk's scheduler support that.
-fn at_idle_priority<T>(work: impl FnOnce() -> T) -> T {
+pub fn at_idle_priority<T>(work: impl FnOnce() -> T) -> T {
     let usual = io_priority();
     let is_idle = set_io_priority(IOPRIO_IDLE);
     let done = work();

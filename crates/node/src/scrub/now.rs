@@ -1,4 +1,4 @@
-//! Verifies all blobs of this disk at once, and waits until the damaged ones are replaced.
+//! Verifies all blobs and the state of this disk at once, and waits until damaged values are replaced.
 //!
 //! Operators who ask at the same time share one run. It ends early when nobody waits for it any more.
 
@@ -9,13 +9,17 @@ use storage::BlobHash;
 use tokio::{
     sync::watch,
     task::spawn_blocking,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
-use super::check::{Found, check};
+use super::{
+    check::{Found, check},
+    database,
+};
 use crate::{
     Node,
     blobs::{Named, is_here, is_unwanted},
+    repair::repair_all,
 };
 
 /// Time between two reports of the progress.
@@ -41,10 +45,13 @@ pub struct Progress {
     pub bytes: u64,
     pub read_images: u64,
     pub read_bytes: u64,
+    /// What was read of the state.
+    pub database_bytes: u64,
+    pub has_damaged_tables: bool,
     pub damaged: u64,
     /// Those of the damaged ones of which there is a whole copy here again.
     pub repaired: u64,
-    /// Blobs that are damaged or missing here at the end.
+    /// Blobs and values that are damaged or missing here at the end.
     pub not_repaired: u64,
     /// Some of them.
     pub named: Vec<Named>,
@@ -99,11 +106,25 @@ impl<'a> Run<'a> {
     }
 
     async fn carry_out(mut self) -> Progress {
-        let ended = self.verify_all().await;
+        let repaired_before = self.node.damage.repaired.get();
+        // The state comes last, because a node with damaged tables soon restarts.
+        let mut ended = self.verify_blobs().await;
+        if ended.is_ok() {
+            ended = self.verify_database(repaired_before).await;
+        }
+        if let Err(replica::Error::Storage(storage::Error::DamagedTables { .. })) = ended {
+            self.node.damage.set_in_tables(true);
+            ended = Ok(());
+        }
+        if self.node.damage.is_in_tables() {
+            self.now.has_damaged_tables = true;
+            self.now.damaged += 1;
+            self.now.not_repaired += 1;
+        }
         Progress { ended: Some(ended.map_err(|error| error.to_string())), ..self.now }
     }
 
-    async fn verify_all(&mut self) -> Result<(), replica::Error> {
+    async fn verify_blobs(&mut self) -> Result<(), replica::Error> {
         let mut after = None;
         while let Some(page) = self.page(&mut after).await? {
             self.now.images += page.len() as u64;
@@ -119,6 +140,35 @@ impl<'a> Run<'a> {
         }
         self.wait_for_repairs().await;
         self.name_the_rest().await
+    }
+
+    async fn verify_database(&mut self, repaired_before: u64) -> Result<(), replica::Error> {
+        let (node, state) = (self.node, self.node.state.get());
+        let _ = self.reporting(spawn_blocking(move || state.drop_caches())).await;
+        let mut next = Some(Vec::new());
+        while let Some(start) = next {
+            let step = self.reporting(database::step(node, start)).await?;
+            self.now.database_bytes += step.bytes;
+            next = step.next;
+        }
+        self.reporting(repair_all(node)).await;
+        let (repaired, left) = (node.damage.repaired.get() - repaired_before, node.damage.values());
+        self.now.damaged += repaired + left;
+        self.now.repaired += repaired;
+        self.now.not_repaired += left;
+        self.now.named.extend(node.damage.lost());
+        Ok(())
+    }
+
+    /// Keeps reporting during `work`, so that the client does not time out while peers are slow.
+    async fn reporting<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        loop {
+            self.report();
+            if let Ok(done) = timeout(Duration::from_millis(REPORT_MS), &mut work).await {
+                return done;
+            }
+        }
     }
 
     /// The next blobs that the state refers to.

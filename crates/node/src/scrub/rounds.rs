@@ -1,4 +1,4 @@
-//! Verifies all blobs of this disk, again and again.
+//! Verifies all blobs and the state of this disk, again and again.
 //!
 //! The blobs are read in the order of their hashes, in 256 parts. One part is due every [`PART_S`], and one a
 //! while after each start. So a whole round takes two weeks, and a board that is off for half of each day needs
@@ -7,6 +7,9 @@
 //!
 //! The number of the next part is in the file `scrub` in the data directory. Without it a round begins
 //! anywhere.
+//!
+//! The state is read once in each round, after the blobs of as many parts as it takes. The file `scrub-state` has
+//! the key at which that continues.
 
 use std::{
     fs::File,
@@ -22,7 +25,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::check::check;
+use super::{check::check, database};
 use crate::Node;
 
 const ROUND_S: u64 = 14 * 86_400;
@@ -36,6 +39,11 @@ const GIVE_WAY_MS: u64 = 1_000;
 /// Blobs looked up at a time.
 const PAGE_ITEMS: usize = 256;
 
+/// Longest time of each part that is spent on the state.
+const STATE_PART_S: u64 = PART_S / 2;
+/// In `scrub-state` when this round has read the state. It sorts after all keys.
+const STATE_END: &[u8] = &[u8::MAX];
+
 /// Runs as long as the node.
 pub async fn keep_verified(node: Arc<Node>) {
     let place = node.config.data_dir.join("scrub");
@@ -46,6 +54,9 @@ pub async fn keep_verified(node: Arc<Node>) {
         if let Err(error) = verify_part(&node, part, next_at).await {
             log::warn!(error:%; "the state does not tell which blobs to verify; trying again in an hour");
         } else {
+            if let Err(error) = verify_state(&node, part == 0).await {
+                log::warn!(error:%; "the state could not be verified; trying again in an hour");
+            }
             part = part.wrapping_add(1);
             let place: PathBuf = place.clone();
             if let Ok(Err(error)) = spawn_blocking(move || write_place(&place, part)).await {
@@ -76,6 +87,26 @@ async fn verify_part(node: &Arc<Node>, part: u8, next_at: Instant) -> Result<(),
             check(node, blob, pause_after).await;
         }
     }
+}
+
+/// Reads the next records of the state, or its first ones in a new round.
+async fn verify_state(
+    node: &Node,
+    is_new_round: bool,
+) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let path = node.config.data_dir.join("scrub-state");
+    let saved = tokio::fs::read(&path).await.unwrap_or_default();
+    let mut start = if is_new_round { Vec::new() } else { saved.clone() };
+    let deadline = Instant::now() + Duration::from_secs(STATE_PART_S);
+    while start != STATE_END && Instant::now() < deadline {
+        let step = database::step(node, start).await?;
+        start = step.next.unwrap_or(STATE_END.to_vec());
+        sleep(pause_after(step.bytes)).await;
+    }
+    if start != saved {
+        tokio::fs::write(&path, start).await?;
+    }
+    Ok(())
 }
 
 /// The last hash before those that begin with the byte `part`.

@@ -89,14 +89,15 @@ impl admin_server::Admin for AdminService {
         status
             .buckets
             .retain(|bucket| caller.may(Role::Read, Some(format!("{}/", bucket.name).as_bytes())).is_ok());
-        if !lost.is_empty() {
+        if !lost.is_empty() || status.values_damaged > 0 {
             let state = self.node.state.get();
             let named = spawn_blocking(move || {
                 let unnamed = |hash| Named { hash, keys: Vec::new(), uploads: Vec::new() };
                 let one = |hash| Named::of(&*state, hash, LOST_KEYS_MAX).unwrap_or_else(|_| unnamed(hash));
                 lost.into_iter().map(one).collect::<Vec<_>>()
             });
-            let named = named.await.unwrap_or_default();
+            let mut named = named.await.unwrap_or_default();
+            named.extend(self.node.damage.lost());
             status.blobs_lost = named.iter().map(Named::to_wire).collect();
             let parts = named.iter().flat_map(Named::parts_to_wire);
             status.parts_lost =

@@ -207,7 +207,8 @@ impl backup_server::Backup for BackupService {
         let record = Restored::parse(header.record.unwrap_or_default(), header.expiry_time)?;
         let Value::Blob { hash, size } = record.value else { return Err(out_of_order()) };
         ask_for_time(&self.node, std::slice::from_ref(&record)).await?;
-        let mut intake = Intake::new(&self.node);
+        let limit = retention::Limit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
+        let mut intake = Intake::new(&self.node, limit);
         while let Some(message) = parts.message().await? {
             let Some(Part::Chunk(chunk)) = message.part else { return Err(out_of_order()) };
             if chunk.len() > CHUNK_BYTES {

@@ -68,6 +68,15 @@ pub fn too_old(begin_after: raft::Index) -> Status {
     )
 }
 
+/// The rules of a bucket forbid a write.
+pub fn bucket_full() -> Status {
+    not_executed(
+        Reason::NoRoom,
+        "the bucket would be larger than its rules allow (`rusty-kv bucket list`); delete values, or give it \
+         more with `rusty-kv bucket set NAME --max SIZE`",
+    )
+}
+
 /// The cluster refused a request.
 pub fn refused(node: &Node, failure: Failure) -> Status {
     match failure {

@@ -28,6 +28,7 @@ use crate::{
     blobs::{CHUNK_BYTES, Upload},
     listening::caller::Caller,
     objects::{Unnamed, outgoing},
+    retention::Limit,
 };
 
 /// Large values that are being sent to clients.
@@ -187,6 +188,7 @@ async fn receive(node: &Arc<Node>, caller: &Caller, mut parts: Parts) -> Result<
     if status.refusing && !node.disk.is_room_coming.load(Ordering::Relaxed) {
         return Err(super::failure::refused(node, replica::Failure::NoRoom));
     }
+    let limit = Limit::of(node, &header.key, header.size).await?;
     // A value that turns out to be small is stored like one from `Set`.
     let mut small = Vec::new();
     let mut large: Option<Upload> = None;
@@ -199,11 +201,15 @@ async fn receive(node: &Arc<Node>, caller: &Caller, mut parts: Parts) -> Result<
                 ));
             }
             Part::Chunk(chunk) => match &mut large {
-                Some(upload) => upload.write(chunk).await.map_err(|error| upload_failed(node, error))?,
+                Some(upload) => {
+                    limit.check(upload.size() + chunk.len() as u64)?;
+                    upload.write(chunk).await.map_err(|error| upload_failed(node, error))?;
+                }
                 None if small.len() + chunk.len() <= INLINE_VALUE_MAX_BYTES => {
                     small.extend_from_slice(&chunk)
                 }
                 None => {
+                    limit.check((small.len() + chunk.len()) as u64)?;
                     let mut upload = Upload::open(node.clone(), member.cluster_id, &status, true);
                     for chunk in [Bytes::from(std::mem::take(&mut small)), chunk] {
                         upload.write(chunk).await.map_err(|error| upload_failed(node, error))?;

@@ -9,7 +9,7 @@ use replica::{
 };
 use tonic::Status;
 
-use super::failure::{not_executed, rejected};
+use super::failure::{bucket_full, rejected};
 
 /// Everything in a write except its value.
 pub struct Put {
@@ -78,11 +78,7 @@ pub fn key(bytes: &[u8]) -> Result<Key, Status> {
 /// The outcome of a write, or an error if the rules of its bucket did not allow it.
 pub fn accepted(outcome: Outcome) -> Result<Outcome, Status> {
     match outcome {
-        Outcome::Object(ObjectOutcome::BucketFull) => Err(not_executed(
-            Reason::NoRoom,
-            "the bucket has the size that its rules allow (`rusty-kv bucket list`); delete values, or give \
-             it more with `rusty-kv bucket set NAME --max SIZE`",
-        )),
+        Outcome::Object(ObjectOutcome::BucketFull) => Err(bucket_full()),
         outcome => Ok(outcome),
     }
 }

@@ -29,6 +29,7 @@ use crate::{
     listening::caller::{Caller, Proven},
     membership::{features::is_in_force, unformed::Hello},
     peers::{Address, Origin, PROTOCOL_VERSION},
+    repair::serve_copy,
     retention::disk_of,
     snapshots,
 };
@@ -327,6 +328,16 @@ impl raft_server::Raft for RaftService {
             used_bytes: disk.used_bytes,
             reclaimed_index: disk.reclaimed,
         }))
+    }
+
+    async fn fetch_value(
+        &self,
+        request: Request<wire::FetchValueRequest>,
+    ) -> Result<Response<wire::FetchValueResponse>, Status> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        let member = self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+        Ok(Response::new(serve_copy(&self.node, member, request).await?))
     }
 
     async fn pull_snapshot(

@@ -63,7 +63,7 @@ impl scrub_server::Scrub for ScrubService {
 
 fn to_wire(progress: Progress) -> Result<wire::ScrubNowResponse, Status> {
     if let Some(Err(error)) = progress.ended {
-        let message = format!("this node cannot read which images it should have: {error}");
+        let message = format!("this node cannot read its database: {error}");
         return Err(not_executed(Reason::Unreadable, message));
     }
     Ok(wire::ScrubNowResponse {
@@ -75,6 +75,8 @@ fn to_wire(progress: Progress) -> Result<wire::ScrubNowResponse, Status> {
         repaired: progress.repaired,
         not_repaired: progress.not_repaired,
         named: progress.named.iter().map(Named::to_wire).collect(),
+        database_bytes: Some(progress.database_bytes),
+        database_damaged: progress.has_damaged_tables,
         done: progress.ended.is_some(),
         parts: progress.named.iter().flat_map(Named::parts_to_wire).collect(),
     })

@@ -66,6 +66,9 @@ pub fn of(node: &Node) -> wire::StatusResponse {
         feature_level: node.features.level(),
         full_in_s: node.disk.full_in_s(),
         backup_age_s: node.last_backup.age_s(),
+        values_damaged: node.damage.values(),
+        database_damaged: node.damage.is_in_tables(),
+        disk_usage: node.disk.usage(),
         buckets: node.counts.buckets().into_iter().filter_map(bucket).collect(),
         ..wire::StatusResponse::default()
     };

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use proto::v1::DiskUsage;
 use raft::Index;
 use storage::{RoomReport, RoomState};
 use tokio::{
@@ -24,11 +25,14 @@ pub struct Disk {
     pub is_short_for_snapshot: AtomicBool,
     /// Buckets lose their oldest values when disks are nearly full, so new data waits for the room.
     pub is_room_coming: Arc<AtomicBool>,
+    /// What those buckets keep, however full the disks are.
+    pub protected_bytes: AtomicU64,
     log_bytes: AtomicU64,
     waits_ms: AtomicU64,
     merged: AtomicU64,
     reclaimed: AtomicU64,
     forecast: Mutex<Forecast>,
+    usage: Mutex<Option<DiskUsage>>,
 }
 
 impl Disk {
@@ -37,11 +41,13 @@ impl Disk {
             room: watch::Sender::new(room),
             is_short_for_snapshot: AtomicBool::new(false),
             is_room_coming: Arc::default(),
+            protected_bytes: AtomicU64::new(0),
             log_bytes: AtomicU64::new(0),
             waits_ms: AtomicU64::new(0),
             merged: AtomicU64::new(0),
             reclaimed: AtomicU64::new(0),
             forecast: Mutex::default(),
+            usage: Mutex::default(),
         }
     }
 
@@ -80,6 +86,16 @@ impl Disk {
     /// unknown or far away.
     pub fn full_in_s(&self) -> Option<u64> {
         self.forecast.lock().unwrap().reaches_in_s(self.room.borrow().low_mark_bytes)
+    }
+
+    /// What fills the disk; `None` unless it is short of space.
+    pub fn usage(&self) -> Option<DiskUsage> {
+        let is_short = self.room.borrow().state != RoomState::Enough;
+        self.usage.lock().unwrap().filter(|_| is_short)
+    }
+
+    pub fn set_usage(&self, usage: Option<DiskUsage>) {
+        *self.usage.lock().unwrap() = usage;
     }
 
     /// The size of the log.

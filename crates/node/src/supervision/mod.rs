@@ -22,11 +22,13 @@ mod opening;
 mod phase;
 mod stall;
 pub mod upkeep;
+mod usage;
 mod watch;
 
 pub use merging::merge_tables;
 pub use opening::patiently;
 pub use phase::Phase;
+pub use usage::keep_usage_measured;
 pub use watch::watch;
 
 use sd_notify::NotifyState;

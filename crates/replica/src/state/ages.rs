@@ -92,7 +92,7 @@ impl Listing {
 }
 
 impl Run<'_> {
-    /// Whether a value of this size would make a bucket too large whose rules forbid that.
+    /// Whether the rules of the key's bucket forbid a value of this size.
     pub(super) fn overfills_bucket(
         &mut self,
         key: &[u8],
@@ -102,7 +102,17 @@ impl Run<'_> {
         let Some(listing) = self.listing(key)? else { return Ok(false) };
         let replaced = old.filter(|old| listing.has(key, old.meta.modified)).map_or(0, |old| old.meta.size);
         let then = listing.usage.bytes.saturating_sub(replaced).saturating_add(size);
-        Ok(size > replaced && listing.ruled.rules.refuses_above().is_some_and(|most| then > most))
+        let overfills =
+            size > replaced && listing.ruled.rules.refuses_above().is_some_and(|most| then > most);
+        Ok(overfills || self.never_fits(key, size)?)
+    }
+
+    /// Whether so many bytes of one entry exceed the size of a bucket that deletes its oldest values, which would
+    /// empty it. Below feature level 5, the members do not agree on refusing them.
+    pub(super) fn never_fits(&mut self, key: &[u8], size: u64) -> Result<bool, Error> {
+        let most = self.listing(key)?.and_then(|listing| listing.ruled.rules.deletes_above());
+        let exceeds = most.is_some_and(|most| size > most) && !is_planted(Bug::OversizedValueStored);
+        Ok(exceeds && features::level(self.store)? >= 5)
     }
 
     /// Whether the present entry, the only one of its batch, has made a bucket too large whose rules forbid that.

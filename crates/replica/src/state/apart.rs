@@ -14,7 +14,7 @@ use raft::Index;
 use super::{Held, Record};
 use crate::Malformed;
 
-const VALUES: u8 = b'v';
+pub(super) const VALUES: u8 = b'v';
 /// The first byte of a record whose value lies apart.
 const FORMAT: u8 = 4;
 const HASH_BYTES: usize = 32;

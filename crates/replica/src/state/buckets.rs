@@ -107,6 +107,11 @@ impl BucketRules {
         self.max_bytes.filter(|_| self.when_full == WhenFull::Refuse)
     }
 
+    /// The size above which the bucket deletes its oldest values.
+    pub fn deletes_above(&self) -> Option<u64> {
+        self.max_bytes.filter(|_| self.when_full == WhenFull::DeleteOldest)
+    }
+
     /// Whether they can delete anything.
     pub fn deletes(&self) -> bool {
         self.keep_s.is_some() || self.when_full == WhenFull::DeleteOldest
@@ -135,6 +140,12 @@ pub(super) fn bucket_of(key: &[u8]) -> Option<&[u8]> {
     let start = &key[..key.len().min(BUCKET_NAME_MAX_BYTES + 1)];
     let name = &key[..start.iter().position(|byte| *byte == b'/')?];
     std::str::from_utf8(name).is_ok().then_some(name)
+}
+
+/// The rules that hold for a key; the default ones if it is in no bucket.
+pub fn rules_of(store: &dyn StateStore, key: &[u8]) -> Result<BucketRules, Error> {
+    let Some(name) = bucket_of(key) else { return Ok(BucketRules::default()) };
+    Ok(ruled(store, name)?.map(|ruled| ruled.rules).unwrap_or_default())
 }
 
 /// Whether the bucket exists that a key begins with.

@@ -61,6 +61,7 @@ mod members;
 mod outcome;
 mod record;
 mod references;
+mod repair;
 mod sessions;
 mod tally;
 mod transactions;
@@ -86,7 +87,7 @@ use apart::value_key;
 pub use backups::{BackupNote, last_backup};
 pub use buckets::{
     BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, Bucket, BucketChange, BucketRules, BucketUsage, WhenFull, bucket,
-    buckets, has_bucket,
+    buckets, has_bucket, rules_of,
 };
 pub use changes::{Change, Changes, What, Why};
 pub use expiry::next_expiry;
@@ -96,9 +97,10 @@ pub use locks::{
 };
 pub use members::{is_removed, membership};
 pub use outcome::{ObjectOutcome, Outcome};
-pub use record::{Head, HeadValue, Meta, Record, get, heads, list, records};
+pub use record::{Head, HeadValue, Meta, Record, get, head, heads, list, records};
 use record::{Held, record_key};
 pub use references::{blobs, keys_of_blob, refers_to, uploads_of_blob};
+pub use repair::{Owner, ValueRecord, copy_for_peer, owners, repair};
 use sessions::{Sessions, Verdict};
 use tally::{TALLY_KEY, Tally, chain, digest};
 pub use tally::{collect, state_hash};

@@ -84,6 +84,11 @@ pub fn get(store: &dyn StateStore, key: &Key) -> Result<Option<Record>, Error> {
     Ok(None)
 }
 
+/// As [`get`], without reading a value that lies apart, which may be damaged.
+pub fn head(store: &dyn StateStore, key: &[u8]) -> Result<Option<Head>, Error> {
+    Ok(store.peek(&record_key(key), Head::decode)?.transpose()?)
+}
+
 /// One page of the keys that begin with `prefix` and come after `after`, in byte order.
 pub fn list(
     store: &dyn StateStore,

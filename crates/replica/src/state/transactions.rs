@@ -1,12 +1,14 @@
 //! Transactions: if all conditions hold, all writes take effect, in one entry; otherwise none does.
 
+use std::collections::BTreeMap;
+
 use raft::{
     Index,
     planted::{Bug, is_planted},
 };
 use serde::{Deserialize, Serialize};
 
-use super::{New, ObjectOutcome, Outcome, Record, Run, Why, get};
+use super::{HeadValue, New, ObjectOutcome, Outcome, Run, Why, buckets::bucket_of, head};
 use crate::{About, Error, INLINE_VALUE_MAX_BYTES, Key, Value};
 
 /// Conditions and writes of one transaction, each.
@@ -153,6 +155,17 @@ impl Run<'_> {
                 return Ok(Outcome::Untrue { condition: place });
             }
         }
+        // Values with one revision are deleted together, so they must fit together.
+        let mut written: BTreeMap<Option<&[u8]>, u64> = BTreeMap::new();
+        for (key, write) in &transaction.writes {
+            if let TransactionWrite::Put { value, .. } = write {
+                let bytes = written.entry(bucket_of(key.as_bytes())).or_default();
+                *bytes += value.len() as u64;
+                if self.never_fits(key.as_bytes(), *bytes)? {
+                    return Ok(Outcome::Object(ObjectOutcome::BucketFull));
+                }
+            }
+        }
         let before = (self.writes.len(), self.changes.keys.len(), self.dereferenced);
         for (place, (key, write)) in (1..).zip(transaction.writes) {
             let old = self.held(key.as_bytes())?;
@@ -187,8 +200,10 @@ impl Run<'_> {
             Check::Absent => held.is_none(),
             Check::Present => held.is_some(),
             Check::Revision(revision) => held.is_some_and(|held| held.meta.modified == *revision),
-            Check::Value(value) => match get(self.store, key)? {
-                Some(Record { value: Value::Inline(known), .. }) => known == *value,
+            Check::Value(value) => match head(self.store, key.as_bytes())?.map(|head| head.value) {
+                Some(HeadValue::Whole(Value::Inline(known))) => known == *value,
+                // Applying must not depend on a value that every disk may have damaged.
+                Some(HeadValue::Hash(known)) => blake3::hash(value) == known,
                 _ => false,
             },
         })

@@ -63,7 +63,7 @@ fn a_large_value_goes_with_its_key() {
 #[test]
 fn a_large_value_from_before_stays_with_its_key_until_it_is_replaced() {
     let shelf = shelf();
-    run(&shelf, Operation::Level(LEVEL - 1));
+    run(&shelf, Operation::Level(3));
     run(&shelf, store("cams/a", large(1)));
     run(&shelf, Operation::Level(LEVEL));
     assert_eq!(long_records(&shelf), [b'k']);

@@ -7,6 +7,7 @@ mod apart;
 mod expiry;
 mod locks;
 mod released;
+mod repair;
 mod sequences;
 mod shelf;
 mod tables;

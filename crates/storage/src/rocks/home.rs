@@ -25,8 +25,10 @@ use std::{
 
 use raft::LogId;
 
-use super::{RocksState, RocksTuning};
-use crate::{Error, Pair, Rest, RoomReport, Scan, StateHome, StateStore, Write, durable, state_home};
+use super::{RocksState, RocksTuning, damaged_values::SharedFallback};
+use crate::{
+    Error, Fallback, Pair, Rest, RoomReport, Scan, StateHome, StateStore, Write, durable, state_home,
+};
 
 /// The prefix of every directory that holds a state.
 pub(crate) const STATE_PREFIX: &str = "state.";
@@ -44,6 +46,7 @@ struct Home {
     open: Mutex<BTreeMap<u64, Weak<Open>>>,
     closed: Condvar,
     next_checkpoint: AtomicU64,
+    fallback: SharedFallback,
 }
 
 /// An open generation.
@@ -74,7 +77,8 @@ impl RocksHome {
     /// The states in `dir`, a node's data directory. Creates nothing yet.
     pub fn new(dir: &Path, tuning: RocksTuning) -> RocksHome {
         let (open, closed, next_checkpoint) = (Mutex::default(), Condvar::new(), AtomicU64::new(0));
-        RocksHome(Arc::new(Home { dir: dir.into(), tuning, open, closed, next_checkpoint }))
+        let fallback = SharedFallback::default();
+        RocksHome(Arc::new(Home { dir: dir.into(), tuning, open, closed, next_checkpoint, fallback }))
     }
 
     fn open_state(&self, generation: u64) -> Result<Arc<Open>, Error> {
@@ -100,8 +104,9 @@ impl RocksHome {
         staged: bool,
     ) -> Result<Arc<Open>, Error> {
         let home = &self.0;
-        let state = Some(RocksState::open(&state_path(&home.dir, generation), &home.tuning)?);
-        let given = Arc::new(Open { home: home.clone(), generation, staged, state });
+        let mut state = RocksState::open(&state_path(&home.dir, generation), &home.tuning)?;
+        state.fallback = home.fallback.clone();
+        let given = Arc::new(Open { home: home.clone(), generation, staged, state: Some(state) });
         open.insert(generation, Arc::downgrade(&given));
         Ok(given)
     }
@@ -115,17 +120,21 @@ impl Home {
     /// Passes on what a call on a generation returned. If it found damage, this is noted on the disk first.
     fn noting<T>(&self, generation: u64, returned: Result<T, Error>) -> Result<T, Error> {
         if let Err(Error::DamagedTables { detail, .. }) = &returned {
-            let state = state_path(&self.dir, generation);
-            let mark = state.join(DAMAGED);
-            // A checkpoint may outlast the state that it was made from.
-            if state.is_dir()
-                && !mark.exists()
-                && let Err(error) = durable::replace_file(&mark, detail.as_bytes())
-            {
-                log::error!(error:%; "could not write down that the state is damaged");
-            }
+            self.mark_damaged(generation, detail);
         }
         returned
+    }
+
+    fn mark_damaged(&self, generation: u64, detail: &str) {
+        let state = state_path(&self.dir, generation);
+        let mark = state.join(DAMAGED);
+        // A checkpoint may outlast the state that it was made from.
+        if state.is_dir()
+            && !mark.exists()
+            && let Err(error) = durable::replace_file(&mark, detail.as_bytes())
+        {
+            log::error!(error:%; "could not write down that the state is damaged");
+        }
     }
 
     /// Waits until a generation whose last user has dropped it is closed.
@@ -180,6 +189,10 @@ impl StateHome for RocksHome {
             0 => Ok(()),
             _ => durable::sync_dir(dir),
         }
+    }
+
+    fn set_fallback(&self, fallback: Arc<dyn Fallback>) {
+        assert!(self.0.fallback.set(fallback).is_ok(), "a home has one fallback");
     }
 }
 
@@ -238,6 +251,10 @@ impl StateStore for Open {
         self.home.noting(self.generation, self.state().write(writes, applied))
     }
 
+    fn get_local(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        self.home.noting(self.generation, self.state().get_local(key))
+    }
+
     fn expect_delete(&self, key: &[u8], size: u64) {
         self.state().expect_delete(key, size);
     }
@@ -274,6 +291,19 @@ impl StateStore for Open {
         fs::read(state_path(&self.home.dir, self.generation).join(DAMAGED))
             .ok()
             .map(|detail| String::from_utf8_lossy(&detail).into_owned())
+    }
+
+    fn mark_damaged(&self, detail: &str) {
+        self.home.mark_damaged(self.generation, detail);
+    }
+
+    fn drop_caches(&self) {
+        self.home.tuning.empty_block_cache();
+        // RocksDB may delete files at any time, and whoever reads the others meets their faults.
+        let files = fs::read_dir(state_path(&self.home.dir, self.generation)).into_iter().flatten().flatten();
+        for file in files.filter_map(|item| fs::File::open(item.path()).ok()) {
+            let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+        }
     }
 
     fn owes_room(&self, room: &RoomReport) -> bool {

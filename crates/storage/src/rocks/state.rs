@@ -20,15 +20,15 @@ use rocksdb::{ReadOptions, ReadTier, WriteBatch, WriteOptions, properties::TOTAL
 
 use super::{
     Database, KeyHash, RocksTuning, Sizes,
+    damaged_values::{SharedFallback, View, is_of_value, of_value},
     dropped::{Dropped, Note},
-    engine_error,
     known_keys::KnownKeys,
     next_pair,
     separate::{self, is_worth_emptying},
 };
 use crate::{Error, Pair, Rest, RoomReport, Scan, StateStore, Write, codec, durable};
 
-const APPLIED_KEY: &[u8] = b"a";
+pub(super) const APPLIED_KEY: &[u8] = b"a";
 const DROPPED_KEY: &[u8] = b"b";
 const DATA_PREFIX: u8 = b'd';
 /// Sorts after every data key.
@@ -48,6 +48,7 @@ pub struct RocksState {
     noted: Mutex<Note>,
     write_buffer_bytes: u64,
     merge_max_bytes: u64,
+    pub(super) fallback: SharedFallback,
 }
 
 impl RocksState {
@@ -73,13 +74,25 @@ impl RocksState {
             noted: Mutex::default(),
             write_buffer_bytes: tuning.write_buffer_bytes as u64,
             merge_max_bytes: tuning.merge_max_bytes(),
+            fallback: SharedFallback::default(),
         }
     }
 
     /// Makes a frozen copy in `path` and opens it for reading.
     pub(super) fn checkpoint(&self, path: &Path, tuning: &RocksTuning) -> Result<RocksState, Error> {
         self.database.checkpoint(path)?;
-        Ok(RocksState::of(Arc::new(Database::open_to_read(&tuning.options()?, path)?), tuning))
+        let copy = RocksState::of(Arc::new(Database::open_to_read(&tuning.options()?, path)?), tuning);
+        Ok(RocksState { fallback: self.fallback.clone(), ..copy })
+    }
+
+    fn view(&self) -> View<'_> {
+        let db = &self.database.db;
+        View { snapshot: db.snapshot(), path: db.path(), fallback: &self.fallback }
+    }
+
+    /// Moving a damaged value would fail the compaction, and with it the database.
+    fn should_move_values(&self, room: &RoomReport) -> bool {
+        is_worth_emptying(&self.sizes(), room) && !self.fallback.get().is_some_and(|known| known.has_damage())
     }
 
     /// Flushes the database and also makes the names of its files and of its directory durable.
@@ -133,30 +146,51 @@ impl StateStore for RocksState {
         if self.known.as_ref().is_some_and(|known| known.rule_out(hash)) {
             return Ok(());
         }
-        if let Some(value) = self.database.get(&key, &ReadOptions::default())? {
+        let mut see = |value: &[u8]| {
             self.dropped.saw(hash, value.len());
-            look(&value);
+            look(value);
+        };
+        match self.database.get(&key, &ReadOptions::default()) {
+            Err(error) if is_of_value(&error) => self.view().get(&key)?.iter().for_each(|value| see(value)),
+            read => read?.iter().for_each(|value| see(value)),
         }
         Ok(())
     }
 
+    fn get_local(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let read = self.database.get(&data_key(key), &ReadOptions::default());
+        Ok(read.map_err(|error| of_value(key, error))?.map(|value| value.to_vec()))
+    }
+
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
-        let path = self.database.db.path();
-        let view = self.database.db.snapshot();
-        let start = data_key(&scan.start);
+        let view = self.view();
         let end = scan.end.as_ref().map_or(DATA_END.to_vec(), |end| data_key(end));
-        let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(end);
-        let mut pairs = view.raw_iterator_opt(options);
-        pairs.seek(start);
-        let mut found = Vec::new();
+        let pairs_from = |start: Vec<u8>| {
+            let mut options = ReadOptions::default();
+            options.set_iterate_upper_bound(end.clone());
+            let mut pairs = view.snapshot.raw_iterator_opt(options);
+            pairs.seek(start);
+            pairs
+        };
+        let mut pairs = pairs_from(data_key(&scan.start));
+        let mut found: Vec<Pair> = Vec::new();
         let mut bytes = 0;
         while found.len() < scan.max_items && bytes <= scan.max_bytes {
-            let Some((mut key, mut value)) = next_pair(&mut pairs, path)? else { break };
+            let (mut key, mut value) = match next_pair(&mut pairs, view.path) {
+                Ok(Some(pair)) => pair,
+                Ok(None) => break,
+                Err(error) if is_of_value(&error) => {
+                    let from = found.last().map_or(scan.start.clone(), |(last, _)| [last, &[0][..]].concat());
+                    let Some(key) = view.first_key(&data_key(&from))? else { return Err(error) };
+                    let Some(value) = view.get(&key)? else { return Err(error) };
+                    pairs = pairs_from([&key[..], &[0]].concat());
+                    (key, value)
+                }
+                Err(error) => return Err(error),
+            };
             key.remove(0);
             if let Some(more) = rest(&value) {
-                let more = view.get_pinned(data_key(&more)).map_err(engine_error("cannot read", path))?;
-                value.extend_from_slice(more.as_deref().unwrap_or_default());
+                value.extend(view.get(&data_key(&more))?.unwrap_or_default());
             }
             bytes += key.len() + value.len();
             found.push((key, value));
@@ -216,8 +250,7 @@ impl StateStore for RocksState {
     }
 
     fn owes_room(&self, room: &RoomReport) -> bool {
-        let sizes = self.sizes();
-        self.dropped.is_worth_a_merge(&sizes, room) || is_worth_emptying(&sizes, room)
+        self.dropped.is_worth_a_merge(&self.sizes(), room) || self.should_move_values(room)
     }
 
     fn room_that_can_wait(&self, room: &RoomReport) -> Option<u64> {
@@ -233,7 +266,7 @@ impl StateStore for RocksState {
             self.database.flush()?;
         }
         // Only a merge shows which values are garbage.
-        match is_worth_emptying(&self.sizes(), room) {
+        match self.should_move_values(room) {
             true => self.database.empty_oldest_files(),
             false => Ok(()),
         }

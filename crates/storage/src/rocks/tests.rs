@@ -260,7 +260,7 @@ fn merges_fit_into_the_space_that_is_kept_free() {
 }
 
 /// Bytes that do not shrink, as those of pictures.
-fn noise(seed: u64, len: usize) -> Vec<u8> {
+pub(super) fn noise(seed: u64, len: usize) -> Vec<u8> {
     let mut state = seed * 2 + 1;
     let mut next = || {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

@@ -19,8 +19,9 @@ const PLAN: Plan = Plan {
     pause: Duration::from_millis(10),
     timeout: Duration::from_secs(20),
 };
-const VALUES: u64 = 120;
-const VALUE_BYTES: u64 = 30_000;
+const VALUES: u64 = 600;
+/// Small enough to be in the tables. Larger values are repaired one by one (`small_values`).
+const VALUE_BYTES: u64 = 3_500;
 /// The log is cut early, so that it cannot replace the state.
 const LOG_KEEP_MIB: &str = "1";
 const WATCHDOG: Duration = Duration::from_secs(30);
@@ -97,6 +98,22 @@ async fn damage_that_a_running_board_meets_is_repaired_at_its_next_start() {
     cluster.nodes[leader].start();
     comes_back(&cluster, leader, id, 1).await;
     load.verify(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn scrub_finds_damaged_tables_and_status_shows_them() {
+    let mut cluster = Cluster::new("damage-scrub", 1, Way::Peers).formed().await;
+    fill(&cluster).await;
+    assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
+    cluster.start();
+    cluster.settled().await;
+    assert!(cluster.told(&["scrub"], 0).contains("all well"));
+    // The node has all blocks in its cache by now.
+    damage(cluster.nodes[0].data_dir(), FIRST_BLOCKS);
+    assert!(cluster.told(&["scrub"], 6).contains("the database is damaged"));
+    let status = String::from_utf8(cluster.command(&["status"]).stdout).unwrap();
+    assert!(status.contains("degraded") && status.contains("is damaged"), "{status}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -14,6 +14,7 @@ mod damage;
 mod expiry;
 mod locks;
 mod scrub;
+mod small_values;
 mod transactions;
 mod watch;
 

@@ -3,6 +3,7 @@
 
 mod cards;
 mod drawn;
+mod eviction;
 mod ftp;
 mod lan;
 mod many;

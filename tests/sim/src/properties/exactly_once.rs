@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft::LogId;
 
-use super::{Hash, Locks, Property, Retention, Tokens, Uploads, Verdict};
+use super::{Hash, Locks, Property, Retention, Tokens, Uploads, Verdict, retention::is_in_bucket};
 use replica::{
     About, Command, Condition, Key, Operation, Value,
     state::{
@@ -241,7 +241,10 @@ impl ExactlyOnce {
         }
         let size = self.new_size(operation);
         if size.is_some_and(|size| {
-            self.retention.as_ref().is_some_and(|rules| rules.refuses(&self.now, &key, size))
+            self.retention.as_ref().is_some_and(|rules| {
+                rules.refuses(&self.now, &key, size)
+                    || is_in_bucket(&key) && rules.never_fits(self.level, size)
+            })
         }) {
             return Outcome::Object(ObjectOutcome::BucketFull);
         }
@@ -287,7 +290,11 @@ impl ExactlyOnce {
                 then.insert(key.as_bytes().to_vec(), record);
             }
         }
-        if self.retention.as_ref().is_some_and(|rules| rules.refuses_change(&self.now, &then)) {
+        let written = then.iter().filter(|(key, record)| is_in_bucket(key) && record.modified == index);
+        let bytes = written.map(|(_, record)| record.value.size()).sum();
+        let refuses =
+            |rules: &Retention| rules.refuses_change(&self.now, &then) || rules.never_fits(self.level, bytes);
+        if self.retention.as_ref().is_some_and(refuses) {
             return Outcome::Object(ObjectOutcome::BucketFull);
         }
         for (key, _) in transaction.writes() {

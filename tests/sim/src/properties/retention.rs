@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use replica::state::{BucketChange, BucketRules, ObjectOutcome, Record};
+use replica::state::{BucketChange, BucketRules, ObjectOutcome, Record, WhenFull};
 
 /// The only bucket, with rules.
 #[derive(Clone, Debug)]
@@ -65,6 +65,12 @@ impl Retention {
             counted.map(|(_, record)| record.value.size()).sum::<u64>()
         };
         self.rules.refuses_above().is_some_and(|most| size(then) > size(now).max(most))
+    }
+
+    /// Whether one entry writes more into the bucket than it can ever hold.
+    pub fn never_fits(&self, level: u32, bytes: u64) -> bool {
+        let BucketRules { max_bytes, when_full, .. } = self.rules;
+        level >= 5 && when_full == WhenFull::DeleteOldest && max_bytes.is_some_and(|most| bytes > most)
     }
 
     /// Whether a value of this size would make the bucket too large.

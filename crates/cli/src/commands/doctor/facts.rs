@@ -97,6 +97,19 @@ pub struct NodeHere {
     pub disk: Option<Result<Syncs, NoSyncs>>,
     /// What the node has recorded about its disk since it started.
     pub long_run: Option<LongRun>,
+    /// If the disk is short of space: the largest other files on it, with their sizes.
+    pub large_files: Vec<(u64, String)>,
+}
+
+impl NodeHere {
+    /// The free bytes of its disk, and how many the node needs.
+    pub fn space(&self) -> Option<(u64, u64)> {
+        match (&self.word, &self.config) {
+            (Some(Ok(status)), _) => Some((status.free_bytes, status.low_mark_bytes)),
+            (_, Some(Ok(config))) => config.free_bytes.zip(config.low_mark_bytes),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

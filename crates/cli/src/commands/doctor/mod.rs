@@ -13,6 +13,7 @@ mod disk;
 mod facts;
 mod finding;
 mod judge;
+mod large_files;
 mod machine;
 mod node_here;
 mod program;
@@ -30,7 +31,7 @@ use crate::{
     terminal::{console::Console, spinner::Spinner},
 };
 use client::{Error, find};
-use facts::Facts;
+use facts::{Facts, NodeHere};
 use finding::State;
 
 /// Boards without power take up most of this time.
@@ -65,6 +66,10 @@ async fn look(settings: &Settings, time: Duration) -> Facts {
     let rest = async {
         let mut node = node_here::look().await;
         let config = node.as_ref().and_then(|node| node.config.clone()?.ok());
+        let full = config
+            .clone()
+            .filter(|_| node.as_ref().and_then(NodeHere::space).is_some_and(|(free, low)| free < low));
+        let large_files = full.map(|config| spawn_blocking(move || large_files::beside(&config.data_dir)));
         let disk = async {
             match config {
                 Some(config) => Some(node_here::look_at_disk(&config, left(deadline)).await),
@@ -74,6 +79,10 @@ async fn look(settings: &Settings, time: Duration) -> Facts {
         let (disk, cluster) = tokio::join!(disk, cluster::look(settings, node.as_ref(), left(deadline)));
         if let (Some(node), Some((syncs, long_run))) = (&mut node, disk) {
             (node.disk, node.long_run) = (Some(syncs), long_run);
+        }
+        if let (Some(node), Some(search)) = (&mut node, large_files) {
+            node.large_files =
+                timeout_at(deadline, search).await.ok().and_then(Result::ok).unwrap_or_default();
         }
         (node, cluster)
     };

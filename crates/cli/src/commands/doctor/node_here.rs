@@ -61,6 +61,7 @@ pub async fn look() -> Option<NodeHere> {
         port_taken: port.and_then(port_taken),
         disk: None,
         long_run: None,
+        large_files: Vec::new(),
     })
 }
 

@@ -7,7 +7,7 @@
 //!   report proves that its followers are present. Nodes whose disks hang are present but do not count
 //!   towards a quorum, because they can write nothing.
 //! - *Healthy* requires more: every voter also answers here, none is suspect or lags far behind, no states
-//!   differ, and no voter is short of free space. A voter that lags far behind counts as up, because it
+//!   differ or are damaged, and no voter is short of free space. A voter that lags far behind counts as up, because it
 //!   catches up, but it cannot be relied on when another voter is lost.
 //! - While the voters are being changed there are two halves, the old and the new voters, and everything that
 //!   needs a quorum needs one in each half.

@@ -35,6 +35,7 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
         format!("the disk of {} has not finished a write for {seconds} s", voter.label)
     }));
     why.extend(alarms(members));
+    why.extend(members.iter().filter_map(damage));
     why.extend(differing_states(members));
     let Some(leader) = leader else {
         why.insert(
@@ -109,6 +110,18 @@ fn alarms(members: &[MemberView]) -> Vec<String> {
     told.filter(|(_, alarm)| !alarm.is_empty())
         .map(|(member, alarm)| format!("{} raises an alarm: {alarm}", member.label))
         .collect()
+}
+
+fn damage(member: &MemberView) -> Option<String> {
+    let (status, label) = (member.status.as_ref()?, &member.label);
+    match status.values_damaged {
+        _ if status.database_damaged => Some(format!(
+            "the database of {label} is damaged; it fetches a copy from the leader once the others can do without it"
+        )),
+        0 => None,
+        1 => Some(format!("{label} has 1 damaged value")),
+        values => Some(format!("{label} has {values} damaged values")),
+    }
 }
 
 fn lack_of_room(

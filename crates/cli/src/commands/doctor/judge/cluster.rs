@@ -6,7 +6,10 @@ use discovery::DEFAULT_PORT;
 use proto::v1::{Reason, StatusResponse};
 
 use crate::{
-    commands::doctor::{facts::Facts, finding::Finding},
+    commands::{
+        doctor::{facts::Facts, finding::Finding},
+        status::disk_usage,
+    },
     lost,
     terminal::text::{age, counted},
 };
@@ -37,6 +40,12 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     findings.push(cluster(facts, &view));
     findings.extend(own.and_then(|own| removed(own, &view)));
     findings.extend(reach(facts, &view));
+    findings.extend(
+        members
+            .iter()
+            .filter(|member| own.is_none_or(|own| own.node_id != member.node_id))
+            .filter_map(|member| full_disk(member)),
+    );
     findings.push(multicast(facts, &members));
     findings.push(versions(survey));
     findings.extend(backup(survey));
@@ -95,6 +104,14 @@ fn cluster(facts: &Facts, view: &ClusterView) -> Finding {
             Finding::ok(CHECK, told(&format!("healthy, and can lose {can_lose}")))
         }
     }
+}
+
+/// What fills the disk of another board.
+fn full_disk(member: &MemberView) -> Option<Finding> {
+    let (label, usage) = (&member.label, member.status.as_ref()?.disk_usage?);
+    let found = format!("{label} is short of it: {}", disk_usage(usage));
+    let advice = "It takes no new data. On that board, the command names the largest other files.";
+    Some(Finding::attention("free space", found, advice, format!("on {label}: sudo rusty-kv doctor")))
 }
 
 /// Nothing for a cluster that never had a backup: it may have copies elsewhere.

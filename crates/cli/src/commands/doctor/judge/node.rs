@@ -7,6 +7,7 @@ use crate::{
         facts::{EXIT_CONFIG, Facts, NoSyncs, NodeHere, Service},
         finding::Finding,
     },
+    commands::status::disk_usage,
     terminal::text::size,
 };
 
@@ -222,11 +223,7 @@ fn disk(node: &NodeHere) -> Option<Finding> {
 /// Judges the free space by the node's own limits.
 fn room(node: &NodeHere) -> Option<Finding> {
     const CHECK: &str = "free space";
-    let (free, low) = match (&node.word, &node.config) {
-        (Some(Ok(status)), _) => (status.free_bytes, status.low_mark_bytes),
-        (_, Some(Ok(config))) => (config.free_bytes?, config.low_mark_bytes?),
-        _ => return None,
-    };
+    let (free, low) = node.space()?;
     if free >= low {
         return Some(Finding::ok(CHECK, format!("{}; the node needs {}", size(free), size(low))));
     }
@@ -234,7 +231,18 @@ fn room(node: &NodeHere) -> Option<Finding> {
                   go on, and free the space of images within ten \
                   minutes. rusty-kv list --long shows what the store holds; the command, what else is there.";
     let next = "sudo du -xh --max-depth=3 / | sort -h | tail -n 20";
-    Some(Finding::attention(CHECK, format!("{}, and the node needs {}", size(free), size(low)), advice, next))
+    let mut found = format!("{}, and the node needs {}", size(free), size(low));
+    if let Some(Ok(status)) = &node.word
+        && let Some(usage) = status.disk_usage
+    {
+        found += &format!("; {}", disk_usage(usage));
+    }
+    let large: Vec<String> =
+        node.large_files.iter().map(|(bytes, path)| format!("{path} ({})", size(*bytes))).collect();
+    if !large.is_empty() {
+        found += &format!("; large other files: {}", large.join(", "));
+    }
+    Some(Finding::attention(CHECK, found, advice, next))
 }
 
 #[cfg(test)]
@@ -398,5 +406,21 @@ mod tests {
             findings.iter().any(|finding| finding.check == "free space" && finding.state == State::Attention),
             "{findings:?}"
         );
+    }
+
+    #[test]
+    fn full_disk_names_what_fills_it() {
+        let disk_usage = Some(proto::v1::DiskUsage { store_bytes: 3 << 20, other_bytes: 220 << 20 });
+        let full = StatusResponse {
+            free_bytes: 1 << 20,
+            low_mark_bytes: 75 << 20,
+            disk_usage,
+            ..Default::default()
+        };
+        let large_files = vec![(200 << 20, "/var/log/runaway.log".into())];
+        let finding = room(&NodeHere { word: Some(Ok(full)), large_files, ..NodeHere::default() }).unwrap();
+        assert!(finding.detail.ends_with(
+            "other files take 220 MiB and the store 3 MiB; large other files: /var/log/runaway.log (200 MiB)"
+        ));
     }
 }

@@ -46,6 +46,7 @@ pub fn pi5() -> Machine {
 pub fn board(machine: Machine) -> Facts {
     let answers: Vec<_> = (1..=3).map(|n| (format!("10.0.0.{n}").parse().unwrap(), status(n))).collect();
     let node = NodeHere {
+        large_files: Vec::new(),
         service: Some(Service {
             state: "active".into(),
             detail: "running".into(),

@@ -1,0 +1,110 @@
+//! Fetches the copy of a damaged value from a peer, and serves such copies.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, Weak, mpsc},
+    time::Duration,
+};
+
+use dial::Channel;
+use proto::v1::{FetchValueRequest, FetchValueResponse, raft_client::RaftClient};
+use raft::{Index, NodeId};
+use replica::state::{self, ValueRecord};
+use storage::{Fallback, Fetched};
+use tokio::{runtime::Handle, task::JoinSet, time::timeout};
+use tonic::Status;
+
+use crate::{Member, Node, peers::dial_known, services::requests::blocking};
+
+/// How long a read waits for a peer's copy.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a peer waits until it has applied as much as the node that asks.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Connections that have worked. Damage rarely affects one value only.
+pub type Peers = Mutex<BTreeMap<NodeId, RaftClient<Channel>>>;
+
+/// The state's fallback: the other members.
+pub struct PeerFallback {
+    node: Weak<Node>,
+    runtime: Handle,
+}
+
+impl PeerFallback {
+    pub fn new(node: &Arc<Node>) -> PeerFallback {
+        PeerFallback { node: Arc::downgrade(node), runtime: Handle::current() }
+    }
+}
+
+impl Fallback for PeerFallback {
+    fn fetch(&self, record_key: &[u8], applied: Index) -> Fetched {
+        let Some(node) = self.node.upgrade() else { return Fetched::NoCopy };
+        let Some(kind) = ValueRecord::of(record_key).filter(|_| node.damage.note(record_key)) else {
+            return Fetched::StateDamaged;
+        };
+        let (sender, fetched) = mpsc::channel();
+        let copy = from_any_peer(node, record_key.to_vec(), applied);
+        self.runtime.spawn(async move { sender.send(timeout(FETCH_TIMEOUT, copy).await.ok().flatten()) });
+        match (fetched.recv_timeout(FETCH_TIMEOUT).ok().flatten(), kind) {
+            (Some(record), _) => Fetched::Copy(record),
+            (None, ValueRecord::Apart) => Fetched::NoCopy,
+            (None, ValueRecord::WithKey) => Fetched::StateDamaged,
+        }
+    }
+
+    fn has_damage(&self) -> bool {
+        self.node.upgrade().is_some_and(|node| node.damage.values() > 0)
+    }
+}
+
+/// Asks all other members at once, so that one that is off delays nothing.
+async fn from_any_peer(node: Arc<Node>, record_key: Vec<u8>, applied_index: Index) -> Option<Vec<u8>> {
+    let member = node.member()?;
+    let cluster_id = member.cluster_id.to_vec().into();
+    let request =
+        FetchValueRequest { cluster_id, from: node.id.0, record_key: record_key.into(), applied_index };
+    let mut asked = JoinSet::new();
+    for peer in member.engine.status().membership.members().filter(|id| *id != node.id) {
+        asked.spawn(from_peer(node.clone(), peer, request.clone()));
+    }
+    while let Some(response) = asked.join_next().await {
+        if let Ok(Some(record)) = response {
+            return Some(record);
+        }
+    }
+    None
+}
+
+async fn from_peer(node: Arc<Node>, peer: NodeId, request: FetchValueRequest) -> Option<Vec<u8>> {
+    let known = node.damage.peers.lock().unwrap().remove(&peer);
+    let mut client = match known {
+        Some(client) => client,
+        None => dial_known(&node, peer).await.ok()?,
+    };
+    let FetchValueResponse { record, hash } = client.fetch_value(request).await.ok()?.into_inner();
+    node.damage.peers.lock().unwrap().insert(peer, client);
+    record.filter(|record| blake3::hash(record).as_bytes()[..] == hash[..]).map(Vec::from)
+}
+
+/// Responds to a peer from this disk alone: two nodes with the same damage must not ask each other in circles.
+pub async fn serve_copy(
+    node: &Arc<Node>,
+    member: &Member,
+    request: FetchValueRequest,
+) -> Result<FetchValueResponse, Status> {
+    let FetchValueRequest { record_key, applied_index, .. } = request;
+    let mut statuses = member.engine.watch();
+    let _ = timeout(CATCH_UP_TIMEOUT, statuses.wait_for(|status| status.applied >= applied_index)).await;
+    let node = node.clone();
+    let record =
+        blocking(move || match state::copy_for_peer(&*node.state.get(), &record_key, applied_index) {
+            Err(replica::Error::Storage(storage::Error::DamagedValue { key, .. })) => {
+                node.damage.note(&key);
+                Ok(None)
+            }
+            read => read,
+        })
+        .await?;
+    let hash = record.as_ref().map(|record| blake3::hash(record).as_bytes().to_vec()).unwrap_or_default();
+    Ok(FetchValueResponse { record: record.map(Into::into), hash: hash.into() })
+}

@@ -1,0 +1,184 @@
+//! Serves and repairs values in the database that the disk has damaged, from the copies of peers.
+//!
+//! A read that meets such a value gets a peer's copy (`fetch`), so no caller has to know of damage. The value is
+//! noted, and [`keep_repaired`] has the apply thread write the copy in its place. Each value is repaired by
+//! itself, so this also works when every node has some damage. Damaged tables are a matter for `healing`.
+//!
+//! The noted values are listed in the file `damaged-values`, so that `status` still shows them after a restart.
+
+mod fetch;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use replica::state::{self, Owner, ValueRecord};
+use storage::{BlobHash, Error};
+use tokio::{sync::Notify, task::spawn_blocking, time::timeout};
+
+pub use fetch::{PeerFallback, serve_copy};
+
+use crate::{Node, blobs::Named, events, metrics::Count};
+
+const FILE: &str = "damaged-values";
+/// With more damaged values than this, the whole state is fetched from the leader instead.
+const DAMAGED_MAX: usize = 4_096;
+/// Most values without a copy that are reported with their keys.
+const NAMED_MAX: usize = 64;
+/// Pause before peers are asked again for values that none of them had.
+const RETRY_S: u64 = 30;
+
+/// The known damage of this node's database.
+#[derive(Default)]
+pub struct Damage {
+    /// By the keys of their records. A value has an owner once no peer had a copy of it.
+    values: Mutex<BTreeMap<Vec<u8>, Option<Owner>>>,
+    found: Notify,
+    /// What the file lists. It is locked during a repair pass.
+    saved: tokio::sync::Mutex<BTreeSet<Vec<u8>>>,
+    peers: fetch::Peers,
+    is_in_tables: AtomicBool,
+    /// Values repaired since the start of the process.
+    pub repaired: Count,
+}
+
+impl Damage {
+    /// Number of values that are damaged and not repaired yet.
+    pub fn values(&self) -> u64 {
+        self.values.lock().unwrap().len() as u64
+    }
+
+    /// Some of the values of which no peer that responds has a copy.
+    pub(crate) fn lost(&self) -> Vec<Named> {
+        let named =
+            |Owner { key, hash }| Named { hash: BlobHash(hash), keys: vec![key], uploads: Vec::new() };
+        self.values.lock().unwrap().values().flatten().take(NAMED_MAX).cloned().map(named).collect()
+    }
+
+    pub fn is_in_tables(&self) -> bool {
+        self.is_in_tables.load(Ordering::Relaxed)
+    }
+
+    pub fn set_in_tables(&self, is_damaged: bool) {
+        self.is_in_tables.store(is_damaged, Ordering::Relaxed);
+    }
+
+    /// Returns false if there are too many to repair them one by one.
+    fn note(&self, record_key: &[u8]) -> bool {
+        let mut values = self.values.lock().unwrap();
+        if !values.contains_key(record_key) && values.len() < DAMAGED_MAX {
+            values.insert(record_key.to_vec(), None);
+            self.found.notify_one();
+        }
+        values.contains_key(record_key)
+    }
+
+    fn keys(&self) -> BTreeSet<Vec<u8>> {
+        self.values.lock().unwrap().keys().cloned().collect()
+    }
+
+    fn forget(&self, record_key: &[u8]) {
+        self.values.lock().unwrap().remove(record_key);
+    }
+}
+
+/// Runs as long as the node.
+pub async fn keep_repaired(node: Arc<Node>) {
+    let path = node.config.data_dir.join(FILE);
+    let saved = spawn_blocking(move || load(&path)).await.unwrap_or_default();
+    for record_key in &saved {
+        node.damage.note(record_key);
+    }
+    *node.damage.saved.lock().await = saved;
+    while !node.is_stopping() {
+        let _ = timeout(Duration::from_secs(RETRY_S), node.damage.found.notified()).await;
+        repair_all(&node).await;
+    }
+}
+
+/// Tries once to repair each value that is known to be damaged.
+pub async fn repair_all(node: &Arc<Node>) {
+    let mut saved = node.damage.saved.lock().await;
+    if node.damage.values() == 0 && saved.is_empty() {
+        return;
+    }
+    let (node, before) = (node.clone(), saved.clone());
+    let pass = spawn_blocking(move || {
+        if let Err(error) = repair_pass(&node) {
+            log::warn!(error:%; "damaged values cannot be repaired now");
+        }
+        let left = node.damage.keys();
+        if left != before
+            && let Err(error) = save(&node.config.data_dir.join(FILE), &left)
+        {
+            log::warn!(error:%; "after a restart, damaged values are unknown until they are read again");
+        }
+        left
+    });
+    if let Ok(left) = pass.await {
+        *saved = left;
+    }
+}
+
+fn repair_pass(node: &Node) -> Result<(), replica::Error> {
+    let Some(member) = node.member() else { return Ok(()) };
+    let (mut repaired, mut unnamed) = (Vec::new(), BTreeSet::new());
+    for record_key in node.damage.keys() {
+        let state = node.state.get();
+        match state.get_local(&record_key) {
+            Err(Error::DamagedValue { .. }) => {}
+            Err(error) => return Err(error.into()),
+            // It was replaced or deleted, or the damage was in a frozen copy.
+            Ok(_) => {
+                node.damage.forget(&record_key);
+                continue;
+            }
+        }
+        // The apply thread is held up only for a value that a peer is known to have.
+        if state.get(&record_key).is_ok() && member.engine.repair(record_key.clone()) {
+            repaired.push(record_key);
+        } else if ValueRecord::of(&record_key) == Some(ValueRecord::Apart)
+            && node.damage.values.lock().unwrap().get(&record_key) == Some(&None)
+        {
+            unnamed.insert(record_key);
+        }
+    }
+    if !repaired.is_empty() {
+        // The log cannot replay a repair.
+        node.state.get().flush().inspect_err(|error| node.fatal.report("the state", error))?;
+        log::warn!(
+            message_id = events::VALUES_DAMAGED, values = repaired.len();
+            "values in the database on this disk were damaged, and are repaired from other nodes"
+        );
+    }
+    for record_key in repaired {
+        node.damage.repaired.add_one();
+        node.damage.forget(&record_key);
+    }
+    for (record_key, owner) in state::owners(&*node.state.get(), unnamed)? {
+        log::error!(
+            message_id = events::VALUES_DAMAGED, key:? = String::from_utf8_lossy(&owner.key);
+            "a value on this disk is damaged, and no node that responds has an intact copy"
+        );
+        node.damage.values.lock().unwrap().insert(record_key, Some(owner));
+    }
+    Ok(())
+}
+
+/// The file is only a hint, so whatever cannot be read of it is left out.
+fn load(path: &Path) -> BTreeSet<Vec<u8>> {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    text.lines().filter_map(|line| STANDARD.decode(line).ok()).collect()
+}
+
+fn save(path: &Path, record_keys: &BTreeSet<Vec<u8>>) -> std::io::Result<()> {
+    fs::write(path, record_keys.iter().map(|key| STANDARD.encode(key) + "\n").collect::<String>())
+}

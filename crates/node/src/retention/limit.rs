@@ -1,0 +1,148 @@
+//! Rejects a large value that can never fit, before its bytes fill the disks and make buckets delete pictures.
+//!
+//! Applying the write checks the bucket's size again, which is what holds for small values and copies.
+
+use std::sync::atomic::Ordering;
+
+use proto::v1::Reason;
+use replica::{
+    INLINE_VALUE_MAX_BYTES,
+    state::{self, BucketRules, PARTS_MAX},
+};
+use tonic::Status;
+
+use super::choice::held_by_giving;
+use crate::{
+    Node,
+    services::{
+        failure::{bucket_full, not_executed, rejected},
+        requests::blocking,
+    },
+};
+
+/// How large a value on its way in may become.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Limit {
+    rules: BucketRules,
+    /// What the other parts of the same value take.
+    other_parts_bytes: u64,
+    /// A bucket that refuses new data still lets a value shrink.
+    replaced_bytes: u64,
+}
+
+impl Limit {
+    /// For a value of `key`. Fails if the client has `announced` a size that cannot fit.
+    pub async fn of(node: &Node, key: &[u8], announced: Option<u64>) -> Result<Limit, Status> {
+        if announced.is_some_and(|size| size <= INLINE_VALUE_MAX_BYTES as u64) {
+            return Ok(Limit::default());
+        }
+        Limit::read(node, key, None, announced).await
+    }
+
+    /// The same for the part `number` of an upload in parts.
+    pub async fn of_part(
+        node: &Node,
+        key: &[u8],
+        (upload, number): (u64, u16),
+        announced: Option<u64>,
+    ) -> Result<Limit, Status> {
+        Limit::read(node, key, Some((upload, number)), announced).await
+    }
+
+    async fn read(
+        node: &Node,
+        key: &[u8],
+        part: Option<(u64, u16)>,
+        announced: Option<u64>,
+    ) -> Result<Limit, Status> {
+        let (state, key) = (node.state.get(), key.to_vec());
+        let limit = blocking(move || {
+            let mut limit = Limit { rules: state::rules_of(&*state, &key)?, ..Limit::default() };
+            if limit.rules.refuses_above().is_some() {
+                limit.replaced_bytes = state::head(&*state, &key)?.map_or(0, |head| head.meta.size);
+            }
+            if let (Some((upload, number)), Some(_)) = (part, limit.rules.max_bytes) {
+                let parts = state::parts(&*state, upload, 0, PARTS_MAX.into())?;
+                limit.other_parts_bytes =
+                    parts.iter().filter(|part| part.number != number).map(|part| part.size).sum();
+            }
+            Ok(limit)
+        })
+        .await?;
+        if let Some(size) = announced {
+            limit.check(size)?;
+            check_disk(node, size).await?;
+        }
+        Ok(limit)
+    }
+
+    /// `bytes`: how much of the value has arrived.
+    pub fn check(&self, bytes: u64) -> Result<(), Status> {
+        let bytes = bytes.saturating_add(self.other_parts_bytes);
+        if let Some(most) = self.rules.deletes_above().filter(|most| bytes > *most) {
+            let message = format!(
+                "the file is larger than its whole bucket ({most} bytes), so nothing was stored; raise the limit \
+                 with `rusty-kv bucket set NAME --max SIZE`, or use another bucket"
+            );
+            return Err(rejected(Reason::ValueSize, message));
+        }
+        match self.rules.refuses_above() {
+            Some(most) if bytes > most.max(self.replaced_bytes) => Err(bucket_full()),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Fails if buckets would delete pictures for a value that does not fit on this disk even then.
+async fn check_disk(node: &Node, size: u64) -> Result<(), Status> {
+    let spare_bytes = node.disk.room.borrow().spare_bytes();
+    if spare_bytes.saturating_sub_unsigned(size) >= 0 {
+        return Ok(());
+    }
+    let state = node.state.get();
+    let held_bytes = held_by_giving(&blocking(move || state::buckets(&*state)).await?);
+    let protected_bytes = node.disk.protected_bytes.load(Ordering::Relaxed);
+    if held_bytes <= protected_bytes || fits(size, spare_bytes, held_bytes, protected_bytes) {
+        return Ok(());
+    }
+    let message = format!(
+        "a file of {size} bytes does not fit on the disks, even if buckets delete all that they may; nothing was \
+         deleted for it"
+    );
+    Err(not_executed(Reason::NoRoom, message))
+}
+
+/// The buckets have held twice the protected bytes, so that much may be about to become free space again.
+fn fits(size: u64, spare_bytes: i64, held_bytes: u64, protected_bytes: u64) -> bool {
+    size <= (held_bytes - protected_bytes).saturating_add_signed(spare_bytes).max(protected_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::state::WhenFull;
+
+    use super::*;
+    use crate::services::failure::detail;
+
+    #[test]
+    fn parts_count_together() {
+        let rules = BucketRules { max_bytes: Some(100), when_full: WhenFull::DeleteOldest, keep_s: None };
+        let limit = Limit { rules, other_parts_bytes: 60, replaced_bytes: 0 };
+        assert!(limit.check(40).is_ok());
+        assert_eq!(detail(&limit.check(41).unwrap_err()).reason(), Reason::ValueSize);
+    }
+
+    #[test]
+    fn refusing_bucket_lets_a_value_shrink() {
+        let rules = BucketRules { max_bytes: Some(100), ..BucketRules::default() };
+        let limit = Limit { rules, other_parts_bytes: 0, replaced_bytes: 500 };
+        assert!(limit.check(500).is_ok());
+        assert_eq!(detail(&limit.check(501).unwrap_err()).reason(), Reason::NoRoom);
+    }
+
+    #[test]
+    fn file_fits_into_spare_and_deletable_space() {
+        assert!(fits(600, 100, 1_000, 500) && !fits(601, 100, 1_000, 500));
+        assert!(fits(500, -50, 510, 500), "deleted pictures may not be free space yet");
+    }
+}

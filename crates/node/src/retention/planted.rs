@@ -1,0 +1,28 @@
+//! Deliberate bugs, which prove that the property tests would find them. Only tests can plant one.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Bug {
+    /// Values are deleted for a disk that stays full without them.
+    DeletesInVain,
+    /// The newest value of a bucket is deleted for space.
+    NewestGoes,
+    /// Each deletion lowers what has to stay.
+    PeakFollowsDeletions,
+    /// A restart forgets what has to stay.
+    PeakNotSaved,
+}
+
+#[cfg(test)]
+thread_local! {
+    pub static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
+}
+
+#[cfg(test)]
+pub fn is_planted(bug: Bug) -> bool {
+    PLANTED.get() == Some(bug)
+}
+
+#[cfg(not(test))]
+pub const fn is_planted(_: Bug) -> bool {
+    false
+}

@@ -1,0 +1,42 @@
+//! Reads all records of the state, so that RocksDB verifies their checksums.
+//!
+//! Reading is all that it takes: damaged values are noted for `repair`, and damaged tables for `healing`.
+
+use storage::{Error, Scan};
+use tokio::task::spawn_blocking;
+
+use super::check::at_idle_priority;
+use crate::Node;
+
+const STEP_ITEMS: usize = 4_096;
+const STEP_BYTES: usize = 1 << 20;
+
+/// What one step has read.
+pub struct Step {
+    pub bytes: u64,
+    /// Where the next step begins; `None` after the last record.
+    pub next: Option<Vec<u8>>,
+}
+
+/// Reads some records, from the key `start` on.
+pub async fn step(node: &Node, start: Vec<u8>) -> Result<Step, Error> {
+    let state = node.state.get();
+    let scan = Scan { start, end: None, max_items: STEP_ITEMS, max_bytes: STEP_BYTES };
+    let Ok(page) = spawn_blocking(move || at_idle_priority(|| state.scan(&scan))).await else {
+        return Err(Error::Engine { what: "cannot read", message: "the node is stopping".into() });
+    };
+    let after = |key: &[u8]| [key, &[0]].concat();
+    match page {
+        Ok(page) => Ok(Step {
+            bytes: page.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum(),
+            next: page.last().map(|(key, _)| after(key)),
+        }),
+        Err(Error::DamagedValue { key, .. }) => Ok(Step { bytes: 0, next: Some(after(&key)) }),
+        Err(error) => {
+            if matches!(error, Error::DamagedTables { .. }) {
+                node.damage.set_in_tables(true);
+            }
+            Err(error)
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Measures what fills the disk while it is short of space: the store, or other files.
+
+use std::{
+    fs, io,
+    os::unix::fs::MetadataExt as _,
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use proto::v1::DiskUsage;
+use storage::{DataDir, RoomState};
+use tokio::{task::spawn_blocking, time::sleep};
+
+use crate::Node;
+
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+/// A measurement looks at every blob, so the pause after it is this many times as long as it took.
+const PAUSE_FACTOR: u32 = 100;
+/// The unit of `st_blocks`.
+const BLOCK_BYTES: u64 = 512;
+
+/// Runs as long as the node.
+pub async fn keep_usage_measured(node: Arc<Node>) {
+    let mut readings = node.disk.room.subscribe();
+    while readings.wait_for(|room| room.state != RoomState::Enough).await.is_ok() {
+        let (data_dir, start) = (node.config.data_dir.clone(), Instant::now());
+        let Ok(usage) = spawn_blocking(move || measure(&data_dir)).await else { return };
+        node.disk.set_usage(usage.ok());
+        sleep(PAUSE_MIN.max(start.elapsed() * PAUSE_FACTOR)).await;
+        if node.disk.room.borrow().state == RoomState::Enough {
+            node.disk.set_usage(None);
+        }
+    }
+}
+
+fn measure(data_dir: &Path) -> io::Result<DiskUsage> {
+    let parts = fs::read_dir(data_dir)?.flatten().filter(|item| DataDir::is_store(&item.file_name()));
+    let store_bytes = parts.map(|item| allocated_bytes(&item)).sum();
+    let disk = rustix::fs::statvfs(data_dir)?;
+    let used_bytes = disk.f_blocks.saturating_sub(disk.f_bfree) * disk.f_frsize;
+    Ok(DiskUsage { store_bytes, other_bytes: used_bytes.saturating_sub(store_bytes) })
+}
+
+/// Files come and go meanwhile. Those that a checkpoint shares with its state count once.
+fn allocated_bytes(item: &fs::DirEntry) -> u64 {
+    match item.metadata() {
+        Ok(meta) if meta.is_dir() => {
+            fs::read_dir(item.path()).into_iter().flatten().flatten().map(|item| allocated_bytes(&item)).sum()
+        }
+        Ok(meta) => meta.blocks() * BLOCK_BYTES / meta.nlink().max(1),
+        Err(_) => 0,
+    }
+}

@@ -1,0 +1,93 @@
+//! Replaces a value that the disk has damaged by a peer's copy.
+//!
+//! Invariants:
+//! - a copy has the same key and revision as the value that it replaces;
+//! - a repair is no entry: revisions, state hash and applied position stay as they are.
+
+use std::collections::BTreeSet;
+
+use raft::Index;
+use storage::{Scan, StateStore, Write};
+
+use super::{
+    KEYS, Record,
+    apart::{Apart, VALUES},
+};
+use crate::Error;
+
+const PAGE_ITEMS: usize = 1_024;
+const PAGE_BYTES: usize = 1 << 20;
+
+/// A record that may contain a user's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ValueRecord {
+    /// The value alone. It can be replaced and deleted without being read.
+    Apart,
+    /// A key's record, with the value if that was written before feature level 4. Every write of the key reads it.
+    WithKey,
+}
+
+/// The user's key that a value belongs to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Owner {
+    pub key: Vec<u8>,
+    /// Of the value.
+    pub hash: [u8; 32],
+}
+
+impl ValueRecord {
+    /// `None` for all other records of the state, which are not repaired one by one.
+    pub fn of(record_key: &[u8]) -> Option<ValueRecord> {
+        match *record_key.first()? {
+            VALUES => Some(ValueRecord::Apart),
+            KEYS => Some(ValueRecord::WithKey),
+            _ => None,
+        }
+    }
+}
+
+/// The record that a peer has under `record_key` when it has applied the log up to `applied`, if this state can
+/// prove to have the same one.
+pub fn copy_for_peer(
+    store: &dyn StateStore,
+    record_key: &[u8],
+    applied: Index,
+) -> Result<Option<Vec<u8>>, Error> {
+    match ValueRecord::of(record_key) {
+        // Its key is its revision, and it never changes.
+        Some(ValueRecord::Apart) => Ok(store.get_local(record_key)?),
+        // It has not changed from its revision until now, so the peer's position must lie in between.
+        Some(ValueRecord::WithKey) if store.applied()?.index >= applied => {
+            let Some(record) = store.get_local(record_key)? else { return Ok(None) };
+            Ok((Record::held(&record)?.meta.modified <= applied).then_some(record))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Writes a record again as the store's fallback supplies it. Only the thread that applies entries may call this,
+/// so that no entry changes the record between the read and the write.
+pub fn repair(store: &dyn StateStore, record_key: &[u8]) -> Result<(), storage::Error> {
+    let Some(record) = store.get(record_key)? else { return Ok(()) };
+    store.write(vec![Write::Put(record_key.to_vec(), record)], store.applied()?)
+}
+
+/// The owners of these values that lie apart, by the keys of their records. It may read the records of all keys.
+pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<Vec<(Vec<u8>, Owner)>, Error> {
+    let (mut found, mut start) = (Vec::new(), vec![KEYS]);
+    while !wanted.is_empty() {
+        let end = Some(vec![KEYS + 1]);
+        let page = store.scan(&Scan { start, end, max_items: PAGE_ITEMS, max_bytes: PAGE_BYTES })?;
+        let Some((last, _)) = page.last() else { break };
+        start = [&last[..], &[0]].concat();
+        for (key, record) in page {
+            if let (Some(Apart { hash, .. }), _) = Apart::split(&record)?
+                && let Some((value_key, _)) = Record::held(&record)?.apart()
+                && wanted.remove(&value_key)
+            {
+                found.push((value_key, Owner { key: key[1..].to_vec(), hash }));
+            }
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,213 @@
+//! Reads past damage in the files of separate values (see `separate`), which affects single values only.
+
+use std::{
+    path::Path,
+    sync::{Arc, OnceLock},
+};
+
+use raft::LogId;
+use rocksdb::{ReadOptions, Snapshot};
+
+use super::{engine_error, state::APPLIED_KEY};
+use crate::{Error, Fallback, Fetched, codec};
+
+/// Longer than any key of the state.
+const KEY_MAX_BYTES: usize = 16 << 10;
+
+/// Shared by the states of one home. It is set when the node can reach its peers, which is after they are opened.
+pub(super) type SharedFallback = Arc<OnceLock<Arc<dyn Fallback>>>;
+
+/// One consistent view of the database in `path`. Keys have their prefix here.
+pub(super) struct View<'a> {
+    pub snapshot: Snapshot<'a>,
+    pub path: &'a Path,
+    pub fallback: &'a SharedFallback,
+}
+
+impl View<'_> {
+    /// The value of a key, from the fallback if it is damaged here.
+    pub fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let error = match self.snapshot.get(key).map_err(engine_error("cannot read", self.path)) {
+            Err(error) if is_of_value(&error) => error,
+            read => return read,
+        };
+        let Some(fallback) = self.fallback.get() else { return Err(error) };
+        match fallback.fetch(&key[1..], self.applied()?.index) {
+            Fetched::Copy(value) => Ok(Some(value)),
+            Fetched::NoCopy => Err(of_value(&key[1..], error)),
+            Fetched::StateDamaged => Err(error),
+        }
+    }
+
+    /// The first key from `from` on, whether its value can be read or not.
+    ///
+    /// An iterator fails at a damaged value without showing its key. But it checks its upper bound before it
+    /// reads the value, so a binary search over that bound finds the key, byte by byte.
+    pub fn first_key(&self, from: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let mut key = Vec::new();
+        while key.len() <= KEY_MAX_BYTES {
+            let has_key_below = |byte: u8| self.has_key(from.max(&key), &[&key[..], &[byte]].concat());
+            if has_key_below(0)? {
+                return Ok(Some(key));
+            }
+            let mut next = 0_u8;
+            for bit in (0..u8::BITS).rev() {
+                if !has_key_below(next | 1 << bit)? {
+                    next |= 1 << bit;
+                }
+            }
+            key.push(next);
+        }
+        Ok(None)
+    }
+
+    fn has_key(&self, start: &[u8], end: &[u8]) -> Result<bool, Error> {
+        if start >= end {
+            return Ok(false);
+        }
+        let mut options = ReadOptions::default();
+        options.set_iterate_upper_bound(end);
+        let mut pairs = self.snapshot.raw_iterator_opt(options);
+        pairs.seek(start);
+        match pairs.status().map_err(engine_error("cannot read", self.path)) {
+            Err(error) if is_of_value(&error) => Ok(true),
+            status => status.map(|()| pairs.valid()),
+        }
+    }
+
+    fn applied(&self) -> Result<LogId, Error> {
+        let bytes = self.snapshot.get(APPLIED_KEY).map_err(engine_error("cannot read", self.path))?;
+        bytes.map_or(Ok(LogId::ZERO), |bytes| codec::unseal(self.path, &bytes))
+    }
+}
+
+/// Whether RocksDB blames one of its blob files. It says so only in words, and the path may have any word in it.
+pub(super) fn is_of_value(error: &Error) -> bool {
+    let Error::DamagedTables { path, detail } = error else { return false };
+    detail.replace(&*path.to_string_lossy(), "").to_lowercase().contains("blob")
+}
+
+/// Narrows damage that was found at `key` down to its value, if that is where it is.
+pub(super) fn of_value(key: &[u8], error: Error) -> Error {
+    match (is_of_value(&error), error) {
+        (true, Error::DamagedTables { detail, .. }) => Error::DamagedValue { key: key.to_vec(), detail },
+        (_, error) => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        fs,
+        sync::atomic::{AtomicBool, Ordering},
+    };
+
+    use raft::{Index, Term};
+
+    use super::*;
+    use crate::{
+        Pair, RocksHome, RocksTuning, Scan, StateHome as _, StateStore, Write, rocks::tests::noise,
+        scratch::Scratch,
+    };
+
+    const VALUE_BYTES: usize = 5_000;
+    const APPLIED: Index = 7;
+    /// Keys that are prefixes of each other, and the lowest and the highest byte.
+    const KEYS: [&[u8]; 6] = [b"", b"a", b"a\0", b"a\0\xff", b"b", b"\xff\xff"];
+
+    fn pairs() -> Vec<Pair> {
+        (0..).zip(KEYS).map(|(seed, key)| (key.to_vec(), noise(seed, VALUE_BYTES))).collect()
+    }
+
+    fn scan(state: &dyn StateStore) -> Result<Vec<Pair>, Error> {
+        state.scan(&Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX })
+    }
+
+    struct Peer(AtomicBool);
+
+    impl Fallback for Peer {
+        fn fetch(&self, key: &[u8], applied: Index) -> Fetched {
+            assert_eq!(applied, APPLIED);
+            let (_, value) = pairs().into_iter().find(|(known, _)| known == key).unwrap();
+            if self.0.load(Ordering::Relaxed) { Fetched::Copy(value) } else { Fetched::NoCopy }
+        }
+
+        fn has_damage(&self) -> bool {
+            true
+        }
+    }
+
+    /// A home in whose file of values one bit is changed. `at` finds the byte.
+    fn damaged(scratch: &Path, at: impl Fn(&[u8]) -> usize) -> RocksHome {
+        // The path must not be what tells the kinds of damage apart.
+        let home = RocksHome::new(&scratch.join("blob"), RocksTuning::default());
+        let state = home.open(0).unwrap();
+        let puts = pairs().into_iter().map(|(key, value)| Write::Put(key, value));
+        state.write(puts.collect(), LogId::new(Term(1), APPLIED)).unwrap();
+        state.flush().unwrap();
+        drop(state);
+        let mut files = fs::read_dir(scratch.join("blob/state.0")).unwrap().map(|item| item.unwrap().path());
+        let path = files.find(|path| path.extension().is_some_and(|kind| kind == "blob")).unwrap();
+        let mut bytes = fs::read(&path).unwrap();
+        let at = at(&bytes);
+        bytes[at] ^= 1;
+        fs::write(path, bytes).unwrap();
+        home
+    }
+
+    fn start_of(value: &[u8], file: &[u8]) -> usize {
+        file.windows(32).position(|bytes| bytes == &value[..32]).unwrap()
+    }
+
+    #[test]
+    fn damaged_value_is_named_served_and_repaired() {
+        // In the value itself, and in the header before it.
+        for ((key, value), offset) in pairs().into_iter().flat_map(|pair| [(pair.clone(), 100), (pair, -20)])
+        {
+            let scratch = Scratch::new();
+            let home = damaged(&scratch, |file| start_of(&value, file).saturating_add_signed(offset));
+            let peer = Arc::new(Peer(AtomicBool::new(false)));
+            home.set_fallback(peer.clone());
+            let (state, copy) = (home.open(0).unwrap(), home.checkpoint(0).unwrap());
+            let is_named = |error| matches!(error, Error::DamagedValue { key: named, .. } if named == key);
+            assert!(is_named(scan(&*state).unwrap_err()) && is_named(state.get(&key).unwrap_err()));
+
+            peer.0.store(true, Ordering::Relaxed);
+            assert!(scan(&*state).unwrap() == pairs() && scan(&*copy).unwrap() == pairs());
+            assert!(state.get(&key).unwrap() == Some(value.clone()));
+            assert!(is_named(state.get_local(&key).unwrap_err()), "reading repairs nothing");
+
+            state.write(vec![Write::Put(key.clone(), value)], state.applied().unwrap()).unwrap();
+            state.flush().unwrap();
+            peer.0.store(false, Ordering::Relaxed);
+            assert!(scan(&*state).unwrap() == pairs());
+            assert_eq!(state.damage(), None);
+        }
+    }
+
+    #[test]
+    fn damaged_file_header_affects_only_values() {
+        let scratch = Scratch::new();
+        let home = damaged(&scratch, |_| 0);
+        home.set_fallback(Arc::new(Peer(AtomicBool::new(true))));
+        let state = home.open(0).unwrap();
+        assert!(scan(&*state).unwrap() == pairs());
+        assert_eq!(state.damage(), None);
+    }
+
+    #[test]
+    fn without_a_fallback_the_state_is_damaged() {
+        let scratch = Scratch::new();
+        let state = damaged(&scratch, |file| file.len() / 2).open(0).unwrap();
+        assert!(matches!(scan(&*state), Err(Error::DamagedTables { .. })));
+        assert!(state.damage().is_some());
+    }
+
+    #[test]
+    fn path_does_not_blame_a_value() {
+        let error =
+            |detail: &str| Error::DamagedTables { path: "/blobs/state.0".into(), detail: detail.into() };
+        assert!(!is_of_value(&error("block checksum mismatch in /blobs/state.0/000008.sst")));
+        assert!(is_of_value(&error("While pread offset 7: /blobs/state.0/000009.blob: Input/output error")));
+    }
+}
