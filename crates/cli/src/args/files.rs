@@ -26,6 +26,9 @@ pub struct Upload {
     /// Store each file under its own name, below this
     #[arg(long, value_name = "PREFIX/", value_parser = bytes(), conflicts_with = "if_revision")]
     pub to: Option<Bytes>,
+    /// Also store old files for which a full bucket with delete-oldest deletes newer ones
+    #[arg(long, requires = "to")]
+    pub evict_newer: bool,
     #[command(flatten)]
     pub condition: When,
 }
@@ -59,6 +62,9 @@ pub struct Sync {
     /// While the cluster is unavailable, the files wait in the folder, however long it takes.
     #[arg(long)]
     pub watch: bool,
+    /// Also store old files for which a full bucket with delete-oldest deletes newer ones
+    #[arg(long, conflicts_with = "watch")]
+    pub evict_newer: bool,
     /// Also delete the keys below PREFIX/ whose files are not in the folder; refused if the folder is missing
     /// or empty, because an unplugged disk looks like that
     #[arg(long)]

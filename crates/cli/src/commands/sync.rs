@@ -54,6 +54,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         client: &client,
         prefix: &prefix,
         is_only_new: false,
+        evicts_newer: args.evict_newer,
         tells_each: false,
         console,
         bar: &bar,

@@ -28,7 +28,8 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     let paths: Vec<PathBuf> =
         args.words.iter().map(|word| OsString::from_vec(word.0.clone()).into()).collect();
     if let Some(to) = args.to {
-        return many(&paths, as_folder(to.0), args.condition.if_absent, settings, console).await;
+        return many(&paths, as_folder(to.0), args.condition.if_absent, args.evict_newer, settings, console)
+            .await;
     }
     let [key, file] = &args.words[..] else {
         return Err(wildcard::no_prefix(&paths.iter().map(PathBuf::as_path).collect::<Vec<_>>()));
@@ -83,6 +84,7 @@ async fn many(
     paths: &[PathBuf],
     prefix: Vec<u8>,
     is_only_new: bool,
+    evicts_newer: bool,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -104,8 +106,15 @@ async fn many(
         count(Walk::through(paths)?, bar.clone());
     }
     let mut report = Report::default();
-    let to =
-        Destination { client: &client, prefix: &prefix, is_only_new, tells_each: false, console, bar: &bar };
+    let to = Destination {
+        client: &client,
+        prefix: &prefix,
+        is_only_new,
+        evicts_newer,
+        tells_each: false,
+        console,
+        bar: &bar,
+    };
     let ended = unless_told(to.send(files, &mut report)).await?;
     bar.clear();
     conclude(ended, report, &Deed::Stored(&prefix), console)

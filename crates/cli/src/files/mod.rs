@@ -3,12 +3,15 @@
 //! - `walk`: which files there are here; `present`: which keys there are in the cluster;
 //! - `names`: which file a key becomes, and which key a file;
 //! - `send`: stores files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
+//! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
 //! - `watch`: stores files as they appear;
 //! - `report`: what is said at the end.
 
+mod by_age;
+pub mod eviction;
 pub mod fetch;
 pub mod names;
-mod present;
+pub mod present;
 pub mod prune;
 pub mod report;
 pub mod send;

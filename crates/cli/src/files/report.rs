@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{
     exit::Exit,
+    files::eviction,
     terminal::{
         console::Console,
         escape::escape,
@@ -24,6 +25,10 @@ pub struct Report {
     pub unchanged: Sum,
     /// They were there with other bytes, which had to stay.
     pub kept: u64,
+    /// They were skipped because they would evict newer files.
+    pub too_old: u64,
+    /// The last of these keys, as an example.
+    too_old_last: Vec<u8>,
     pub deleted: u64,
     pub failed: u64,
     skipped: u64,
@@ -66,6 +71,23 @@ impl Report {
         self.ends_with(Exit::No);
     }
 
+    pub fn skip_old(&mut self, key: &[u8]) {
+        self.too_old += 1;
+        self.too_old_last = key.to_vec();
+        self.ends_with(Exit::No);
+    }
+
+    /// One warning for all that were skipped, which may be years of pictures.
+    pub fn warn_of_old(&self, console: &Console) {
+        console.warn(&format!(
+            "skipped {}, such as {}: the bucket is full, and its rule delete-oldest would delete newer ones in \
+             exchange; {}",
+            counted(self.too_old, "old file"),
+            escape(&self.too_old_last),
+            eviction::NEXT
+        ));
+    }
+
     pub fn fail(&mut self, error: &Error) {
         self.failed += 1;
         self.ends_with(Exit::from(error.kind));
@@ -106,7 +128,14 @@ impl Report {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.done.files + self.unchanged.files + self.kept + self.deleted + self.failed + self.skipped == 0
+        self.done.files
+            + self.unchanged.files
+            + self.kept
+            + self.too_old
+            + self.deleted
+            + self.failed
+            + self.skipped
+            == 0
     }
 
     /// The summary in one sentence.
@@ -123,6 +152,7 @@ impl Report {
         };
         add(self.unchanged.files, "had the same bytes already");
         add(self.kept, "were there with other bytes and stay");
+        add(self.too_old, "too old for the bucket");
         add(self.deleted, "deleted");
         add(self.failed, "failed, as said above");
         if let Some(first) = &self.skipped_first {

@@ -4,7 +4,9 @@
 //! - What is there with the same bytes is not sent. So the same command goes on after an interruption.
 //! - One bad file does not keep the others from being stored. If an error will meet all of them, no further
 //!   one is begun, and the files under way are finished.
-//! - Memory use does not grow with the number of files.
+//! - A bucket that deletes its oldest files gets them in the order of their age, and none that would evict newer
+//!   ones (`by_age`).
+//! - Memory use is bounded, however many files there are.
 
 use std::fs::{File, symlink_metadata};
 use std::io::ErrorKind;
@@ -19,6 +21,7 @@ use tokio::time::sleep;
 
 use crate::{
     files::{
+        by_age::{ByAge, Candidate},
         present::Present,
         report::{Report, concerns_all},
         walk::{LocalFile, Met},
@@ -58,10 +61,18 @@ pub struct Destination<'a> {
     pub prefix: &'a [u8],
     /// Leave keys alone that are there with other bytes.
     pub is_only_new: bool,
+    /// Store old files even if a bucket then deletes newer ones.
+    pub evicts_newer: bool,
     /// Tell people of each file that is stored, and not only of all together.
     pub tells_each: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
+}
+
+/// The uploads in flight.
+struct Uploads {
+    limits: Arc<Limits>,
+    tasks: JoinSet<Done>,
 }
 
 struct Limits {
@@ -76,6 +87,8 @@ enum Sent {
     Unchanged,
     /// The key has other bytes, and stays as it is.
     Kept,
+    /// It would evict newer files.
+    TooOld,
     /// It is not there any more.
     Gone,
 }
@@ -106,49 +119,101 @@ impl Destination<'_> {
                 }
             }
         });
-        let limits = Arc::new(Limits {
-            large: Semaphore::new(LARGE_MAX),
-            large_ready: Semaphore::new(LARGE_MAX + LARGE_READY_MAX),
-            compared: Semaphore::new(COMPARED_MAX),
-        });
-        let mut present = Present::new(self.client.clone(), self.prefix);
-        let mut tasks: JoinSet<Done> = JoinSet::new();
-        let mut stopped = Ok(());
-        while stopped.is_ok()
-            && let Some(met) = queue.recv().await
-        {
-            let Some(file) = self.look_at(met, report) else { continue };
-            let key = Bytes::from([self.prefix, &file.name].concat());
-            let there = match present.find(&key).await {
-                Ok(there) => there,
-                Err(error) => {
-                    stopped = Err(error);
-                    break;
-                }
-            };
-            let task = Task {
-                client: self.client.clone(),
-                limits: limits.clone(),
-                key,
-                file,
-                there,
-                is_only_new: self.is_only_new,
-            };
-            tasks.spawn(task.run(self.bar.clone()));
-            let mut done =
-                if tasks.len() < FILES_MAX { tasks.try_join_next() } else { tasks.join_next().await };
-            while stopped.is_ok()
-                && let Some(joined) = done
-            {
-                stopped = self.settle(joined.expect("an upload does not panic"), report);
-                done = tasks.try_join_next();
-            }
-        }
-        while let Some(joined) = tasks.join_next().await {
+        let mut uploads = Uploads {
+            limits: Arc::new(Limits {
+                large: Semaphore::new(LARGE_MAX),
+                large_ready: Semaphore::new(LARGE_MAX + LARGE_READY_MAX),
+                compared: Semaphore::new(COMPARED_MAX),
+            }),
+            tasks: JoinSet::new(),
+        };
+        let skipped_before = report.too_old;
+        let mut stopped = self.start_all(&mut queue, &mut uploads, report).await;
+        while let Some(joined) = uploads.tasks.join_next().await {
             let settled = self.settle(joined.expect("an upload does not panic"), report);
             stopped = stopped.and(settled);
         }
+        if report.too_old > skipped_before {
+            self.bar.beside(|| report.warn_of_old(self.console));
+        }
         stopped
+    }
+
+    async fn start_all(
+        &self,
+        queue: &mut mpsc::Receiver<Met>,
+        uploads: &mut Uploads,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let mut present = Present::new(self.client.clone(), self.prefix);
+        let mut by_age = None;
+        while let Some(met) = queue.recv().await {
+            let Some(file) = self.look_at(met, report) else { continue };
+            let there = present.find(&self.key_of(&file)).await?;
+            if self.is_only_new && there.is_some() {
+                self.start((file, there), uploads, report).await?;
+                continue;
+            }
+            let by_age = match &mut by_age {
+                Some(by_age) => by_age,
+                None => by_age.insert(ByAge::new(self.client, self.prefix).await?),
+            };
+            match by_age.hold((file, there)) {
+                Some(candidate) => self.start(candidate, uploads, report).await?,
+                None if by_age.is_full() => self.start_held(by_age, uploads, report).await?,
+                None => {}
+            }
+        }
+        match &mut by_age {
+            Some(by_age) => self.start_held(by_age, uploads, report).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn start_held(
+        &self,
+        by_age: &mut ByAge<'_>,
+        uploads: &mut Uploads,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        for ((file, there), evicts_newer) in by_age.release().await? {
+            if evicts_newer && !self.evicts_newer {
+                self.bar.begin(file.size).end();
+                self.settle((self.key_of(&file), file, Ok(Sent::TooOld)), report)?;
+            } else {
+                self.start((file, there), uploads, report).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns once there is a free slot for the next file.
+    async fn start(
+        &self,
+        (file, there): Candidate,
+        uploads: &mut Uploads,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let Uploads { limits, tasks } = uploads;
+        let task = Task {
+            client: self.client.clone(),
+            limits: limits.clone(),
+            key: self.key_of(&file),
+            file,
+            there,
+            is_only_new: self.is_only_new,
+        };
+        tasks.spawn(task.run(self.bar.clone()));
+        let mut done = if tasks.len() < FILES_MAX { tasks.try_join_next() } else { tasks.join_next().await };
+        while let Some(joined) = done {
+            self.settle(joined.expect("an upload does not panic"), report)?;
+            done = tasks.try_join_next();
+        }
+        Ok(())
+    }
+
+    fn key_of(&self, file: &LocalFile) -> Bytes {
+        [self.prefix, &file.name].concat().into()
     }
 
     fn look_at(&self, met: Met, report: &mut Report) -> Option<LocalFile> {
@@ -180,6 +245,10 @@ impl Destination<'_> {
                 let text = format!("{} is there with other bytes and stays", escape(&key));
                 self.bar.beside(|| self.console.message(&text));
                 "condition_false"
+            }
+            Ok(Sent::TooOld) => {
+                report.skip_old(&key);
+                "too_old"
             }
             Ok(Sent::Gone) => return Ok(()),
             Err(error) if concerns_all(&error) => return Err(error),

@@ -225,6 +225,7 @@ impl Watch<'_> {
             client: self.client,
             prefix: self.prefix,
             is_only_new: false,
+            evicts_newer: false,
             tells_each: true,
             console: self.console,
             bar,

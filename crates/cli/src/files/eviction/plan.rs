@@ -1,0 +1,139 @@
+//! Decides which files can be stored without evicting newer ones. Pure.
+
+/// A file that is stored, or is to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Dated {
+    pub bytes: u64,
+    /// Milliseconds since 1970.
+    pub time_ms: u64,
+}
+
+/// A limit beyond which the oldest files are deleted: a bucket's size, or the disks.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    /// What can be added before anything is deleted. Negative if deletions are already due.
+    pub free_bytes: i64,
+    /// So much more than the excess is deleted then.
+    pub slack_bytes: u64,
+    /// New files beyond this would evict each other.
+    pub capacity_bytes: u64,
+}
+
+impl Space {
+    /// How much is deleted if this much is added.
+    pub fn evicted_bytes(&self, added_bytes: u64) -> u64 {
+        match u64::try_from(i128::from(added_bytes) - i128::from(self.free_bytes)) {
+            Ok(excess) if excess > 0 => excess.saturating_add(self.slack_bytes),
+            _ => 0,
+        }
+    }
+
+    /// How many of the `incoming` files, which are sorted from the newest to the oldest, evict none that is newer
+    /// than any of them. `stored` is in the order of deletion.
+    pub fn accepts(&self, stored: &[Dated], incoming: impl Iterator<Item = Dated>) -> usize {
+        let mut victims = stored.iter();
+        let (mut added, mut freed, mut newest_victim_ms) = (0_u64, 0_u64, 0);
+        let fits = |file: &Dated| {
+            added = added.saturating_add(file.bytes);
+            while freed < self.evicted_bytes(added)
+                && let Some(victim) = victims.next()
+            {
+                freed = freed.saturating_add(victim.bytes);
+                newest_victim_ms = newest_victim_ms.max(victim.time_ms);
+            }
+            added <= self.capacity_bytes && newest_victim_ms <= file.time_ms
+        };
+        incoming.take_while(fits).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+
+    use super::*;
+
+    const SEEDS: u64 = 2_000;
+    const MAX_BYTES: u64 = 2_560;
+    const SLACK_BYTES: u64 = 100;
+
+    type Plan = fn(Space, &[Dated], &[Dated]) -> usize;
+
+    /// A bucket whose files were written in any order, and files to store, the newest first.
+    fn case(seed: u64) -> (Space, Vec<Dated>, Vec<Dated>) {
+        let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
+        let mut byte = || {
+            let mut byte = [0];
+            random.fill(&mut byte);
+            u64::from(byte[0])
+        };
+        let mut files = |most: u64| -> Vec<Dated> {
+            (0..byte() % most).map(|_| Dated { bytes: 1 + byte(), time_ms: byte() }).collect()
+        };
+        let (mut stored, mut incoming) = (files(30), files(30));
+        while total(&stored) > MAX_BYTES {
+            stored.pop();
+        }
+        if seed.is_multiple_of(2) {
+            stored.sort_by_key(|file| file.time_ms);
+        }
+        incoming.sort_by_key(|file| std::cmp::Reverse(file.time_ms));
+        let free_bytes = (MAX_BYTES - total(&stored)) as i64;
+        (Space { free_bytes, slack_bytes: SLACK_BYTES, capacity_bytes: MAX_BYTES }, stored, incoming)
+    }
+
+    fn total<'a>(files: impl IntoIterator<Item = &'a Dated>) -> u64 {
+        files.into_iter().map(|file| file.bytes).sum()
+    }
+
+    /// Stores the files, the oldest first, and lets the bucket's rule act.
+    fn evicts_newer(stored: &[Dated], sent: &[Dated]) -> bool {
+        let mut bucket: VecDeque<Dated> = stored.iter().chain(sent.iter().rev()).copied().collect();
+        let mut evicted = 0;
+        if total(&bucket) > MAX_BYTES {
+            while total(&bucket) > MAX_BYTES - SLACK_BYTES {
+                bucket.pop_front();
+                evicted += 1;
+            }
+        }
+        stored.iter().take(evicted).any(|victim| sent.iter().any(|file| file.time_ms < victim.time_ms))
+    }
+
+    fn harms(plan: Plan, seed: u64) -> bool {
+        let (space, stored, incoming) = case(seed);
+        evicts_newer(&stored, &incoming[..plan(space, &stored, &incoming)])
+    }
+
+    fn real(space: Space, stored: &[Dated], incoming: &[Dated]) -> usize {
+        space.accepts(stored, incoming.iter().copied())
+    }
+
+    #[test]
+    fn skips_exactly_what_would_evict_newer_files() {
+        for seed in 0..SEEDS {
+            assert!(!harms(real, seed), "seed {seed}");
+            let (space, stored, incoming) = case(seed);
+            if let Some(one_more) = incoming.get(..real(space, &stored, &incoming) + 1) {
+                assert!(total(one_more) > MAX_BYTES || evicts_newer(&stored, one_more), "seed {seed}");
+            }
+        }
+    }
+
+    #[test]
+    fn planted_bugs_are_found() {
+        let planted: [(&str, Plan); 3] = [
+            ("stores everything", |_, _, incoming| incoming.len()),
+            ("forgets the slack", |space, stored, incoming| {
+                real(Space { slack_bytes: 0, ..space }, stored, incoming)
+            }),
+            ("expects deletion by date", |space, stored, incoming| {
+                let mut by_date = stored.to_vec();
+                by_date.sort_by_key(|file| file.time_ms);
+                real(space, &by_date, incoming)
+            }),
+        ];
+        for (bug, plan) in planted {
+            assert!((0..SEEDS).any(|seed| harms(plan, seed)), "{bug}");
+        }
+    }
+}
