@@ -92,7 +92,7 @@ pub enum Operation<B = Vec<u8>> {
     },
     /// Level 3.
     Transact(Transaction),
-    /// Level 3.
+    /// Level 3; `RaiseFence` on level 5.
     Lock(LockChange),
     /// Level 3: a backup is complete.
     Backup(BackupNote),

@@ -73,6 +73,23 @@ impl Client {
         }
     }
 
+    /// As [`Client::freeze`], but on a node that is not one of `avoided`, if such a node answers.
+    pub async fn freeze_avoiding(&self, avoided: &[u64]) -> Result<Moment, Error> {
+        let candidates = if avoided.is_empty() { Vec::new() } else { self.pool.candidates() };
+        for peer in candidates {
+            if let Ok(node) = self.pool.dial(&peer, self.pool.lane()).await
+                && !avoided.contains(&node.identity.node_id)
+            {
+                match begin(&node, Instant::now() + self.options.stall).await {
+                    Ok((head, _lasts)) => return Ok(Moment { client: self.clone(), node, head, _lasts }),
+                    Err(fault) if fault.broken => self.pool.forget(&node).await,
+                    Err(_) => {}
+                }
+            }
+        }
+        self.freeze().await
+    }
+
     /// Tells the cluster that a backup of all keys is complete.
     pub async fn complete_backup(&self, request: v1::CompleteBackupRequest) -> Result<(), Error> {
         self.repeat(request, async |node, request| node.backup().complete_backup(request).await)
@@ -97,6 +114,11 @@ impl Moment {
     /// The cluster that the moment is of.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.node.cluster()
+    }
+
+    /// The node that holds the snapshot.
+    pub fn node_id(&self) -> u64 {
+        self.node.identity.node_id
     }
 
     /// The next keys behind `after`, in byte order; none at the end.

@@ -47,6 +47,12 @@ impl Client {
         Ok(answer.results().collect())
     }
 
+    /// Makes the fences of all locks that are taken from now on larger than `floor`. Needs feature level 5.
+    pub async fn raise_fence(&self, floor: u64) -> Result<(), Error> {
+        let request = v1::RaiseFenceRequest { floor };
+        self.repeat(request, async |node, request| node.backup().raise_fence(request).await).await.map(drop)
+    }
+
     /// Writes a key whose large value is in a file.
     pub async fn restore_value(
         &self,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, Stat, mkdirat, openat, statat, syncfs, unlinkat};
+use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, Stat, fsync, mkdirat, openat, statat, syncfs, unlinkat};
 use rustix::io::Errno;
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
@@ -125,7 +125,12 @@ impl Folder {
 
     /// Makes all files durable.
     pub fn sync(&self) -> io::Result<()> {
-        Ok(syncfs(&self.root)?)
+        syncfs(&self.root)?;
+        // `syncfs` does nothing on ntfs-3g and sends no flush on FAT. Some network file systems reject this call.
+        match fsync(&self.root) {
+            Ok(()) | Err(Errno::INVAL | Errno::NOTSUP) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     fn place(self: &Arc<Folder>, path: &Path, written: Option<WallTime>) -> io::Result<Placed> {

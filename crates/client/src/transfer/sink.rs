@@ -22,6 +22,7 @@ pub struct Sink<'a> {
     name: String,
     output: Output<'a>,
     written: bool,
+    failure: Option<ErrorKind>,
 }
 
 enum Output<'a> {
@@ -62,7 +63,7 @@ impl<'a> Sink<'a> {
             descriptor => {
                 let output = tokio::task::spawn_blocking(move || output(&path, descriptor.is_some()));
                 match output.await.expect("opening a file does not panic") {
-                    Ok(output) => Ok(Sink { name, output, written: false }),
+                    Ok(output) => Ok(Sink { name, output, written: false, failure: None }),
                     Err(error) if error.kind() == ErrorKind::IsADirectory => {
                         let message = format!("cannot write {name}: it is a directory");
                         Err(Error::new(Kind::File, message, "name a file in it"))
@@ -75,12 +76,17 @@ impl<'a> Sink<'a> {
 
     /// A stream, for instance stdout; `name` is for messages.
     pub fn stream(name: &str, stream: impl AsyncWrite + Send + Unpin + 'a) -> Sink<'a> {
-        Sink { name: name.into(), output: Output::Stream(Box::new(stream)), written: false }
+        Sink { name: name.into(), output: Output::Stream(Box::new(stream)), written: false, failure: None }
     }
 
     /// Writes to a file of a [`Folder`](crate::Folder).
     pub(crate) fn placed(name: String, placed: Placed) -> Sink<'static> {
-        Sink { name, output: Output::Placed(Box::new(placed)), written: false }
+        Sink { name, output: Output::Placed(Box::new(placed)), written: false, failure: None }
+    }
+
+    /// Why the last write failed, if one did: a full disk needs another remedy than a file that is too large.
+    pub fn failure(&self) -> Option<ErrorKind> {
+        self.failure
     }
 
     pub(crate) async fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
@@ -121,7 +127,8 @@ impl<'a> Sink<'a> {
         result.map_err(|error| self.failed(error))
     }
 
-    fn failed(&self, error: io::Error) -> Error {
+    fn failed(&mut self, error: io::Error) -> Error {
+        self.failure = Some(error.kind());
         let error = Error::file(format!("cannot write {}", self.name), error);
         // A named pipe must receive all bytes. Only a stream may end early without an error message, as in
         // `get k | head`.

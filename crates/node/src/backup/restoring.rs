@@ -98,7 +98,7 @@ async fn is_whole(node: &Arc<Node>, key: &Key) -> Result<bool, Status> {
     Ok(true)
 }
 
-/// Brings an access key back with its secret.
+/// Brings an access key back with its secret, unless it was revoked.
 pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<RestoreResult, Status> {
     let add = Operation::Access(AccessChange::Add(key.clone()));
     match objects::write(node, add, None).await? {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proto::v1::{self as wire, Reason, RestoreResult, backup_server};
 use replica::{
     Operation, Value,
-    state::{self, AccessKey, AccessRole, BackupNote},
+    state::{self, AccessKey, AccessRole, BackupNote, LockChange, LockOutcome, Outcome},
 };
 use storage::{RoomState, StateStore};
 use tokio::{sync::Semaphore, task::JoinSet, time::Instant};
@@ -20,7 +20,7 @@ use super::{
     objects::{shown_bucket, understood},
     outflow::{Outflow, Unread, outflow},
     read_barrier,
-    requests::{blocking, place},
+    requests::{blocking, fate_unknown, place},
 };
 use crate::{
     Node,
@@ -241,6 +241,19 @@ impl backup_server::Backup for BackupService {
         }
         Ok(Response::new(wire::RestoreAccessKeysResponse { results }))
     }
+
+    async fn raise_fence(
+        &self,
+        request: Request<wire::RaiseFenceRequest>,
+    ) -> Result<Response<wire::RaiseFenceResponse>, Status> {
+        self.admit(&request).await?;
+        understood(&self.node, 5).await?;
+        let raise = Operation::Lock(LockChange::RaiseFence { floor: request.into_inner().floor });
+        match objects::write(&self.node, raise, None).await? {
+            Outcome::Lock(LockOutcome::FenceRaised) => Ok(Response::new(wire::RaiseFenceResponse {})),
+            _ => Err(fate_unknown()),
+        }
+    }
 }
 
 /// Only the leader can write keys that expire. Another node has to refuse the request before it has written
@@ -262,6 +275,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
         expiry_time: state::expiry_time(state)?.max(expiry_time),
         buckets: state::buckets(state)?.into_iter().map(shown_bucket).collect(),
         access_keys: state::access_keys(state)?.into_iter().map(secret).collect(),
+        fence_offset: state::fence_offset(state)?,
         ..wire::FreezeResponse::default()
     })
 }

@@ -4,6 +4,8 @@
 //! of the cluster's authority. An access key is a credential of its own and opens nothing but the HTTP
 //! listener.
 //!
+//! From feature level 5 on, a revoked id cannot be added again, so a restore does not revive its key.
+//!
 //! Debug output shows neither secrets nor private keys.
 
 use std::fmt;
@@ -11,14 +13,17 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{AUTHORITY_MAX_BYTES, AuthorityRecord, ObjectOutcome, Run, decode, encode, end_of_prefix};
+use super::{AUTHORITY_MAX_BYTES, AuthorityRecord, ObjectOutcome, Run, decode, encode, end_of_prefix, level};
 use crate::{Error, KEY_MAX_BYTES, WallTime};
 
 /// How many access keys a cluster can have.
 pub const ACCESS_KEYS_MAX: usize = 256;
 /// Total length of the id, the secret and the name of an access key.
 pub const ACCESS_KEY_TEXTS_MAX_BYTES: usize = 512;
+/// How many revoked ids are remembered. Beyond that, the oldest ones are forgotten.
+pub const REVOKED_KEYS_MAX: usize = 1_024;
 
+const REVOKED_KEY: &[u8] = b"arevoked";
 const ACCESS_KEYS: &[u8] = b"akey";
 const AUTHORITY_KEY: &[u8] = b"aauthority";
 /// What errors call these records.
@@ -83,10 +88,21 @@ pub fn http_authority(store: &dyn StateStore) -> Result<Option<AuthorityRecord>,
     Ok(store.peek(AUTHORITY_KEY, |record| decode(record, WHAT))?.transpose()?)
 }
 
+/// The digests of revoked ids, the oldest first.
+fn revoked(store: &dyn StateStore) -> Result<Vec<[u8; 16]>, Error> {
+    Ok(store.peek(REVOKED_KEY, |record| decode(record, WHAT))?.transpose()?.unwrap_or_default())
+}
+
+/// Ids can be long; their digests keep the record small.
+fn digest(id: &str) -> [u8; 16] {
+    *blake3::hash(id.as_bytes()).as_bytes().first_chunk().expect("a hash has 32 bytes")
+}
+
 impl Run<'_> {
     pub(super) fn change_access(&mut self, change: AccessChange) -> Result<ObjectOutcome, Error> {
         Ok(match change {
             AccessChange::Add(key) if access_key(self.store, &key.id)?.is_some() => ObjectOutcome::Unchanged,
+            AccessChange::Add(key) if revoked(self.store)?.contains(&digest(&key.id)) => ObjectOutcome::Unchanged,
             AccessChange::Add(key)
                 if key.is_too_large() || access_keys(self.store)?.len() >= ACCESS_KEYS_MAX =>
             {
@@ -99,6 +115,12 @@ impl Run<'_> {
             AccessChange::Revoke { id } if access_key(self.store, &id)?.is_none() => ObjectOutcome::Unchanged,
             AccessChange::Revoke { id } => {
                 self.writes.push(Write::Delete(access_key_key(&id)));
+                if level(self.store)? >= 5 {
+                    let mut revoked = revoked(self.store)?;
+                    revoked.push(digest(&id));
+                    revoked.drain(..revoked.len().saturating_sub(REVOKED_KEYS_MAX));
+                    self.writes.push(Write::Put(REVOKED_KEY.to_vec(), encode(&revoked)));
+                }
                 ObjectOutcome::Changed
             }
             AccessChange::Authority(_) if http_authority(self.store)?.is_some() => ObjectOutcome::Unchanged,

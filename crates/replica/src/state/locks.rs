@@ -3,8 +3,9 @@
 //! A lock stays until an entry frees it. The holder frees it itself, or the leader does, once the holder has
 //! not spoken to it for the lock's time. That the holder is alive costs no entries: only the leader knows it.
 //!
-//! The number of a lock, its *fence*, is the index of the entry that took it. So it grows with each holder, and
-//! whatever the holder writes to can refuse a smaller one.
+//! The number of a lock, its *fence*, is the index of the entry that took it plus an offset that never
+//! decreases. So it grows with each holder, and whatever the holder writes to can refuse a smaller one. The offset
+//! is 0 until a restore raises it, because the log of a new cluster starts at 1 again.
 
 use raft::{
     Index, LogId,
@@ -22,7 +23,10 @@ pub const LOCKS_MAX: usize = 10_000;
 
 /// What is told about the holder. The rest is cut off.
 pub const LOCK_WHO_MAX_BYTES: usize = 256;
+/// The highest floor for fences. It leaves 2^48 entries until 2^53, where JSON readers start to round numbers.
+pub const FENCE_FLOOR_MAX: u64 = (1 << 53) - (1 << 48);
 
+const FENCE_OFFSET_KEY: &[u8] = b"mfence";
 const LOCKS: u8 = b'l';
 /// How many locks are held.
 const COUNT_KEY: &[u8] = b"mlocks";
@@ -42,6 +46,11 @@ pub enum LockChange {
         name: String,
         fence: Index,
         term: u64,
+    },
+    /// Level 5: locks that are taken from now on get fences above `floor`, or above [`FENCE_FLOOR_MAX`] if that
+    /// is lower. Locks that are held keep theirs.
+    RaiseFence {
+        floor: u64,
     },
 }
 
@@ -74,6 +83,13 @@ pub enum LockOutcome {
     NotHeld,
     /// As many locks as possible are held.
     TooMany,
+    /// Level 5.
+    FenceRaised,
+}
+
+/// How far fences are ahead of log indexes.
+pub fn fence_offset(store: &dyn StateStore) -> Result<u64, Error> {
+    Ok(number(store, FENCE_OFFSET_KEY)?.unwrap_or(0))
 }
 
 /// The locks that are held, in order of their names.
@@ -105,10 +121,18 @@ impl Run<'_> {
                     return Ok(LockOutcome::TooMany);
                 }
                 let who = cut(wanted.who, LOCK_WHO_MAX_BYTES);
-                let taken = Lock { fence: id.index, who, ..wanted };
+                let fence = id.index.saturating_add(fence_offset(self.store)?);
+                let taken = Lock { fence, who, ..wanted };
                 self.writes.push(Write::Put(lock_key(&taken.name), encode(&taken)));
                 self.count_locks(count + 1);
-                Ok(LockOutcome::Taken { fence: id.index })
+                Ok(LockOutcome::Taken { fence })
+            }
+            LockChange::RaiseFence { floor } => {
+                let offset = floor.min(FENCE_FLOOR_MAX).saturating_sub(id.index);
+                if offset > fence_offset(self.store)? {
+                    self.writes.push(Write::Put(FENCE_OFFSET_KEY.to_vec(), offset.to_be_bytes().to_vec()));
+                }
+                Ok(LockOutcome::FenceRaised)
             }
             LockChange::Expire { term, .. } if term != id.term.0 => Ok(LockOutcome::NotHeld),
             LockChange::Free { name, fence } | LockChange::Expire { name, fence, .. } => {

@@ -39,6 +39,10 @@
 //! - `v` revision, place      -> a value that lies apart from the record of its key;
 //! - `k` key                  -> records of format 4, whose values do.
 //!
+//! Since feature level 5 there are also:
+//! - `a` "revoked"            -> digests of the ids of the last access keys that were revoked;
+//! - `m` "fence"              -> how far fencing numbers are ahead of log indexes.
+//!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
 //!   randomness or on settings;
@@ -80,7 +84,7 @@ use storage::{StateStore, Write};
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 pub use access::{
-    ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, access_key, access_keys, http_authority,
+    ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, REVOKED_KEYS_MAX, access_key, access_keys, http_authority,
 };
 pub use ages::{Aged, aged};
 use apart::value_key;
@@ -93,7 +97,7 @@ pub use changes::{Change, Changes, What, Why};
 pub use expiry::next_expiry;
 pub use features::{cluster_time, expiry_time, level};
 pub use locks::{
-    LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome, lock, locks,
+    FENCE_FLOOR_MAX, LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome, fence_offset, lock, locks,
 };
 pub use members::{is_removed, membership};
 pub use outcome::{ObjectOutcome, Outcome};

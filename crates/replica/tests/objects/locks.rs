@@ -54,6 +54,22 @@ fn one_holder_has_a_lock_until_its_number_is_freed() {
     assert_eq!(held, [Lock { fence: 6, ..wanted("doo", 2) }, Lock { fence: 10, ..wanted("door", 2) }]);
 }
 
+#[test]
+fn fences_jump_and_never_fall() {
+    let store = MemState::new();
+    let raise = |floor| assert_eq!(change(&store, LockChange::RaiseFence { floor }), LockOutcome::FenceRaised);
+    assert_eq!(take(&store, "held", 1), LockOutcome::Taken { fence: 1 });
+    raise(5_000);
+    assert_eq!(take(&store, "a", 1), LockOutcome::Taken { fence: 5_001 });
+    raise(7);
+    assert_eq!(take(&store, "b", 1), LockOutcome::Taken { fence: 5_003 });
+    assert_eq!(free(&store, "held", 1), LockOutcome::Freed, "a held lock keeps its fence");
+    raise(u64::MAX);
+    assert_eq!(take(&store, "c", 1), LockOutcome::Taken { fence: state::FENCE_FLOOR_MAX + 1 });
+    raise(u64::MAX);
+    assert_eq!(take(&store, "d", 1), LockOutcome::Taken { fence: state::FENCE_FLOOR_MAX + 3 });
+}
+
 /// The leader reads all locks whenever this is told.
 #[test]
 fn only_entries_that_take_or_free_a_lock_are_told_to_have_changed_the_locks() {

@@ -143,6 +143,7 @@ fn lock(store: &MemState, draw: &mut Draw) -> LockChange {
         Some(held) if draw.below(2) == 0 => {
             LockChange::Free { name, fence: held.fence - u64::from(draw.below(4) == 0) }
         }
+        _ if draw.below(6) == 0 => LockChange::RaiseFence { floor: draw.below(2 * ENTRIES) as u64 },
         _ => LockChange::Take(Lock {
             name,
             holder: [draw.below(3) as u8; 16],

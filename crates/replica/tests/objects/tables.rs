@@ -123,6 +123,25 @@ fn an_access_key_is_never_overwritten_and_is_gone_when_revoked() {
 }
 
 #[test]
+fn revoked_ids_stay_revoked_from_level_5() {
+    let store = MemState::new();
+    let add = |id: &str| access(&store, AccessChange::Add(access_key(id)));
+    let add_and_revoke = |id: &str| {
+        assert_eq!([add(id), access(&store, AccessChange::Revoke { id: id.into() })], [Changed, Changed]);
+    };
+    run(&store, Operation::Level(4));
+    add_and_revoke("first");
+    assert!(pairs(&store).iter().all(|(key, _)| key[0] != b'a'), "nodes of level 4 write no such record");
+    run(&store, Operation::Level(5));
+    add_and_revoke("first");
+    (1..state::REVOKED_KEYS_MAX).for_each(|number| add_and_revoke(&number.to_string()));
+    assert_eq!(add("first"), Unchanged);
+    assert_eq!(state::access_keys(&store).unwrap(), []);
+    add_and_revoke("one more");
+    assert_eq!([add("first"), add("1"), add("one more")], [Changed, Unchanged, Unchanged]);
+}
+
+#[test]
 fn access_keys_are_limited_in_number_and_size() {
     let store = MemState::new();
     let long = |secret: usize, prefix: usize| AccessKey {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use raft::LogId;
-use replica::state::{LockChange, LockOutcome};
+use replica::state::{FENCE_FLOOR_MAX, LockChange, LockOutcome};
 
 use super::{Property, Verdict};
 
@@ -17,6 +17,8 @@ pub struct Locks {
     /// The client that was told last that it holds the lock, while its number is valid.
     told: Option<(usize, u64)>,
     given_up: BTreeSet<u64>,
+    /// How far fences are ahead of log indexes.
+    offset: u64,
 }
 
 impl Locks {
@@ -45,8 +47,13 @@ impl Locks {
             }
             (LockChange::Take(_), Some((_, fence))) => LockOutcome::Held { fence },
             (LockChange::Take(wanted), None) => {
-                self.held = Some((wanted.holder, at.index));
-                LockOutcome::Taken { fence: at.index }
+                let fence = at.index + self.offset;
+                self.held = Some((wanted.holder, fence));
+                LockOutcome::Taken { fence }
+            }
+            (LockChange::RaiseFence { floor }, _) => {
+                self.offset = self.offset.max(FENCE_FLOOR_MAX.min(*floor).saturating_sub(at.index));
+                LockOutcome::FenceRaised
             }
             (LockChange::Expire { term, .. }, _) if *term != at.term.0 => LockOutcome::NotHeld,
             (LockChange::Free { fence, .. } | LockChange::Expire { fence, .. }, Some((_, held)))
