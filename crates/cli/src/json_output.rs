@@ -19,7 +19,7 @@
 //! | `txn` | one `{"result": "done", "revision"}`, or `{"result": "condition_false", "line", "key" or "key_b64"}` with the first condition that does not hold |
 //! | `list` | one [`Listed`] per line |
 //! | `watch` | one [`KeyChange`] per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been told; the changes after that revision follow |
-//! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`] |
+//! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`]; with `--list` one [`ListedBackup`] per line |
 //! | `restore` | one [`Restored`], at its end |
 //! | `bucket create`, `set` | one `{"result": "done" or "unchanged", "name"}` |
 //! | `bucket list` | one [`Bucket`] per line |
@@ -78,8 +78,8 @@ pub use self::{
     },
     objects::{AccessKey, Bucket, BucketUsage, NewKey, access_role},
     upkeep::{
-        Backup, Check, Examination, PowertestRun, Recovery, Restored, Scrubbed, Survivor, Verified,
-        VerifiedBackup, WrongKey,
+        Backup, BackupContents, Check, Examination, ListedBackup, PowertestRun, Recovery, Restored, Scrubbed,
+        Survivor, Verified, VerifiedBackup, WrongKey,
     },
 };
 

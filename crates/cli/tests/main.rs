@@ -3,6 +3,7 @@
 
 mod access;
 mod ages;
+mod backup;
 mod common;
 mod files;
 mod folders;

@@ -304,7 +304,8 @@ fn commands_and_outcomes_of_level_3_have_the_bytes_that_other_members_expect() {
 
 #[test]
 fn level_5_has_fixed_bytes() {
-    let command: Command = Command { session: None, operation: Operation::Lock(LockChange::RaiseFence { floor: 300 }) };
+    let command: Command =
+        Command { session: None, operation: Operation::Lock(LockChange::RaiseFence { floor: 300 }) };
     assert_eq!(command.encode(), [1, 0, 12, 3, 0xac, 2]);
     assert_eq!(Outcome::Lock(LockOutcome::FenceRaised).encode(), [10, 5]);
 }

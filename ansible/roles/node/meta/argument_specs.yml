@@ -31,6 +31,7 @@ argument_specs:
         description:
           - Directory of this board for a nightly backup of the whole cluster. If it is empty, the timer of an earlier one is removed.
           - Its disk belongs in C(/etc/fstab), so that nothing is written to the card while it is not there.
+          - Seven backups stay, or as many as C(rusty-kv backup DIR --keep N) last asked for. The role does not change that.
         type: str
         default: ""
       node_patience_s:

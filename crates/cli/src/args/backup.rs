@@ -10,18 +10,25 @@ pub struct Backup {
     /// The directory of the backup; what it has already is not fetched again
     pub dir: PathBuf,
     /// Save only keys that begin with this
-    #[arg(long, value_parser = bytes(), conflicts_with = "verify")]
+    #[arg(long, value_parser = bytes(), conflicts_with_all = ["verify", "list"])]
     pub prefix: Option<Bytes>,
-    /// Keep this many backups in the directory, and delete older ones once the new one is complete
-    #[arg(long, value_name = "N", default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "verify")]
-    pub keep: u32,
+    /// Keep this many backups in the directory and delete older ones; the directory remembers it [default: as last
+    /// time, at first 7]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = ["verify", "list"])]
+    pub keep: Option<u32>,
+    /// End the protection of backup N, which stays because the next one had less than half its keys
+    #[arg(long, value_name = "N", conflicts_with_all = ["verify", "list"])]
+    pub release: Vec<u64>,
     /// Save the private keys of a closed cluster's authorities as well, so that a new cluster can go on with its
     /// logins; only root on a board can
-    #[arg(long, conflicts_with = "verify")]
+    #[arg(long, conflicts_with_all = ["verify", "list"])]
     pub authority: bool,
-    /// Read a backup and check that it is whole, without asking the cluster
+    /// Read a backup from its disk and check that it is intact, without asking the cluster
     #[arg(long)]
     pub verify: bool,
+    /// Show the backups in the directory, without asking the cluster
+    #[arg(long, conflicts_with = "verify")]
+    pub list: bool,
 }
 
 #[derive(clap::Args)]
@@ -32,13 +39,13 @@ pub struct Restore {
     /// Bring back only keys that begin with this
     #[arg(long, value_parser = bytes())]
     pub prefix: Option<Bytes>,
-    /// Bring back an older backup, by the number that its file in DIR/moments begins with [default: the newest]
+    /// Bring back an older backup, by its number in `rusty-kv backup --list DIR` [default: the newest]
     #[arg(long, value_name = "N")]
     pub number: Option<u64>,
     /// Replace keys that have other bytes now; otherwise they stay, and are named
     #[arg(long)]
     pub overwrite: bool,
-    /// Bring back the access keys as well, with their secrets
+    /// Bring back the access keys as well, with their secrets; revoked ones stay revoked
     #[arg(long)]
     pub access_keys: bool,
 }

@@ -4,25 +4,34 @@
 //! |---|---|
 //! | `images/ab/ab…` | a value above 64 KiB; the name is its BLAKE3 hash |
 //! | `keys/cd/cd…` | some hundred keys in order, one JSON object a line ([`record`]); the name is the hash of the file |
-//! | `moments/000012-DATE-HASH.json` | a complete backup ([`moment`]): buckets, access keys, and the hashes of its files in `keys` |
+//! | `moments/000012-DATE-HASH.json` | a backup ([`moment`]): buckets, access keys, and the hashes of its files in `keys` |
 //! | `authorities/ID.json` | only with `--authority`: the private keys of the cluster's authorities ([`authority`]) |
+//! | `retention.json` | how many backups stay, and which ones are protected ([`retention`]) |
 //! | `new/` | images on their way; what an interrupted backup left there is used by the next one |
 //!
 //! Promises:
-//! - Files never change, except those in `authorities`, and what has not changed in the cluster has the same
-//!   files. So the next backup writes only what is new, and `rsync` and `restic` copy only that.
+//! - Files never change, except `retention.json` and those in `authorities`, and what has not changed in the
+//!   cluster has the same files. So the next backup writes only what is new, and `rsync` and `restic` copy only
+//!   that.
 //! - A moment gets its name last, once everything that it names is on the disk. So a disk that is pulled in the
 //!   middle still has all earlier moments.
 //! - Nothing but files with such names is ever deleted, and only once no moment needs them. Moments of another
 //!   cluster are never deleted.
 
 pub mod authority;
+pub mod catalog;
 pub mod cutting;
+pub mod disk;
+pub mod fence;
+pub mod history;
 pub mod moment;
+pub mod mounts;
 pub mod opening;
+pub mod pass;
 pub mod pruning;
 pub mod record;
 pub mod restoring;
+pub mod retention;
 pub mod saving;
 pub mod store;
 pub mod verifying;

@@ -1,4 +1,6 @@
-//! The file that makes a backup complete: what one moment had, and which files have its keys.
+//! The file that finishes a backup: what one moment had, and which files have its keys.
+
+use std::collections::BTreeSet;
 
 use proto::v1::{self, WhenFull};
 use serde::{Deserialize, Serialize};
@@ -8,6 +10,9 @@ use crate::terminal::text::moment;
 
 /// Of this file and of the files in `keys`. A later format has another number, and old programs refuse it.
 pub const FORMAT: u32 = 1;
+/// Of a backup with `unsaved` values. Programs that do not know that field must not take it for complete. They
+/// refuse to restore it, and delete nothing in its directory.
+const FORMAT_UNSAVED: u32 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
@@ -18,7 +23,13 @@ pub struct Moment {
     pub cluster_id: String,
     /// By the clock of the node that froze the moment.
     pub time: String,
+    /// The same in milliseconds since 1970; earlier versions did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_ms: Option<u64>,
     pub revision: u64,
+    /// No lock had a fence above `revision` plus this.
+    #[serde(default)]
+    pub fence_offset: u64,
     /// Only keys that begin with this; empty: all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     prefix: Option<String>,
@@ -34,8 +45,11 @@ pub struct Moment {
     /// Hashes of the files with the keys, in the order of the keys.
     pub files: Vec<String>,
     /// Hashes of images whose bytes no node had.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lost: Vec<String>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub lost: BTreeSet<String>,
+    /// Hashes of values that were too large for the disk.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unsaved: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +88,9 @@ impl Moment {
             cluster: head.cluster_name.clone(),
             cluster_id,
             time: moment(head.time.unwrap_or_default().ms),
+            time_ms: head.time.map(|time| time.ms),
             revision: head.revision,
+            fence_offset: head.fence_offset,
             prefix: prefix.filter(|prefix| !prefix.is_empty()),
             prefix_b64,
             keys: 0,
@@ -83,8 +99,20 @@ impl Moment {
             buckets: head.buckets.iter().map(Bucket::from).collect(),
             access_keys: head.access_keys.iter().map(AccessKey::from).collect(),
             files: Vec::new(),
-            lost: Vec::new(),
+            lost: BTreeSet::new(),
+            unsaved: BTreeSet::new(),
         }
+    }
+
+    /// Whether it has the values of all its keys.
+    pub fn is_complete(&self) -> bool {
+        self.lost.is_empty() && self.unsaved.is_empty()
+    }
+
+    /// Whether this value was left out.
+    pub fn lacks(&self, hash: &blake3::Hash) -> bool {
+        let hash = hash.to_hex();
+        self.lost.contains(&hash[..]) || self.unsaved.contains(&hash[..])
     }
 
     /// Only keys that begin with this are in it.
@@ -93,7 +121,9 @@ impl Moment {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = serde_json::to_vec_pretty(self).expect("our own types are JSON");
+        let format = if self.unsaved.is_empty() { FORMAT } else { FORMAT_UNSAVED };
+        let mut bytes =
+            serde_json::to_vec_pretty(&Moment { format, ..self.clone() }).expect("our own types are JSON");
         bytes.push(b'\n');
         bytes
     }
@@ -105,7 +135,7 @@ impl Moment {
             format: u32,
         }
         let version: Version = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if version.format != FORMAT {
+        if ![FORMAT, FORMAT_UNSAVED].contains(&version.format) {
             return Err(format!("it has the format {}, which a later version wrote", version.format));
         }
         serde_json::from_slice(bytes).map_err(|error| error.to_string())
@@ -201,7 +231,7 @@ mod tests {
         assert_eq!(Some(read.buckets[0].rules()), rules);
         assert!(Moment::begin(&head, "c1".into(), b"").prefix().is_empty());
 
-        let later = String::from_utf8(made.encode()).unwrap().replace("\"format\": 1", "\"format\": 2");
+        let later = String::from_utf8(made.encode()).unwrap().replace("\"format\": 1", "\"format\": 3");
         assert!(Moment::decode(later.as_bytes()).unwrap_err().contains("later version"));
     }
 }

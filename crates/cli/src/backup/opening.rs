@@ -4,13 +4,17 @@
 //! uploaded with them later, together with the secrets of access keys.
 
 use std::{
-    fs::{self, File},
+    fs,
     io::ErrorKind,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
-use super::store::{MOMENTS, names_in};
+use super::{
+    disk::sync_folder,
+    mounts,
+    store::{MOMENTS, names_in},
+};
 use crate::terminal::quote::quote;
 use client::{Error, Kind};
 
@@ -19,6 +23,7 @@ const OF_THE_DISK: [&str; 3] = ["lost+found", "System Volume Information", "$REC
 
 pub fn prepare(dir: &Path) -> Result<(), Error> {
     let cannot = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
+    mounts::check(dir)?;
     // Only the last folder is made: above it, a disk may be missing that belongs there.
     match fs::create_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -42,7 +47,12 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
         return Err(Error::new(Kind::File, message, next));
     }
     // After a power cut, images without `moments` would look like files of somebody else.
-    fs::create_dir(&moments).and_then(|()| File::open(dir)?.sync_all()).map_err(cannot)
+    fs::create_dir(&moments).and_then(|()| sync_folder(dir)).map_err(cannot)?;
+    match sync_folder(&dir.join("..")) {
+        // Then somebody else has made the folder for this user.
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
+        synced => synced.map_err(cannot),
+    }
 }
 
 /// A better folder on the same disk: beside this one, or in it if the disk is mounted here.

@@ -1,50 +1,164 @@
-//! Forgets old moments, and deletes the files that none of the others needs.
+//! Deletes the backups that have expired ([`retention`](super::retention)), and the files that no other one needs.
+//!
+//! Nothing is deleted while a backup or the policy cannot be read, because nobody knows then what has to stay.
 
-use std::collections::{BTreeMap, HashSet};
+use std::{collections::HashSet, sync::Arc};
 
 use super::{
+    catalog::{Catalog, remember},
     moment::Moment,
     record::{hash_of, records_of},
-    store::{Kept, Name, Store},
+    retention::{Policy, Summary},
+    store::{Kept, Name, Store, is_full},
 };
-use client::Error;
+use client::{Error, Kind};
 
-/// What no moment that stays may lose.
-#[derive(Default)]
-struct Needed {
-    keys: HashSet<blake3::Hash>,
-    images: HashSet<blake3::Hash>,
+#[derive(Clone)]
+pub struct Pruner {
+    store: Arc<Store>,
+    /// With what this command asks for; `None` if its file is damaged.
+    policy: Option<Policy>,
 }
 
-/// Keeps the newest `keep` moments of each prefix, and all those of other clusters: one of them may be all that is
-/// left of its cluster. Returns how many are of others; `None` if a moment that stays cannot be read, because
-/// nobody knows then what it needs.
-pub fn prune(store: &Store, cluster_id: &str, keep: usize) -> Result<Option<u64>, Error> {
-    let mut counts: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
-    let (mut old, mut needed, mut others) = (Vec::<Name>::new(), Needed::default(), 0);
-    for name in store.moments()?.into_iter().rev() {
-        let Ok(moment) = store.moment(&name)? else { return Ok(None) };
-        let is_own = moment.cluster_id == cluster_id;
-        let count = counts.entry(moment.prefix()).or_default();
-        *count += usize::from(is_own);
-        others += u64::from(!is_own);
-        if is_own && *count > keep {
-            old.push(name);
-        } else if !needed.add(store, &moment) {
-            return Ok(None);
+/// Files that must stay.
+#[derive(Clone, Default)]
+pub struct Needed {
+    pub keys: HashSet<blake3::Hash>,
+    pub images: HashSet<blake3::Hash>,
+}
+
+/// A backup that does not fit on the disk.
+pub struct Pending {
+    pub moment: Moment,
+    pub needed: Needed,
+    /// The size of its files that are not there yet.
+    pub missing_bytes: u64,
+}
+
+#[derive(Default)]
+pub struct Pruned {
+    pub deleted: Vec<Summary>,
+    /// Protected backups of this cluster.
+    pub protected: Vec<Summary>,
+    /// How many backups are of other clusters.
+    pub others: u64,
+    pub blocked: Option<Blocked>,
+}
+
+/// Why no backup is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blocked {
+    DamagedBackup,
+    DamagedPolicy,
+    UnknownKeep,
+}
+
+impl Pruner {
+    /// Adds what the user asks for to the directory's policy. Must be called before a backup is added.
+    pub fn open(store: Arc<Store>, keep: Option<u32>, release: &[u64]) -> Result<Pruner, Error> {
+        let catalog = Catalog::read(&store)?;
+        let (mut policy, names) = (catalog.policy(&store)?, catalog.names());
+        if let Some(policy) = &mut policy {
+            policy.keep = keep.or(policy.keep);
+            for number in release {
+                if !names.iter().any(|name| name.number == *number && policy.release(name)) {
+                    let message = format!("there is no protected backup {number}");
+                    return Err(Error::new(
+                        Kind::Usage,
+                        message,
+                        "`rusty-kv backup --list DIR` shows which are",
+                    ));
+                }
+            }
+            unless_full(remember(&store, policy))?;
+        }
+        Ok(Pruner { store, policy })
+    }
+
+    /// After a backup of this cluster.
+    pub fn prune(&self, cluster_id: &str) -> Result<Pruned, Error> {
+        self.run(cluster_id, None)
+    }
+
+    /// Deletes now what would be deleted after the pending backup, except for the last complete one.
+    pub fn free_space(&self, pending: &Pending) -> Result<Pruned, Error> {
+        self.run(&pending.moment.cluster_id, Some(pending))
+    }
+
+    fn run(&self, cluster_id: &str, pending: Option<&Pending>) -> Result<Pruned, Error> {
+        let store = &*self.store;
+        let Some(mut policy) = self.policy.clone() else {
+            return Ok(Pruned { blocked: Some(Blocked::DamagedPolicy), ..Pruned::default() });
+        };
+        let catalog = Catalog::read(store)?;
+        policy.update(&catalog.backups, &catalog.names());
+        // On a full disk it is written after the deletions.
+        unless_full(remember(store, &policy))?;
+        let own = || catalog.backups.iter().filter(|backup| backup.cluster_id == cluster_id);
+        let mut pruned = Pruned {
+            deleted: Vec::new(),
+            protected: own().filter(|backup| policy.protects(&backup.name)).cloned().collect(),
+            others: (catalog.backups.len() - own().count()) as u64,
+            blocked: policy.keep.is_none().then_some(Blocked::UnknownKeep),
+        };
+        let Some((expired, needed)) = self.plan(&policy, &catalog, cluster_id, pending)? else {
+            return Ok(Pruned { blocked: Some(Blocked::DamagedBackup), ..pruned });
+        };
+        // A moment goes before its files, so that there is never one that lacks any.
+        store.forget_moments(&expired)?;
+        pruned.deleted = own().filter(|backup| expired.contains(&backup.name)).cloned().collect();
+        store.sweep(|kind, hash| needed.has(kind, hash))?;
+        unless_full(remember(store, &policy))?;
+        Ok(pruned)
+    }
+
+    /// The backups to delete and the files to keep; `None` if a backup is damaged.
+    fn plan(
+        &self,
+        policy: &Policy,
+        catalog: &Catalog,
+        cluster_id: &str,
+        pending: Option<&Pending>,
+    ) -> Result<Option<(Vec<Name>, Needed)>, Error> {
+        let store = &*self.store;
+        let plan = |successor: Option<&Summary>| -> Result<Option<(Vec<Name>, Needed)>, Error> {
+            let expired = policy.expired(&catalog.backups, cluster_id, successor);
+            let mut needed = Needed::default();
+            for name in catalog.names().iter().filter(|name| !expired.contains(name)) {
+                if !store.moment(name)?.is_ok_and(|moment| needed.add(store, &moment)) {
+                    return Ok(None);
+                }
+            }
+            if let Some(pending) = pending {
+                needed.keys.extend(&pending.needed.keys);
+                needed.images.extend(&pending.needed.images);
+            }
+            Ok(Some((expired, needed)))
+        };
+        let Some(pending) = pending else { return plan(None) };
+        let successor = Summary::of(Name { number: 0, file: String::new() }, &pending.moment);
+        let Some((expired, needed)) = plan(Some(&successor))? else { return Ok(None) };
+        let freed = store.unneeded_bytes(|kind, hash| needed.has(kind, hash))?;
+        // A backup does not go early for one that would not fit anyway.
+        match store.free_bytes().is_none_or(|free| free.saturating_add(freed) >= pending.missing_bytes) {
+            true => Ok(Some((expired, needed))),
+            false => plan(None),
         }
     }
-    // A moment goes before its files, so that there is never one that lacks any.
-    for name in &old {
-        store.forget_moment(name)?;
-    }
-    store.sync()?;
-    store.sweep(Kept::Keys, |hash| needed.keys.contains(hash))?;
-    store.sweep(Kept::Image, |hash| needed.images.contains(hash))?;
-    Ok(Some(others))
+}
+
+fn unless_full(written: Result<(), Error>) -> Result<(), Error> {
+    written.or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })
 }
 
 impl Needed {
+    fn has(&self, kind: Kept, hash: &blake3::Hash) -> bool {
+        match kind {
+            Kept::Image => self.images.contains(hash),
+            Kept::Keys => self.keys.contains(hash),
+        }
+    }
+
     /// Returns false if a file with keys is damaged.
     fn add(&mut self, store: &Store, moment: &Moment) -> bool {
         for file in &moment.files {
@@ -72,7 +186,8 @@ mod tests {
     #[test]
     fn a_new_cluster_of_the_same_name_deletes_its_own_old_backups_and_no_others() {
         let folder = folder("prune");
-        let store = Store::open(&folder.0, Use::Write).unwrap();
+        let store = Arc::new(Store::open(&folder.0, Use::Write).unwrap());
+        let pruner = Pruner::open(store.clone(), Some(1), &[]).unwrap();
         let save = |cluster: &str, key: &str| {
             let head = FreezeResponse { cluster_name: "home".into(), ..Default::default() };
             let mut moment = Moment::begin(&head, cluster.into(), b"");
@@ -83,10 +198,31 @@ mod tests {
         };
         let (first, second) = (save("old", "a"), save("old", "b"));
         let (third, fourth) = (save("new", "c"), save("new", "d"));
-        assert_eq!(prune(&store, "new", 1).unwrap(), Some(2));
+        assert_eq!(pruner.prune("new").unwrap().others, 2);
         let numbers: Vec<u64> = store.moments().unwrap().iter().map(|name| name.number).collect();
         assert_eq!(numbers, [1, 2, 4]);
         let is_there = [first, second, third, fourth].map(|file| store.keys(&file).is_some());
         assert_eq!(is_there, [true, true, false, true]);
+    }
+
+    #[test]
+    fn a_backup_goes_early_only_if_that_helps() {
+        let folder = folder("early");
+        let store = Arc::new(Store::open(&folder.0, Use::Write).unwrap());
+        let moment = Moment::begin(&FreezeResponse::default(), "own".into(), b"");
+        let (first, _) = (store.complete(&moment).unwrap(), store.complete(&moment).unwrap());
+        let (fetched, orphan) = (store.keep_keys(b"fetched").unwrap(), store.keep_keys(b"orphan").unwrap());
+        let free_space = |keep, missing_bytes| {
+            let needed = Needed { keys: [fetched].into(), ..Needed::default() };
+            let pending = Pending { moment: moment.clone(), needed, missing_bytes };
+            let pruned = Pruner::open(store.clone(), Some(keep), &[]).unwrap().free_space(&pending).unwrap();
+            pruned.deleted.into_iter().map(|backup| backup.name).collect::<Vec<_>>()
+        };
+        assert_eq!(free_space(3, 0), []);
+        assert_eq!(free_space(2, u64::MAX), []);
+        assert_eq!(free_space(2, 0), [first]);
+        assert_eq!(free_space(1, 0), [], "the last complete backup stays");
+        store.settle().unwrap();
+        assert_eq!([fetched, orphan].map(|file| store.keys(&file).is_some()), [true, false]);
     }
 }

@@ -4,14 +4,16 @@
 //! - Small values follow in the order of their keys, and then images, the oldest first, because a bucket that
 //!   deletes its oldest objects goes by the order in which they come.
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
+//! - A revoked access key stays revoked, and the fences of locks never fall.
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc, time::UNIX_EPOCH};
 
 use bytes::Bytes;
-use proto::v1::{BackupRecord, RestoreKeysRequest, RestoreResult, restore_value_request::Header};
+use proto::v1::{BackupRecord, Reason, RestoreKeysRequest, RestoreResult, restore_value_request::Header};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::{
+    fence,
     moment::Moment,
     record::{hash_of, records_of, size_of},
     store::{Kept, Store},
@@ -76,22 +78,45 @@ impl Restoring<'_> {
         Ok(())
     }
 
-    /// Returns how many came back.
-    pub async fn access_keys(&self) -> Result<u64, Error> {
+    /// Returns how many came back. `revoked`: ids that are known to be revoked.
+    pub async fn access_keys(&self, revoked: &HashSet<String>) -> Result<u64, Error> {
+        let present = self.client.list_access_keys().await?;
         let mut done = 0;
         for key in &self.moment.access_keys {
-            let results = self.client.restore_access_keys(vec![key.to_wire()]).await?;
-            match results.first() {
-                Some(RestoreResult::Kept) => {
-                    self.console.warn(&format!(
-                        "the access key {} has another secret or other rights now, and stays",
-                        key.id
-                    ));
+            let is_present = present.iter().any(|known| known.id == key.id);
+            // In the cluster of the backup, only a revocation removes a key. This also holds below feature
+            // level 5, where the cluster does not remember revoked ids.
+            let is_refused = !is_present && (self.is_same_cluster() || revoked.contains(&key.id))
+                || self.client.restore_access_keys(vec![key.to_wire()]).await? == [RestoreResult::Kept];
+            let why = match (is_refused, is_present) {
+                (false, _) => {
+                    done += 1;
+                    continue;
                 }
-                _ => done += 1,
-            }
+                (true, true) => "has another secret or other rights now, and stays",
+                (true, false) => "was revoked, and stays revoked; `rusty-kv key new` makes another",
+            };
+            self.console.warn(&format!("the access key {} {why}", key.id));
         }
         Ok(done)
+    }
+
+    /// Moves the fences of another cluster beyond all that the cluster of the backup has given out. Returns false
+    /// if the cluster cannot do that yet.
+    pub async fn fences(&self) -> Result<bool, Error> {
+        if self.is_same_cluster() {
+            return Ok(true);
+        }
+        let now_ms = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
+        match self.client.raise_fence(fence::floor(self.moment, now_ms)).await {
+            Err(error) if matches!(error.reason, Reason::Busy | Reason::ProtocolVersion) => Ok(false),
+            raised => raised.map(|()| true),
+        }
+    }
+
+    /// Known once a node has answered.
+    fn is_same_cluster(&self) -> bool {
+        self.client.cluster().is_some_and(|id| id.to_string() == self.moment.cluster_id)
     }
 
     pub async fn keys(&self, report: &mut Report) -> Result<(), Error> {
@@ -215,6 +240,11 @@ impl Restoring<'_> {
             match ended.expect("a request does not panic") {
                 (record, Ok(result)) => self.tell(&record, result, report),
                 (_, Err(error)) if concerns_all(&error) => return Err(error),
+                (record, Err(_)) if hash_of(&record).is_some_and(|hash| self.moment.lacks(&hash)) => {
+                    let message =
+                        format!("{} does not come back: the backup could not save it", escape(&record.key));
+                    self.fail(&Error::new(Kind::Verification, message, ""), report);
+                }
                 (record, Err(error)) => {
                     let message = format!("{} does not come back: {}", escape(&record.key), error.message);
                     self.fail(&Error { kind: Kind::Verification, message, ..error }, report);

@@ -1,142 +1,123 @@
-//! Writes one moment of the cluster to a folder.
+//! Writes one moment of the cluster to a folder, in as many [passes](super::pass) as that takes.
 //!
-//! If the moment ends before everything is read, because its node stops or needs the room, a newer one is begun.
-//! What is in the folder by then is not fetched again.
+//! - If the moment ends before everything is read, because its node stops, needs the space or cannot read its
+//!   state, a newer one is begun, on another node if this one made no progress. What is in the folder by then is
+//!   not fetched again. The number of attempts is bounded.
+//! - If the disk is full, expired backups are deleted once, and the backup is tried again.
+//! - The cluster learns only of complete backups of all keys.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
-use bytes::Bytes;
-use proto::v1::{BackupRecord, CompleteBackupRequest};
-use tokio::{
-    task::{JoinSet, spawn_blocking},
-    time::sleep,
-};
+use proto::v1::{CompleteBackupRequest, Reason};
+use tokio::{task::spawn_blocking, time::sleep};
 
 use super::{
-    cutting::Cutter,
     moment::Moment,
-    record::{hash_of, line_of, size_of},
-    store::{Kept, Name, Store, Written},
+    pass::{Cause, Gap, Pass},
+    pruning::{Pending, Pruned, Pruner},
+    store::{Name, Store, Written, is_full},
 };
-use crate::terminal::{console::Console, escape::escape, files_bar::FilesBar, patience, text::counted};
-use client::{Client, Error, Lapse};
+use crate::terminal::{
+    console::Console,
+    files_bar::FilesBar,
+    patience,
+    text::{counted, size},
+};
+use client::{Client, Error, Kind, Lapse};
 
-/// Images that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
-const IMAGES_MAX: usize = 8;
-/// How many moments may end in turn without a new file in the folder.
-const FRUITLESS_MAX: u32 = 5;
+/// Attempts in a row without progress: one for each of up to 7 nodes.
+const FRUITLESS_MAX: u32 = 7;
+/// All attempts. In a cluster that is written to, each of them finds something new to save.
+const ATTEMPTS_MAX: u32 = 50;
 const PAUSE_MS: u64 = 1_000;
 
 pub struct Saving<'a> {
     pub client: &'a Client,
     pub store: Arc<Store>,
+    pub pruner: &'a Pruner,
     pub prefix: &'a [u8],
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
 
-/// A complete backup.
+/// A backup that is on the disk.
 pub struct Saved {
     pub name: Name,
     pub moment: Moment,
     /// What was not in the folder before.
     pub written: Written,
-    /// Keys with images whose bytes no node has.
-    pub lost: Vec<Bytes>,
+    /// Empty if the backup is complete.
+    pub gaps: Vec<Gap>,
 }
 
-/// The images of one moment that are being fetched.
-struct Fetching {
-    tasks: JoinSet<(BackupRecord, Result<(), Lapse>)>,
-    hashes: HashSet<Bytes>,
-    lost: Vec<BackupRecord>,
+/// What the passes so far have found.
+#[derive(Default)]
+struct Attempts {
+    failed: u32,
+    fruitless: u32,
+    /// Nodes on which a pass made no progress.
+    avoided: Vec<u64>,
+    too_large: HashSet<blake3::Hash>,
 }
 
 impl Saving<'_> {
-    pub async fn save(&self) -> Result<Saved, Error> {
-        let (mut fruitless, mut is_second_look) = (0, false);
+    /// `freed`: set if the disk was full, also if the backup fails.
+    pub async fn save(&self, freed: &mut Option<Pruned>) -> Result<Saved, Error> {
+        let (mut attempts, mut is_second_look) = (Attempts::default(), false);
         loop {
-            let before = self.store.written();
-            let why = match self.pass().await {
+            let Pass { moment, needed, gaps, full, missing_bytes, .. } = self.pass(&mut attempts).await?;
+            let full = match full {
+                Some(error) => error,
                 // They may have been deleted meanwhile, on the nodes that had them.
-                Ok((_, lost)) if !lost.is_empty() && !std::mem::replace(&mut is_second_look, true) => {
-                    format!("{} not found", counted(lost.len() as u64, "image"))
-                }
-                Ok((moment, lost)) => return self.complete(moment, lost).await,
-                Err(Lapse::Final(error)) => return Err(error),
-                Err(Lapse::Over(error) | Lapse::Missing(error)) => {
-                    fruitless = if self.store.written() == before { fruitless + 1 } else { 0 };
-                    if fruitless == FRUITLESS_MAX {
-                        return Err(error);
-                    }
-                    error.message
-                }
-            };
-            self.bar.beside(|| self.console.message(&format!("going on at a newer moment: {why}")));
-            sleep(Duration::from_millis(PAUSE_MS)).await;
-        }
-    }
-
-    /// Reads a moment, and fetches what the folder lacks.
-    async fn pass(&self) -> Result<(Moment, Vec<BackupRecord>), Lapse> {
-        let wait = |text: &str| self.bar.beside(|| self.console.message(text));
-        let frozen = patience::answer(self.client.freeze(), wait).await.map_err(Lapse::Final)?;
-        let frozen = Arc::new(frozen);
-        let cluster_id = frozen.cluster().map(|id| id.to_string()).unwrap_or_default();
-        let mut moment = Moment::begin(&frozen.head, cluster_id, self.prefix);
-        let mut images = Fetching { tasks: JoinSet::new(), hashes: HashSet::new(), lost: Vec::new() };
-        let (mut cutter, mut after) = (Cutter::default(), Bytes::new());
-        loop {
-            let page = frozen.keys(self.prefix, &after).await?;
-            let Some(last) = page.last() else { break };
-            after = last.key.clone();
-            moment.keys += page.len() as u64;
-            moment.bytes += page.iter().map(size_of).sum::<u64>();
-            let store = self.store.clone();
-            let looked = spawn_blocking(move || {
-                let files = page.iter().filter_map(|record| cutter.add(&record.key, &line_of(record)));
-                let files = files.map(|file| store.keep_keys(&file)).collect::<Result<Vec<_>, _>>()?;
-                let lacks = |record: &BackupRecord| {
-                    hash_of(record).is_some_and(|hash| !store.has_image(&hash, record.size))
-                };
-                Ok((cutter, files, page.into_iter().filter(lacks).collect::<Vec<_>>()))
-            });
-            let (rest, files, lacking) =
-                looked.await.expect("writing files does not panic").map_err(Lapse::Final)?;
-            cutter = rest;
-            moment.files.extend(files.iter().map(|hash| hash.to_hex().to_string()));
-            for record in lacking {
-                if !images.hashes.insert(record.hash.clone()) {
+                None if !moment.lost.is_empty() && !std::mem::replace(&mut is_second_look, true) => {
+                    self.pause(&format!("{} not found", counted(moment.lost.len() as u64, "image"))).await;
                     continue;
                 }
-                while images.tasks.len() >= IMAGES_MAX {
-                    images.settle_one().await?;
-                }
-                let (frozen, store, bar) = (frozen.clone(), self.store.clone(), self.bar.clone());
-                images.tasks.spawn(async move {
-                    let fetched = fetch(&frozen, store, &record, &bar).await;
-                    (record, fetched)
-                });
+                None => match self.complete(moment.clone(), gaps).await {
+                    Err(error) if is_full(&error) => error,
+                    saved => return saved,
+                },
+            };
+            if freed.is_some() {
+                return Err(self.disk_full(&full, missing_bytes));
             }
+            let (pruner, pending) = (self.pruner.clone(), Pending { moment, needed, missing_bytes });
+            let pruned = spawn_blocking(move || pruner.free_space(&pending)).await;
+            *freed = Some(pruned.expect("deleting files does not panic")?);
         }
-        if let Some(file) = cutter.finish() {
-            let store = self.store.clone();
-            let kept = spawn_blocking(move || store.keep_keys(&file)).await;
-            let hash = kept.expect("writing a file does not panic").map_err(Lapse::Final)?;
-            moment.files.push(hash.to_hex().to_string());
-        }
-        while !images.tasks.is_empty() {
-            images.settle_one().await?;
-        }
-        Ok((moment, images.lost))
     }
 
-    async fn complete(&self, mut moment: Moment, lost: Vec<BackupRecord>) -> Result<Saved, Error> {
-        moment.lost = lost.iter().filter_map(hash_of).map(|hash| hash.to_hex().to_string()).collect();
+    /// Begins passes until one reaches the last key.
+    async fn pass(&self, attempts: &mut Attempts) -> Result<Pass, Error> {
+        loop {
+            let wait = |text: &str| self.bar.beside(|| self.console.message(text));
+            let frozen = patience::answer(self.client.freeze_avoiding(&attempts.avoided), wait).await?;
+            let (node, before) = (frozen.node_id(), self.store.written());
+            match Pass::run(Arc::new(frozen), &self.store, self.prefix, &attempts.too_large, self.bar).await {
+                Ok(pass) => {
+                    let too_large = pass.gaps.iter().filter(|gap| gap.cause == Cause::TooLarge);
+                    attempts.too_large.extend(too_large.map(|gap| gap.hash));
+                    return Ok(pass);
+                }
+                Err(Lapse::Final(error)) => return Err(error),
+                Err(Lapse::Over(error) | Lapse::Missing(error)) => {
+                    attempts.fail(node, self.store.written() != before, &error)?;
+                    self.pause(&error.message).await;
+                }
+            }
+        }
+    }
+
+    async fn pause(&self, why: &str) {
+        self.bar.beside(|| self.console.message(&format!("going on at a newer moment: {why}")));
+        sleep(Duration::from_millis(PAUSE_MS)).await;
+    }
+
+    async fn complete(&self, moment: Moment, gaps: Vec<Gap>) -> Result<Saved, Error> {
         let store = self.store.clone();
         let completed = spawn_blocking(move || store.complete(&moment).map(|name| (name, moment)));
         let (name, moment) = completed.await.expect("writing a file does not panic")?;
-        if lost.is_empty() && self.prefix.is_empty() {
+        if moment.is_complete() && self.prefix.is_empty() {
             let (revision, keys, bytes) = (moment.revision, moment.keys, moment.bytes);
             let note = CompleteBackupRequest { revision, keys, bytes };
             if let Err(error) = self.client.complete_backup(note).await {
@@ -146,38 +127,65 @@ impl Saving<'_> {
                 ));
             }
         }
-        let lost = lost.into_iter().map(|record| record.key).collect();
-        Ok(Saved { name, moment, written: self.store.written(), lost })
+        Ok(Saved { name, moment, written: self.store.written(), gaps })
+    }
+
+    fn disk_full(&self, error: &Error, missing_bytes: u64) -> Error {
+        let rest = if missing_bytes > 0 {
+            format!(", with {} left to save", size(missing_bytes))
+        } else {
+            String::new()
+        };
+        let dir = self.store.quoted();
+        let next = format!(
+            "use a larger disk, or keep fewer backups: `rusty-kv backup {dir} --keep N`. The last complete backup, \
+             protected ones and those of other clusters stay in any case; `rusty-kv backup --list {dir}` shows them"
+        );
+        Error::new(Kind::File, format!("the backup's disk is full{rest}: {}", error.message), next)
     }
 }
 
-impl Fetching {
-    async fn settle_one(&mut self) -> Result<(), Lapse> {
-        let Some(ended) = self.tasks.join_next().await else { return Ok(()) };
-        match ended.expect("fetching an image does not panic") {
-            (_, Ok(())) => Ok(()),
-            (record, Err(Lapse::Missing(error))) => {
-                log::debug!(key:% = escape(&record.key), error:% = error; "an image is not found");
-                self.lost.push(record);
-                Ok(())
+impl Attempts {
+    /// Records a pass that ended early. Fails if it was the last one.
+    fn fail(&mut self, node: u64, has_written: bool, error: &Error) -> Result<(), Error> {
+        self.failed += 1;
+        let is_damaged = error.reason == Reason::Unreadable;
+        // A damaged node fails at the same key again, whatever it delivers before.
+        if has_written && !is_damaged {
+            self.fruitless = 0;
+        } else {
+            self.fruitless += 1;
+            // All nodes have had their turn.
+            if self.avoided.contains(&node) {
+                self.avoided.clear();
             }
-            (_, Err(lapse)) => Err(lapse),
+            self.avoided.push(node);
         }
+        if self.fruitless < FRUITLESS_MAX && self.failed < ATTEMPTS_MAX {
+            return Ok(());
+        }
+        let message = format!("giving up after {} attempts: {}", self.failed, error.message);
+        let next = match is_damaged {
+            true => "`rusty-kv scrub` finds and repairs damage; then run the backup again".into(),
+            false => error.next.clone(),
+        };
+        Err(Error { message, next, ..error.clone() })
     }
 }
 
-async fn fetch(
-    frozen: &client::Moment,
-    store: Arc<Store>,
-    record: &BackupRecord,
-    bar: &FilesBar,
-) -> Result<(), Lapse> {
-    let hash = hash_of(record).expect("only large values are fetched");
-    let mut share = bar.begin(record.size);
-    let mut sink = store.image(&hash).await.map_err(Lapse::Final)?;
-    frozen.download(record, &mut sink, &mut |moved, _| share.moved(moved)).await?;
-    share.end();
-    let size = record.size;
-    let kept = spawn_blocking(move || store.keep(Kept::Image, hash, size)).await;
-    kept.expect("syncing files does not panic").map_err(Lapse::Final)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attempts_are_bounded() {
+        let count = |has_written, reason| {
+            let (mut attempts, error) =
+                (Attempts::default(), Error::new(Kind::NotExecuted, "", "").because(reason));
+            (1..1_000).find(|_| attempts.fail(1, has_written, &error).is_err())
+        };
+        assert_eq!(count(false, Reason::Changed), Some(FRUITLESS_MAX));
+        assert_eq!(count(true, Reason::Unreadable), Some(FRUITLESS_MAX));
+        assert_eq!(count(true, Reason::Changed), Some(ATTEMPTS_MAX));
+    }
 }

@@ -1,23 +1,32 @@
 //! The files of a backup's folder.
 //!
 //! Invariant: what has its final name in `images` or `keys` is whole and on the disk. New files wait in `new`
-//! until the file system is synced, some hundred at a time, because syncing each one takes very long on a USB
-//! stick.
+//! and are synced some hundred at a time, because waiting for each one takes very long on a USB stick.
+//!
+//! Each file and folder gets an `fsync`: `syncfs` does nothing on ntfs-3g, and sends no flush on FAT. It still
+//! comes first, because it writes everything in one go where it works. A failed sync is never repeated.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File, OpenOptions},
-    io::{self, ErrorKind, Write as _},
+    io::{self, ErrorKind, Read as _, Write as _},
     os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
+use proto::v1::Reason;
 use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,
 };
 
-use super::{moment::Moment, opening::prepare};
+use super::{
+    disk::{self, open_uncached, sync_folder},
+    moment::Moment,
+    mounts,
+    opening::prepare,
+};
 use crate::terminal::quote::quote;
 use client::{Error, Folder, Kind, Sink, hash_of};
 
@@ -32,7 +41,10 @@ const WAITING_MAX_BYTES: u64 = 1 << 30;
 const CHECK_DIGITS: usize = 16;
 
 pub struct Store {
+    /// No larger file fits on the disk.
+    pub file_max_bytes: u64,
     dir: PathBuf,
+    for_: Use,
     folder: Arc<Folder>,
     waiting: Mutex<Waiting>,
     /// Locked as long as the folder is in use.
@@ -45,6 +57,8 @@ struct Waiting {
     bytes: u64,
     /// What was written since the folder was opened.
     written: Written,
+    /// Why files were discarded. No backup can be finished after that, because it may refer to them.
+    failed_sync: Option<Error>,
 }
 
 /// Files that were new.
@@ -73,13 +87,16 @@ pub struct Name {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Use {
     Read,
+    /// Reads bypass the page cache.
+    Verify,
     Write,
 }
 
 impl Store {
     pub fn open(dir: &Path, for_: Use) -> Result<Store, Error> {
         let cannot = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
-        if for_ == Use::Read && !dir.join(MOMENTS).is_dir() {
+        if for_ != Use::Write && !dir.join(MOMENTS).is_dir() {
+            mounts::check_listed(dir)?;
             let message = format!("there is no backup in {}", dir.display());
             return Err(Error::new(Kind::File, message, "name the folder that `rusty-kv backup` wrote to"));
         }
@@ -89,7 +106,7 @@ impl Store {
         let folder = Arc::new(Folder::open(dir).map_err(cannot)?);
         let lock = File::open(dir).map_err(cannot)?;
         let operation = match for_ {
-            Use::Read => FlockOperation::NonBlockingLockShared,
+            Use::Read | Use::Verify => FlockOperation::NonBlockingLockShared,
             Use::Write => FlockOperation::NonBlockingLockExclusive,
         };
         // Some network file systems have no locks.
@@ -97,11 +114,27 @@ impl Store {
             let message = format!("another rusty-kv uses the backup {} now", dir.display());
             return Err(Error::new(Kind::NotExecuted, message, "try again when it has ended"));
         }
-        let store = Store { dir: dir.into(), folder, waiting: Mutex::default(), _lock: lock };
+        let store = Store {
+            file_max_bytes: disk::file_max_bytes(dir),
+            dir: dir.into(),
+            for_,
+            folder,
+            waiting: Mutex::default(),
+            _lock: lock,
+        };
         if for_ == Use::Write {
             store.take_remains().map_err(|error| store.failed("write to", error))?;
         }
         Ok(store)
+    }
+
+    /// The directory, for a command that the user is to type.
+    pub fn quoted(&self) -> String {
+        quote(&self.dir.display().to_string())
+    }
+
+    pub fn free_bytes(&self) -> Option<u64> {
+        disk::free_bytes(&self.dir)
     }
 
     pub fn path_of(&self, kind: Kept, hash: &blake3::Hash) -> PathBuf {
@@ -124,7 +157,8 @@ impl Store {
 
     /// Where a new image is written to. It counts only after [`Store::keep`].
     pub async fn image(&self, hash: &blake3::Hash) -> Result<Sink<'static>, Error> {
-        self.folder.sink(&Path::new(NEW).join(&hash.to_hex()[..]), None).await
+        let sink = self.folder.sink(&Path::new(NEW).join(&hash.to_hex()[..]), None).await;
+        sink.map_err(|error| if self.folder.is_full() { error.because(Reason::NoRoom) } else { error })
     }
 
     /// Takes a new file whose bytes are complete and verified.
@@ -143,7 +177,8 @@ impl Store {
     /// Stores a file with keys, unless it is there and whole. Returns its hash.
     pub fn keep_keys(&self, bytes: &[u8]) -> Result<blake3::Hash, Error> {
         let hash = blake3::hash(bytes);
-        if self.keys(&hash).is_none() {
+        let waits = self.waiting().files.contains(&(Kept::Keys, hash));
+        if !waits && self.keys(&hash).is_none() {
             self.write(&self.new_path(Kept::Keys, &hash), bytes)
                 .map_err(|error| self.failed("write to", error))?;
             self.keep(Kept::Keys, hash, bytes.len() as u64)?;
@@ -159,23 +194,33 @@ impl Store {
     /// Syncs all new files, then gives them their names.
     pub fn settle(&self) -> Result<(), Error> {
         let mut waiting = self.waiting();
+        if let Some(error) = &waiting.failed_sync {
+            return Err(error.clone());
+        }
         if waiting.files.is_empty() {
             return Ok(());
         }
-        let settle = || {
-            self.folder.sync()?;
-            for (kind, hash) in &waiting.files {
-                let path = self.path_of(*kind, hash);
-                fs::create_dir_all(path.parent().expect("it has a folder"))?;
-                match fs::rename(self.new_path(*kind, hash), &path) {
-                    // Two keys with the same bytes may have been fetched at the same time.
-                    Err(error) if error.kind() == ErrorKind::NotFound && path.is_file() => {}
-                    renamed => renamed?,
-                }
-            }
-            Ok(())
+        // Two keys with the same bytes may have been fetched at the same time.
+        let unless_named = |done: io::Result<()>, path: &Path| match done {
+            Err(error) if error.kind() == ErrorKind::NotFound && path.is_file() => Ok(()),
+            done => done,
         };
-        settle().map_err(|error: io::Error| self.failed("write to", error))?;
+        let sync = |(kind, hash): &(Kept, blake3::Hash)| {
+            let synced = File::open(self.new_path(*kind, hash)).and_then(|file| file.sync_all());
+            unless_named(synced, &self.path_of(*kind, hash))
+        };
+        if let Err(error) = self.folder.sync().and_then(|()| waiting.files.iter().try_for_each(sync)) {
+            for (kind, hash) in waiting.files.drain(..) {
+                let _best_effort = fs::remove_file(self.new_path(kind, &hash));
+            }
+            return Err(waiting.failed_sync.insert(self.failed("write to", error)).clone());
+        }
+        let rename = |(kind, hash): &(Kept, blake3::Hash)| {
+            let path = self.path_of(*kind, hash);
+            fs::create_dir_all(path.parent().expect("it has a folder"))?;
+            unless_named(fs::rename(self.new_path(*kind, hash), &path), &path)
+        };
+        waiting.files.iter().try_for_each(rename).map_err(|error| self.failed("write to", error))?;
         waiting.files.clear();
         waiting.bytes = 0;
         Ok(())
@@ -189,15 +234,15 @@ impl Store {
         let date: String = moment.time.chars().filter(|c| !matches!(c, '-' | ':')).collect();
         let check = &blake3::hash(&bytes).to_hex()[..CHECK_DIGITS];
         let name = Name { number, file: format!("{number:06}-{date}-{check}.json") };
-        let (new, folder) = (self.dir.join(NEW).join(&name.file), self.dir.join(MOMENTS));
         let write = || {
-            // The names of the other files.
+            // The names of the other files. An interrupted backup may have left some, so all folders are synced.
             self.folder.sync()?;
-            fs::create_dir_all(&folder)?;
-            self.write(&new, &bytes)?;
-            File::open(&new)?.sync_all()?;
-            fs::rename(&new, folder.join(&name.file))?;
-            self.folder.sync()
+            for kind in [Kept::Image, Kept::Keys] {
+                let root = self.dir.join(kind.folder());
+                let folders = names_in(&root)?.into_iter().map(|name| root.join(name)).chain([root.clone()]);
+                folders.filter(|path| path.is_dir()).try_for_each(|path| sync_folder(&path))?;
+            }
+            self.publish(&name.file, &self.path_of_moment(&name), &bytes)
         };
         write().map_err(|error| self.failed("write to", error))?;
         Ok(name)
@@ -205,16 +250,30 @@ impl Store {
 
     /// Writes a file that later backups replace. Returns its whole path.
     pub fn replace(&self, path: &Path, bytes: &[u8]) -> Result<PathBuf, Error> {
-        let (new, path) = (self.dir.join(NEW).join("replacement"), self.dir.join(path));
-        let replace = || {
-            self.write(&new, bytes)?;
-            File::open(&new)?.sync_all()?;
-            fs::create_dir_all(path.parent().expect("it has a folder"))?;
-            fs::rename(&new, &path)?;
-            self.folder.sync()
-        };
-        replace().map_err(|error| self.failed("write to", error))?;
+        let path = self.dir.join(path);
+        self.publish("replacement", &path, bytes).map_err(|error| self.failed("write to", error))?;
         Ok(path)
+    }
+
+    /// Reads such a file; `None` if there is none.
+    pub fn read(&self, path: &Path) -> Result<Option<Vec<u8>>, Error> {
+        match self.contents(&self.dir.join(path)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(|error| self.failed("read", error)),
+        }
+    }
+
+    /// Writes a file under a temporary name, and gives it its own once it is durable.
+    fn publish(&self, temporary: &str, path: &Path, bytes: &[u8]) -> io::Result<()> {
+        let (new, folder) = (self.dir.join(NEW).join(temporary), path.parent().expect("it has a folder"));
+        self.write(&new, bytes)?;
+        File::open(&new)?.sync_all()?;
+        fs::create_dir_all(folder)?;
+        fs::rename(&new, path)?;
+        // On FAT, the size and the location of a file are part of its directory entry.
+        File::open(path)?.sync_all()?;
+        sync_folder(folder)?;
+        sync_folder(&self.dir)
     }
 
     /// The whole paths of the files in a folder; none if there is no such folder.
@@ -224,7 +283,7 @@ impl Store {
         Ok(names.into_iter().map(|name| folder.join(name)).collect())
     }
 
-    /// The complete backups, the oldest first.
+    /// The backups, the oldest first.
     pub fn moments(&self) -> Result<Vec<Name>, Error> {
         let files = names_in(&self.dir.join(MOMENTS)).map_err(|error| self.failed("read", error))?;
         let mut moments: Vec<Name> = files.into_iter().filter_map(Name::parse).collect();
@@ -234,7 +293,7 @@ impl Store {
 
     /// Reads a moment. The inner error says what is wrong with it.
     pub fn moment(&self, name: &Name) -> Result<Result<Moment, String>, Error> {
-        let bytes = fs::read(self.path_of_moment(name));
+        let bytes = self.contents(&self.path_of_moment(name));
         let bytes = bytes.map_err(|error| self.failed("read", error))?;
         Ok(match name.file.contains(&blake3::hash(&bytes).to_hex()[..CHECK_DIGITS]) {
             true => Moment::decode(&bytes),
@@ -244,12 +303,12 @@ impl Store {
 
     /// Reads a file with keys; `None` if it is missing or damaged.
     pub fn keys(&self, hash: &blake3::Hash) -> Option<Vec<u8>> {
-        fs::read(self.path_of(Kept::Keys, hash)).ok().filter(|bytes| blake3::hash(bytes) == *hash)
+        self.contents(&self.path_of(Kept::Keys, hash)).ok().filter(|bytes| blake3::hash(bytes) == *hash)
     }
 
     /// Whether an image is there and has its hash.
     pub fn is_image_whole(&self, hash: &blake3::Hash) -> bool {
-        File::open(self.path_of(Kept::Image, hash))
+        open_uncached(&self.path_of(Kept::Image, hash))
             .and_then(hash_of)
             .is_ok_and(|found| found == *hash.as_bytes())
     }
@@ -257,35 +316,52 @@ impl Store {
     /// Says that something of the backup cannot be used.
     pub fn damaged(&self, kind: Kept, hash: &blake3::Hash) -> Error {
         let message = format!("{} is damaged or missing", self.path_of(kind, hash).display());
-        let dir = quote(&self.dir.display().to_string());
+        let dir = self.quoted();
         Error::new(Kind::Verification, message, format!("`rusty-kv backup --verify {dir}` names all damage"))
     }
 
-    pub fn forget_moment(&self, name: &Name) -> Result<(), Error> {
-        fs::remove_file(self.path_of_moment(name)).map_err(|error| self.failed("write to", error))
+    /// Deletes backups durably, but not their files.
+    pub fn forget_moments(&self, names: &[Name]) -> Result<(), Error> {
+        let removed = names.iter().try_for_each(|name| fs::remove_file(self.path_of_moment(name)));
+        removed
+            .and_then(|()| sync_folder(&self.dir.join(MOMENTS)))
+            .map_err(|error| self.failed("write to", error))
     }
 
-    pub fn sync(&self) -> Result<(), Error> {
-        self.folder.sync().map_err(|error| self.failed("write to", error))
+    /// Deletes the files that are not needed.
+    pub fn sweep(&self, is_needed: impl Fn(Kept, &blake3::Hash) -> bool) -> Result<(), Error> {
+        let unneeded = self.unneeded(&is_needed).map_err(|error| self.failed("read", error))?;
+        self.waiting().files.retain(|(kind, hash)| is_needed(*kind, hash));
+        unneeded.iter().try_for_each(fs::remove_file).map_err(|error| self.failed("write to", error))
     }
 
-    /// Deletes the files that are not needed. Only names that are hashes count as ours.
-    pub fn sweep(&self, kind: Kept, is_needed: impl Fn(&blake3::Hash) -> bool) -> Result<u64, Error> {
-        let root = self.dir.join(kind.folder());
-        let sweep = || {
-            let mut removed = 0;
+    /// How much space [`Store::sweep`] would free.
+    pub fn unneeded_bytes(&self, is_needed: impl Fn(Kept, &blake3::Hash) -> bool) -> Result<u64, Error> {
+        let sizes = |paths: Vec<PathBuf>| {
+            paths.iter().map(|path| Ok(fs::metadata(path)?.len())).sum::<io::Result<u64>>()
+        };
+        self.unneeded(is_needed).and_then(sizes).map_err(|error| self.failed("read", error))
+    }
+
+    /// Only names that are hashes count as ours.
+    fn unneeded(&self, is_needed: impl Fn(Kept, &blake3::Hash) -> bool) -> io::Result<Vec<PathBuf>> {
+        let waiting: BTreeSet<PathBuf> = (self.waiting().files.iter())
+            .filter(|(kind, hash)| !is_needed(*kind, hash))
+            .map(|(kind, hash)| self.new_path(*kind, hash))
+            .collect();
+        let mut paths: Vec<PathBuf> = waiting.into_iter().filter(|path| path.exists()).collect();
+        for kind in [Kept::Image, Kept::Keys] {
+            let root = self.dir.join(kind.folder());
             for folder in names_in(&root)? {
                 for name in names_in(&root.join(&folder))? {
-                    let is_idle = blake3::Hash::from_hex(&name).is_ok_and(|hash| !is_needed(&hash));
+                    let is_idle = blake3::Hash::from_hex(&name).is_ok_and(|hash| !is_needed(kind, &hash));
                     if is_idle && name.starts_with(&folder) {
-                        fs::remove_file(root.join(&folder).join(name))?;
-                        removed += 1;
+                        paths.push(root.join(&folder).join(name));
                     }
                 }
             }
-            Ok(removed)
-        };
-        sweep().map_err(|error: io::Error| self.failed("write to", error))
+        }
+        Ok(paths)
     }
 
     /// Uses the images that an interrupted backup has left, as far as they are whole, and removes the rest.
@@ -293,7 +369,7 @@ impl Store {
         for name in names_in(&self.dir.join(NEW))? {
             let path = self.dir.join(NEW).join(&name);
             let whole = blake3::Hash::from_hex(&name).ok().filter(|hash| {
-                File::open(&path).and_then(hash_of).is_ok_and(|found| found == *hash.as_bytes())
+                open_uncached(&path).and_then(hash_of).is_ok_and(|found| found == *hash.as_bytes())
             });
             match whole {
                 Some(hash) => self.waiting().files.push((Kept::Image, hash)),
@@ -312,7 +388,13 @@ impl Store {
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         fs::create_dir_all(path.parent().expect("it has a folder"))?;
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path)?;
-        file.write_all(bytes)
+        file.write_all(bytes).inspect_err(|_| drop(fs::remove_file(path)))
+    }
+
+    fn contents(&self, path: &Path) -> io::Result<Vec<u8>> {
+        let mut file = if self.for_ == Use::Verify { open_uncached(path) } else { File::open(path) }?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes).map(|_| bytes)
     }
 
     fn waiting(&self) -> std::sync::MutexGuard<'_, Waiting> {
@@ -320,8 +402,15 @@ impl Store {
     }
 
     fn failed(&self, what: &str, error: io::Error) -> Error {
-        Error::file(format!("cannot {what} the backup {}", self.dir.display()), error)
+        let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
+        let error = Error::file(format!("cannot {what} the backup {}", self.dir.display()), error);
+        if is_full { error.because(Reason::NoRoom) } else { error }
     }
+}
+
+/// Whether an error of a [`Store`] means that its disk is full.
+pub fn is_full(error: &Error) -> bool {
+    (error.kind, error.reason) == (Kind::File, Reason::NoRoom)
 }
 
 impl Kept {
@@ -410,6 +499,19 @@ pub mod tests {
         store.keep_keys(KEYS).unwrap();
         store.settle().unwrap();
         assert_eq!(store.keys(&keys).as_deref(), Some(KEYS));
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_synced_gets_no_name() {
+        let folder = folder("fsync");
+        let store = Store::open(&folder.0, Use::Write).unwrap();
+        let keys = store.keep_keys(KEYS).unwrap();
+        // `fsync` fails for this device; `syncfs` would not notice.
+        fs::remove_file(store.new_path(Kept::Keys, &keys)).unwrap();
+        std::os::unix::fs::symlink("/dev/null", store.new_path(Kept::Keys, &keys)).unwrap();
+        assert!(store.settle().is_err());
+        assert!(fs::symlink_metadata(store.path_of(Kept::Keys, &keys)).is_err());
+        assert!(store.complete(&Moment::begin(&Default::default(), String::new(), b"")).is_err());
     }
 
     #[test]

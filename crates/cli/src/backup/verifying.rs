@@ -1,9 +1,11 @@
-//! Reads everything in a backup's folder, and names what is damaged or missing.
+//! Reads everything in a backup's folder from the disk, and names what is damaged or missing.
 
 use std::collections::{HashMap, HashSet};
 
 use super::{
     authority,
+    catalog::{Catalog, POLICY_FILE},
+    disk::open_uncached,
     moment::Moment,
     record::{hash_of, records_of, size_of},
     store::{Kept, Name, Store},
@@ -20,7 +22,10 @@ const NAMED_MAX: usize = 3;
 
 #[derive(Default)]
 pub struct Checked {
+    /// Without those in `incomplete`.
     pub moments: u64,
+    /// The numbers of backups that lack values which were too large for the disk. That is no damage.
+    pub incomplete: Vec<u64>,
     /// The newest one that can be read.
     pub newest: Option<(Name, Moment)>,
     pub images: u64,
@@ -50,13 +55,17 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
                 continue;
             }
         };
+        if !moment.unsaved.is_empty() {
+            verified.moments -= 1;
+            verified.incomplete.insert(0, name.number);
+        }
         for file in &moment.files {
             let Ok(hash) = blake3::Hash::from_hex(file) else {
                 let path = store.path_of_moment(&name);
                 verified.damage.push(format!("{} names a file that cannot be", path.display()));
                 continue;
             };
-            if !files.insert(hash) {
+            if !files.insert((hash, moment.unsaved.is_empty())) {
                 continue;
             }
             let Some(lines) = store.keys(&hash) else {
@@ -74,6 +83,9 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
                     continue;
                 };
                 let Some(hash) = hash_of(&record) else { continue };
+                if moment.unsaved.contains(&hash.to_hex()[..]) {
+                    continue;
+                }
                 let known = images.entry(hash).or_insert_with(|| {
                     let share = bar.begin(size_of(&record));
                     let is_whole = store.is_image_whole(&hash);
@@ -99,10 +111,13 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
         verified.damage.push(format!("{} is damaged or missing: {}{more}", path.display(), keys.join(", ")));
     }
     for file in store.files_in(authority::FOLDER)? {
-        if authority::read(&file).is_err() {
+        if open_uncached(&file).is_err() || authority::read(&file).is_err() {
             let again = "`rusty-kv backup --authority` writes it again";
             verified.damage.push(format!("{} is damaged; {again}", file.display()));
         }
+    }
+    if Catalog::read(store)?.policy(store)?.is_none() {
+        verified.damage.push(format!("{POLICY_FILE} is damaged, so no backup is deleted"));
     }
     verified.damage.sort();
     Ok(verified)

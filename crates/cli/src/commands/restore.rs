@@ -7,6 +7,7 @@ use tokio::task::spawn_blocking;
 use crate::{
     args::Restore,
     backup::{
+        history::{self, Older},
         moment::Moment,
         restoring::Restoring,
         store::{Name, Store, Use},
@@ -32,9 +33,16 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let (dir, wanted) = (args.dir.clone(), prefix.clone());
     let chosen = spawn_blocking(move || {
         let store = Store::open(&dir, Use::Read)?;
-        choose(&store, args.number, &wanted).map(|chosen| (store, chosen))
+        let (name, moment) = choose(&store, args.number, &wanted)?;
+        let (older, revoked) =
+            (history::older(&store, &name, &moment, &wanted)?, history::revoked(&store, &name, &moment)?);
+        Ok::<_, Error>((store, name, moment, older, revoked))
     });
-    let (store, (name, moment)) = chosen.await.expect("reading files does not panic")?;
+    let (store, name, moment, older, revoked) = chosen.await.expect("reading files does not panic")?;
+    let hints: Vec<String> = older.iter().map(|older| hint(older, name.number, &store, &prefix)).collect();
+    if !moment.is_complete() {
+        console.warn(&format!("backup {} is incomplete: some of its keys have no value", name.number));
+    }
     let client = patient(connect(settings).await?);
     let (bar, begun) = (FilesBar::new(console), Instant::now());
     let restoring = Restoring {
@@ -49,10 +57,20 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let (mut report, mut access_keys) = (Report::default(), 0);
     let work = async {
         restoring.buckets().await?;
+        // Before the keys: a program that finds its data again may take a lock at once.
+        let has_fences = restoring.fences().await?;
         if args.access_keys {
-            access_keys = restoring.access_keys().await?;
+            access_keys = restoring.access_keys(&revoked).await?;
         }
-        restoring.keys(&mut report).await
+        restoring.keys(&mut report).await?;
+        // A cluster that has just formed may have reached its feature level meanwhile.
+        if !has_fences && !restoring.fences().await? {
+            console.warn(
+                "the fencing numbers of locks may be lower than before, because some nodes are of an earlier \
+                 version or off; upgrade or start them, and run this command again",
+            );
+        }
+        Ok::<(), Error>(())
     };
     let ended = unless_told(work).await?;
     bar.clear();
@@ -85,14 +103,20 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     match ended {
         Some(Ok(())) => {
             if console.is_json() {
-                console.object(&json_output::Restored::from(&report))?;
+                console.object(&json_output::Restored::of(&report, &older))?;
             }
             if report.is_empty() && !prefix.is_empty() {
                 let text =
                     format!("backup {} has no key that begins with \"{}\"", name.number, escape(&prefix));
-                return Ok(console.no("absent", &text));
+                return Ok(console.no("absent", &[vec![text], hints].concat().join("\n  ")));
             }
             console.message(&text);
+            // Some keys are deleted every day. Only a large loss is worth a warning.
+            let restored = report.done.files + report.unchanged.files + report.kept;
+            let is_urgent = !moment.is_complete() || older.iter().any(|older| older.keys > restored);
+            for hint in &hints {
+                if is_urgent { console.warn(hint) } else { console.message(hint) }
+            }
             report.exit()
         }
         Some(Err(error)) if report.is_empty() => Err(error),
@@ -105,6 +129,20 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
             Ok(Exit::Interrupted)
         }
     }
+}
+
+/// How to get keys that the chosen backup lacks.
+fn hint(older: &Older, chosen: u64, store: &Store, prefix: &[u8]) -> String {
+    let only =
+        if prefix.is_empty() { String::new() } else { format!(" --prefix {}", quote(&escape(prefix))) };
+    format!(
+        "backup {} from {} has {} that backup {chosen} lacks: `rusty-kv restore {} --number {}{only}`",
+        older.number,
+        older.time,
+        counted(older.keys, "key"),
+        store.quoted(),
+        older.number,
+    )
 }
 
 /// The newest backup that has all keys with this prefix, or the one with this number. If there are several

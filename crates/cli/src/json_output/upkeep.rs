@@ -4,14 +4,16 @@ use serde::Serialize;
 
 use super::cluster::Lost;
 use crate::{
-    backup::{saving::Saved, verifying::Checked},
+    backup::{history::Older, pruning::Pruned, retention::Summary, saving::Saved, verifying::Checked},
     files::report::Report,
+    terminal::escape::escape,
 };
 
-/// A complete backup.
+/// A backup that was made.
 #[derive(Serialize)]
 pub struct Backup {
-    /// `done`, or `lost` if images are missing whose bytes no node has.
+    /// `done`, or `lost` if images are missing whose bytes no node has, or else `incomplete` if values were too
+    /// large for the disk.
     pub result: &'static str,
     /// Grows with each backup in the same directory.
     pub number: u64,
@@ -23,14 +25,45 @@ pub struct Backup {
     /// What was not in the directory before.
     pub new_files: u64,
     pub new_bytes: u64,
+    /// Keys whose values are not in the backup, escaped as in messages.
+    pub missing: Vec<String>,
+    /// The numbers of the backups that were deleted, and of those that stay until they are released.
+    pub pruned: Vec<u64>,
+    pub protected: Vec<u64>,
+}
+
+/// One backup in a directory.
+#[derive(Serialize)]
+pub struct ListedBackup {
+    pub number: u64,
+    /// `complete`, `incomplete` if values are missing, or `damaged` if its file in `moments` cannot be read.
+    pub state: &'static str,
+    /// It stays until it is released.
+    pub protected: bool,
+    /// Absent if it is damaged.
+    #[serde(flatten)]
+    pub contents: Option<BackupContents>,
+}
+
+#[derive(Serialize)]
+pub struct BackupContents {
+    pub time: String,
+    pub cluster: String,
+    pub cluster_id: String,
+    /// Escaped as in messages; empty if it has all keys.
+    pub prefix: String,
+    pub keys: u64,
+    pub bytes: u64,
 }
 
 /// What is in the directory of a backup.
 #[derive(Serialize)]
 pub struct VerifiedBackup {
-    /// `done` or `damaged`.
+    /// `done`, `damaged`, or `incomplete` if all backups are.
     pub result: &'static str,
     pub backups: u64,
+    /// The numbers of further backups, which lack values that were too large for the disk.
+    pub incomplete: Vec<u64>,
     /// The newest one; absent if none can be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub number: Option<u64>,
@@ -57,6 +90,9 @@ pub struct Restored {
     /// Keys that have other bytes, and stay.
     pub kept: u64,
     pub failed: u64,
+    /// The numbers of up to two older backups with keys that this one lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub older: Vec<u64>,
 }
 
 /// What a node found when it read all its images, or why it did not.
@@ -162,10 +198,15 @@ pub struct Check {
     pub next: Option<String>,
 }
 
-impl From<&Saved> for Backup {
-    fn from(saved: &Saved) -> Backup {
+impl Backup {
+    pub fn of(saved: &Saved, pruned: &Pruned) -> Backup {
+        let numbers = |backups: &[Summary]| backups.iter().map(|backup| backup.name.number).collect();
         Backup {
-            result: if saved.lost.is_empty() { "done" } else { "lost" },
+            result: match (saved.moment.is_complete(), saved.moment.lost.is_empty()) {
+                (true, _) => "done",
+                (false, true) => "incomplete",
+                (false, false) => "lost",
+            },
             number: saved.name.number,
             time: saved.moment.time.clone(),
             revision: saved.moment.revision,
@@ -173,7 +214,25 @@ impl From<&Saved> for Backup {
             bytes: saved.moment.bytes,
             new_files: saved.written.files,
             new_bytes: saved.written.bytes,
+            missing: saved.gaps.iter().map(|gap| escape(&gap.key)).collect(),
+            pruned: numbers(&pruned.deleted),
+            protected: numbers(&pruned.protected),
         }
+    }
+}
+
+impl ListedBackup {
+    pub fn of(backup: &Summary, protected: bool) -> ListedBackup {
+        let contents = BackupContents {
+            time: backup.time.clone(),
+            cluster: backup.cluster.clone(),
+            cluster_id: backup.cluster_id.clone(),
+            prefix: escape(&backup.prefix),
+            keys: backup.keys,
+            bytes: backup.bytes,
+        };
+        let state = if backup.is_complete { "complete" } else { "incomplete" };
+        ListedBackup { number: backup.name.number, state, protected, contents: Some(contents) }
     }
 }
 
@@ -181,8 +240,13 @@ impl From<&Checked> for VerifiedBackup {
     fn from(verified: &Checked) -> VerifiedBackup {
         let newest = verified.newest.as_ref();
         VerifiedBackup {
-            result: if verified.damage.is_empty() && newest.is_some() { "done" } else { "damaged" },
+            result: match (verified.damage.is_empty() && newest.is_some(), verified.moments) {
+                (false, _) => "damaged",
+                (true, 0) => "incomplete",
+                (true, _) => "done",
+            },
             backups: verified.moments,
+            incomplete: verified.incomplete.clone(),
             number: newest.map(|(name, _)| name.number),
             time: newest.map(|(_, moment)| moment.time.clone()),
             keys: newest.map(|(_, moment)| moment.keys),
@@ -193,8 +257,8 @@ impl From<&Checked> for VerifiedBackup {
     }
 }
 
-impl From<&Report> for Restored {
-    fn from(report: &Report) -> Restored {
+impl Restored {
+    pub fn of(report: &Report, older: &[Older]) -> Restored {
         Restored {
             result: if report.kept + report.failed == 0 { "done" } else { "incomplete" },
             keys: report.done.files,
@@ -202,6 +266,7 @@ impl From<&Report> for Restored {
             unchanged: report.unchanged.files,
             kept: report.kept,
             failed: report.failed,
+            older: older.iter().map(|older| older.number).collect(),
         }
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use prost::Message;
 use proto::v1::admin_server::{Admin, AdminServer};
+use proto::v1::backup_server::BackupServer;
 use proto::v1::call_request::Call;
 use proto::v1::call_response::Answer;
 use proto::v1::keys_server::KeysServer;
@@ -180,6 +181,7 @@ impl Fake {
             .add_service(AdminServer::new(Service(state.clone())))
             .add_service(KeysServer::new(Service(state.clone())))
             .add_service(ObjectsServer::new(Service(state.clone())))
+            .add_service(BackupServer::new(Service(state.clone())))
             .add_service(PageServer::new(Service(state.clone())))
             .serve_with_incoming(TcpListenerStream::new(listener));
         runtime.spawn(server);

@@ -17,7 +17,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, Stat, fsync, mkdirat, openat, statat, syncfs, unlinkat};
+use rustix::fs::{
+    AtFlags, CWD, FileType, Mode, OFlags, Stat, fsync, mkdirat, openat, statat, syncfs, unlinkat,
+};
 use rustix::io::Errno;
 use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;

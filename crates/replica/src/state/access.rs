@@ -102,7 +102,9 @@ impl Run<'_> {
     pub(super) fn change_access(&mut self, change: AccessChange) -> Result<ObjectOutcome, Error> {
         Ok(match change {
             AccessChange::Add(key) if access_key(self.store, &key.id)?.is_some() => ObjectOutcome::Unchanged,
-            AccessChange::Add(key) if revoked(self.store)?.contains(&digest(&key.id)) => ObjectOutcome::Unchanged,
+            AccessChange::Add(key) if revoked(self.store)?.contains(&digest(&key.id)) => {
+                ObjectOutcome::Unchanged
+            }
             AccessChange::Add(key)
                 if key.is_too_large() || access_keys(self.store)?.len() >= ACCESS_KEYS_MAX =>
             {

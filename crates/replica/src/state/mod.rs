@@ -84,7 +84,8 @@ use storage::{StateStore, Write};
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 pub use access::{
-    ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, REVOKED_KEYS_MAX, access_key, access_keys, http_authority,
+    ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, REVOKED_KEYS_MAX, access_key, access_keys,
+    http_authority,
 };
 pub use ages::{Aged, aged};
 use apart::value_key;
@@ -97,7 +98,8 @@ pub use changes::{Change, Changes, What, Why};
 pub use expiry::next_expiry;
 pub use features::{cluster_time, expiry_time, level};
 pub use locks::{
-    FENCE_FLOOR_MAX, LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome, fence_offset, lock, locks,
+    FENCE_FLOOR_MAX, LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome,
+    fence_offset, lock, locks,
 };
 pub use members::{is_removed, membership};
 pub use outcome::{ObjectOutcome, Outcome};

@@ -57,7 +57,8 @@ fn one_holder_has_a_lock_until_its_number_is_freed() {
 #[test]
 fn fences_jump_and_never_fall() {
     let store = MemState::new();
-    let raise = |floor| assert_eq!(change(&store, LockChange::RaiseFence { floor }), LockOutcome::FenceRaised);
+    let raise =
+        |floor| assert_eq!(change(&store, LockChange::RaiseFence { floor }), LockOutcome::FenceRaised);
     assert_eq!(take(&store, "held", 1), LockOutcome::Taken { fence: 1 });
     raise(5_000);
     assert_eq!(take(&store, "a", 1), LockOutcome::Taken { fence: 5_001 });

@@ -97,7 +97,12 @@ fn read(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
             assert!(parts.is_sorted_by(|one, next| one.number < next.number), "parts in disorder");
         }
     }
-    let _ = (state::next_expiry(state), state::locks(state), state::fence_offset(state), state::last_backup(state));
+    let _ = (
+        state::next_expiry(state),
+        state::locks(state),
+        state::fence_offset(state),
+        state::last_backup(state),
+    );
     for bucket in state::buckets(state).unwrap_or_default() {
         let _ = state::aged(state, &bucket.name, 0, PAGE_ITEMS);
     }
@@ -229,7 +234,9 @@ fn of_level_3(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
             since: at,
             fence: 0,
         })),
-        7 if condition == Condition::Absent => Operation::Lock(LockChange::RaiseFence { floor: script.near(index) }),
+        7 if condition == Condition::Absent => {
+            Operation::Lock(LockChange::RaiseFence { floor: script.near(index) })
+        }
         7 => Operation::Lock(LockChange::Free { name: name(script), fence: script.near(index) }),
         8 => Operation::Backup(BackupNote { at, revision: script.near(index), keys: 1, bytes: 1 }),
         9 => {

@@ -314,3 +314,33 @@ async fn an_image_that_all_boards_have_lost_comes_back_and_a_damaged_file_of_the
     cluster.assert_no_panics();
     new.assert_no_panics();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn fences_grow_and_revoked_keys_stay_revoked() {
+    let fence = |cluster: &Cluster| -> u64 {
+        cluster
+            .told(&["-q", "lock", "report", "--", "/bin/sh", "-c", "echo $RUSTY_KV_FENCE"], 0)
+            .trim()
+            .parse()
+            .unwrap()
+    };
+    let mut old = Cluster::new("generation-0", 1, Way::Alone).formed().await;
+    let key = old.access_key("camera", &[]).await;
+    for generation in 1..=3 {
+        let dir = old.path().join("disk").to_str().unwrap().to_owned();
+        old.told(&["backup", &dir], 0);
+        let before = fence(&old);
+        let new = Cluster::new(&format!("generation-{generation}"), 1, Way::Alone).formed().await;
+        let said = new.told(&["restore", "--access-keys", &dir], 0);
+        assert!(said.contains("1 access key valid again"), "{said}");
+        let after = fence(&new);
+        assert!(before + 1_000_000_000 < after && after < 1 << 53, "{before} {after}");
+        if generation == 3 {
+            new.told(&["key", "revoke", &key.id], 0);
+            assert!(new.told(&["restore", "--access-keys", &dir], 0).contains("stays revoked"));
+            assert!(!new.told(&["key", "list"], 0).contains(&key.id));
+        }
+        old = new;
+    }
+}

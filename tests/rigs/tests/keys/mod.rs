@@ -10,6 +10,7 @@ use rigs::{Cluster, eventually};
 
 mod authority;
 mod backup;
+mod backup_disk;
 mod damage;
 mod expiry;
 mod locks;

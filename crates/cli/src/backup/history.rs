@@ -1,0 +1,80 @@
+//! What the other backups in a directory add to the one that is restored: older ones may have keys that it lacks,
+//! and newer ones show which access keys were revoked since. Backups that cannot be read are skipped.
+
+use std::collections::{HashMap, HashSet};
+
+use proto::v1::BackupRecord;
+
+use super::{
+    moment::Moment,
+    record::{hash_of, records_of},
+    store::{Name, Store},
+};
+use client::Error;
+
+/// An older backup with keys that the chosen one lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Older {
+    pub number: u64,
+    pub time: String,
+    /// How many such keys it has.
+    pub keys: u64,
+}
+
+/// The newest such backup, followed by the one with the most such keys if that is another. Only keys with this
+/// prefix count.
+pub fn older(store: &Store, name: &Name, chosen: &Moment, prefix: &[u8]) -> Result<Vec<Older>, Error> {
+    let mut older = relatives(store, chosen, |other| other < name)?.peekable();
+    if older.peek().is_none() {
+        return Ok(Vec::new());
+    }
+    let saved = |moment: &Moment, file: &str| -> Vec<u64> {
+        let lines = blake3::Hash::from_hex(file).ok().and_then(|hash| store.keys(&hash)).unwrap_or_default();
+        let has_value = |record: &BackupRecord| hash_of(record).is_none_or(|hash| !moment.lacks(&hash));
+        let records =
+            records_of(&lines).flatten().filter(|record| record.key.starts_with(prefix) && has_value(record));
+        records.map(|record| digest(&record.key)).collect()
+    };
+    let present: HashSet<u64> = chosen.files.iter().flat_map(|file| saved(chosen, file)).collect();
+    // Backups share most of their files.
+    let mut counts: HashMap<(String, bool), u64> = HashMap::new();
+    let mut found: Vec<Older> = Vec::new();
+    for (name, moment) in older.filter(|(_, moment)| prefix.starts_with(&moment.prefix())) {
+        let mut keys = 0;
+        for file in &moment.files {
+            let count = || saved(&moment, file).iter().filter(|key| !present.contains(key)).count() as u64;
+            keys += *counts.entry((file.clone(), moment.is_complete())).or_insert_with(count);
+        }
+        if keys > found.last().map_or(0, |most| most.keys) {
+            found.truncate(1);
+            found.push(Older { number: name.number, time: moment.time, keys });
+        }
+    }
+    Ok(found)
+}
+
+/// The ids of the chosen backup's access keys that a newer backup of its cluster no longer has.
+pub fn revoked(store: &Store, name: &Name, chosen: &Moment) -> Result<HashSet<String>, Error> {
+    let mut revoked = HashSet::new();
+    for (_, newer) in relatives(store, chosen, |other| other > name)? {
+        let ids = chosen.access_keys.iter().map(|key| &key.id);
+        revoked.extend(ids.filter(|id| newer.access_keys.iter().all(|key| key.id != **id)).cloned());
+    }
+    Ok(revoked)
+}
+
+/// The wanted backups of the same cluster, the newest first.
+fn relatives(
+    store: &Store,
+    chosen: &Moment,
+    is_wanted: impl Fn(&Name) -> bool,
+) -> Result<impl Iterator<Item = (Name, Moment)>, Error> {
+    let names = store.moments()?.into_iter().rev().filter(move |name| is_wanted(name));
+    let moments = names.filter_map(move |name| store.moment(&name).ok()?.ok().map(|moment| (name, moment)));
+    Ok(moments.filter(move |(_, moment)| moment.cluster_id == chosen.cluster_id))
+}
+
+/// Stands for a key, so that millions fit into memory. A collision only makes a count too low.
+fn digest(key: &[u8]) -> u64 {
+    u64::from_le_bytes(*blake3::hash(key).as_bytes().first_chunk().expect("a hash has 32 bytes"))
+}

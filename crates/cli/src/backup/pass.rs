@@ -1,0 +1,219 @@
+//! One attempt at a backup: reads a snapshot, and fetches what the directory lacks.
+//!
+//! A value that cannot be saved does not stop the others. On a full disk nothing more is fetched, but the keys
+//! are read to their end, so that it is known how much space is missing and which files have to stay.
+
+use std::{
+    collections::{HashMap, HashSet},
+    io::ErrorKind,
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use proto::v1::BackupRecord;
+use tokio::task::{JoinSet, spawn_blocking};
+
+use super::{
+    cutting::Cutter,
+    moment::Moment,
+    pruning::Needed,
+    record::{hash_of, line_of, size_of},
+    store::{Kept, Store, is_full},
+};
+use crate::terminal::{escape::escape, files_bar::FilesBar};
+use client::{Error, Lapse};
+
+/// Images that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
+const IMAGES_MAX: usize = 8;
+
+pub struct Pass {
+    pub moment: Moment,
+    pub needed: Needed,
+    /// Keys without their values.
+    pub gaps: Vec<Gap>,
+    /// The first write that found the disk full, and the size of everything that is missing because of it.
+    pub full: Option<Error>,
+    pub missing_bytes: u64,
+    cutter: Cutter,
+}
+
+/// A key that is in the backup without its value.
+pub struct Gap {
+    pub key: Bytes,
+    pub hash: blake3::Hash,
+    pub size: u64,
+    pub cause: Cause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// No node has the bytes.
+    Lost,
+    /// The file system cannot hold a file of this size.
+    TooLarge,
+}
+
+enum Fetched {
+    Saved,
+    Not(Cause),
+    Full(Error),
+}
+
+impl Pass {
+    /// `too_large`: values that an earlier pass could not save.
+    pub async fn run(
+        frozen: Arc<client::Moment>,
+        store: &Arc<Store>,
+        prefix: &[u8],
+        too_large: &HashSet<blake3::Hash>,
+        bar: &FilesBar,
+    ) -> Result<Pass, Lapse> {
+        let cluster_id = frozen.cluster().map(|id| id.to_string()).unwrap_or_default();
+        let mut pass = Pass {
+            moment: Moment::begin(&frozen.head, cluster_id, prefix),
+            needed: Needed::default(),
+            gaps: Vec::new(),
+            full: None,
+            missing_bytes: 0,
+            cutter: Cutter::default(),
+        };
+        let (mut tasks, mut started, mut duplicates) = (JoinSet::new(), HashSet::new(), Vec::new());
+        let mut after = Bytes::new();
+        loop {
+            let page = frozen.keys(prefix, &after).await?;
+            let last = page.last().map(|record| record.key.clone());
+            let writing = store.clone();
+            let added = spawn_blocking(move || pass.add(&writing, page).map(|lacking| (pass, lacking))).await;
+            let lacking;
+            (pass, lacking) = added.expect("writing files does not panic").map_err(Lapse::Final)?;
+            for (hash, record) in lacking {
+                while tasks.len() >= IMAGES_MAX {
+                    pass.finish_one(&mut tasks).await?;
+                }
+                if !started.insert(hash) {
+                    duplicates.push((hash, record));
+                } else if too_large.contains(&hash) || record.size > store.file_max_bytes {
+                    pass.add_gap(hash, record, Cause::TooLarge);
+                } else if pass.full.is_some() {
+                    pass.missing_bytes += record.size;
+                } else {
+                    let (frozen, store, bar) = (frozen.clone(), store.clone(), bar.clone());
+                    tasks.spawn(async move {
+                        let fetched = fetch(&frozen, store, hash, &record, &bar).await;
+                        (hash, record, fetched)
+                    });
+                }
+            }
+            let Some(last) = last else { break };
+            after = last;
+        }
+        while !tasks.is_empty() {
+            pass.finish_one(&mut tasks).await?;
+        }
+        let causes: HashMap<_, _> = pass.gaps.iter().map(|gap| (gap.hash, gap.cause)).collect();
+        for (hash, record) in duplicates {
+            if let Some(cause) = causes.get(&hash) {
+                pass.add_gap(hash, record, *cause);
+            }
+        }
+        pass.gaps.sort_by(|one, other| one.key.cmp(&other.key));
+        for (hash, cause) in causes {
+            let list = if cause == Cause::Lost { &mut pass.moment.lost } else { &mut pass.moment.unsaved };
+            list.insert(hash.to_hex().to_string());
+        }
+        Ok(pass)
+    }
+
+    /// Writes the files with these keys; an empty page is the end. Returns the values that are to be fetched.
+    fn add(
+        &mut self,
+        store: &Store,
+        page: Vec<BackupRecord>,
+    ) -> Result<Vec<(blake3::Hash, BackupRecord)>, Error> {
+        self.moment.keys += page.len() as u64;
+        self.moment.bytes += page.iter().map(size_of).sum::<u64>();
+        let mut files: Vec<_> =
+            page.iter().filter_map(|record| self.cutter.add(&record.key, &line_of(record))).collect();
+        if page.is_empty() {
+            files.extend(std::mem::take(&mut self.cutter).finish());
+        }
+        for file in files {
+            let hash = match store.keep_keys(&file) {
+                Err(error) if is_full(&error) => {
+                    self.lacks_space(error, file.len() as u64);
+                    blake3::hash(&file)
+                }
+                kept => kept?,
+            };
+            self.needed.keys.insert(hash);
+            self.moment.files.push(hash.to_hex().to_string());
+        }
+        self.needed.images.extend(page.iter().filter_map(hash_of));
+        let images = page.into_iter().filter_map(|record| Some((hash_of(&record)?, record)));
+        Ok(images.filter(|(hash, record)| !store.has_image(hash, record.size)).collect())
+    }
+
+    async fn finish_one(
+        &mut self,
+        tasks: &mut JoinSet<(blake3::Hash, BackupRecord, Result<Fetched, Lapse>)>,
+    ) -> Result<(), Lapse> {
+        let Some(ended) = tasks.join_next().await else { return Ok(()) };
+        let (hash, record, fetched) = ended.expect("fetching an image does not panic");
+        match fetched? {
+            Fetched::Saved => {}
+            Fetched::Not(cause) => self.add_gap(hash, record, cause),
+            Fetched::Full(error) => self.lacks_space(error, record.size),
+        }
+        Ok(())
+    }
+
+    fn add_gap(&mut self, hash: blake3::Hash, record: BackupRecord, cause: Cause) {
+        self.gaps.push(Gap { key: record.key, hash, size: record.size, cause });
+    }
+
+    fn lacks_space(&mut self, error: Error, bytes: u64) {
+        self.full.get_or_insert(error);
+        self.missing_bytes += bytes;
+    }
+}
+
+async fn fetch(
+    frozen: &client::Moment,
+    store: Arc<Store>,
+    hash: blake3::Hash,
+    record: &BackupRecord,
+    bar: &FilesBar,
+) -> Result<Fetched, Lapse> {
+    let failed = |error: Error, is_full: bool| {
+        let error =
+            Error { message: format!("cannot save {}: {}", escape(&record.key), error.message), ..error };
+        if is_full { Ok(Fetched::Full(error)) } else { Err(Lapse::Final(error)) }
+    };
+    let mut share = bar.begin(record.size);
+    let mut sink = match store.image(&hash).await {
+        Ok(sink) => sink,
+        Err(error) => return failed(error.clone(), is_full(&error)),
+    };
+    let downloaded = frozen.download(record, &mut sink, &mut |moved, _| share.moved(moved)).await;
+    match (downloaded, sink.failure()) {
+        (Ok(()), _) => share.end(),
+        (Err(Lapse::Missing(error)), _) => {
+            log::debug!(key:% = escape(&record.key), error:% = error; "an image is not found");
+            return Ok(Fetched::Not(Cause::Lost));
+        }
+        (Err(_), Some(ErrorKind::FileTooLarge)) => return Ok(Fetched::Not(Cause::TooLarge)),
+        (Err(Lapse::Final(error)), Some(kind)) => {
+            return failed(error, matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded));
+        }
+        (Err(lapse), _) => return Err(lapse),
+    }
+    let size = record.size;
+    match spawn_blocking(move || store.keep(Kept::Image, hash, size))
+        .await
+        .expect("syncing files does not panic")
+    {
+        Ok(()) => Ok(Fetched::Saved),
+        Err(error) if is_full(&error) => Ok(Fetched::Full(error)),
+        Err(error) => Err(Lapse::Final(error)),
+    }
+}

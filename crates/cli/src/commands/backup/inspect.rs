@@ -1,0 +1,115 @@
+//! `backup --list` and `backup --verify`, which only read the directory.
+
+use std::path::PathBuf;
+
+use tokio::task::spawn_blocking;
+
+use crate::{
+    backup::{
+        catalog::Catalog,
+        store::{Name, Store, Use},
+        verifying::verify,
+    },
+    exit::Exit,
+    json_output::{self, ListedBackup},
+    terminal::{
+        console::Console,
+        files_bar::FilesBar,
+        text::{clean, counted, size, table},
+    },
+};
+use client::{Error, Kind};
+
+/// Digits of a cluster's id that tell clusters of the same name apart.
+const ID_DIGITS: usize = 8;
+
+pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
+    let read = spawn_blocking(move || {
+        let store = Store::open(&dir, Use::Read)?;
+        let catalog = Catalog::read(&store)?;
+        catalog.policy(&store).map(|policy| (catalog, policy))
+    });
+    let (catalog, policy) = read.await.expect("reading files does not panic")?;
+    let protects = |name: &Name| policy.as_ref().is_some_and(|policy| policy.protects(name));
+    let mut listed: Vec<_> =
+        catalog.backups.iter().map(|backup| ListedBackup::of(backup, protects(&backup.name))).collect();
+    for (name, why) in &catalog.damaged {
+        console.warn(&format!("backup {} cannot be used: {why}", name.number));
+        listed.push(ListedBackup {
+            number: name.number,
+            state: "damaged",
+            protected: protects(name),
+            contents: None,
+        });
+    }
+    listed.sort_by_key(|backup| backup.number);
+    if console.is_json() {
+        listed.iter().try_for_each(|backup| console.object(backup))?;
+    } else if !listed.is_empty() {
+        let head = ["NUMBER", "TIME", "KEYS", "SIZE", "CLUSTER", "PREFIX", "STATE"];
+        console.data(table(head, listed.iter().map(row).collect()).as_bytes())?;
+    }
+    console.message(&match policy.and_then(|policy| policy.keep) {
+        _ if listed.is_empty() => "there is no backup yet; `rusty-kv backup DIR` makes one".into(),
+        Some(keep) => {
+            format!("the directory keeps {}, and protected ones", counted(keep.into(), "complete backup"))
+        }
+        None => "the directory keeps all backups; the next backup says why".into(),
+    });
+    Ok(Exit::Done)
+}
+
+fn row(backup: &ListedBackup) -> [String; 7] {
+    let [time, keys, bytes, cluster, prefix] = match &backup.contents {
+        Some(has) => [
+            clean(&has.time),
+            has.keys.to_string(),
+            size(has.bytes),
+            clean(&format!("{} ({:.ID_DIGITS$})", has.cluster, has.cluster_id)),
+            if has.prefix.is_empty() { "-".into() } else { has.prefix.clone() },
+        ],
+        None => ["-"; 5].map(String::from),
+    };
+    let state = format!("{}{}", backup.state, if backup.protected { ", protected" } else { "" });
+    [backup.number.to_string(), time, keys, bytes, cluster, prefix, state]
+}
+
+pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
+    let bar = FilesBar::new(console);
+    let shown = bar.clone();
+    let verified = spawn_blocking(move || verify(&Store::open(&dir, Use::Verify)?, &shown)).await;
+    let verified = verified.expect("reading files does not panic")?;
+    bar.clear();
+    if console.is_json() {
+        console.object(&json_output::VerifiedBackup::from(&verified))?;
+    }
+    for damage in &verified.damage {
+        console.warn(damage);
+    }
+    if !verified.damage.is_empty() || verified.newest.is_none() {
+        let message = match verified.newest {
+            Some(_) => format!("{} damaged or missing", counted(verified.damage.len() as u64, "file")),
+            None => "there is no usable backup".into(),
+        };
+        let next = match verified.damage.is_empty() {
+            true => "`rusty-kv backup DIR` makes one",
+            false => {
+                "delete the damaged files; the next `rusty-kv backup` writes again what the cluster still has"
+            }
+        };
+        return Err(Error::new(Kind::Verification, message, next));
+    }
+    for number in &verified.incomplete {
+        console.warn(&format!(
+            "backup {number} is incomplete: it lacks values that were too large for the disk"
+        ));
+    }
+    if verified.moments == 0 {
+        let next =
+            "what they have is intact and can be restored; `rusty-kv backup DIR` names what does not fit";
+        return Err(Error::new(Kind::Verification, "all backups are incomplete", next));
+    }
+    let all = if verified.incomplete.is_empty() { "everything" } else { "everything else" };
+    console.message(&format!("{all} is whole: {}", verified.told()));
+    Ok(Exit::Done)
+}

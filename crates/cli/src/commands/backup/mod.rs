@@ -1,0 +1,219 @@
+//! `backup`: writes one moment of the cluster to a folder, or checks what is there.
+
+mod inspect;
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use rustix::{fs::Mode, process::umask};
+use tokio::task::spawn_blocking;
+
+use crate::{
+    args::Backup,
+    backup::{
+        authority,
+        catalog::POLICY_FILE,
+        pass::Cause,
+        pruning::{Blocked, Pruned, Pruner},
+        retention::Summary,
+        saving::{Saved, Saving},
+        store::{Store, Use},
+    },
+    connect::connect,
+    exit::Exit,
+    files::patient,
+    interrupt::unless_told,
+    json_output,
+    operands::look::formed,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        escape::escape,
+        files_bar::FilesBar,
+        text::{counted, rate, size},
+    },
+    this_board::socket,
+};
+use client::{Client, ClusterId, Error, Kind, admission};
+use proto::v1::SavedAuthority;
+
+/// Nobody else may read the files, because the secrets of access keys are in them.
+const OTHERS: Mode = Mode::RWXG.union(Mode::RWXO);
+
+pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    if args.verify {
+        return inspect::check(args.dir, console).await;
+    }
+    if args.list {
+        return inspect::list(args.dir, console).await;
+    }
+    umask(OTHERS);
+    let client = patient(connect(settings).await?);
+    let authority = if args.authority { Some(authority_of(&client, settings).await?) } else { None };
+    let (dir, begun) = (args.dir.clone(), Instant::now());
+    let opened = spawn_blocking(move || {
+        let store = Arc::new(Store::open(&dir, Use::Write)?);
+        Pruner::open(store.clone(), args.keep, &args.release).map(|pruner| (store, pruner))
+    });
+    let (store, pruner) = opened.await.expect("reading files does not panic")?;
+    let bar = FilesBar::new(console);
+    let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
+    let saving = Saving {
+        client: &client,
+        store: store.clone(),
+        pruner: &pruner,
+        prefix: &prefix,
+        console,
+        bar: &bar,
+    };
+    let mut freed = None;
+    let saved = unless_told(saving.save(&mut freed)).await?;
+    bar.clear();
+    let freed = freed.unwrap_or_default();
+    if !freed.deleted.is_empty() {
+        console.warn(&format!("the disk was full; deleted {}", named(&freed.deleted)));
+    }
+    let Some(saved) = saved else {
+        console.warn(
+            "rusty-kv: interrupted; the same command goes on from there, and earlier backups are whole",
+        );
+        return Ok(Exit::Interrupted);
+    };
+    let saved = saved.inspect_err(|_| report_kept(&freed, &store, console))?;
+    let time = begun.elapsed();
+    let login = client.options.login.as_ref();
+    let outdated = login.and_then(|login| {
+        authority::outdated(&args.dir, login.cluster_id, |authority| client.is_trusted_by(authority))
+    });
+    if let (None, Some(path)) = (&authority, outdated) {
+        console.warn(&format!(
+            "{} has an authority that `ca rotate` has replaced: a cluster made with it would accept the logins of \
+             that time. Save the present one with --authority, or delete the file",
+            path.display()
+        ));
+    }
+    if let Some(authority) = authority {
+        let store = store.clone();
+        let written = spawn_blocking(move || authority::write(&store, &authority)).await;
+        let path = written.expect("writing a file does not panic")?;
+        console.message(&format!(
+            "{} has the private keys of the cluster: whoever can read it can read and change everything",
+            path.display()
+        ));
+    }
+    let cluster_id = saved.moment.cluster_id.clone();
+    let pruned = spawn_blocking(move || pruner.prune(&cluster_id)).await;
+    let mut pruned = pruned.expect("reading files does not panic").unwrap_or_else(|error| {
+        console.warn(&format!("old files stay: {}", error.message));
+        Pruned::default()
+    });
+    console.message(&told(&saved, time));
+    if !pruned.deleted.is_empty() {
+        console.message(&format!("deleted {}", named(&pruned.deleted)));
+    }
+    report_kept(&pruned, &store, console);
+    if console.is_json() {
+        pruned.deleted.splice(..0, freed.deleted);
+        console.object(&json_output::Backup::of(&saved, &pruned))?;
+    }
+    if saved.moment.keys == 0 && !prefix.is_empty() {
+        console.warn(&format!("this backup is empty: no key begins with \"{}\"", escape(&prefix)));
+    }
+    report_gaps(&saved, console).map(|()| Exit::Done)
+}
+
+fn named(backups: &[Summary]) -> String {
+    let each = backups.iter().map(|backup| format!("backup {} from {}", backup.name.number, backup.time));
+    each.collect::<Vec<_>>().join(", ")
+}
+
+/// Says which backups stay beyond `--keep`, and why.
+fn report_kept(pruned: &Pruned, store: &Store, console: &Console) {
+    let dir = store.quoted();
+    if pruned.others > 0 {
+        let others = counted(pruned.others, "backup");
+        console.message(&format!("{others} of another cluster in {dir} will not be deleted by --keep"));
+    }
+    for backup in &pruned.protected {
+        console.warn(&format!(
+            "backup {number} from {} has {}, and the next one had less than half as many, so it is protected\n  \
+             if keys were lost: `rusty-kv restore {dir} --number {number}`; to let it go: `rusty-kv backup {dir} \
+             --release {number}`",
+            backup.time,
+            counted(backup.keys, "key"),
+            number = backup.name.number,
+        ));
+    }
+    let Some(blocked) = pruned.blocked else { return };
+    console.warn(&match blocked {
+        Blocked::DamagedBackup => format!(
+            "an older backup in {dir} is damaged, so nothing is deleted there; `rusty-kv backup --verify {dir}` \
+             names the damage"
+        ),
+        Blocked::DamagedPolicy => format!(
+            "{POLICY_FILE} in {dir} is damaged, so nothing is deleted there; delete that file, and give --keep again"
+        ),
+        Blocked::UnknownKeep => format!(
+            "{dir} has more backups than the default and does not remember how many to keep, so all stay; say it \
+             once: `rusty-kv backup {dir} --keep N`"
+        ),
+    });
+}
+
+/// Names the keys whose values are missing, and fails if there are any.
+fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
+    for gap in &saved.gaps {
+        let key = escape(&gap.key);
+        console.warn(&match gap.cause {
+            Cause::Lost => format!("{key} is in the backup without its bytes: no node has them"),
+            Cause::TooLarge => {
+                format!("{key} is not saved: {} is too large for a file on this disk", size(gap.size))
+            }
+        });
+    }
+    let Saved { moment, name, .. } = saved;
+    if !moment.lost.is_empty() {
+        let message = format!("{} of the cluster are lost", counted(moment.lost.len() as u64, "image"));
+        let next = "`rusty-kv status` names them: upload them again, or delete their keys";
+        return Err(Error::new(Kind::Verification, message, next));
+    }
+    if !moment.unsaved.is_empty() {
+        let keys = counted(saved.gaps.len() as u64, "key");
+        let message = format!("backup {} is incomplete: it lacks {keys}; all others are saved", name.number);
+        let next = "use a larger disk or another file system (FAT32 ends at 4 GiB; ext4 and exFAT do not)";
+        return Err(Error::new(Kind::File, message, next));
+    }
+    Ok(())
+}
+
+/// What the node of this board says. It must be of the cluster that is saved.
+async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAuthority, Error> {
+    let (socket, time) = (socket::path(None)?, settings.options().timeout);
+    let own = admission::own_word(&socket, time).await?;
+    if ClusterId::from_wire(&own.cluster_id) != formed(client).await?.id {
+        let message =
+            "the node of this board is of another cluster, and only a board's own node gives its authority";
+        return Err(Error::new(Kind::Usage, message, "run this on a board of the cluster, without --addr"));
+    }
+    if !own.closed {
+        return Err(Error::new(Kind::Usage, "an open cluster has no authority", "leave out --authority"));
+    }
+    admission::saved_authority(&socket, time).await
+}
+
+fn told(saved: &Saved, time: Duration) -> String {
+    let (moment, written) = (&saved.moment, saved.written);
+    let rate = if written.bytes > 0 { format!(", {}", rate(written.bytes, time)) } else { String::new() };
+    format!(
+        "backup {} of \"{}\" from {}: {} ({}); new: {} ({}){rate}",
+        saved.name.number,
+        escape(moment.cluster.as_bytes()),
+        moment.time,
+        counted(moment.keys, "key"),
+        size(moment.bytes),
+        counted(written.files, "file"),
+        size(written.bytes),
+    )
+}

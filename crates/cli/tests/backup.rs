@@ -1,0 +1,165 @@
+//! Which backups stay, and what `backup` and `restore` report, at a node that the test simulates.
+
+use std::fs;
+
+use proto::v1::{self, Reason};
+use serde_json::{Value, json};
+
+use crate::common::fake::{Fake, not_executed};
+use crate::common::{User, expect, object};
+
+/// Runs a command on the directory `b`. Returns stdout and stderr.
+#[track_caller]
+fn run(user: &User, node: &Fake, words: &[&str], code: i32) -> (Vec<u8>, String) {
+    expect(user.run(&[words, &["b", "--addr", &node.addr]].concat()), code)
+}
+
+/// One field of each backup.
+fn listed(user: &User, field: &str) -> Value {
+    let (stdout, _) = expect(user.run(&["backup", "--list", "b", "-o", "json"]), 0);
+    let lines = String::from_utf8(stdout).unwrap();
+    lines.lines().map(|line| object(line.into())[field].clone()).collect()
+}
+
+fn delete(node: &Fake, key: &str) {
+    node.state.data.lock().unwrap().remove(key.as_bytes()).unwrap();
+}
+
+#[test]
+fn keep_is_remembered() {
+    let (user, node) = (User::new("keep"), Fake::start());
+    (0..8).for_each(|_| drop(run(&user, &node, &["backup"], 0)));
+    assert_eq!(listed(&user, "number"), json!([2, 3, 4, 5, 6, 7, 8]));
+    run(&user, &node, &["backup", "--keep", "9"], 0);
+    run(&user, &node, &["backup"], 0);
+    let (_, said) = run(&user, &node, &["backup"], 0);
+    assert!(said.contains("deleted backup 2 from"), "{said}");
+    assert_eq!(listed(&user, "number"), json!([3, 4, 5, 6, 7, 8, 9, 10, 11]));
+
+    // A damaged policy, and then a directory as an earlier version leaves it.
+    let policy = user.home.join("b/retention.json");
+    fs::write(&policy, "").unwrap();
+    assert!(run(&user, &node, &["-q", "backup"], 0).1.contains("retention.json"));
+    run(&user, &node, &["backup", "--verify"], 6);
+    fs::remove_file(&policy).unwrap();
+    assert!(run(&user, &node, &["-q", "backup"], 0).1.contains("--keep N"));
+    let made = object(run(&user, &node, &["backup", "--keep", "2", "-o", "json"], 0).0);
+    assert_eq!(made["pruned"], json!([3, 4, 5, 6, 7, 8, 9, 10, 11, 12]));
+}
+
+#[test]
+fn backup_before_a_loss_is_protected() {
+    let (user, node) = (User::new("protected"), Fake::start());
+    node.insert(b"cams/a", b"picture");
+    run(&user, &node, &["backup", "--keep", "1"], 0);
+    delete(&node, "cams/a");
+    for night in 0..4 {
+        let (_, said) = run(&user, &node, &["-q", "backup"], 0);
+        assert!(said.contains("`rusty-kv backup b --release 1`"), "{said}");
+        node.insert(&[night], b"new");
+    }
+    assert_eq!((listed(&user, "number"), listed(&user, "protected")), (json!([1, 5]), json!([true, false])));
+    run(&user, &node, &["restore", "--number", "1"], 0);
+    assert_eq!(node.value(b"cams/a").unwrap(), b"picture");
+
+    run(&user, &node, &["backup", "--release", "5"], 2);
+    assert_eq!(run(&user, &node, &["-q", "backup", "--release", "1"], 0).1, "");
+    assert_eq!(listed(&user, "number"), json!([6]));
+}
+
+#[test]
+fn too_large_value_is_named_and_the_rest_is_saved() {
+    let (user, node) = (User::new("large"), Fake::start());
+    node.insert(b"small", b"old");
+    run(&user, &node, &["backup", "--keep", "1"], 0);
+    node.insert(b"small", b"new");
+    for key in ["video", "video copy"] {
+        node.insert(key.as_bytes(), &vec![7; 600_000]);
+    }
+    for _ in 0..2 {
+        // The same error as FAT32 gives at 4 GiB.
+        let output = user.shell(&node.addr, "trap '' XFSZ; ulimit -f 300; rusty-kv -o json backup b");
+        let (stdout, said) = expect(output, 7);
+        assert!(said.contains("video is not saved"), "{said}");
+        let made = object(stdout);
+        assert_eq!(
+            (&made["result"], &made["missing"]),
+            (&json!("incomplete"), &json!(["video", "video copy"]))
+        );
+    }
+    assert_eq!(
+        (listed(&user, "number"), listed(&user, "state")),
+        (json!([1, 3]), json!(["complete", "incomplete"]))
+    );
+    assert_eq!(node.calls().iter().filter(|call| **call == "complete_backup").count(), 1);
+    let format = |file: std::io::Result<fs::DirEntry>| {
+        object(fs::read(file.unwrap().path()).unwrap())["format"].as_u64()
+    };
+    let mut formats: Vec<_> = fs::read_dir(user.home.join("b/moments")).unwrap().map(format).collect();
+    formats.sort();
+    assert_eq!(formats, [Some(1), Some(2)], "earlier versions read only format 1");
+    assert!(run(&user, &node, &["backup", "--verify"], 0).1.contains("backup 3 is incomplete"));
+
+    delete(&node, "small");
+    let (_, said) = run(&user, &node, &["restore"], 6);
+    assert!(said.contains("video does not come back: the backup could not save it"), "{said}");
+    assert_eq!(node.value(b"small").unwrap(), b"new");
+    run(&user, &node, &["backup"], 0);
+    assert_eq!(listed(&user, "number"), json!([4]));
+}
+
+#[test]
+fn restore_points_to_older_backups() {
+    let (user, node) = (User::new("older"), Fake::start());
+    for key in ["cams/a", "cams/b", "cams/c", "x", "y", "z"] {
+        node.insert(key.as_bytes(), b"v");
+    }
+    for key in ["cams/a", "cams/b", "cams/c"] {
+        run(&user, &node, &["backup"], 0);
+        delete(&node, key);
+    }
+    run(&user, &node, &["backup"], 0);
+    run(&user, &node, &["backup"], 0);
+    let (_, said) = run(&user, &node, &["-q", "restore", "--prefix", "cams/"], 1);
+    for hint in ["1 key that backup 5 lacks: `rusty-kv restore b --number 3 --prefix cams/`", "3 keys that"] {
+        assert!(said.contains(hint), "{said}");
+    }
+    assert_eq!(object(run(&user, &node, &["restore", "-o", "json"], 0).0)["older"], json!([3, 1]));
+    assert!(!run(&user, &node, &["restore", "--prefix", "x"], 0).1.contains("--number"));
+}
+
+#[test]
+fn revoked_keys_stay_revoked_at_level_4() {
+    let (user, old, new) = (User::new("revoked"), Fake::start(), Fake::start());
+    new.state.identity.lock().unwrap().cluster_id = vec![0xcd; 16].into();
+    let key =
+        |id: &str| v1::AccessKey { id: id.into(), role: v1::AccessRole::Read.into(), ..Default::default() };
+    let ids = |node: &Fake| -> Vec<String> {
+        node.state.objects.lock().unwrap().keys.iter().map(|key| key.id.clone()).collect()
+    };
+    old.state.objects.lock().unwrap().keys = vec![key("RKGOOD"), key("RKSTOLEN")];
+    run(&user, &old, &["backup"], 0);
+    old.state.objects.lock().unwrap().keys.pop();
+    let (_, said) = run(&user, &old, &["restore", "--access-keys"], 0);
+    assert!(said.contains("RKSTOLEN was revoked") && !ids(&old).contains(&"RKSTOLEN".into()), "{said}");
+
+    // On new boards, only the newer backup knows of it.
+    run(&user, &old, &["backup"], 0);
+    let (_, said) = run(&user, &new, &["restore", "--access-keys", "--number", "1"], 0);
+    assert_eq!(ids(&new), ["RKGOOD"]);
+    assert!(said.contains("fencing numbers of locks may be lower"), "{said}");
+}
+
+#[test]
+fn damaged_node_is_avoided() {
+    let (user, damaged, intact) = (User::new("avoided"), Fake::start(), Fake::start());
+    damaged.order((0..50).map(|_| not_executed(Reason::Unreadable)));
+    intact.insert(b"key", b"v");
+    let both = format!("{},{}", damaged.addr, intact.addr);
+    let (stdout, _) = expect(user.run(&["backup", "b", "-o", "json", "--addr", &both]), 0);
+    assert_eq!(object(stdout)["keys"], 1);
+    assert_eq!(damaged.calls(), ["read_keys"]);
+
+    let (_, said) = run(&user, &damaged, &["backup"], 3);
+    assert!(said.contains("giving up after 7 attempts") && said.contains("REASON_UNREADABLE"), "{said}");
+}

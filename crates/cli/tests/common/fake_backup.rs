@@ -1,0 +1,92 @@
+//! The test node's service `Backup`. It is a node of feature level 4, and restores only small values.
+
+use proto::v1::{self, RestoreResult, backup_server};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::fake::Service;
+
+const INLINE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
+
+type Stream<T> = tokio_stream::Iter<std::vec::IntoIter<Result<T, Status>>>;
+type Reply<T> = Result<Response<T>, Status>;
+
+fn stream<T>(messages: impl IntoIterator<Item = T>) -> Reply<Stream<T>> {
+    Ok(Response::new(tokio_stream::iter(messages.into_iter().map(Ok).collect::<Vec<_>>())))
+}
+
+#[tonic::async_trait]
+impl backup_server::Backup for Service {
+    type FreezeStream = Stream<v1::FreezeResponse>;
+    type ReadValueStream = Stream<v1::ReadValueResponse>;
+
+    async fn freeze(&self, _: Request<v1::FreezeRequest>) -> Reply<Self::FreezeStream> {
+        let keys = self.0.objects.lock().unwrap().keys.clone();
+        let with_secret = |key| v1::SecretAccessKey { key: Some(key), secret: "secret".into() };
+        let access_keys = keys.into_iter().map(with_secret).collect();
+        stream([v1::FreezeResponse { cluster_name: "home".into(), access_keys, ..Default::default() }])
+    }
+
+    async fn read_keys(&self, request: Request<v1::ReadKeysRequest>) -> Reply<v1::ReadKeysResponse> {
+        self.0.enter("read_keys").await?;
+        let v1::ReadKeysRequest { prefix, after, .. } = request.into_inner();
+        let mut records = Vec::new();
+        for (key, (_, value)) in self.0.data.lock().unwrap().iter() {
+            let mut record = v1::BackupRecord { key: key.clone().into(), ..Default::default() };
+            if value.len() > INLINE_BYTES {
+                record.hash = blake3::hash(value).as_bytes().to_vec().into();
+                record.size = value.len() as u64;
+            } else {
+                record.value = value.clone().into();
+            }
+            records.extend((key.starts_with(&prefix) && record.key > after).then_some(record));
+        }
+        Ok(Response::new(v1::ReadKeysResponse { records }))
+    }
+
+    async fn read_value(&self, request: Request<v1::ReadValueRequest>) -> Reply<Self::ReadValueStream> {
+        let value = self.0.data.lock().unwrap()[&request.into_inner().key[..]].1.clone();
+        stream(value.chunks(CHUNK_BYTES).map(|chunk| v1::ReadValueResponse { chunk: chunk.to_vec().into() }))
+    }
+
+    async fn complete_backup(
+        &self,
+        _: Request<v1::CompleteBackupRequest>,
+    ) -> Reply<v1::CompleteBackupResponse> {
+        self.0.enter("complete_backup").await?;
+        Ok(Response::new(v1::CompleteBackupResponse {}))
+    }
+
+    async fn restore_keys(&self, request: Request<v1::RestoreKeysRequest>) -> Reply<v1::RestoreKeysResponse> {
+        let restore = |record: v1::BackupRecord| {
+            if !record.hash.is_empty() {
+                return RestoreResult::BytesWanted as i32;
+            }
+            self.0.data.lock().unwrap().insert(record.key.into(), (Default::default(), record.value.into()));
+            RestoreResult::Done as i32
+        };
+        let results = request.into_inner().records.into_iter().map(restore).collect();
+        Ok(Response::new(v1::RestoreKeysResponse { results }))
+    }
+
+    async fn restore_value(
+        &self,
+        _: Request<Streaming<v1::RestoreValueRequest>>,
+    ) -> Reply<v1::RestoreValueResponse> {
+        Err(Status::unimplemented("only small values"))
+    }
+
+    async fn restore_access_keys(
+        &self,
+        request: Request<v1::RestoreAccessKeysRequest>,
+    ) -> Reply<v1::RestoreAccessKeysResponse> {
+        let keys = request.into_inner().keys;
+        let results = vec![RestoreResult::Done as i32; keys.len()];
+        self.0.objects.lock().unwrap().keys.extend(keys.into_iter().filter_map(|key| key.key));
+        Ok(Response::new(v1::RestoreAccessKeysResponse { results }))
+    }
+
+    async fn raise_fence(&self, _: Request<v1::RaiseFenceRequest>) -> Reply<v1::RaiseFenceResponse> {
+        Err(Status::unimplemented("level 5"))
+    }
+}
