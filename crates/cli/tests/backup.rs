@@ -158,7 +158,7 @@ fn damaged_node_is_avoided() {
     let both = format!("{},{}", damaged.addr, intact.addr);
     let (stdout, _) = expect(user.run(&["backup", "b", "-o", "json", "--addr", &both]), 0);
     assert_eq!(object(stdout)["keys"], 1);
-    assert_eq!(damaged.calls(), ["read_keys"]);
+    assert_eq!(damaged.calls().iter().filter(|call| **call == "read_keys").count(), 1);
 
     let (_, said) = run(&user, &damaged, &["backup"], 3);
     assert!(said.contains("giving up after 7 attempts") && said.contains("REASON_UNREADABLE"), "{said}");

@@ -163,46 +163,80 @@ mod tests {
         assert_eq!(Policy::initial(&backups).expired(&backups, "own", None), []);
     }
 
+    /// Mistakes that [`nights`] must notice.
+    #[derive(Clone, Copy, Debug, PartialEq)]
+    enum Bug {
+        ProtectionForgotten,
+        IncompleteCounts,
+        OtherClusterCounts,
+        KeepForgotten,
+    }
+
     /// Random nights, judged by a history that forgets nothing.
-    #[test]
-    fn only_displaced_backups_go() {
-        for seed in 0..300_u32 {
-            let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
-            let mut below = |end: u8| {
-                let mut byte = [0];
-                random.fill(&mut byte);
-                byte[0] % end
-            };
-            let keep = usize::from(1 + below(4));
-            let mut policy = Policy { keep: Some(keep as u32), ..Policy::default() };
-            let (mut history, mut backups) = (Vec::<Summary>::new(), Vec::new());
-            for number in 1..40 {
-                let mut new = backup(number, [0, 40, 90, 100, 100, 100][usize::from(below(6))], below(4) > 0);
-                match below(8) {
-                    0 => new.cluster_id = "other".into(),
-                    1 => new.prefix = b"cams/".into(),
+    fn nights(seed: u32, bug: Option<Bug>) -> Result<(), String> {
+        let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
+        let mut below = |end: u8| {
+            let mut byte = [0];
+            random.fill(&mut byte);
+            byte[0] % end
+        };
+        let keep = usize::from(1 + below(10));
+        let mut policy = Policy { keep: Some(keep as u32), ..Policy::default() };
+        let (mut history, mut backups) = (Vec::<Summary>::new(), Vec::new());
+        for number in 1..40 {
+            let mut new = backup(number, [0, 40, 90, 100, 100, 100][usize::from(below(6))], below(4) > 0);
+            match below(8) {
+                0 => new.cluster_id = "other".into(),
+                1 => new.prefix = b"cams/".into(),
+                _ => {}
+            }
+            let mut seen = new.clone();
+            match bug {
+                Some(Bug::ProtectionForgotten) => policy.protected.clear(),
+                Some(Bug::IncompleteCounts) => seen.is_complete = true,
+                Some(Bug::OtherClusterCounts) => seen.cluster_id = "own".into(),
+                Some(Bug::KeepForgotten) => policy.keep = Some(KEEP_DEFAULT.min(keep as u32)),
+                None => {}
+            }
+            let is_disk_full = below(4) == 0;
+            if !is_disk_full {
+                history.push(new);
+                backups.push(seen.clone());
+            }
+            prune(&mut policy, &mut backups, is_disk_full.then_some(&seen));
+            for (at, old) in history.iter().enumerate() {
+                let same = history[at + 1..]
+                    .iter()
+                    .filter(|new| new.cluster_id == "own" && new.prefix == old.prefix);
+                let newer: Vec<_> = same.filter(|new| new.is_complete || !old.is_complete).collect();
+                // A full disk may cost one backup early.
+                let must_stay = old.cluster_id != "own"
+                    || newer.len() < (keep - 1).max(1)
+                    || 2 * newer[0].keys < old.keys;
+                let is_due =
+                    old.is_complete && !must_stay && newer.len() >= keep && !policy.protects(&old.name);
+                match numbers(&backups).contains(&old.name.number) {
+                    false if must_stay => return Err(format!("{old:?} is lost")),
+                    true if is_due => return Err(format!("{old:?} stays")),
                     _ => {}
                 }
-                let is_disk_full = below(4) == 0;
-                if !is_disk_full {
-                    history.push(new.clone());
-                    backups.push(new.clone());
-                }
-                prune(&mut policy, &mut backups, is_disk_full.then_some(&new));
-                for (at, old) in history.iter().enumerate() {
-                    let same = history[at + 1..]
-                        .iter()
-                        .filter(|new| new.cluster_id == "own" && new.prefix == old.prefix);
-                    let newer: Vec<_> = same.filter(|new| new.is_complete || !old.is_complete).collect();
-                    let must_stay = old.cluster_id != "own"
-                        || newer.len() < (keep - 1).max(1)
-                        || 2 * newer[0].keys < old.keys;
-                    let stays = numbers(&backups).contains(&old.name.number);
-                    assert!(stays || !must_stay, "seed {seed}: {old:?} is lost");
-                    let is_due = old.is_complete && !must_stay && newer.len() >= keep;
-                    assert!(!(stays && is_due) || policy.protects(&old.name), "seed {seed}: {old:?} stays");
-                }
             }
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn only_displaced_backups_go() {
+        (0..300).for_each(|seed| assert_eq!(nights(seed, None), Ok(()), "seed {seed}"));
+    }
+
+    #[test]
+    fn planted_bugs_are_found() {
+        for bug in
+            [Bug::ProtectionForgotten, Bug::IncompleteCounts, Bug::OtherClusterCounts, Bug::KeepForgotten]
+        {
+            let loses = |seed| nights(seed, Some(bug)).is_err_and(|why| why.ends_with("is lost"));
+            assert!((0..300).any(loses), "{bug:?}");
         }
     }
 }
