@@ -6,7 +6,7 @@ use proto::v1::{self as wire, Reason, raft_server};
 use raft::{NodeId, Term};
 use replica::{
     BlobAcks, Command, Operation,
-    state::{self, BlobRef, BucketChange},
+    state::{self, BlobRef, BucketChange, LockChange},
 };
 use storage::BlobHash;
 use tokio::{
@@ -396,6 +396,7 @@ impl RaftService {
 fn level_asked_for(operation: &Operation) -> Option<u32> {
     use Operation::{Access, Backup, Bucket, Copy, Delete, Store, Transact, Upload};
     match operation {
+        Operation::Lock(LockChange::RaiseFence { .. }) => Some(5),
         Transact(_) | Backup(_) => Some(3),
         Bucket(BucketChange::SetRules { .. }) => Some(2),
         Bucket(BucketChange::ListOlder { .. } | BucketChange::Retire { .. }) => None,
