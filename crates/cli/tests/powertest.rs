@@ -5,25 +5,31 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use crate::common::fake::{Fake, Order};
-use crate::common::{User, expect};
+use crate::common::{User, expect, until};
 
-fn run(user: &User, node: &Fake, time: &str) -> String {
-    expect(
-        user.run(&[
-            "powertest",
-            "run",
-            "--ledger",
-            "ledger",
-            "--for",
-            time,
-            "--rate",
-            "400",
-            "--addr",
-            &node.addr,
-        ]),
-        0,
-    )
-    .1
+/// How many keys with small values the test writes.
+const VALUES: usize = 64;
+
+/// Runs the test until it has written an image, and so many small values twice. Returns stderr.
+fn run(user: &User, node: &Fake, values: usize, code: i32) -> String {
+    let revisions = |part: &str| -> Vec<u64> {
+        let data = node.state.data.lock().unwrap();
+        let named = data.iter().filter(|(key, _)| String::from_utf8_lossy(key).contains(part));
+        named.map(|(_, (meta, _))| meta.modify_revision).collect()
+    };
+    let newest = || revisions("").into_iter().max().unwrap_or(0);
+    let written = |part, after| revisions(part).into_iter().filter(|revision| *revision > after).count();
+    let start = newest();
+    let args = ["powertest", "run", "--ledger", "ledger", "--rate", "400", "--addr", &node.addr];
+    let running = user.spawn(&mut user.command(&args));
+    until("all values are written", || written("value-", start) >= values && written("image-", start) > 0);
+    // A write is in the ledger before the next one of its key begins.
+    let first_round = newest();
+    until("they are written again", || {
+        written("value-", first_round) >= values && written("image-", first_round) > 0
+    });
+    expect(user.shell(&node.addr, &format!("kill {}", running.id())), 0);
+    expect(running.wait_with_output().unwrap(), code).1
 }
 
 fn verify(user: &User, node: &Fake, more: &[&str]) -> Output {
@@ -37,14 +43,14 @@ fn keys(node: &Fake) -> Vec<Vec<u8>> {
 #[test]
 fn nothing_is_lost_until_something_is_and_then_it_is_named() {
     let (user, node) = (User::new("powertest"), Fake::start());
-    let told = run(&user, &node, "1s");
+    let told = run(&user, &node, VALUES, 0);
     assert!(told.contains("rusty-kv powertest verify ledger"), "{told}");
     let (_, told) = expect(verify(&user, &node, &[]), 0);
     assert!(told.contains("acknowledged writes, none lost"), "{told}");
     let keys = keys(&node);
     let older = node.value(&keys[9]).unwrap();
 
-    run(&user, &node, "1s");
+    run(&user, &node, VALUES, 0);
     expect(verify(&user, &node, &[]), 0);
 
     node.state.data.lock().unwrap().remove(&keys[0]);
@@ -70,12 +76,10 @@ fn nothing_is_lost_until_something_is_and_then_it_is_named() {
 #[test]
 fn a_writer_notices_a_loss_and_leaves_it_for_whoever_verifies() {
     let (user, node) = (User::new("powertest-notices"), Fake::start());
-    run(&user, &node, "1s");
+    run(&user, &node, VALUES, 0);
     let key = keys(&node).remove(30);
     node.state.data.lock().unwrap().remove(&key);
-    let args =
-        ["powertest", "run", "--ledger", "ledger", "--for", "1s", "--rate", "400", "--addr", &node.addr];
-    let (_, told) = expect(user.run(&args), 6);
+    let told = run(&user, &node, VALUES - 1, 6);
     assert!(told.contains(str::from_utf8(&key).unwrap()) && node.value(&key).is_none(), "{told}");
     expect(verify(&user, &node, &[]), 6);
 }
@@ -83,21 +87,26 @@ fn a_writer_notices_a_loss_and_leaves_it_for_whoever_verifies() {
 #[test]
 fn a_write_whose_outcome_nobody_told_is_no_loss_whether_or_not_it_took_effect() {
     let (user, node) = (User::new("powertest-unknown"), Fake::start());
-    let mut command = user.command(&[
+    let args = [
         "powertest",
         "run",
         "--ledger",
         "ledger",
-        "--for",
-        "4s",
         "--timeout",
         "300ms",
         "--rate",
         "400",
         "--addr",
         &node.addr,
-    ]);
-    let running = user.spawn(&mut command);
+    ];
+    let mut running = user.spawn(&mut user.command(&args));
+    // On a busy machine, the short timeout may already end the start.
+    until("it writes", || {
+        if running.try_wait().unwrap().is_some() {
+            running = user.spawn(&mut user.command(&args));
+        }
+        keys(&node).len() >= VALUES
+    });
     for _ in 0..30 {
         std::thread::sleep(Duration::from_millis(100));
         node.order([
@@ -109,6 +118,7 @@ fn a_write_whose_outcome_nobody_told_is_no_loss_whether_or_not_it_took_effect() 
             Order::LoseAnswer,
         ]);
     }
+    expect(user.shell(&node.addr, &format!("kill {}", running.id())), 0);
     expect(running.wait_with_output().unwrap(), 0);
     expect(verify(&user, &node, &[]), 0);
 }
@@ -139,7 +149,7 @@ fn a_test_ends_well_when_it_is_told_to_and_its_keys_go_when_it_is_over() {
 fn silence_and_other_clusters_say_nothing_about_losses() {
     let (user, mut node, other) = (User::new("powertest-silence"), Fake::start(), Fake::start());
     other.state.identity.lock().unwrap().cluster_id = vec![0xcd; 16].into();
-    run(&user, &node, "500ms");
+    run(&user, &node, VALUES, 0);
     let (_, told) = expect(verify(&user, &other, &[]), 5);
     assert!(told.contains("belongs to cluster"), "{told}");
     let args = ["powertest", "run", "--ledger", "ledger", "--addr", &other.addr];

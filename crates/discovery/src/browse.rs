@@ -301,13 +301,15 @@ mod tests {
         for _ in 0..3 {
             let now = Instant::now();
             browser.ask_again_at = now;
-            let repeated =
-                timeout(Duration::from_millis(500), next_about(&mut browser, record.node_id)).await;
-            assert!(repeated.is_err(), "{repeated:?}");
-            assert!(
-                browser.ask_again_at > now && browser.successor.is_none(),
-                "it asked and reads the new answers"
-            );
+            loop {
+                let repeated =
+                    timeout(Duration::from_millis(500), next_about(&mut browser, record.node_id)).await;
+                assert!(repeated.is_err(), "{repeated:?}");
+                if browser.ask_again_at > now && browser.successor.is_none() {
+                    break;
+                }
+                assert!(now.elapsed() < PATIENCE, "it does not ask, or does not read the new answers");
+            }
         }
         other.shutdown().await;
         let gone =

@@ -106,7 +106,7 @@ async fn nodes_come_change_and_leave() {
     a.sees_nothing(&ours, Duration::from_secs(3)).await;
 
     // One node leaves and comes back.
-    timeout(Duration::from_secs(5), c.discovery.shutdown()).await.expect("a goodbye is bounded");
+    timeout(PATIENCE, c.discovery.shutdown()).await.expect("a goodbye is bounded");
     a.sees(&ours, vec![Event::Gone(ours[2])]).await;
     let c = Node::start("kitchen", ours[2], 3);
     a.sees(&ours, vec![c.sighting(3)]).await;

@@ -7,7 +7,7 @@ use std::{
     os::{fd::AsRawFd as _, unix::process::ExitStatusExt as _},
     process::{Command, ExitStatus, Stdio},
     thread::sleep,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use thumbnails::encode;
@@ -46,17 +46,16 @@ fn photo() -> Vec<u8> {
 fn a_photo_takes_little_memory_and_the_process_has_given_up_what_it_does_not_need() {
     let photo = photo();
     assert!(photo.len() > 2_000_000, "a photo of {} bytes has no details", photo.len());
-    // As nobody reads this pipe, and it is full, the process waits there with its thumbnail.
+    // As nobody reads this pipe, and only one page of it is free, the process waits there with its thumbnail.
     let (mut output, mut input) = pipe().unwrap();
-    const PIPE_BYTES: usize = 65_536;
-    input.write_all(&[0; PIPE_BYTES]).unwrap();
+    let filled = 65_536 - 4_096;
+    input.write_all(&vec![0; filled]).unwrap();
     // Open here, as a node has files and sockets open.
     let (file, socket) =
         (fs::File::open("/proc/self/status").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
     let own_files = [file.as_raw_fd(), socket.as_raw_fd()]
         .map(|number| fs::read_link(format!("/proc/self/fd/{number}")).unwrap());
     let mut process = decoder().stdout(input).spawn().unwrap();
-    let begun = Instant::now();
     process.stdin.take().unwrap().write_all(&photo).unwrap();
     let about = format!("/proc/{}", process.id());
     let read = |name: &str| fs::read_to_string(format!("{about}/{name}")).unwrap();
@@ -65,13 +64,10 @@ fn a_photo_takes_little_memory_and_the_process_has_given_up_what_it_does_not_nee
             text.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("{name} in {text}"));
         line[name.len()..].split_whitespace().next().unwrap().to_owned()
     };
-    // The times that it has worked, in user and system mode, stand still once it waits.
-    let worked = || read("stat").rsplit(") ").next().unwrap().split(' ').skip(11).take(2).collect::<String>();
-    let mut before = String::new();
-    while before != worked() || before == "00" {
-        before = worked();
-        assert!(begun.elapsed() < Duration::from_secs(60), "the photo is not decoded: {}", read("status"));
-        sleep(Duration::from_millis(300));
+    // It has the lowest priority, so a busy machine may take long. Its own limit of CPU time ends this loop.
+    while rustix::io::ioctl_fionread(&output).unwrap() == filled as u64 {
+        assert_eq!(process.try_wait().unwrap(), None, "the photo is not decoded");
+        sleep(Duration::from_millis(20));
     }
 
     let peak: u64 = field(&read("status"), "VmHWM:").parse().unwrap();
@@ -93,7 +89,7 @@ fn a_photo_takes_little_memory_and_the_process_has_given_up_what_it_does_not_nee
     let mut thumbnail = Vec::new();
     output.read_to_end(&mut thumbnail).unwrap();
     assert!(process.wait().unwrap().success());
-    let thumbnail = &thumbnail[PIPE_BYTES..];
+    let thumbnail = &thumbnail[filled..];
     assert!(thumbnail.starts_with(&[0xFF, 0xD8]) && thumbnail.len() < 100_000, "{} bytes", thumbnail.len());
 }
 

@@ -246,9 +246,6 @@ fn unit() -> Vec<Step> {
     ]
 }
 
-/// Time limit for the simulator. Compiling it takes additional time.
-const SIMULATION_MINUTES: &str = "8";
-
 /// The command that runs the simulator. The simulator does not need RocksDB, so this selection of packages is
 /// the only one that does not build it.
 pub fn simulator(args: &[&str]) -> Command {
@@ -260,7 +257,7 @@ pub fn simulator(args: &[&str]) -> Command {
 
 fn simulation() -> Vec<Step> {
     let build = cargo(&["build", "--release", "--package", "sim", "--features", "planted"]);
-    let run = simulator(&["stage", "--minutes", SIMULATION_MINUTES]);
+    let run = simulator(&["stage"]);
     vec![
         Step { name: "build", command: build, kind: Kind::Preparation },
         Step { name: "simulate", command: run, kind: Kind::Tests },

@@ -23,7 +23,7 @@ const USAGE: &str = "usage: sim run [--seed FIRST] [--seeds N]          run seed
        sim cards --seed FIRST [--seeds N]         play stories of slow cards
        sim replay SEED [--faults BITS] [--events N] [--bug NAME]
        sim mutants [--seeds N] [--bug NAME]       plant each bug, see it found    (feature `planted`)
-       sim stage [--minutes N]                    all that the stage demands      (feature `planted`)";
+       sim stage                                  all that the stage demands      (feature `planted`)";
 
 const SOAK_FIRST_SEED: u64 = 1_000_000;
 const EXIT_USAGE: u8 = 2;
@@ -76,10 +76,10 @@ fn command(words: &[String]) -> Result<bool, String> {
         "replay" => replay(words, number("--faults", u64::MAX)?, number("--events", 0)?),
         #[cfg(feature = "planted")]
         "mutants" => {
-            Ok(stage::mutants(number("--seeds", stage::MUTANT_SEEDS)?, option(words, "--bug"), None).1 == 0)
+            Ok(stage::mutants(number("--seeds", stage::MUTANT_SEEDS)?, option(words, "--bug")).1 == 0)
         }
         #[cfg(feature = "planted")]
-        "stage" => Ok(stage::run(Duration::from_secs(60 * number("--minutes", stage::MINUTES)?))),
+        "stage" => Ok(stage::run()),
         #[cfg(not(feature = "planted"))]
         "mutants" | "stage" => Err("this build plants no bugs: --features planted".into()),
         _ => Err(format!("unknown command '{verb}'")),

@@ -1,12 +1,11 @@
 //! The requirements of the test stage: runs are deterministic, each planted bug is found, enough seeds and
 //! events pass without a failure, and every class of faults takes effect.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use raft::planted::{Bug, plant as plant_here};
 use sim::{mutants, run::Plan, runner, summary::Summary};
 
-pub const MINUTES: u64 = 8;
 pub const MUTANT_SEEDS: u64 = 500;
 const SEEDS_MIN: u64 = 5_000;
 const EVENTS_MIN: u64 = 30_000_000;
@@ -21,7 +20,7 @@ pub fn plant(name: Option<&str>) -> Result<(), String> {
 }
 
 /// Returns the number of planted bugs that were found, and of those that were not.
-pub fn mutants(seeds: u64, only: Option<&str>, until: Option<Instant>) -> (u64, u64) {
+pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
     runner::catch_panics();
     let (mut found, mut missed) = (0, 0);
     for mutant in
@@ -33,7 +32,7 @@ pub fn mutants(seeds: u64, only: Option<&str>, until: Option<Instant>) -> (u64, 
         runner::run_many(
             0..seeds,
             runner::threads(),
-            until,
+            None,
             Plan::of,
             || plant_here(Some(mutant.bug)),
             |seed, ended| {
@@ -73,21 +72,21 @@ pub fn mutants(seeds: u64, only: Option<&str>, until: Option<Instant>) -> (u64, 
 
 const CANARY_SEEDS: u64 = 50;
 
-pub fn run(allowed: Duration) -> bool {
+/// The work is fixed and not the time, so that a slow or busy machine gets the same result.
+pub fn run() -> bool {
     runner::catch_panics();
     let start = Instant::now();
-    let until = Some(start + allowed);
     println!("the same seed twice, {TWICE_SEEDS} times");
     let same = runs_twice();
     println!("planted bugs, each within {MUTANT_SEEDS} seeds");
-    let (found, missed) = mutants(MUTANT_SEEDS, None, until);
+    let (found, missed) = mutants(MUTANT_SEEDS, None);
     println!("{} s so far; the code as it is", start.elapsed().as_secs());
     let began = Instant::now();
     let mut summary = Summary::default();
     runner::run_many(
         0..u64::MAX,
         runner::threads(),
-        until,
+        None,
         Plan::of,
         || plant_here(None),
         |seed, ended| {

@@ -1,4 +1,5 @@
-//! Runs three engines on stores where *every* call takes half a second. Heartbeats must not be delayed.
+//! Runs three engines on stores where *every* call stalls until further heartbeats have arrived. An engine that
+//! waited for a disk would never send them.
 
 use std::{
     collections::BTreeMap,
@@ -19,22 +20,39 @@ use storage::{
 
 use super::*;
 
-const STALL_MS: u64 = 500;
+/// Appends that each follower must receive while one call stalls.
+const HEARTBEATS: u64 = 4;
+/// Only a test that fails waits for so long.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Long enough for the calls that are made periodically.
 const WATCHED_S: u64 = 8;
-/// Shortest and longest election timeout. The shortest is less than a stall, so a heartbeat that waited for a
-/// disk could cost the leader its leadership.
-const ELECTION_TICKS: (u64, u64) = (40, 80);
+/// So long that a busy machine causes no election.
+const ELECTION_TICKS: (u64, u64) = (400, 600);
 
-/// A store whose calls each take [`STALL_MS`] longer once this is switched on.
+#[derive(Default)]
+struct Stall {
+    is_on: AtomicBool,
+    has_timed_out: AtomicBool,
+    /// How many appends each follower has received.
+    heard: Mutex<BTreeMap<NodeId, u64>>,
+}
+
 struct Stalling<S> {
     inner: S,
-    on: Arc<AtomicBool>,
+    stall: Arc<Stall>,
 }
 
 impl<S> Stalling<S> {
     fn wait(&self) -> &S {
-        if self.on.load(Ordering::Relaxed) {
-            thread::sleep(Duration::from_millis(STALL_MS));
+        let heard = || self.stall.heard.lock().unwrap().clone();
+        let (before, begun) = (heard(), Instant::now());
+        let is_ahead = |(id, count): &(NodeId, u64)| *count >= before.get(id).unwrap_or(&0) + HEARTBEATS;
+        while self.stall.is_on.load(Ordering::Relaxed) && heard().into_iter().filter(is_ahead).count() < 2 {
+            if begun.elapsed() > TIMEOUT {
+                self.stall.has_timed_out.store(true, Ordering::Relaxed);
+                self.stall.is_on.store(false, Ordering::Relaxed);
+            }
+            thread::sleep(Duration::from_millis(10));
         }
         &self.inner
     }
@@ -96,23 +114,10 @@ impl StateStore for Stalling<MemState> {
     }
 }
 
-/// For each follower, when it last received an append, and the longest time it waited for one.
-#[derive(Default)]
-struct Rhythm(BTreeMap<NodeId, (Option<Instant>, Duration)>);
-
-impl Rhythm {
-    fn heard(&mut self, follower: NodeId) {
-        let (last, longest) = self.0.entry(follower).or_default();
-        let gap = last.map_or(Duration::ZERO, |last| last.elapsed());
-        (*last, *longest) = (Some(Instant::now()), gap.max(*longest));
-    }
-}
-
 #[test]
 fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     let ids = [NodeId(1), NodeId(2), NodeId(3)];
-    let stall = Arc::new(AtomicBool::new(false));
-    let rhythm: Arc<Mutex<Rhythm>> = Arc::default();
+    let stall = Arc::new(Stall::default());
     let dir = std::env::temp_dir().join(format!("rusty-kv-stall-{}", std::process::id()));
     std::fs::create_dir_all(&dir).unwrap();
     let mut engines = BTreeMap::new();
@@ -123,14 +128,14 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
         engines.insert(id, Arc::new(engine(id, &ids, &dir, outbound, stall.clone())));
     }
     for mut new_peers in mail {
-        let (engines, rhythm) = (engines.clone(), rhythm.clone());
+        let (engines, stall) = (engines.clone(), stall.clone());
         thread::spawn(move || {
             while let Some((to, mut end)) = new_peers.blocking_recv() {
-                let (target, rhythm): (Arc<Engine>, _) = (engines[&to].clone(), rhythm.clone());
+                let (target, stall): (Arc<Engine>, _) = (engines[&to].clone(), stall.clone());
                 thread::spawn(move || {
                     while let Some(envelope) = end.blocking_recv() {
                         if matches!(envelope.message, Message::Append(_)) {
-                            rhythm.lock().unwrap().heard(envelope.to);
+                            *stall.heard.lock().unwrap().entry(envelope.to).or_default() += 1;
                         }
                         target.inbox().deliver([envelope]);
                     }
@@ -140,12 +145,11 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     }
     let leader = wait_for_leader(&engines);
     let term = engines[&leader].status().term;
-    stall.store(true, Ordering::Relaxed);
-    *rhythm.lock().unwrap() = Rhythm::default();
+    stall.is_on.store(true, Ordering::Relaxed);
 
     let until = Instant::now() + Duration::from_secs(WATCHED_S);
     let mut written = 0;
-    while Instant::now() < until {
+    while Instant::now() < until || written < 3 {
         let answer = engines[&leader]
             .request(|reply| Request::Write { command: put(written), acks: None, reply })
             .unwrap();
@@ -153,13 +157,9 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
         written += 1;
     }
 
-    assert!(written >= 3, "writes go on, slowly: {written}");
+    assert!(!stall.has_timed_out.load(Ordering::Relaxed), "heartbeats waited for a disk");
     assert!(engines.values().all(|engine| engine.status().term == term), "nobody campaigned");
-    for (follower, (_, longest)) in &rhythm.lock().unwrap().0 {
-        assert!(*longest < Duration::from_millis(STALL_MS), "{follower} heard nothing for {longest:?}");
-    }
-    assert_eq!(rhythm.lock().unwrap().0.len(), 2, "both followers were heard");
-    stall.store(false, Ordering::Relaxed);
+    stall.is_on.store(false, Ordering::Relaxed);
     engines.values().for_each(|engine| engine.stop());
     std::fs::remove_dir_all(dir).unwrap();
 }
@@ -169,7 +169,7 @@ fn engine(
     ids: &[NodeId],
     dir: &std::path::Path,
     outbound: Outbound,
-    stall: Arc<AtomicBool>,
+    stall: Arc<Stall>,
 ) -> Engine {
     let started = Started { cluster_id: [1; 16], membership: Membership::of_voters(ids.iter().copied()) };
     let formation = Formation {
@@ -178,8 +178,8 @@ fn engine(
         promised: Some(ids.to_vec()),
         started: Some(started),
     };
-    let log = Stalling { inner: MemLog::create(&formation), on: stall.clone() };
-    let state = Stalling { inner: MemState::new(), on: stall };
+    let log = Stalling { inner: MemLog::create(&formation), stall: stall.clone() };
+    let state = Stalling { inner: MemState::new(), stall };
     let image = log.load(1 << 20).unwrap();
     let (election_min_ticks, election_max_ticks) = ELECTION_TICKS;
     let config = Config { election_min_ticks, election_max_ticks, ..Config::with_defaults(id, id.0, id.0) };
@@ -213,7 +213,7 @@ fn engine(
 }
 
 fn wait_for_leader(engines: &BTreeMap<NodeId, Arc<Engine>>) -> NodeId {
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {
         if let Some((id, _)) =
             engines.iter().find(|(_, engine)| engine.status().settled_leader && !engine.status().refusing)

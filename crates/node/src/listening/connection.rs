@@ -256,7 +256,7 @@ mod tests {
     async fn connected(proven: Proven) -> (UnixStream, Connection) {
         let (mut far, near) = UnixStream::pair().unwrap();
         let mut connection = Connection::within(
-            SHORT,
+            Patience { preface: Duration::from_secs(60), ..SHORT },
             Wire::Local(near),
             Caller { remote: None::<SocketAddr>, proven },
             Vec::new(),
@@ -270,18 +270,13 @@ mod tests {
         Proven::Client { id: 1, grant: Grant { role: Role::Read, prefix: Vec::new() } }
     }
 
-    /// Reads until the connection ends, while the caller sends a byte now and then. Returns how and when it
-    /// ended.
-    async fn end(
-        far: &mut UnixStream,
-        connection: &mut Connection,
-    ) -> (Result<usize, io::ErrorKind>, Duration) {
-        let begun = Instant::now();
+    /// Reads until the connection ends, while the caller sends a byte now and then. Returns how it ended.
+    async fn end(far: &mut UnixStream, connection: &mut Connection) -> Result<usize, io::ErrorKind> {
         loop {
             let read = timeout(Duration::from_millis(10), connection.read(&mut [0; 8])).await;
             match read {
                 Ok(Ok(1..)) => {}
-                Ok(ended) => return (ended.map_err(|error| error.kind()), begun.elapsed()),
+                Ok(ended) => return ended.map_err(|error| error.kind()),
                 Err(_) => far.write_all(b"x").await.unwrap(),
             }
         }
@@ -309,7 +304,7 @@ mod tests {
         let begun = Instant::now();
         let (mut far, mut connection) = connected(Proven::Stranger { exporter: [0; 32] }).await;
         let _busy = connection.activity.begin(1).unwrap();
-        let (ended, _) = end(&mut far, &mut connection).await;
+        let ended = end(&mut far, &mut connection).await;
         assert_eq!(ended, Err(io::ErrorKind::TimedOut));
         assert!(begun.elapsed() >= SHORT.life);
         assert_eq!(
@@ -325,9 +320,11 @@ mod tests {
         let stream = connection.activity.begin(1).unwrap();
         let still = timeout(SHORT.idle * 3, end(&mut far, &mut connection)).await;
         assert!(still.is_err(), "something is under way");
+        let idle_since = Instant::now();
         drop(stream);
         // Every connection carries pings, so bytes alone do not keep it open.
-        let (ended, after) = end(&mut far, &mut connection).await;
+        let ended = end(&mut far, &mut connection).await;
+        let after = idle_since.elapsed();
         assert_eq!(ended, Ok(0), "an end, no error");
         assert!(after >= SHORT.idle - Duration::from_millis(50), "{after:?}");
         assert_eq!(connection.read(&mut [0; 8]).await.unwrap_or(0), 0, "and it stays one");

@@ -276,15 +276,17 @@ mod tests {
             sent.send(Ok(vec![0; bytes].into())).await.unwrap();
             let begun = Instant::now();
             assert!(inflow.next().await.unwrap().is_ok());
-            // A sender that passed is checked again at the end of the next stretch.
-            let ended = inflow.next().await.unwrap().unwrap_err();
-            assert_eq!(reason(&ended), Reason::TooSlow as i32);
+            // The first poll begins the wait, so the stretch is over before the timeout below, however late both are.
+            let mut cx = Context::from_waker(std::task::Waker::noop());
+            assert!(Pin::new(&mut inflow).poll_next(&mut cx).is_pending());
+            let ended = match passes {
+                // It is checked again at the end of the next stretch.
+                true => inflow.next().await,
+                false => timeout(rate.stretch, inflow.next()).await.expect("one stretch is enough"),
+            };
+            assert_eq!(reason(&ended.unwrap().unwrap_err()), Reason::TooSlow as i32);
             let stretches = if passes { 2 } else { 1 };
-            assert!(
-                begun.elapsed() >= rate.stretch * stretches && (passes || begun.elapsed() < rate.stretch * 2),
-                "{:?}",
-                begun.elapsed()
-            );
+            assert!(begun.elapsed() >= rate.stretch * stretches, "{:?}", begun.elapsed());
         }
     }
 

@@ -242,11 +242,11 @@ mod tests {
         let mut watch = client.watch(HealthCheckRequest::default()).await.unwrap().into_inner();
         assert!(watch.message().await.unwrap().is_some());
         let begun = Instant::now();
-        while begun.elapsed() < age * 6 {
+        while begun.elapsed() < age * 6 || made.available_permits() < 3 {
+            assert!(begun.elapsed() < Duration::from_secs(60), "{} connections", made.available_permits());
             is_served(&mut client).await;
             sleep(Duration::from_millis(5)).await;
         }
-        assert!(made.available_permits() >= 3, "{} connections", made.available_permits());
         let quiet = tokio::time::timeout(age, watch.message()).await;
         assert!(quiet.is_err(), "the stream under way was cut: {quiet:?}");
     }

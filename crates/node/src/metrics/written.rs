@@ -2,14 +2,18 @@
 //! count is in whole pages, which are what wears out a card, and includes everything that a database
 //! writes to compact its tables.
 
-use std::fs;
+use std::{fs, path::Path};
 
 const THREADS: &str = "/proc/self/task";
 
 /// Bytes written by all threads whose names begin with `prefix`; `None` if the kernel does not count them.
 pub fn by_threads(prefix: &str) -> Option<u64> {
+    by_threads_in(Path::new(THREADS), prefix)
+}
+
+fn by_threads_in(threads: &Path, prefix: &str) -> Option<u64> {
     let mut sum = None;
-    for thread in fs::read_dir(THREADS).ok()?.flatten() {
+    for thread in fs::read_dir(threads).ok()?.flatten() {
         // A thread that has just ended cannot be read. It is none of those asked for, as these
         // live as long as the process.
         let read = |file| fs::read_to_string(thread.path().join(file)).unwrap_or_default();
@@ -24,26 +28,21 @@ pub fn by_threads(prefix: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::{io::Write as _, thread};
-
     use super::*;
 
     #[test]
     fn a_threads_writes_are_counted_by_its_name() {
-        let path = std::env::temp_dir().join(format!("rusty-kv-written-{}", std::process::id()));
-        let work = || {
-            let mut file = fs::File::create(&path).unwrap();
-            file.write_all(&[7; 100_000]).unwrap();
-            file.sync_data().unwrap();
-            (by_threads("scribe"), by_threads("nobody"))
-        };
-        let (written, nobody) = thread::scope(|scope| {
-            thread::Builder::new().name("scribe:1".into()).spawn_scoped(scope, work).unwrap().join()
-        })
-        .unwrap();
-        fs::remove_file(&path).unwrap();
-        assert_eq!(nobody, None);
-        // A file system in memory writes nothing.
-        assert!(written.is_none_or(|bytes| bytes == 0 || bytes >= 100_000), "{written:?}");
+        let dir = std::env::temp_dir().join(format!("rusty-kv-written-{}", std::process::id()));
+        let io = |bytes| format!("wchar: 7\ncancelled_write_bytes: 1\nwrite_bytes: {bytes}\n");
+        for (name, io) in
+            [("apply:1", io(4_096)), ("apply:2", io(8_192)), ("persist", io(512)), ("old", "".into())]
+        {
+            fs::create_dir_all(dir.join(name)).unwrap();
+            fs::write(dir.join(name).join("comm"), format!("{name}\n")).unwrap();
+            fs::write(dir.join(name).join("io"), io).unwrap();
+        }
+        let counts = ["apply", "persist", "old", "nobody"].map(|prefix| by_threads_in(&dir, prefix));
+        fs::remove_dir_all(&dir).unwrap();
+        assert_eq!(counts, [Some(12_288), Some(512), None, None]);
     }
 }

@@ -148,9 +148,16 @@ mod tests {
     async fn a_decoder_that_hangs_is_ended() {
         let mark = std::env::temp_dir().join(format!("rusty-kv-hanging-decoder-{}", std::process::id()));
         let script = format!("echo $$ > {}; exec sleep 1000", mark.display());
-        let hanging = make_within(Duration::from_millis(500), shell(&script), whole()).await;
-        assert_eq!(hanging, Err(Error::TooLarge.into()));
-        let process = std::fs::read_to_string(&mark).unwrap();
+        let mut limit = Duration::from_millis(500);
+        // On a busy machine it may be ended before it has written its id.
+        let process = loop {
+            assert_eq!(make_within(limit, shell(&script), whole()).await, Err(Error::TooLarge.into()));
+            match std::fs::read_to_string(&mark) {
+                Ok(process) if process.ends_with('\n') => break process,
+                _ => limit *= 2,
+            }
+            assert!(limit < Duration::from_secs(60), "it never starts");
+        };
         std::fs::remove_file(&mark).unwrap();
         let begun = Instant::now();
         while std::path::Path::new("/proc").join(process.trim()).exists() {

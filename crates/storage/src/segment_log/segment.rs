@@ -40,6 +40,9 @@ pub(super) struct Segment {
     allocated: AtomicU64,
     /// End of the blocks that hold data, even if only zeros or frames of an earlier segment.
     filled: AtomicU64,
+    /// The byte ranges that [`Segment::write`] has written.
+    #[cfg(test)]
+    pub writes: std::sync::Mutex<Vec<std::ops::Range<u64>>>,
 }
 
 /// How far a new segment was written.
@@ -108,7 +111,16 @@ pub(super) fn list(dir: &Path) -> Result<Vec<(u64, PathBuf)>, Error> {
 
 impl Segment {
     fn new(path: PathBuf, file: File, sequence: u64, salt: u64) -> Segment {
-        Segment { path, file, sequence, salt, allocated: AtomicU64::new(0), filled: AtomicU64::new(0) }
+        Segment {
+            path,
+            file,
+            sequence,
+            salt,
+            allocated: AtomicU64::new(0),
+            filled: AtomicU64::new(0),
+            #[cfg(test)]
+            writes: Default::default(),
+        }
     }
 
     /// Creates a segment from a head and, if given, the frame after it. It gets its name only once it is
@@ -201,6 +213,8 @@ impl Segment {
         // Ignore a failure: not every file system can allocate space in advance, and a full one may still
         // have space for these bytes. The write itself will tell.
         let _ = self.allocate(end);
+        #[cfg(test)]
+        self.writes.lock().unwrap().push(offset..end);
         self.file.write_all_at(bytes, offset).map_err(Error::io("cannot write", &self.path))?;
         self.filled.fetch_max(end, Ordering::Relaxed);
         self.sync()

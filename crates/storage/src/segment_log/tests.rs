@@ -485,22 +485,17 @@ fn a_large_frame_begins_in_a_block_of_its_own() {
     let log = SegmentLog::create(&dir, &formation()).unwrap();
     let frame_of = |first: Index| append((first..first + 4).map(large));
     log.persist(&[frame_of(1)]).unwrap();
-    let (begun, at) = (written_by_this_thread(), log.writer().offset);
     for frame in 1..100 {
+        let start = log.writer().offset;
+        log.writer().segment.writes.lock().unwrap().clear();
         log.persist(&[frame_of(4 * frame + 1)]).unwrap();
-        assert_eq!(log.writer().offset % BLOCK_BYTES, 0);
+        let writer = log.writer();
+        assert_eq!((start % BLOCK_BYTES, writer.offset % BLOCK_BYTES), (0, 0));
+        let own_blocks = start..writer.offset;
+        assert_eq!(*writer.segment.writes.lock().unwrap(), [own_blocks]);
     }
-    let (written, frames) = (written_by_this_thread() - begun, log.writer().offset - at);
-    assert!(written <= frames, "{written} bytes for frames of {frames}");
     drop(log);
     assert_eq!(image(&SegmentLog::open(&dir).unwrap()).last.index, 400);
-}
-
-/// What the kernel counts; nothing where files are in memory.
-fn written_by_this_thread() -> u64 {
-    let counts = fs::read_to_string("/proc/thread-self/io").unwrap();
-    let line = counts.lines().find_map(|line| line.strip_prefix("write_bytes: ")).unwrap();
-    line.parse().unwrap()
 }
 
 /// A cut writes a new segment's head, but does not rewrite the entries it keeps.

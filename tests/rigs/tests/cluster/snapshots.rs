@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rigs::{Cluster, Load, Noise, Plan, SmallDisk, Way, eventually, skip};
+use rustix::process::Signal;
 use tokio::task::JoinSet;
 
 const PLAN: Plan = Plan {
@@ -73,8 +74,19 @@ async fn a_follower_that_missed_a_cut_log_comes_back_by_a_snapshot_though_the_le
         assert!(start.elapsed() < Duration::from_secs(60), "it does not fetch what it cannot be sent");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
-    let giver = cluster.settled().await;
+    // Otherwise the transfer could end while the test looks for the leader.
+    cluster.nodes[absent].signal(Signal::STOP);
+    let leading = async || {
+        for node in cluster.followers(absent) {
+            if cluster.kv(node).status().await.is_ok_and(|status| status.role() == proto::v1::Role::Leader) {
+                return Some(node);
+            }
+        }
+        None
+    };
+    let giver = eventually(30, "a node leads", leading, Option::is_some).await.expect("just seen");
     cluster.nodes[giver].kill();
+    cluster.nodes[absent].signal(Signal::CONT);
     cluster.nodes[absent].logged("a snapshot could not be fetched yet", 30).await;
     cluster.nodes[absent].logged("a snapshot is in force", 60).await;
     println!(

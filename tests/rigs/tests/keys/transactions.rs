@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bytes::Bytes;
 use client::watch::{Watched, What};
 use client::{Check, Client, Kind, Transacted, Transaction, Value};
-use rigs::{Cluster, Way, client, token_in, within};
+use rigs::{Cluster, Way, client, eventually, token_in, within};
 
 use super::{LIMIT_S, TIMEOUT, learnt, restart_leaders};
 
@@ -123,6 +123,11 @@ async fn money_that_moves_between_accounts_is_never_lost_nor_doubled_though_lead
         auditors.push(tokio::spawn(auditor(client, revision)));
     }
     restart_leaders(&mut cluster).await;
+    let counts = async || [&tally.paid, &tally.refused].map(|count| count.load(Ordering::Relaxed));
+    eventually(LIMIT_S, "enough happens to show something", counts, |[paid, refused]| {
+        *paid > 100 && *refused > 0
+    })
+    .await;
     stop.store(true, Ordering::Relaxed);
     for clerk in clerks {
         within(LIMIT_S, "the clerks end", clerk).await.unwrap();
@@ -138,7 +143,6 @@ async fn money_that_moves_between_accounts_is_never_lost_nor_doubled_though_lead
     assert!(revisions.iter().all(|seen| *seen == revisions[0]), "the nodes tell different histories");
     let done = paid as usize..=(paid + unknown) as usize;
     assert!(done.contains(&revisions[0]), "a transfer was lost or doubled");
-    assert!(paid > 100 && refused > 0, "too little happened to show anything");
     let mut left = 0;
     for number in 0..ACCOUNTS {
         left += balance(&client, &account(number)).await.0;

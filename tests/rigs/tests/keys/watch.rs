@@ -118,6 +118,8 @@ async fn each_watcher_sees_every_change_once_and_in_order_though_the_leader_is_k
         writers.push(tokio::spawn(write(cluster.client(TIMEOUT).await, number, told.clone(), stop.clone())));
     }
     restart_leaders(&mut cluster).await;
+    let puts = async || told.lock().unwrap().puts.len();
+    eventually(LIMIT_S, "enough is written to show something", puts, |puts| *puts > 100).await;
     stop.store(true, Ordering::Relaxed);
     for writer in writers {
         within(LIMIT_S, "the writers end", writer).await.unwrap();
@@ -149,7 +151,6 @@ async fn each_watcher_sees_every_change_once_and_in_order_though_the_leader_is_k
         told.unknown
     );
     assert!(puts.len() <= told.puts.len() + told.unknown + 1 && deletes >= told.deletes);
-    assert!(told.puts.len() > 100, "too few writes to show anything");
     cluster.assert_no_panics();
 }
 
