@@ -4,6 +4,8 @@
     python3 lock.py HOST:PORT,HOST:PORT,... NAME COMMAND...
 
 The nodes describe their services themselves, so this needs no generated code.
+Unlike `rusty-kv lock`, this guards only the command itself, not what it starts: a
+script should end with `exec`.
 """
 
 from __future__ import annotations

@@ -46,6 +46,13 @@ use this_board::socket;
 
 /// Runs the command line `argv` (with the program's name first) and returns the exit code.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
+    let argv: Vec<OsString> = argv.into_iter().collect();
+    if let [_, flag, name] = &argv[..]
+        && flag == lock::watchdog::FLAG
+    {
+        lock::watchdog::main(name);
+        return 0;
+    }
     env_logger::Builder::new().filter_level(log::LevelFilter::Off).parse_default_env().init();
     let args = match args::parse(argv) {
         Ok(args) => args,

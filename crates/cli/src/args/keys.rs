@@ -11,6 +11,9 @@ const LEASE_MAX: Duration = Duration::from_secs(3_600);
 const LOCK_HELP: &str = "\
 Waits for the lock as long as it takes; with --timeout, `lock` gives up after that time.
 
+The lock is held until the command and what it has started have ended. `lock` waits for background processes, but
+not for daemons; `elect` ends both.
+
 RUSTY_KV_FENCE in the environment of the command is a number that grows each time that the lock is taken.
 
 Exit codes: that of the command, or

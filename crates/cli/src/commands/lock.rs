@@ -1,11 +1,13 @@
 //! `lock` and `elect`: a command that runs on one machine at a time.
 //!
 //! The command runs while this program holds the lock. If the lock cannot be renewed, the command is ended
-//! before the lease is, so that it has ended when another machine begins.
+//! before the lease is, so that it has ended when another machine begins. The lock is given back
+//! only when what the command has started has ended, too.
 
 mod program;
 mod signals;
 mod tree;
+pub mod watchdog;
 
 use std::{ffi::OsString, time::Duration};
 
@@ -13,7 +15,7 @@ use rustix::{
     process::{Signal, getpid},
     system::uname,
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::{
     program::Program,
@@ -49,6 +51,18 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const AGAIN_MIN: Duration = Duration::from_secs(1);
 const AGAIN_MAX: Duration = Duration::from_secs(60);
 
+/// How often the processes that a command has left are looked up. One that becomes a daemon sends no signal.
+const LEFTOVER_POLL: Duration = Duration::from_millis(500);
+
+/// What becomes of the processes that a command leaves behind when it ends by itself.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Leftovers {
+    /// They are part of the job, except for daemons.
+    Await,
+    /// They are the remains of a service, and must not keep it from starting elsewhere.
+    End,
+}
+
 /// How the command ended.
 enum End {
     /// By itself, or after one of the signals that tell a program to end.
@@ -81,7 +95,7 @@ pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<
             return Ok(NEVER_RAN);
         }
     };
-    Ok(match run(&args, lock, &mut signals, console).await {
+    Ok(match run(&args, lock, Leftovers::Await, &mut signals, console).await {
         End::Ended { code, .. } => Exit::Passed(code),
         End::Lost { .. } => LOST,
         End::NeverRan => NEVER_RAN,
@@ -104,7 +118,7 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
             }
         };
         let begun = Instant::now();
-        match run(&args, lock, &mut signals, console).await {
+        match run(&args, lock, Leftovers::End, &mut signals, console).await {
             // What ends by the signal that it was sent has done as it was told.
             End::Ended { code, told: Some(signal) } if i32::from(code) == 128 + signal.as_raw() => {
                 return Ok(Exit::Done);
@@ -202,43 +216,107 @@ fn held(name: &str, holder: Option<LockHolder>) -> String {
 }
 
 /// Runs the command while the lock is held, and gives the lock back.
-async fn run(args: &Lock, lock: client::Lock, signals: &mut Signals, console: &Console) -> End {
+async fn run(
+    args: &Lock,
+    lock: client::Lock,
+    leftovers: Leftovers,
+    signals: &mut Signals,
+    console: &Console,
+) -> End {
     let (name, mut told) = (clean(&args.name), None);
     let end = match Program::start(&args.command, lock.fence()) {
         Err(error) => {
             console.fail(&Error::file(format!("cannot run {}", shown(&args.command)), error));
             End::NeverRan
         }
-        Ok(mut program) => loop {
-            tokio::select! {
-                event = signals.next() => match event {
-                    Event::ChildEnded => if let Some(code) = program.ended() {
-                        break End::Ended { code, told };
-                    },
-                    Event::Told(signal) => {
-                        told = told.or(Some(signal).filter(|signal| signals::means_end(*signal)));
-                        program.pass_on(signal);
-                    }
-                },
-                () = lock.endangered() => {
-                    console.warn(&format!(
-                        "rusty-kv: the cluster does not confirm any more that this machine holds {name}, so {} \
-                         is ended",
-                        shown(&args.command)
-                    ));
-                    if !program.end(lock.over()).await {
-                        console.warn("rusty-kv: a part of the command cannot be ended, and may run beside others");
-                    }
-                    return End::Lost { told: told.is_some() };
+        Ok(mut program) => {
+            let job = async {
+                let code = command_end(&mut program, signals, &mut told).await;
+                leftovers_end(args, &mut program, leftovers, signals, &mut told, console)
+                    .await
+                    .unwrap_or(code)
+            };
+            let code = tokio::select! {
+                code = job => Some(code),
+                () = lock.endangered() => None,
+            };
+            let Some(code) = code else {
+                console.warn(&format!(
+                    "rusty-kv: the cluster does not confirm any more that this machine holds {name}, so {} is \
+                     ended",
+                    shown(&args.command)
+                ));
+                if !program.end(lock.over()).await {
+                    console
+                        .warn("rusty-kv: a part of the command cannot be ended, and may run beside others");
                 }
-            }
-        },
+                return End::Lost { told: told.is_some() };
+            };
+            program.release();
+            End::Ended { code, told }
+        }
     };
     if let Err(error) = lock.free().await {
         let lease = args.ttl.unwrap_or(LEASE_DEFAULT).as_secs();
         console.warn(&format!("rusty-kv: {name} stays locked for up to {lease} s: {}", error.message));
     }
     end
+}
+
+/// Waits for the command itself, and returns its exit code. Signals go to it alone, because it may want to stop
+/// its children in an order of its own.
+async fn command_end(program: &mut Program, signals: &mut Signals, told: &mut Option<Signal>) -> u8 {
+    loop {
+        match signals.next().await {
+            Event::ChildEnded => {
+                if let Some(code) = program.ended() {
+                    return code;
+                }
+            }
+            Event::Told(signal) => {
+                *told = told.or(Some(signal).filter(|signal| signals::means_end(*signal)));
+                program.pass_on(signal);
+            }
+        }
+    }
+}
+
+/// Waits for what the command has left. Returns another exit code if a signal cuts short a job that the command
+/// left running.
+async fn leftovers_end(
+    args: &Lock,
+    program: &mut Program,
+    leftovers: Leftovers,
+    signals: &mut Signals,
+    told: &mut Option<Signal>,
+    console: &Console,
+) -> Option<u8> {
+    let (begun, mut code, mut is_reported) = (Instant::now(), None, false);
+    // Always SIGTERM: a shell's background jobs ignore SIGINT and SIGQUIT.
+    if told.is_some() || leftovers == Leftovers::End {
+        program.terminate();
+    }
+    while let Some(pid) = program.leftover(told.is_some() || leftovers == Leftovers::End) {
+        if begun.elapsed() >= LEFTOVER_POLL && !std::mem::replace(&mut is_reported, true) {
+            console.message(&format!(
+                "rusty-kv: {} has ended; {} stays locked while what it started still runs (process {pid})",
+                shown(&args.command),
+                clean(&args.name)
+            ));
+        }
+        if leftovers == Leftovers::End && begun.elapsed() >= args.ttl.unwrap_or(LEASE_DEFAULT) {
+            program.kill();
+        }
+        if let Ok(Event::Told(signal)) = timeout(LEFTOVER_POLL, signals.next()).await
+            && signals::means_end(signal)
+        {
+            if told.is_none() {
+                (*told, code) = (Some(signal), Some(128 + signal.as_raw() as u8));
+            }
+            program.terminate();
+        }
+    }
+    code
 }
 
 fn shown(command: &[OsString]) -> String {

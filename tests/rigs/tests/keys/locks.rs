@@ -195,6 +195,74 @@ async fn a_lock_passes_on_signals_and_exit_codes_and_says_why_a_command_never_ra
     machine.run(&["--timeout", "1s", "lock", "a", "--", "true"]).went_well();
 }
 
+/// Starts a job whose child runs `child` and then waits for the file `go`. Returns once that child runs.
+async fn job_with_child(cluster: &Cluster, verb: &str, child: &str, job: &str) -> (Running, String) {
+    let home = cluster.path();
+    let script = format!("{child}\necho $$ > pid\nuntil [ -e go ] || [ ! -e child ]; do sleep 0.05; done");
+    fs::write(home.join("child"), script).unwrap();
+    for stale in ["pid", "go"] {
+        let _absent = fs::remove_file(home.join(stale));
+    }
+    let running = machine(cluster).start(&[verb, "job", "--ttl", "5s", "--", "sh", "-c", job]);
+    let pid = async || fs::read_to_string(home.join("pid")).unwrap_or_default();
+    (running, eventually(30, "the child runs", pid, |pid| pid.ends_with('\n')).await.trim().into())
+}
+
+/// Waits for the lock, and returns whether the process still ran when it got it.
+fn next_holder_meets(cluster: &Cluster, pid: &str) -> bool {
+    let look = format!("grep -qs '^State:.[^Z]' /proc/{pid}/status");
+    let said = machine(cluster).run(&["--timeout", "60s", "lock", "job", "--", "sh", "-c", &look]);
+    assert!(matches!(said.status.code(), Some(0..=2)), "{said:?}");
+    said.status.success()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn children_end_before_the_next_holder_begins() {
+    let cluster = alone("locks-children").await;
+    for (verb, job, signal) in [
+        ("lock", "sh child; true", Signal::TERM),
+        ("lock", "setsid sh child & wait", Signal::HUP),
+        ("lock", "sh child & exit", Signal::TERM),
+        ("lock", "sh child; true", Signal::KILL),
+        ("lock", "(sh child &); sleep 1000", Signal::KILL),
+        ("elect", "sh child; true", Signal::TERM),
+    ] {
+        let (holder, pid) = job_with_child(&cluster, verb, "", job).await;
+        holder.signal(signal);
+        assert!(!next_holder_meets(&cluster, &pid), "{verb} {job} {signal:?}");
+        end_of(holder).await;
+    }
+    // The remains of a service that has crashed do not keep it from moving.
+    let crash = "[ -e pid ] && exit; sh child & until [ -e pid ]; do sleep 0.05; done";
+    let (holder, pid) = job_with_child(&cluster, "elect", "trap '' TERM", crash).await;
+    assert!(!next_holder_meets(&cluster, &pid));
+    holder.signal(Signal::TERM);
+    end_of(holder).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn the_lock_is_held_for_children_but_not_for_daemons() {
+    let cluster = alone("locks-leftovers").await;
+    let go = || fs::write(cluster.path().join("go"), "").unwrap();
+    for (job, signal, code) in [("sh child & exit 3", None, 3), ("sh child; true", Some(Signal::TERM), 143)] {
+        let (holder, _) = job_with_child(&cluster, "lock", "trap '' TERM", job).await;
+        signal.into_iter().for_each(|signal| holder.signal(signal));
+        let stderr = async || holder.printed().concat();
+        eventually(30, "it says why it waits", stderr, |text| text.contains("job stays locked")).await;
+        machine(&cluster)
+            .run(&["--timeout", "1s", "lock", "job", "--", "true"])
+            .failed_with("job is held by");
+        go();
+        assert_eq!(end_of(holder).await.status.code(), Some(code));
+    }
+    let (holder, pid) = job_with_child(&cluster, "lock", "", "setsid sh child >/dev/null 2>&1 &").await;
+    end_of(holder).await.went_well();
+    assert!(next_holder_meets(&cluster, &pid));
+    go();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn a_service_runs_once_and_moves_when_it_ends() {

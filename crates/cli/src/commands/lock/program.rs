@@ -23,7 +23,10 @@ use rustix::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::tree::descendants;
+use super::{
+    tree::{Process, descendants, own_session},
+    watchdog::Watchdog,
+};
 
 const FENCE: &str = "RUSTY_KV_FENCE";
 const POLL: Duration = Duration::from_millis(20);
@@ -34,6 +37,11 @@ pub struct Program {
     child: Child,
     /// The exit code, once it has ended.
     code: Option<u8>,
+    /// Descendants that are not the command's: the watchdog, and those of a shell that became this program by
+    /// `exec`.
+    others: Vec<Pid>,
+    /// `None` on a system without `/proc`.
+    watchdog: Option<Watchdog>,
 }
 
 impl Program {
@@ -45,18 +53,65 @@ impl Program {
         let mut program = Command::new(&command[0]);
         program.args(&command[1..]).env(FENCE, fence.to_string());
         die_with(parent, &mut program);
-        Ok(Program { child: program.spawn()?, code: None })
+        let watchdog =
+            Watchdog::start(&mut program).inspect_err(|error| log::warn!(error:%; "no watchdog")).ok();
+        let others = descendants(&[]).iter().map(|process| process.pid).collect();
+        Ok(Program { child: program.spawn()?, code: None, others, watchdog })
     }
 
     /// The exit code if the command has ended; for one that a signal has ended 128 and its number, as shells
     /// say. Collects all children that have ended.
     pub fn ended(&mut self) -> Option<u8> {
+        self.collect();
+        self.code
+    }
+
+    /// Returns whether any child had ended.
+    fn collect(&mut self) -> bool {
+        let mut any = false;
         while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
+            any = true;
+            self.others.retain(|other| *other != pid);
             if pid == self.pid() {
-                self.code = Some(code(status));
+                self.code.get_or_insert(code(status));
             }
         }
-        self.code
+        any
+    }
+
+    /// The processes of the command that still run.
+    fn running(&mut self) -> Vec<Process> {
+        loop {
+            let running = descendants(&self.others);
+            // One that ended during the search may have started another one, which the search missed.
+            if !self.collect() {
+                return running;
+            }
+        }
+    }
+
+    /// One of the processes that still run. A daemon is one that has started a session of its own.
+    pub fn leftover(&mut self, counts_daemons: bool) -> Option<Pid> {
+        let own = own_session();
+        let mut running = self.running().into_iter();
+        running.find(|process| counts_daemons || Some(process.session) == own).map(|process| process.pid)
+    }
+
+    /// Asks all processes of the command to end.
+    pub fn terminate(&self) {
+        // Who is stopped has to go on to notice the signal.
+        self.signal_all(&[Signal::TERM, Signal::CONT]);
+    }
+
+    pub fn kill(&self) {
+        self.signal_all(&[Signal::KILL]);
+    }
+
+    /// Leaves alone whatever still runs.
+    pub fn release(self) {
+        if let Some(watchdog) = self.watchdog {
+            watchdog.dismiss();
+        }
     }
 
     /// Sends the command a signal that this program has received, unless the terminal has sent it to both.
@@ -71,14 +126,14 @@ impl Program {
     pub async fn end(mut self, over: impl Future<Output = ()>) -> bool {
         let mut over = std::pin::pin!(over);
         let mut killing_since: Option<Instant> = None;
-        // Who is stopped has to go on to notice the signal.
-        self.signal_all(&[Signal::TERM, Signal::CONT]);
+        self.terminate();
         loop {
             tokio::select! {
                 () = &mut over, if killing_since.is_none() => killing_since = Some(Instant::now()),
                 () = sleep(POLL) => {}
             }
-            if self.ended().is_some() && descendants().is_empty() {
+            if self.ended().is_some() && self.running().is_empty() {
+                self.release();
                 return true;
             }
             if let Some(since) = killing_since {
@@ -86,13 +141,13 @@ impl Program {
                     return false;
                 }
                 // Again each time, because a process may have started another one meanwhile.
-                self.signal_all(&[Signal::KILL]);
+                self.kill();
             }
         }
     }
 
     fn signal_all(&self, signals: &[Signal]) {
-        let mut all = descendants();
+        let mut all: Vec<Pid> = descendants(&self.others).iter().map(|process| process.pid).collect();
         if self.code.is_none() && !all.contains(&self.pid()) {
             all.push(self.pid());
         }

@@ -1,61 +1,92 @@
-//! The processes that descend from this one, as `/proc` has them.
+//! The processes of a command, as `/proc` has them. Those that have ended and were not collected yet do not
+//! count.
 
 use std::fs;
 
 use rustix::process::{Pid, getpid};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Process {
-    pid: i32,
+pub struct Process {
+    pub pid: Pid,
     parent: i32,
+    pub session: i32,
 }
 
-/// All that run; those that have ended and were not collected yet do not count.
-pub fn descendants() -> Vec<Pid> {
+/// All that descend from this process, except for `others` and what descends from them.
+pub fn descendants(others: &[Pid]) -> Vec<Process> {
+    let mut all = all();
+    all.retain(|process| !others.contains(&process.pid));
+    below(&[getpid()], &all)
+}
+
+/// All that were started with this entry in their environment, and what descends from them.
+pub fn marked(entry: &[u8]) -> Vec<Pid> {
+    let all = all();
+    let is_marked = |pid: &Pid| {
+        let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+        environment.split(|byte| *byte == 0).any(|found| found == entry)
+    };
+    let mut found: Vec<Pid> = all.iter().map(|process| process.pid).filter(is_marked).collect();
+    found.extend(below(&found, &all).iter().map(|process| process.pid));
+    found
+}
+
+/// Zero in a container whose session began outside of it.
+pub fn own_session() -> Option<i32> {
+    parse(&String::from_utf8_lossy(&fs::read("/proc/self/stat").ok()?)).map(|process| process.session)
+}
+
+fn all() -> Vec<Process> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     let stats = pids.filter_map(|pid| fs::read(format!("/proc/{pid}/stat")).ok());
-    let all: Vec<Process> = stats.filter_map(|stat| parse(&String::from_utf8_lossy(&stat))).collect();
-    below(getpid().as_raw_nonzero().get(), &all).into_iter().filter_map(Pid::from_raw).collect()
+    stats.filter_map(|stat| parse(&String::from_utf8_lossy(&stat))).collect()
 }
 
-/// Reads `PID (NAME) STATE PARENT ...`. The name may contain anything.
+/// Reads `PID (NAME) STATE PARENT GROUP SESSION ...`. The name may contain anything.
 fn parse(stat: &str) -> Option<Process> {
     let (pid, rest) = stat.split_once(" (")?;
     let mut fields = rest.rsplit_once(") ")?.1.split(' ');
     let state = fields.next()?;
-    let parent = fields.next()?.parse().ok()?;
+    let (parent, session) = (fields.next()?.parse().ok()?, fields.nth(1)?.parse().ok()?);
     let is_over = matches!(state, "Z" | "X");
-    (!is_over).then_some(Process { pid: pid.parse().ok()?, parent })
+    (!is_over).then_some(Process { pid: Pid::from_raw(pid.parse().ok()?)?, parent, session })
 }
 
-fn below(root: i32, all: &[Process]) -> Vec<i32> {
-    let mut found = vec![root];
-    let mut next = 0;
-    while let Some(parent) = found.get(next).copied() {
-        found.extend(all.iter().filter(|process| process.parent == parent).map(|process| process.pid));
-        next += 1;
+/// What descends from the roots, without them.
+fn below(roots: &[Pid], all: &[Process]) -> Vec<Process> {
+    let (mut parents, mut found) = (roots.to_vec(), Vec::new());
+    while let Some(parent) = parents.pop() {
+        let children = all.iter().filter(|process| process.parent == parent.as_raw_pid());
+        for child in children.filter(|child| !roots.contains(&child.pid)) {
+            parents.push(child.pid);
+            found.push(*child);
+        }
     }
-    found.split_off(1)
+    found
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn process(pid: i32, parent: i32) -> Process {
+        Process { pid: Pid::from_raw(pid).unwrap(), parent, session: 3 }
+    }
+
     #[test]
     fn a_process_is_read_whatever_its_name_is() {
-        assert_eq!(parse("7 (sh) S 5 7 7 0"), Some(Process { pid: 7, parent: 5 }));
-        assert_eq!(parse("8 (a) S 1 () R 6 7 7 0"), Some(Process { pid: 8, parent: 6 }));
+        assert_eq!(parse("7 (sh) S 5 7 3 0"), Some(process(7, 5)));
+        assert_eq!(parse("8 (a) S 1 () R 6 7 3 0"), Some(process(8, 6)));
         assert_eq!(parse("9 (sh) Z 5 7 7 0"), None);
         assert_eq!(parse(""), None);
     }
 
     #[test]
     fn children_of_children_are_found_and_nobody_else() {
-        let all =
-            [(2, 1), (9, 4), (4, 3), (3, 2), (5, 1), (6, 3)].map(|(pid, parent)| Process { pid, parent });
-        let mut found = below(2, &all);
+        let all = [(2, 1), (9, 4), (4, 3), (3, 2), (5, 1), (6, 3)].map(|(pid, parent)| process(pid, parent));
+        let mut found: Vec<i32> =
+            below(&[all[0].pid], &all).iter().map(|found| found.pid.as_raw_pid()).collect();
         found.sort_unstable();
         assert_eq!(found, [3, 4, 6, 9]);
     }
