@@ -67,15 +67,24 @@ impl std::error::Error for ConfigError {}
 /// The longest piece of a user's text that an error quotes.
 const QUOTED_MAX_CHARS: usize = 80;
 
+/// Whether a character looks like a plain space, or like nothing.
+pub(super) fn is_invisible(c: char) -> bool {
+    c.is_whitespace() && !c.is_ascii()
+        || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+}
+
 /// A user's text, escaped and shortened to fit on one line of an error.
 pub(super) fn quoted(text: &str) -> String {
-    let mut shown: String = text
-        .chars()
-        .take(QUOTED_MAX_CHARS)
-        .flat_map(|c| if c.is_control() { c.escape_default().collect() } else { vec![c] })
-        .collect();
+    let mut shown = visible(&text.chars().take(QUOTED_MAX_CHARS).collect::<String>());
     if text.chars().nth(QUOTED_MAX_CHARS).is_some() {
         shown.push_str("...");
     }
     shown
+}
+
+/// The text with control characters and invisible ones escaped.
+pub(super) fn visible(text: &str) -> String {
+    let shown =
+        |c: char| if c.is_control() || is_invisible(c) { c.escape_default().collect() } else { vec![c] };
+    text.chars().flat_map(shown).collect()
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
-use super::fault::{Source, quoted};
+use super::fault::{Source, is_invisible, quoted};
 use super::nearest;
 use super::options::{self, SECTIONS};
 use super::settings::Settings;
@@ -16,15 +16,27 @@ use super::settings::Settings;
 const CONFIG_FILE_MAX_BYTES: u64 = 1 << 20;
 
 /// Reads `path`, then each `*.toml` of the `conf.d` beside it in name order, except hidden files. `path` may
-/// be missing unless it is `required`. Returns the files that were read, in order.
-pub fn read(path: &Path, required: bool, settings: &mut Settings) -> Vec<PathBuf> {
-    let mut files = Vec::new();
+/// be missing unless it is `required`. Returns the files that were read, in order, and those that were ignored
+/// because of their names.
+pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    let (mut files, mut ignored) = (Vec::new(), Vec::new());
     if required || !is_missing(path) {
         files.push(path.to_owned());
     }
+    // Notepad adds this extension, and Windows hides it.
+    ignored.extend(Some(path.with_added_extension("txt")).filter(|copy| copy.exists()));
     let folder = path.with_file_name("conf.d");
     match drop_ins(&folder) {
-        Ok(more) => files.extend(more),
+        Ok(entries) => {
+            for entry in entries {
+                let name = entry.file_name().unwrap_or_default().to_string_lossy();
+                if name.ends_with(".toml") && !name.starts_with('.') {
+                    files.push(entry);
+                } else if !is_expected(&name) {
+                    ignored.push(entry);
+                }
+            }
+        }
         Err(error) => settings.fault(
             whole(&folder),
             format!("cannot be listed: {error}"),
@@ -39,7 +51,12 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> Vec<PathBuf
             Err(Unreadable { problem, advice }) => settings.fault(whole(file), problem, advice),
         }
     }
-    files
+    (files, ignored)
+}
+
+/// Whether a file in `conf.d` is not meant as configuration: the package's README, and what editors leave.
+fn is_expected(name: &str) -> bool {
+    name == "README" || name.ends_with('~') || name.ends_with(".swp")
 }
 
 /// A link to a file that does not exist is not treated as missing, so that it is reported as an error.
@@ -51,14 +68,7 @@ fn drop_ins(folder: &Path) -> io::Result<Vec<PathBuf>> {
     if is_missing(folder) {
         return Ok(Vec::new());
     }
-    let mut files = Vec::new();
-    for entry in folder.read_dir()? {
-        let path = entry?.path();
-        let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        if !is_hidden && path.extension().is_some_and(|extension| extension == "toml") {
-            files.push(path);
-        }
-    }
+    let mut files = folder.read_dir()?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     files.sort();
     Ok(files)
 }
@@ -100,6 +110,19 @@ fn decoded(bytes: Vec<u8>) -> Result<String, Unreadable> {
     })
 }
 
+/// What an editor or a web page has put into the line at this offset, and the user cannot see.
+fn editor_damage(text: &str, offset: usize) -> Option<&'static str> {
+    let line = text.lines().nth(text.get(..offset)?.matches('\n').count())?;
+    if line.contains('\r') {
+        return Some("it has a carriage return without a line feed");
+    }
+    line.chars().take_while(|c| *c != '#').find_map(|c| match c {
+        '\u{2018}'..='\u{201f}' | '«' | '»' => Some("it has a curly quote"),
+        _ if is_invisible(c) => Some("it has a no-break space or another invisible character"),
+        _ => None,
+    })
+}
+
 fn whole(path: &Path) -> Source {
     Source::File { path: path.to_owned(), line: 0 }
 }
@@ -114,12 +137,21 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn document(mut self) {
         let (table, errors) = DeTable::parse_recoverable(self.text);
+        let mut last = None;
         for error in &errors {
             let source = error.span().map_or_else(|| whole(self.path), |span| self.source(&span));
+            let cause = error.span().and_then(|span| editor_damage(self.text, span.start));
+            // One such character causes several errors.
+            if cause.is_some() && last.replace((source.clone(), cause)) == Some((source.clone(), cause)) {
+                continue;
+            }
             self.settings.fault(
                 source,
-                format!("is not TOML: {}", quoted(error.message())),
-                "write key = value lines under [section] lines",
+                format!("is not TOML: {}", quoted(cause.unwrap_or(error.message()))),
+                match cause {
+                    Some(_) => "type plain quotes and spaces, and save it with line ends of Unix or Windows",
+                    None => "write key = value lines under [section] lines",
+                },
             );
         }
         // After a syntax error the parser only guesses, which would lead to further errors that are not real.

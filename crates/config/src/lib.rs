@@ -67,6 +67,20 @@ pub struct Config {
     pub log_level: LevelFilter,
     /// The files that were read, in order.
     pub files: Vec<PathBuf>,
+    /// The files beside them that were not read because of their names.
+    pub ignored_files: Vec<PathBuf>,
+}
+
+impl Config {
+    /// What the user should hear of, though the node can start.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.ignored_files.iter().map(|file| {
+            format!(
+                "{} is ignored: the name of a configuration file ends in .toml and does not begin with a dot",
+                fault::visible(&file.to_string_lossy())
+            )
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,10 +120,10 @@ pub struct Request {
 pub fn load(request: &Request, around: &Surroundings) -> Result<Config, ConfigError> {
     let mut settings = Settings::defaults();
     let file = request.file.as_ref().unwrap_or(&around.default_file);
-    let files = file::read(file, request.file.is_some(), &mut settings);
+    let (files, ignored_files) = file::read(file, request.file.is_some(), &mut settings);
     env::read(&around.vars, &mut settings);
     flag::read(&request.flags, &mut settings);
-    let config = typed(&mut settings, files, around);
+    let config = typed(&mut settings, files, ignored_files, around);
     let faults = settings.into_faults();
     match config {
         Some(config) if faults.is_empty() => Ok(config),
@@ -121,7 +135,12 @@ pub fn load(request: &Request, around: &Surroundings) -> Result<Config, ConfigEr
 }
 
 /// Checks every part before it gives up because of a missing one, so that all errors are found.
-fn typed(settings: &mut Settings, files: Vec<PathBuf>, around: &Surroundings) -> Option<Config> {
+fn typed(
+    settings: &mut Settings,
+    files: Vec<PathBuf>,
+    ignored_files: Vec<PathBuf>,
+    around: &Surroundings,
+) -> Option<Config> {
     let port =
         settings.whole(&options::PORT).map(|port| u16::try_from(port).expect("a port is at most 65535"));
     let formation = formation::formation(settings, port);
@@ -156,6 +175,7 @@ fn typed(settings: &mut Settings, files: Vec<PathBuf>, around: &Surroundings) ->
         limits: limits(settings)?,
         log_level: settings.text(&options::LOG_LEVEL)?.parse().expect("every allowed level is one of log's"),
         files,
+        ignored_files,
     })
 }
 

@@ -557,6 +557,35 @@ fn told(output: &Output) -> (Option<i32>, String, String) {
 }
 
 #[test]
+fn ignored_files_get_a_warning() {
+    let folder = folder("ignored");
+    fs::create_dir(folder.join("conf.d")).unwrap();
+    let ignored = ["node.toml.txt", "conf.d/.a.toml", "conf.d/b.TOML", "conf.d/c.conf", "conf.d/d.toml.txt"];
+    for name in ignored.iter().chain(&["node.toml", "conf.d/README", "conf.d/e.toml", "conf.d/e.toml~"]) {
+        fs::write(folder.join(name), "").unwrap();
+    }
+    let file = folder.join("node.toml");
+    let (code, _, stderr) = told(&rusty_kvd(&[], &["--check-config", file.to_str().unwrap()]));
+    assert_eq!((code, stderr.lines().count()), (Some(0), ignored.len()), "{stderr}");
+    for (line, name) in stderr.lines().zip(ignored) {
+        assert!(line.starts_with("warning: ") && line.contains(&format!("{name} is ignored")), "{line}");
+    }
+}
+
+#[test]
+fn pasted_characters_are_named() {
+    for (text, cause) in [
+        ("[node]\nname = “pi1”\n", "node.toml:2: is not TOML: it has a curly quote"),
+        ("[node]\nport =\u{a0}7\n", "node.toml:2: is not TOML: it has a no-break space"),
+        ("[node]\rport = 7\r", "carriage return"),
+        ("[node]\nname = \"pi1\u{200b}\"\n", "pi1\\u{200b}"),
+    ] {
+        let error = Story { files: &[("node.toml", text)], ..Story::default() }.load("pasted").unwrap_err();
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
 fn programs_are_told_what_the_configuration_comes_to_and_nothing_is_made() {
     let folder = folder("described");
     let (there, missing) = (folder.to_str().unwrap(), folder.join("missing"));

@@ -63,6 +63,7 @@ pub fn main() -> ExitCode {
         (Ok(config), Verb::CheckConfig) => confirm(&config),
         (Ok(config), Verb::Run) => {
             logging::init(config.log_level);
+            config.warnings().for_each(|warning| log::warn!("{warning}"));
             run::run(config, request)
         }
         (Ok(config), Verb::ForgetFormation) => {
@@ -95,6 +96,9 @@ fn confirm(config: &Config) -> ExitCode {
     let files: Vec<String> = config.files.iter().map(|file| file.display().to_string()).collect();
     let read = if files.is_empty() { "no file".to_owned() } else { files.join(", ") };
     let _ = writeln!(io::stdout(), "ok: {read}");
+    for warning in config.warnings() {
+        let _ = writeln!(io::stderr(), "warning: {warning}");
+    }
     // This is not an error, because the nodes may find each other in another way, and the interface may
     // change.
     let tunnels = config

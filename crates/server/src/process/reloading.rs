@@ -45,6 +45,8 @@ impl Reloading {
         self.in_force.log_level = new.log_level;
         self.in_force.limits.uploads = uploads;
         self.in_force.files.clone_from(&new.files);
+        self.in_force.ignored_files.clone_from(&new.ignored_files);
+        new.warnings().for_each(|warning| log::warn!("{warning}"));
         log::info!(level:% = new.log_level, max_uploads = uploads; "configuration read anew");
         if new != self.in_force {
             log::warn!("other changes of the configuration wait for the next start");
