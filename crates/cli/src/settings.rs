@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use crate::{
     args::{Format, Global, parse_duration},
+    operands::saved_text::{decode, lookalike},
     this_board::socket,
 };
 use client::{Error, Kind, Login, Options, home};
@@ -107,11 +108,24 @@ fn read(path: &Path) -> Result<Defaults, Error> {
     if std::fs::metadata(path).is_err() {
         return Ok(Defaults::default());
     }
-    match std::fs::read_to_string(path) {
-        Ok(text) => toml::from_str(&text)
-            .map_err(|why| usage(format!("{}: {}", path.display(), why.to_string().trim_end()))),
-        Err(error) => Err(Error::file(format!("cannot read {}", path.display()), error)),
+    let name = path.display();
+    let bytes = std::fs::read(path).map_err(|error| Error::file(format!("cannot read {name}"), error))?;
+    parse(bytes).map_err(|why| usage(format!("{name}: {why}")))
+}
+
+fn parse(bytes: Vec<u8>) -> Result<Defaults, String> {
+    let text = decode(bytes).and_then(|text| String::from_utf8(text).map_err(|_| "is in another encoding"));
+    let mut text = text.map_err(|why| format!("it {why}; save it as UTF-8"))?;
+    if !text.contains('\n') {
+        text = text.replace('\r', "\n");
     }
+    toml::from_str(&text).map_err(|error| {
+        let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+        let line = text.lines().nth(before.matches('\n').count()).unwrap_or_default();
+        let cause = line.chars().take_while(|c| *c != '#').find_map(lookalike);
+        let cause = cause.map(|cause| format!("\nthis line has {cause}; type plain quotes and spaces"));
+        format!("{}{}", error.to_string().trim_end(), cause.unwrap_or_default())
+    })
 }
 
 fn usage(message: String) -> Error {
@@ -159,6 +173,21 @@ mod tests {
             .peers
             .unwrap();
         assert_eq!(peers.iter().map(ToString::to_string).collect::<Vec<_>>(), ["pi1:50051", "pi2:50051"]);
+    }
+
+    #[test]
+    fn files_as_editors_save_them() {
+        let utf16 = "\u{feff}addr = 'pi1'\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for saved in [utf16, "\u{feff}addr = 'pi1'\r\n".into(), "# home\raddr = 'pi1'\r".into()] {
+            assert_eq!(parse(saved).unwrap().addr.as_deref(), Some("pi1"));
+        }
+        for (saved, cause) in [
+            ("quiet = true\naddr = “pi1”".as_bytes(), "curly quote"),
+            ("addr\u{a0}= 'pi1'".as_bytes(), "no-break space"),
+            (b"cluster = 'K\xf6ln'", "save it as UTF-8"),
+        ] {
+            assert!(parse(saved.into()).err().unwrap().contains(cause), "{cause}");
+        }
     }
 
     #[test]

@@ -91,7 +91,12 @@ fn a_token_may_come_on_stdin_alone_or_in_the_line_it_was_printed_in() {
         user.run_with_input(&["login", "-", "--timeout", "300ms", "--addr", &nowhere], input.as_bytes())
     };
     let token = Token::make([7; 32]).unwrap().to_string();
-    for input in [token.clone(), format!("{token}\n"), format!("rusty-kv login {token}\nmore\n")] {
+    let utf16: String = token.chars().chain(['\r', '\n']).flat_map(|c| [c, '\0']).collect();
+    let saved = [format!("\u{feff}{token}\r\n"), format!("\r\n“{token}”\u{a0}"), utf16];
+    for input in [token.clone(), format!("{token}\n"), format!("rusty-kv login {token}\nmore\n")]
+        .into_iter()
+        .chain(saved)
+    {
         let (_, stderr) = expect(login(&input), 3);
         assert!(stderr.contains(&nowhere), "it was read, and nobody answers: {stderr}");
     }

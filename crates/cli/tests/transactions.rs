@@ -32,6 +32,23 @@ fn a_transaction_from_stdin_takes_effect_once_though_its_answer_was_lost() {
 }
 
 #[test]
+fn files_from_windows() {
+    let (user, node) = (User::new("txn-saved"), Fake::start());
+    let run =
+        |text: &[u8], code| expect(user.run_with_input(&["--addr", &node.addr, "txn", "-"], text), code).1;
+    let text = "\u{feff}if Köln value 10\r\nset Köln 7\r\n";
+    for saved in [text.into(), text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()] {
+        node.insert("Köln".as_bytes(), b"10");
+        run(&saved, 0);
+        assert_eq!(node.value("Köln".as_bytes()).unwrap(), b"7");
+    }
+    assert!(run("if “Köln” absent\nset Köln 0".as_bytes(), 2).contains("line 1 has a curly quote"));
+    assert!(run(b"set K\xf6ln 0", 2).contains("line 1 is not UTF-8"));
+    assert!(run(b"set 'K\xf6ln' 0", 0).contains("warning: line 1 is not UTF-8"));
+    assert_eq!(node.value("Köln".as_bytes()).unwrap(), b"7");
+}
+
+#[test]
 fn what_is_no_transaction_is_not_sent() {
     let (user, node) = (User::new("txn-wrong"), Fake::start());
     let run =

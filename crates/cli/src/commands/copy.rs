@@ -14,7 +14,7 @@ use crate::{
         patient,
     },
     json_output,
-    operands::{missing::is_folder, shown::meant},
+    operands::{local_path, missing::is_folder, shown::meant},
     settings::Settings,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
 };
@@ -46,8 +46,10 @@ pub async fn copy(args: Copy, deed: Deed, settings: &Settings, console: &Console
     if to.is_empty() {
         return Err(Error::new(Kind::Usage, "the new key is empty", "name it, or what it begins with"));
     }
+    local_path::check_copy(if deed == Deed::Move { "move" } else { "copy" }, &from, &to)?;
+    local_path::warn_of_prefix(&to, console);
     if from.ends_with(b"/") {
-        return many(&from, &as_folder(to), deed, settings, console).await;
+        return many(&local_path::prefix(from), &as_folder(to), deed, settings, console).await;
     }
     let client = patient(connect(settings).await?);
     let from = meant(&client, from).await?;

@@ -13,6 +13,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
+    operands::local_path,
     settings::Settings,
     terminal::{
         bar::Bar,
@@ -26,6 +27,8 @@ use client::{Condition, Error, Meta, Source, Transacted, Value, Written, standar
 const STDIN: &str = "/dev/stdin";
 
 pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let text = args.value.as_ref().filter(|value| value.0 != b"-");
+    let warning = text.and_then(|text| local_path::value_warning(&args.key.0, &text.0));
     let source = match (args.value, args.file) {
         (Some(value), _) if value.0 == b"-" => stdin()?,
         (Some(value), _) => Source::Bytes(value.0.into()),
@@ -33,10 +36,14 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
         (None, None) => unreachable!("the grammar asks for one of them"),
     };
     let (key, condition) = (&args.key.0, args.condition.condition());
-    match args.ttl {
+    let exit = match args.ttl {
         Some(ttl) => store_for(key, source, condition, ttl, settings, console).await,
         None => store(key, source, condition, settings, console).await,
+    }?;
+    if let Some(warning) = warning.filter(|_| exit == Exit::Done) {
+        console.warn(&warning);
     }
+    Ok(exit)
 }
 
 /// Stores a value under this key.

@@ -14,6 +14,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
+    operands::saved_text::decode,
     settings::Settings,
     terminal::{console::Console, escape::escape, text::counted},
 };
@@ -24,6 +25,11 @@ const TEXT_MAX_BYTES: u64 = 8 << 20;
 
 pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let steps = Steps::parse(&read(&args.file).await?)?;
+    if let Some(line) = steps.not_utf8 {
+        console.warn(&format!(
+            "rusty-kv: warning: line {line} is not UTF-8; its quoted bytes are used as they are"
+        ));
+    }
     match connect(settings).await?.transact(&steps.transaction).await? {
         Transacted::Done { revision } => {
             let told = if console.is_json() {
@@ -64,5 +70,5 @@ async fn read(path: &Path) -> Result<Vec<u8>, Error> {
         let next = "a transaction has at most 128 lines, and 1 MiB of keys and values";
         return Err(Error::new(Kind::Rejected, message, next));
     }
-    Ok(text)
+    decode(text).map_err(|why| Error::new(Kind::Usage, format!("{name} {why}"), "save it as UTF-8"))
 }

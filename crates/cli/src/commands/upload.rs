@@ -18,7 +18,7 @@ use crate::{
         walk::Walk,
     },
     interrupt::unless_told,
-    operands::wildcard,
+    operands::{local_path, wildcard},
     settings::Settings,
     terminal::{console::Console, files_bar::FilesBar, quote::quote},
 };
@@ -28,6 +28,7 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     let paths: Vec<PathBuf> =
         args.words.iter().map(|word| OsString::from_vec(word.0.clone()).into()).collect();
     if let Some(to) = args.to {
+        local_path::warn_of_prefix(&to.0, console);
         return many(&paths, as_folder(to.0), args.condition.if_absent, args.evict_newer, settings, console)
             .await;
     }

@@ -22,18 +22,26 @@ pub async fn read(given: &str, console: &Console) -> Result<Token, Error> {
         console.warn("paste the token, then press Enter:");
     }
     let line = tokio::task::spawn_blocking(|| {
-        let mut line = Vec::new();
-        stdin().lock().take(LINE_BYTES).read_until(b'\n', &mut line).map(|_| line)
+        for line in stdin().lock().take(LINE_BYTES).split(b'\n') {
+            // A token is ASCII, so this also reads UTF-16 and drops a byte order mark.
+            let line: String =
+                line?.into_iter().filter(|byte| (1..0x80).contains(byte)).map(char::from).collect();
+            if !line.trim().is_empty() {
+                return Ok(Some(line));
+            }
+        }
+        Ok(None)
     });
     let line = line.await.expect("reading a line does not panic").map_err(failed)?;
-    let line = String::from_utf8_lossy(&line);
-    let last = line.split_whitespace().last();
-    parse(last.ok_or_else(|| {
+    parse(&line.ok_or_else(|| {
         Error::new(Kind::Usage, "no token came on stdin", "`rusty-kv token new` prints one")
     })?)
 }
 
+/// Ignores what comes along when a token is copied: the command before it, quotes, spaces and line ends.
 fn parse(text: &str) -> Result<Token, Error> {
+    let word = text.split_whitespace().last().unwrap_or_default();
+    let text = word.trim_matches(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c));
     text.parse().map_err(|error: trust::Error| {
         Error::new(Kind::Usage, error.to_string(), "a token looks like rkv1.….…; copy all of it")
     })

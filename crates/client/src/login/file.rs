@@ -313,8 +313,8 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     if meta.len() > FILE_BYTES {
         return Err(damaged("it is far too large"));
     }
-    let text =
-        String::from_utf8(fs::read(path).map_err(unreadable)?).map_err(|_| damaged("it is no text"))?;
+    let text = String::from_utf8(fs::read(path).map_err(unreadable)?)
+        .map_err(|_| damaged("it is not UTF-8 text"))?;
     let disk: OnDisk = toml::from_str(&text).map_err(|error| damaged(error.message()))?;
     if disk.format != FORMAT {
         return Err(damaged("it is of a later version of this program"));

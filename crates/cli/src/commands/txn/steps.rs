@@ -25,6 +25,8 @@ pub struct Steps {
     pub conditions: Vec<(usize, Vec<u8>)>,
     pub sets: u64,
     pub deletes: u64,
+    /// The first line with a word that looks like text in another encoding than UTF-8.
+    pub not_utf8: Option<usize>,
 }
 
 impl Steps {
@@ -34,8 +36,10 @@ impl Steps {
             let message = format!("the transaction has {} lines; at most {LINES_MAX}", lines.len());
             return Err(Error::new(Kind::Rejected, message, "make several of it"));
         }
+        let not_utf8 = lines.iter().find(|line| line.words.iter().any(|word| is_legacy_text(word)));
+        let not_utf8 = not_utf8.map(|line| line.number);
         let mut steps =
-            Steps { transaction: Transaction::new(), conditions: Vec::new(), sets: 0, deletes: 0 };
+            Steps { transaction: Transaction::new(), conditions: Vec::new(), sets: 0, deletes: 0, not_utf8 };
         let (mut written, mut bytes) = (BTreeMap::new(), 0);
         for Line { number, words } in lines {
             let wrong = |message: &str| Error::new(Kind::Usage, format!("line {number}: {message}"), GRAMMAR);
@@ -88,6 +92,10 @@ impl Steps {
         }
         Ok(steps)
     }
+}
+
+fn is_legacy_text(word: &[u8]) -> bool {
+    str::from_utf8(word).is_err() && word.iter().all(|byte| (b' '..0xfe).contains(byte))
 }
 
 /// What an error shows of a word: a file that is no transaction may be one word of some megabytes.

@@ -1,0 +1,89 @@
+//! Words that stand where a key belongs, but look like a path on this machine. Tools for S3 take both in the
+//! same place; this program does not.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+use super::wildcard;
+use crate::terminal::{
+    console::Console,
+    escape::{escape, unescape},
+    quote::quote,
+};
+use client::{Error, Kind};
+
+/// How the first dot is written to name a key that looks like a path.
+const DOT: &str = r"\x2e";
+
+/// `.`, `..`, and what begins with `./` or `../`.
+fn is_relative(word: &[u8]) -> bool {
+    matches!(word.split(|byte| *byte == b'/').next(), Some(b"." | b".."))
+}
+
+fn path(word: &[u8]) -> &Path {
+    Path::new(OsStr::from_bytes(word))
+}
+
+fn typed(word: &[u8]) -> String {
+    quote(&String::from_utf8_lossy(word))
+}
+
+/// Fails with the line to type if an operand of `copy` or `move`, which is the `verb`, is a relative path.
+pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
+    let (source, target, moves) = (typed(from), typed(to), verb == "move");
+    let mut next = match (is_relative(from), is_relative(to)) {
+        (false, false) => return Ok(()),
+        (true, true) => format!("on this machine: {} {source} {target}", if moves { "mv" } else { "cp -r" }),
+        (false, true) => {
+            let dashes = if from.starts_with(b"-") { " --" } else { "" };
+            let download = format!("to fetch it: rusty-kv download{dashes} {source} {target}");
+            match (moves, from.ends_with(b"/")) {
+                (false, _) => download,
+                (true, false) => format!("{download} && rusty-kv delete{dashes} {source}"),
+                (true, true) => format!("{download} && rusty-kv delete --prefix={source}"),
+            }
+        }
+        (true, false) if to.ends_with(b"/") || path(from).is_dir() => {
+            format!("to store it: {}", wildcard::many(&[path(from)], &String::from_utf8_lossy(to)))
+        }
+        (true, false) => format!("to store it: {}", wildcard::one(path(to), path(from))),
+    };
+    if is_relative(from) {
+        let key = quote(&format!("{DOT}{}", String::from_utf8_lossy(&from[1..]).replace('\\', r"\\")));
+        let target = if is_relative(to) { "KEY" } else { &target };
+        next.push_str(&format!("\n  if a key has this name: rusty-kv {verb} {key} {target}"));
+    }
+    let local = escape(if is_relative(to) { to } else { from });
+    let message = format!("{local} is a path on this machine, and {verb} works on keys; nothing was changed");
+    Err(Error::new(Kind::Usage, message, next))
+}
+
+/// The prefix that `word` stands for: one that looks like a path is written with [`DOT`].
+pub fn prefix(word: Vec<u8>) -> Vec<u8> {
+    unescape(&word).filter(|prefix| word.starts_with(DOT.as_bytes()) && is_relative(prefix)).unwrap_or(word)
+}
+
+/// Warns if keys are written below a name that is probably meant as a folder on this machine. Absolute ones are
+/// not rejected, because keys often begin with a slash.
+pub fn warn_of_prefix(key: &[u8], console: &Console) {
+    let folder = &key[..key.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1)];
+    if is_relative(key) || folder.len() > 1 && folder.starts_with(b"/") && path(folder).is_dir() {
+        console.warn(&format!(
+            "rusty-kv: warning: {} is taken as a name in the cluster, not on this machine; `rusty-kv download` \
+             writes files",
+            escape(key)
+        ));
+    }
+}
+
+/// The warning for a value that was stored as text although a file has this name.
+pub fn value_warning(key: &[u8], value: &[u8]) -> Option<String> {
+    path(value).is_file().then(|| {
+        let (text, key, file) = (escape(value), typed(key), typed(value));
+        format!(
+            "rusty-kv: warning: the value is the text \"{text}\", not the file of this name\n  \
+             to store the file: rusty-kv set {key} --file {file}"
+        )
+    })
+}
