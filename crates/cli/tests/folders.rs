@@ -218,6 +218,72 @@ fn a_mirror_deletes_what_is_gone_but_never_everything_at_once() {
 }
 
 #[test]
+fn a_mirror_distrusts_unplugged_disks() {
+    let (user, node) = (User::new("mirror-disks"), Fake::start());
+    fill(&user, &["dir/one/1", "dir/one/sub/2", "dir/two/3", "dir/two/day/4", "dir/moved/5"]);
+    let sync = ["sync", "dir", "x", "--delete"];
+    run(&user, &node, &sync, 0);
+    let unplug = "cd dir; rm -r one/1 one/sub/2 two/day moved; touch one/.DS_Store; ln -s /nowhere moved";
+    expect(user.shell(&node.addr, unplug), 0);
+    let (_, stderr) = run(&user, &node, &sync, 7);
+    assert_eq!(keys(&node), ["x/moved/5", "x/one/.DS_Store", "x/one/1", "x/one/sub/2", "x/two/3"]);
+    for part in
+        ["; 1 deleted", "3 keys not deleted", "dir/one is empty (1 key)", "dir/moved is a link to nothing"]
+    {
+        assert!(stderr.contains(part), "{stderr}");
+    }
+    let line = &stderr[stderr.find("rusty-kv sync").unwrap()..];
+    expect(user.shell(&node.addr, line), 0);
+    assert_eq!(keys(&node), ["x/one/.DS_Store", "x/two/3"]);
+}
+
+#[test]
+fn a_mirror_is_exact() {
+    let (user, node) = (User::new("mirror-exact"), Fake::start());
+    fill(&user, &["dir/was-file/1", "dir/was-folder", "dir/A", "dir/a"]);
+    symlink("a", user.home.join("dir/link")).unwrap();
+    for key in ["x/", "x/was-file", "x/was-file/", "x/was-folder/", "x/was-folder/2", "x/a//b", "x/link"] {
+        node.insert(key.as_bytes(), b"");
+    }
+    run(&user, &node, &["sync", "dir", "x", "--delete"], 0);
+    assert_eq!(keys(&node), ["x/", "x/A", "x/a", "x/link", "x/was-file/", "x/was-file/1", "x/was-folder"]);
+}
+
+#[test]
+fn local_paths_are_no_keys() {
+    let (user, node) = (User::new("copy-local"), Fake::start());
+    fill(&user, &["photo.jpg"]);
+    for name in ["a/1", "./old", "../up/2"] {
+        node.insert(name.as_bytes(), b"v");
+    }
+    let before = keys(&node);
+    for (words, line) in [
+        (["mv", "a/1", "./1"], "rusty-kv download a/1 ./1 && rusty-kv delete a/1"),
+        (["cp", "a/1", "."], "rusty-kv download a/1 .\n"),
+        (["mv", "a/", ".."], "rusty-kv download a/ .. && rusty-kv delete --prefix=a/"),
+        (["cp", "./photo.jpg", "a/"], "rusty-kv upload ./photo.jpg --to a/"),
+        (["cp", "../x", "b"], "rusty-kv upload b ../x"),
+    ] {
+        let (_, stderr) = run(&user, &node, &words, 2);
+        assert!(stderr.contains(line), "{stderr}");
+    }
+    assert_eq!(keys(&node), before);
+    for words in [["mv", "./old", ".old"], ["mv", "../up/", "up/"]] {
+        let (_, stderr) = run(&user, &node, &words, 2);
+        expect(user.shell(&node.addr, &stderr[stderr.find("rusty-kv move").unwrap()..]), 0);
+    }
+    assert_eq!(keys(&node), [".old", "a/1", "up/2"]);
+    let absolute = user.home.join("1");
+    assert!(run(&user, &node, &["cp", "a/1", absolute.to_str().unwrap()], 0).1.contains("warning"));
+    assert!(!run(&user, &node, &["cp", "a/1", "/no such folder/1"], 0).1.contains("warning"));
+
+    let (_, stderr) = run(&user, &node, &["put", "k", "photo.jpg"], 0);
+    assert!(stderr.contains("rusty-kv set k --file photo.jpg"), "{stderr}");
+    assert_eq!(node.value(b"k").unwrap(), b"photo.jpg");
+    assert!(!run(&user, &node, &["put", "k", "other.jpg"], 0).1.contains("warning"));
+}
+
+#[test]
 fn keys_are_copied_and_moved_inside_the_cluster() {
     let (user, node) = (User::new("copy"), Fake::start());
     for name in ["a/1", "a/sea/2", "large"] {

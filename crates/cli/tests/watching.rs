@@ -1,42 +1,79 @@
 //! `sync --watch`: files that appear while it runs.
 
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex};
 
 use crate::common::fake::{Fake, not_executed};
-use crate::common::{User, expect};
+use crate::common::{User, expect, until};
 use proto::v1::Reason;
 
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Starts to watch `dir`, and returns once changes in it are noticed.
-fn watch(user: &User, node: &Fake, options: &[&str]) -> Child {
-    fs::create_dir_all(user.home.join("dir")).unwrap();
-    let args = [&["sync", "dir", "x", "--watch", "--addr", &node.addr], options].concat();
-    let mut child = user.command(&args).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let stderr = child.stderr.take().unwrap();
-    let mut lines = BufReader::new(stderr).lines();
-    let begun = lines.find(|line| line.as_ref().unwrap().starts_with("watching dir"));
-    assert!(begun.is_some());
-    // Whatever else it says must find a reader.
-    std::thread::spawn(move || lines.for_each(|line| eprintln!("{}", line.unwrap())));
-    child
+struct Watch {
+    child: Child,
+    stderr: Arc<Mutex<String>>,
 }
 
-fn until(what: &str, is_so: impl Fn() -> bool) {
-    let begun = Instant::now();
-    while !is_so() {
-        assert!(begun.elapsed() < PATIENCE, "{what}");
-        sleep(Duration::from_millis(20));
+impl Watch {
+    fn says(&self, text: &str) {
+        until(text, || self.stderr.lock().unwrap().contains(text));
     }
 }
 
-fn end(user: &User, node: &Fake, mut child: Child) {
-    expect(user.shell(&node.addr, &format!("kill {}", child.id())), 0);
-    assert_eq!(child.wait().unwrap().code(), Some(0), "this is its normal end");
+impl Drop for Watch {
+    fn drop(&mut self) {
+        let _ended_already = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+/// Starts to watch `dir`, and returns once changes in it are noticed.
+fn watch(user: &User, node: &Fake, options: &[&str]) -> Watch {
+    watch_under(&["env"], user, node, options)
+}
+
+/// The same through a program that becomes the client by `exec`.
+fn watch_under(wrapper: &[&str], user: &User, node: &Fake, options: &[&str]) -> Watch {
+    fs::create_dir_all(user.home.join("dir")).unwrap();
+    let mut command = Command::new(wrapper[0]);
+    command.args(&wrapper[1..]).arg(env!("CARGO_BIN_EXE_rusty-kv"));
+    command.args(["sync", "dir", "x", "--watch", "--addr", &node.addr]).args(options);
+    command.env_clear().env("HOME", &user.home).current_dir(&user.home);
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let (lines, stderr) =
+        (BufReader::new(child.stderr.take().unwrap()).lines(), Arc::<Mutex<String>>::default());
+    let watch = Watch { child, stderr: stderr.clone() };
+    std::thread::spawn(move || {
+        for line in lines.map(Result::unwrap) {
+            eprintln!("{line}");
+            stderr.lock().unwrap().push_str(&line);
+        }
+    });
+    watch.says("watching dir");
+    watch
+}
+
+/// Whether this machine lets the test use a wrapper.
+fn works(wrapper: &[&str]) -> bool {
+    let output = Command::new(wrapper[0]).args(&wrapper[1..]).arg("true").output();
+    let works = output.is_ok_and(|output| output.status.success());
+    if !works {
+        println!("SKIPPED: `{}` does not work here", wrapper.join(" "));
+    }
+    works
+}
+
+fn end(user: &User, node: &Fake, mut watch: Watch) {
+    expect(user.shell(&node.addr, &format!("kill {}", watch.child.id())), 0);
+    assert_eq!(watch.child.wait().unwrap().code(), Some(0), "this is its normal end");
+}
+
+fn stored(node: &Fake, key: &str) {
+    until(key, || node.value(key.as_bytes()).is_some());
+}
+
+fn deleted(node: &Fake, key: &str) {
+    until(key, || node.value(key.as_bytes()).is_none());
 }
 
 #[test]
@@ -87,7 +124,75 @@ fn a_mirror_follows_deletions_until_the_folder_is_empty() {
     fs::remove_file(dir.join("a")).unwrap();
     until("one is deleted", || node.value(b"x/a").is_none());
     fs::remove_file(dir.join("b")).unwrap();
-    sleep(Duration::from_secs(2));
+    child.says("1 key not deleted");
     assert!(node.value(b"x/b").is_some(), "an unplugged disk looks like that");
+    fs::write(dir.join("c"), "v").unwrap();
+    deleted(&node, "x/b");
+    end(&user, &node, child);
+}
+
+#[test]
+fn observed_deletions_may_empty_a_subfolder() {
+    let (user, node) = (User::new("watch-subfolder"), Fake::start());
+    let child = watch(&user, &node, &["--delete"]);
+    let shell = |line| expect(user.shell(&node.addr, line), 0);
+    shell("cd dir; mkdir a b c; touch -d yesterday keep a/1 b/1 c/1");
+    ["x/keep", "x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| stored(&node, key));
+    shell("rm -r dir/a/1 dir/b; mv dir/c .");
+    ["x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| deleted(&node, key));
+    assert!(!child.stderr.lock().unwrap().contains("not deleted"));
+    end(&user, &node, child);
+}
+
+#[test]
+fn what_becomes_readable_is_watched() {
+    let (user, node) = (User::new("watch-denied"), Fake::start());
+    let unprivileged = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", "--inh-caps=-all"];
+    let wrapper = if rustix::process::geteuid().is_root() { &unprivileged[..] } else { &["env"] };
+    if !works(wrapper) {
+        return;
+    }
+    let child = watch_under(wrapper, &user, &node, &[]);
+    expect(user.shell(&node.addr, "umask 777; mkdir dir/day; echo v > dir/private"), 0);
+    child.says("cannot read dir/day");
+    child.says("dir/private");
+    for name in ["dir/day", "dir/private"] {
+        fs::set_permissions(user.home.join(name), Permissions::from_mode(0o755)).unwrap();
+    }
+    // A scan may find the first file. Only a watch on the folder finds the later ones.
+    for name in ["day/1", "day/2", "day/3"] {
+        fs::write(user.home.join("dir").join(name), "v").unwrap();
+        stored(&node, &format!("x/{name}"));
+    }
+    stored(&node, "x/private");
+    end(&user, &node, child);
+}
+
+#[test]
+fn disks_come_and_go_below_the_folder() {
+    let (user, node) = (User::new("watch-mount"), Fake::start());
+    let wrapper = ["unshare", "--map-root-user", "--mount"];
+    if !works(&wrapper) {
+        return;
+    }
+    // The stray file lies in the mount point itself.
+    expect(user.shell(&node.addr, "mkdir -p dir/disk; touch -d yesterday dir/keep dir/disk/stray"), 0);
+    let child = watch_under(&wrapper, &user, &node, &["--delete"]);
+    let inside = |line: &str| {
+        let enter = format!("nsenter -t {} --user --mount --preserve-credentials --wd", child.child.id());
+        expect(user.shell(&node.addr, &format!("{enter} sh -ec '{line}'")), 0);
+    };
+    stored(&node, "x/disk/stray");
+    inside("mount -t tmpfs none dir/disk; touch -d yesterday dir/disk/1");
+    stored(&node, "x/disk/1");
+    inside("touch -d yesterday dir/disk/2 dir/disk/3");
+    ["x/disk/2", "x/disk/3"].into_iter().for_each(|key| stored(&node, key));
+    inside("rm dir/disk/3");
+    deleted(&node, "x/disk/3");
+    inside("umount --lazy dir/disk");
+    child.says("2 keys not deleted");
+    inside("touch -d yesterday dir/disk/4");
+    stored(&node, "x/disk/4");
+    assert!(["x/disk/1", "x/disk/2", "x/disk/stray"].iter().all(|key| node.value(key.as_bytes()).is_some()));
     end(&user, &node, child);
 }

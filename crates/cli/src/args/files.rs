@@ -65,15 +65,20 @@ pub struct Sync {
     /// Also store old files for which a full bucket with delete-oldest deletes newer ones
     #[arg(long, conflicts_with = "watch")]
     pub evict_newer: bool,
-    /// Also delete the keys below PREFIX/ whose files are not in the folder; refused if the folder is missing
-    /// or empty, because an unplugged disk looks like that
+    /// Also delete the keys below PREFIX/ whose files are not in the folder
+    ///
+    /// Keys stay where the folder looks like an unplugged disk: a folder without files, a mount point without
+    /// its disk, or a link to nothing. The command counts them and exits with 7.
     #[arg(long)]
     pub delete: bool,
+    /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk
+    #[arg(short, long, requires = "delete", conflicts_with = "watch")]
+    pub yes: bool,
 }
 
 #[derive(clap::Args)]
 pub struct Copy {
-    /// The key; with a slash at its end, everything below it
+    /// The key; with a slash at its end, everything below it. For local files there are upload and download
     #[arg(value_parser = bytes())]
     pub from: Bytes,
     /// The new key; with a slash at its end, the name stays and this comes before it

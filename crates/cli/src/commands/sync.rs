@@ -13,13 +13,14 @@ use crate::{
         conclude, count,
         names::as_folder,
         patient,
-        prune::{Mirror, refusal},
+        prune::{Evidence, History, Mirror},
         report::{Deed, Report},
         send::Destination,
         walk::Walk,
         watch::Watch,
     },
     interrupt::unless_told,
+    operands::local_path,
     settings::Settings,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
 };
@@ -30,14 +31,12 @@ const CONNECT_PAUSE_MS: u64 = 5_000;
 pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let (folder, prefix) = (&args.folder, as_folder(args.prefix.0));
     check(folder, &prefix)?;
-    if args.delete
-        && let Some(refusal) = refusal(folder)
-    {
-        return Err(refusal);
-    }
+    local_path::warn_of_prefix(&prefix, console);
+    let history = &History::begin();
     if args.watch {
         let client = patient(found(settings, console).await?);
-        let watch = Watch { client: &client, folder, prefix: &prefix, deletes: args.delete, console };
+        let watch =
+            Watch { client: &client, folder, prefix: &prefix, deletes: args.delete, history, console };
         // This is the normal end of it.
         return match unless_told(watch.run()).await? {
             Some(Err(error)) => Err(error),
@@ -59,13 +58,22 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         console,
         bar: &bar,
     };
-    let mirror = Mirror { client: &client, folder, prefix: &prefix, tells_each: false, console, bar: &bar };
+    let mirror =
+        Mirror { client: &client, folder, prefix: &prefix, history, tells_each: false, console, bar: &bar };
+    let evidence = if args.yes { Evidence::Confirmed } else { Evidence::None };
     let ended = unless_told(async {
         to.send(Walk::within(folder, Vec::new()), &mut report).await?;
-        if args.delete { mirror.prune(b"", &mut report).await } else { Ok(()) }
+        if args.delete { mirror.prune_all(evidence, &mut report).await } else { Ok(()) }
     });
-    let ended = ended.await?;
+    let mut ended = ended.await?;
     bar.clear();
+    // Keys were held back. The command has not ended early, so repeating it would not help.
+    if let Some(Err(refusal)) =
+        ended.take_if(|ended| ended.as_ref().is_err_and(|error| error.kind == Kind::File))
+    {
+        console.message(&report.told(&Deed::Stored(&prefix)));
+        return report.ended_by(refusal, console);
+    }
     conclude(ended, report, &Deed::Stored(&prefix), console)
 }
 

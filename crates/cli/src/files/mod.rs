@@ -4,12 +4,13 @@
 //! - `names`: which file a key becomes, and which key a file;
 //! - `send`: stores files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
 //! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
-//! - `watch`: stores files as they appear;
+//! - `watch`: stores files as they appear; `mounts`: which disks are mounted;
 //! - `report`: what is said at the end.
 
 mod by_age;
 pub mod eviction;
 pub mod fetch;
+mod mounts;
 pub mod names;
 pub mod present;
 pub mod prune;

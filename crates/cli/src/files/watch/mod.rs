@@ -7,6 +7,8 @@
 //!   number of them. If there are more, or if the kernel has missed some, the whole folder is looked over.
 //! - If the folder vanishes, as with an unplugged disk, nothing is deleted, and the watch goes on when it is
 //!   back. If another folder has taken its place, files are stored, and none is deleted.
+//! - Disks that are mounted in the folder later, and files and folders that become readable later, are found
+//!   within seconds.
 
 mod todo;
 mod watcher;
@@ -24,7 +26,8 @@ use tokio::time::sleep;
 
 use crate::{
     files::{
-        prune::{Mirror, refusal},
+        mounts::Table,
+        prune::{Evidence, Held, History, Mirror, has_files},
         report::{Deed, Report},
         send::Destination,
         walk::{LocalFile, Met, Walk},
@@ -33,9 +36,9 @@ use crate::{
 };
 use client::{Client, Error, Kind};
 use todo::Sign;
-use watcher::{Noted, Watcher};
+use watcher::{Noted, Watcher, is_denied};
 
-/// How often the folder itself is looked for.
+/// How often the folder itself, the mounts in it and its unreadable paths are checked.
 const FOLDER_CHECK_MS: u64 = 2_000;
 /// Pauses while the cluster is unavailable: the first, and the longest.
 const FIRST_PAUSE_MS: u64 = 1_000;
@@ -47,6 +50,7 @@ pub struct Watch<'a> {
     pub folder: &'a Path,
     pub prefix: &'a [u8],
     pub deletes: bool,
+    pub history: &'a Arc<History>,
     pub console: &'a Console,
 }
 
@@ -61,7 +65,8 @@ struct Outage<'a> {
 struct Sorted {
     files: Vec<LocalFile>,
     folders: Vec<PathBuf>,
-    gone: Vec<PathBuf>,
+    gone: Vec<(PathBuf, Sign)>,
+    denied: Vec<PathBuf>,
     /// They still change.
     later: Vec<(PathBuf, Sign)>,
 }
@@ -70,6 +75,14 @@ impl Watch<'_> {
     /// Ends only with an error that waiting does not mend.
     pub async fn run(&self) -> Result<(), Error> {
         let first = identity(self.folder).await;
+        // Most likely the disk is not mounted yet. A service manager starts the command again.
+        if self.deletes && !has_files(self.folder) {
+            match self.mirror(&FilesBar::hidden()).prune_all(Evidence::None, &mut Report::default()).await {
+                Err(refusal) if refusal.kind == Kind::File => return Err(refusal),
+                // The first scan meets other errors again, and knows which ones to wait for.
+                _ => {}
+            }
+        }
         loop {
             let Some(folder) = identity(self.folder).await else {
                 sleep(Duration::from_millis(FOLDER_CHECK_MS)).await;
@@ -78,7 +91,7 @@ impl Watch<'_> {
             let noted = Arc::new(Noted::default());
             let (path, notes) = (self.folder.to_path_buf(), noted.clone());
             let begun = spawn_blocking(move || Watcher::begin(&path, &notes)).await;
-            let (_watcher, why) = match begun.expect("watching a folder does not panic") {
+            let watcher = match begun.expect("watching a folder does not panic") {
                 Ok(begun) => begun,
                 // It vanished a moment ago.
                 Err(_) if identity(self.folder).await != Some(folder) => continue,
@@ -88,24 +101,17 @@ impl Watch<'_> {
                     return Err(Error::new(Kind::File, message, next));
                 }
             };
-            self.console.message(&match why {
-                None => format!("watching {}; Ctrl+C ends this", self.folder.display()),
-                Some(why) => format!(
-                    "looking at {} every few seconds, because {why}; Ctrl+C ends this",
-                    self.folder.display()
-                ),
-            });
+            self.announce(&watcher);
             // A program that writes to the place of an unplugged disk makes a folder that is not empty.
             let deletes = self.deletes && first == Some(folder);
             if self.deletes && !deletes {
                 self.console
                     .warn("it is another folder than before: nothing is deleted until you start this again");
             }
-            noted.change(|todo| todo.look_over(Instant::now()));
             tokio::select! {
                 ended = self.look_over(&noted, deletes) => return ended,
                 ended = self.follow(&noted, deletes) => return ended,
-                () = vanished(self.folder, folder) => {}
+                () = self.maintain(watcher, folder) => {}
             }
             self.console.warn(&format!(
                 "{} is gone or was replaced; nothing is deleted, and the watch goes on when it is there",
@@ -114,110 +120,175 @@ impl Watch<'_> {
         }
     }
 
+    fn announce(&self, watcher: &Watcher) {
+        let folder = self.folder.display();
+        self.console.message(&match watcher.polls_because {
+            None => format!("watching {folder}; Ctrl+C ends this"),
+            Some(why) => format!("looking at {folder} every few seconds, because {why}; Ctrl+C ends this"),
+        });
+    }
+
+    /// Keeps the watch complete. Returns when the folder has vanished or was replaced.
+    async fn maintain(&self, mut watcher: Watcher, known: Identity) {
+        let mut is_failing = false;
+        loop {
+            sleep(Duration::from_millis(FOLDER_CHECK_MS)).await;
+            if identity(self.folder).await != Some(known) {
+                return;
+            }
+            let (history, before) = (self.history.clone(), watcher.polls_because);
+            let maintained = spawn_blocking(move || {
+                let mounts = Table::read();
+                history.mounts.lock().unwrap().update(mounts.clone());
+                (watcher.maintain(mounts), watcher)
+            });
+            let result;
+            (result, watcher) = maintained.await.expect("watching a folder does not panic");
+            let was_failing = std::mem::replace(&mut is_failing, result.is_err());
+            match result {
+                Ok(()) if was_failing || watcher.polls_because != before => self.announce(&watcher),
+                Err(error) if !was_failing => {
+                    self.console.warn(&format!("cannot watch {}: {error}; retrying", self.folder.display()));
+                }
+                _ => {}
+            }
+        }
+    }
+
     /// Looks over the whole folder whenever that is due.
     async fn look_over(&self, noted: &Arc<Noted>, deletes: bool) -> Result<(), Error> {
         let mut outage = Outage { console: self.console, pause_ms: None };
-        let mut is_refused = false;
+        let mut last_refusal = None;
         loop {
             noted.wait(|todo, now| todo.takes_whole(now).then_some(())).await;
-            let mut report = Report::default();
+            let (mut held, mut report) = (Held::default(), Report::default());
             let within = Walk::within(self.folder, Vec::new());
             let mut looked = self.send(within, noted, &mut report).await;
             if looked.is_ok() && deletes {
-                looked = self.prune(b"", &mut report).await;
+                looked =
+                    self.mirror(&FilesBar::hidden()).prune(b"", Evidence::None, &mut held, &mut report).await;
             }
             if !report.is_empty() {
                 self.console.message(&report.told(&Deed::Stored(self.prefix)));
             }
-            let pause = match looked {
-                Ok(()) => {
-                    is_refused = false;
-                    outage.end();
-                    continue;
-                }
-                // The folder is empty. It is looked over again until it is not.
-                Err(error) if error.kind == Kind::File => {
-                    if !std::mem::replace(&mut is_refused, true) {
-                        self.console.warn(&error.message);
-                    }
-                    Duration::from_millis(LONGEST_PAUSE_MS)
-                }
-                Err(error) => outage.pause(error)?,
-            };
-            noted.change(|todo| todo.look_over(Instant::now() + pause));
+            if let Err(error) = looked {
+                let pause = outage.pause(error)?;
+                noted.change(|todo| todo.look_over(Instant::now() + pause));
+                continue;
+            }
+            outage.end();
+            let refusal = held.refusal(self.folder, self.prefix);
+            if let Some(new) = refusal.as_ref().filter(|_| refusal != last_refusal) {
+                self.console.fail(new);
+            }
+            last_refusal = refusal;
         }
     }
 
     /// Stores single files as they appear.
     async fn follow(&self, noted: &Arc<Noted>, deletes: bool) -> Result<(), Error> {
         let mut outage = Outage { console: self.console, pause_ms: None };
+        let mut last_files = Vec::new();
         loop {
             let due = noted.wait(|todo, now| Some(todo.take_due(now)).filter(|due| !due.is_empty())).await;
-            let paths: Vec<PathBuf> = due.iter().map(|(path, _)| path.clone()).collect();
-            match self.bring(due, noted, deletes).await {
+            match self.bring(due.clone(), &mut last_files, noted, deletes).await {
                 Ok(()) => outage.end(),
-                // Nothing may be deleted now. The whole folder is looked over until it may.
-                Err(error) if error.kind == Kind::File => {
-                    noted.change(|todo| todo.look_over(Instant::now()));
-                }
                 Err(error) => {
                     let now = Instant::now();
-                    let due = now + outage.pause(error)?;
-                    noted.change(|todo| paths.into_iter().for_each(|path| todo.put_back(path, now, due)));
+                    let later = now + outage.pause(error)?;
+                    noted.change(|todo| {
+                        due.into_iter().for_each(|(path, sign)| todo.put_back(path, sign, now, later))
+                    });
                 }
             }
         }
     }
 
-    /// Brings the cluster up to date with these paths.
-    async fn bring(&self, due: Vec<(PathBuf, Sign)>, noted: &Arc<Noted>, deletes: bool) -> Result<(), Error> {
+    /// Brings the cluster up to date with these paths. `last_files` are those whose deletion left the folder
+    /// empty; their keys go when it has files again.
+    async fn bring(
+        &self,
+        due: Vec<(PathBuf, Sign)>,
+        last_files: &mut Vec<PathBuf>,
+        noted: &Arc<Noted>,
+        deletes: bool,
+    ) -> Result<(), Error> {
         let folder = self.folder.to_path_buf();
-        let sorted =
-            spawn_blocking(move || sort(&folder, due)).await.expect("looking at files does not panic");
+        let sorted = spawn_blocking(move || sort(&folder, due, SystemTime::now()))
+            .await
+            .expect("looking at files does not panic");
         let now = Instant::now();
         noted.change(|todo| sorted.later.into_iter().for_each(|(path, sign)| todo.note(path, sign, now)));
-        // A file that cannot be stored is named, and tried again when it changes.
-        let mut report = Report::default();
-        let files = sorted.files.into_iter().map(Met::File);
-        self.destination(&FilesBar::hidden()).send(files, &mut report).await?;
-        for path in sorted.folders {
-            let within = Walk::within(&path, [&name_of(self.folder, &path)[..], b"/"].concat());
+        sorted.denied.into_iter().for_each(|path| noted.deny(path));
+        if !sorted.files.is_empty() || !sorted.folders.is_empty() {
+            noted.change(|todo| {
+                last_files.drain(..).for_each(|path| todo.put_back(path, Sign::Removed, now, now))
+            });
+        }
+        // A file that cannot be stored is named, and tried again when it changes or becomes readable.
+        let (mut held, mut report, bar) = (Held::default(), Report::default(), FilesBar::hidden());
+        let mirror = self.mirror(&bar);
+        self.destination(&bar).send(sorted.files.into_iter().map(Met::File), &mut report).await?;
+        for path in &sorted.folders {
+            let within = Walk::within(path, [&name_of(self.folder, path)[..], b"/"].concat());
             self.send(within, noted, &mut report).await?;
         }
-        if deletes {
-            for path in sorted.gone {
-                self.prune(&name_of(self.folder, &path), &mut report).await?;
+        if !deletes {
+            return Ok(());
+        }
+        // In reverse, so that the files of a folder come before it.
+        for (path, sign) in sorted.gone.into_iter().rev() {
+            let (name, before) = (name_of(self.folder, &path), (report.deleted, held.keys()));
+            if sign == Sign::Removed {
+                mirror.prune(&name, Evidence::Observed, &mut held, &mut report).await?;
             }
+            if held.keys() > before.1 {
+                last_files.push(path);
+            } else if report.deleted == before.0 {
+                mirror.prune(&name, Evidence::None, &mut held, &mut report).await?;
+            }
+        }
+        // A folder may have taken the place of a file or of another folder.
+        for path in &sorted.folders {
+            mirror.prune(&name_of(self.folder, path), Evidence::None, &mut held, &mut report).await?;
+        }
+        if let Some(refusal) = held.refusal(self.folder, self.prefix) {
+            self.console.fail(&refusal);
         }
         Ok(())
     }
 
-    /// Stores what a walk finds. Files that may still be written to are noted for later.
+    /// Stores what a walk finds. Files that may still be written to, and what may not be read, are noted for
+    /// later.
     async fn send(&self, walk: Walk, noted: &Arc<Noted>, report: &mut Report) -> Result<(), Error> {
         let noted = noted.clone();
-        let at_rest = walk.filter(move |met| match met {
-            Met::File(file) if may_change(file.modified, Sign::Changed.pause()) => {
-                noted.change(|todo| todo.note_found(file.path.clone(), Instant::now()));
-                false
+        let at_rest = walk.filter(move |met| {
+            match met {
+                Met::File(file) if may_change(file.modified, Sign::Changed.pause(), SystemTime::now()) => {
+                    noted.change(|todo| todo.note_found(file.path.clone(), Instant::now()));
+                    return false;
+                }
+                Met::File(file) if is_denied(&file.path) => noted.deny(file.path.clone()),
+                Met::Failed(path, error) if error.kind() == ErrorKind::PermissionDenied => {
+                    noted.deny(path.clone())
+                }
+                _ => {}
             }
-            _ => true,
+            true
         });
         self.destination(&FilesBar::hidden()).send(at_rest, report).await
     }
 
-    async fn prune(&self, within: &[u8], report: &mut Report) -> Result<(), Error> {
-        if let Some(refusal) = refusal(self.folder) {
-            return Err(refusal);
-        }
-        let mirror = Mirror {
+    fn mirror<'b>(&'b self, bar: &'b FilesBar) -> Mirror<'b> {
+        Mirror {
             client: self.client,
             folder: self.folder,
             prefix: self.prefix,
+            history: self.history,
             tells_each: true,
             console: self.console,
-            bar: &FilesBar::hidden(),
-        };
-        mirror.prune(within, report).await
+            bar,
+        }
     }
 
     fn destination<'b>(&'b self, bar: &'b FilesBar) -> Destination<'b> {
@@ -257,20 +328,17 @@ impl Outage<'_> {
     }
 }
 
+/// Device, inode and creation time of a folder. The inode of a removed folder is reused at once.
+type Identity = (u64, u64, Option<SystemTime>);
+
 /// The folder that lies at this path now. Another one, such as the place where a disk was mounted, has other
 /// numbers.
-async fn identity(folder: &Path) -> Option<(u64, u64)> {
+async fn identity(folder: &Path) -> Option<Identity> {
     let folder = folder.to_path_buf();
     // A disk of another machine may not answer for a long time.
     let meta =
         spawn_blocking(move || metadata(folder)).await.expect("looking at a folder does not panic").ok()?;
-    meta.is_dir().then(|| (meta.dev(), meta.ino()))
-}
-
-async fn vanished(folder: &Path, known: (u64, u64)) {
-    while identity(folder).await == Some(known) {
-        sleep(Duration::from_millis(FOLDER_CHECK_MS)).await;
-    }
+    meta.is_dir().then(|| (meta.dev(), meta.ino(), meta.created().ok()))
 }
 
 /// The name that a path of the folder gets below the prefix.
@@ -278,13 +346,17 @@ fn name_of(folder: &Path, path: &Path) -> Vec<u8> {
     path.strip_prefix(folder).unwrap_or(path).as_os_str().as_bytes().to_vec()
 }
 
-fn sort(folder: &Path, due: Vec<(PathBuf, Sign)>) -> Sorted {
+fn sort(folder: &Path, due: Vec<(PathBuf, Sign)>, now: SystemTime) -> Sorted {
     let mut sorted = Sorted::default();
     for (path, sign) in due {
         let meta = match symlink_metadata(&path) {
             Ok(meta) => meta,
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                sorted.gone.push(path);
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+                sorted.gone.push((path, sign));
+                continue;
+            }
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+                sorted.denied.push(path);
                 continue;
             }
             // The next look over the whole folder reports it.
@@ -293,9 +365,10 @@ fn sort(folder: &Path, due: Vec<(PathBuf, Sign)>) -> Sorted {
         let modified = meta.modified().unwrap_or(SystemTime::UNIX_EPOCH);
         if meta.is_dir() {
             sorted.folders.push(path);
-        } else if meta.is_file() && sign != Sign::Ended && may_change(modified, sign.pause()) {
+        } else if meta.is_file() && sign != Sign::Ended && may_change(modified, sign.pause(), now) {
             sorted.later.push((path, sign));
         } else if meta.is_file() {
+            sorted.denied.extend(is_denied(&path).then(|| path.clone()));
             let (name, size) = (name_of(folder, &path), meta.len());
             sorted.files.push(LocalFile { name, path, size, modified });
         }
@@ -303,14 +376,14 @@ fn sort(folder: &Path, due: Vec<(PathBuf, Sign)>) -> Sorted {
     sorted.files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
     // The folder itself is no path in it.
     sorted.folders.retain(|path| path != folder);
-    sorted.gone.retain(|path| path != folder);
+    sorted.gone.retain(|(path, _)| path != folder);
     sorted
 }
 
 /// Whether the last change is younger than this, so that another one may follow. A time far in the future is
 /// that of another clock.
-fn may_change(modified: SystemTime, pause: Duration) -> bool {
-    SystemTime::now().duration_since(modified).unwrap_or_else(|error| error.duration()) < pause
+fn may_change(modified: SystemTime, pause: Duration, now: SystemTime) -> bool {
+    now.duration_since(modified).unwrap_or_else(|error| error.duration()) < pause
 }
 
 #[cfg(test)]
@@ -323,7 +396,8 @@ mod tests {
         let _absent = std::fs::remove_dir_all(&dir);
         std::fs::create_dir_all(dir.join("sea")).unwrap();
         let hour_ago = SystemTime::now() - Duration::from_secs(3_600);
-        for (name, modified) in [("b", hour_ago), ("a", SystemTime::now()), ("growing", SystemTime::now())] {
+        let now = SystemTime::now();
+        for (name, modified) in [("b", hour_ago), ("a", now), ("growing", now)] {
             std::fs::write(dir.join(name), "v").unwrap();
             let file = std::fs::File::options().write(true).open(dir.join(name)).unwrap();
             file.set_modified(modified).unwrap();
@@ -339,11 +413,11 @@ mod tests {
         ];
         let due =
             due.map(|(name, sign)| (dir.join(name), sign)).into_iter().chain([(dir.clone(), Sign::Ended)]);
-        let sorted = sort(&dir, due.collect());
+        let sorted = sort(&dir, due.collect(), now);
         let names: Vec<&[u8]> = sorted.files.iter().map(|file| &file.name[..]).collect();
         assert_eq!(names, [b"a", b"b"]);
         assert_eq!(sorted.folders, [dir.join("sea")]);
-        assert_eq!(sorted.gone, [dir.join("sea/gone")]);
+        assert_eq!(sorted.gone, [(dir.join("sea/gone"), Sign::Ended)]);
         assert_eq!(sorted.later, [(dir.join("growing"), Sign::Changed)]);
         std::fs::remove_dir_all(&dir).unwrap();
     }

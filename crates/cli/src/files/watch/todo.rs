@@ -26,8 +26,10 @@ const PATIENCE_MS: u64 = 30_000;
 /// What is known of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sign {
-    /// Its writer has closed it, it was renamed, or it is gone.
+    /// Its writer has closed it, it got this name, or it may be gone.
     Ended,
+    /// The kernel has reported that it was deleted or moved away, which an unplugged disk does not cause.
+    Removed,
     /// It was written to, and nobody will tell when that ends.
     Changed,
     /// It is new, and its writer will probably close it.
@@ -52,7 +54,7 @@ impl Sign {
     /// How long to wait after such a change.
     pub fn pause(self) -> Duration {
         Duration::from_millis(match self {
-            Sign::Ended => SETTLE_MS,
+            Sign::Ended | Sign::Removed => SETTLE_MS,
             Sign::Changed => QUIET_MS,
             Sign::Created => UNCLOSED_MS,
         })
@@ -73,9 +75,9 @@ impl Todo {
     }
 
     /// Looks at a path again at this time, because it could not be stored.
-    pub fn put_back(&mut self, path: PathBuf, now: Instant, due: Instant) {
+    pub fn put_back(&mut self, path: PathBuf, sign: Sign, now: Instant, due: Instant) {
         if !self.paths.contains_key(&path) {
-            self.put(path, Sign::Ended, now, due);
+            self.put(path, if sign == Sign::Removed { sign } else { Sign::Ended }, now, due);
         }
     }
 
@@ -88,9 +90,10 @@ impl Todo {
         let new = Waiting { sign, first: now, due };
         let waiting = self.paths.entry(path).or_insert(new);
         // Only what ends again and again must not wait for ever.
-        if (waiting.sign, sign) != (Sign::Ended, Sign::Ended) {
+        if ![waiting.sign, sign].iter().all(|sign| matches!(sign, Sign::Ended | Sign::Removed)) {
             *waiting = new;
         }
+        waiting.sign = sign;
         let latest = waiting.first + Duration::from_millis(PATIENCE_MS);
         waiting.due = due.min(latest.max(now));
     }
@@ -168,8 +171,8 @@ mod tests {
     fn what_waits_for_the_cluster_does_not_delay_a_newer_change() {
         let (mut todo, now) = (Todo::default(), Instant::now());
         todo.note("a".into(), Sign::Ended, now);
-        todo.put_back("a".into(), now, now + ms(20_000));
-        todo.put_back("b".into(), now, now + ms(20_000));
+        todo.put_back("a".into(), Sign::Ended, now, now + ms(20_000));
+        todo.put_back("b".into(), Sign::Ended, now, now + ms(20_000));
         assert_eq!(todo.take_due(now + ms(SETTLE_MS)), [("a".into(), Sign::Ended)]);
         assert_eq!(todo.next(), Some(now + ms(20_000)));
     }

@@ -3,25 +3,35 @@
 //! The kernel tells when the writer of a file has closed it. On disks of other machines it does not hear of
 //! their writers, and it watches a limited number of folders. There the folder is looked at again and again,
 //! and a file counts as written once it has come to rest.
+//!
+//! The kernel does not report that a disk was mounted, or that a folder that it could not watch has become
+//! readable. [`Watcher::maintain`] checks for both.
 
+use std::collections::BTreeSet;
 use std::future::pending;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind};
+use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RemoveKind, RenameMode};
 use notify::{
     Config, Event, EventKind, EventKindMask, PollWatcher, RecommendedWatcher, RecursiveMode, Watcher as _,
 };
-use rustix::fs::statfs;
+use rustix::fs::{Mode, OFlags, open, statfs};
 use rustix::io::Errno;
 use tokio::sync::Notify;
 use tokio::time::sleep_until;
 
 use super::todo::{Sign, Todo};
+use crate::files::mounts::Table;
 
 const POLL_MS: u64 = 10_000;
 const PAUSE_MS: u64 = 100;
+/// Most paths that wait to become readable. Beyond that, the whole folder is scanned every [`RESCAN_MS`].
+const DENIED_MAX: usize = 1_000;
+const RESCAN_MS: u64 = 600_000;
 /// File systems whose files other machines may write: 9p, AFS, Ceph, CIFS, FUSE, NFS, SMB and SMB2.
 const SHARED: [u32; 8] =
     [0x0102_1997, 0x5346_414f, 0x00c3_6400, 0xff53_4d42, 0x6573_5546, 0x0000_6969, 0x0000_517b, 0xfe53_4d42];
@@ -31,15 +41,34 @@ const SHARED: [u32; 8] =
 pub struct Noted {
     todo: Mutex<Todo>,
     news: Notify,
+    /// Files and folders that this user could not read.
+    denied: Mutex<BTreeSet<PathBuf>>,
+    /// The kernel's watches may not cover all folders any more.
+    is_stale: AtomicBool,
 }
 
 /// Watches until it is dropped.
 pub struct Watcher {
-    _native: Option<RecommendedWatcher>,
-    _polling: Option<PollWatcher>,
+    folder: PathBuf,
+    noted: Arc<Noted>,
+    native: Option<RecommendedWatcher>,
+    polling: Option<PollWatcher>,
+    /// The mounts in the folder when the watches were set up, and the time of that.
+    mounts: Table,
+    begun: Instant,
+    /// Why the whole folder has to be looked at again and again, if that is so.
+    pub polls_because: Option<&'static str>,
 }
 
 impl Noted {
+    /// Tries a path again once this user may read it.
+    pub fn deny(&self, path: PathBuf) {
+        let mut denied = self.denied.lock().unwrap();
+        if denied.len() < DENIED_MAX {
+            denied.insert(path);
+        }
+    }
+
     pub fn change<T>(&self, change: impl FnOnce(&mut Todo) -> T) -> T {
         let changed = change(&mut self.todo.lock().unwrap());
         self.news.notify_waiters();
@@ -74,58 +103,144 @@ impl Noted {
 }
 
 impl Watcher {
-    /// Begins to watch. Returns why the folder has to be looked at again and again, if that is so.
-    pub fn begin(folder: &Path, noted: &Arc<Noted>) -> notify::Result<(Watcher, Option<String>)> {
-        let is_shared = statfs(folder).is_ok_and(|disk| SHARED.contains(&(disk.f_type as u32)));
-        let mut why = is_shared.then(|| "other machines may write to it".to_string());
-        if why.is_none() {
-            match Watcher::native(folder, noted.clone()) {
-                Ok(native) => return Ok((Watcher { _native: Some(native), _polling: None }, None)),
+    /// Begins to watch, and asks for a scan of the whole folder.
+    pub fn begin(folder: &Path, noted: &Arc<Noted>) -> notify::Result<Watcher> {
+        let mut watcher = Watcher {
+            folder: folder.into(),
+            noted: noted.clone(),
+            native: None,
+            polling: None,
+            mounts: Table::default(),
+            begun: Instant::now(),
+            polls_because: None,
+        };
+        watcher.restart().map(|()| watcher)
+    }
+
+    /// Extends the watch to what has been mounted or has become readable. After an error, the next call tries
+    /// again.
+    pub fn maintain(&mut self, mounts: Table) -> notify::Result<()> {
+        let denied = self.noted.denied.lock().unwrap().clone();
+        let is_overdue =
+            denied.len() >= DENIED_MAX && self.begun.elapsed() >= Duration::from_millis(RESCAN_MS);
+        let is_remounted = mounts.below(&self.folder.canonicalize()?) != self.mounts;
+        let allowed: Vec<PathBuf> = denied.into_iter().filter(|path| !is_denied(path)).collect();
+        self.noted.denied.lock().unwrap().retain(|path| allowed.binary_search(path).is_err());
+        let mut is_stale = self.noted.is_stale.swap(false, Ordering::Relaxed) || is_remounted || is_overdue;
+        if !is_stale
+            && allowed.iter().any(|path| path.is_dir())
+            && let Some(native) = &mut self.native
+        {
+            // This keeps the existing watches, and adds the missing ones.
+            is_stale = native.watch(&self.folder, RecursiveMode::Recursive).is_err();
+        }
+        if is_stale {
+            return self.restart().inspect_err(|_| self.noted.is_stale.store(true, Ordering::Relaxed));
+        }
+        let now = Instant::now();
+        self.noted.change(|todo| allowed.into_iter().for_each(|path| todo.note_found(path, now)));
+        Ok(())
+    }
+
+    fn restart(&mut self) -> notify::Result<()> {
+        // The old watches count against the kernel's limit. The scan finds what happens meanwhile.
+        (self.native, self.polling) = (None, None);
+        let absolute = self.folder.canonicalize()?;
+        (self.mounts, self.begun) = (Table::read().below(&absolute), Instant::now());
+        self.polls_because = is_shared(&self.folder).then_some("other machines may write to it");
+        if self.polls_because.is_none() {
+            match self.watch_natively() {
+                Ok(native) => self.native = Some(native),
                 Err(error) if is_limit(&error) => {
-                    why = Some("the kernel watches no more folders (fs.inotify.max_user_watches)".into());
+                    self.polls_because =
+                        Some("the kernel watches no more folders (fs.inotify.max_user_watches)");
                 }
                 Err(error) => return Err(error),
             }
         }
-        let config = Config::default().with_poll_interval(Duration::from_millis(POLL_MS));
-        let mut polling = PollWatcher::new(handler(noted.clone()), config.with_follow_symlinks(false))?;
-        polling.watch(folder, RecursiveMode::Recursive)?;
-        Ok((Watcher { _native: None, _polling: Some(polling) }, why))
+        let polled: Vec<PathBuf> = match self.polls_because {
+            Some(_) => vec![self.folder.clone()],
+            None => {
+                let shared = self.mounts.points().filter(|point| is_shared(point));
+                shared
+                    .filter_map(|point| Some(self.folder.join(point.strip_prefix(&absolute).ok()?)))
+                    .collect()
+            }
+        };
+        if !polled.is_empty() {
+            let config = Config::default().with_poll_interval(Duration::from_millis(POLL_MS));
+            let mut polling = PollWatcher::new(self.handler(false), config.with_follow_symlinks(false))?;
+            polled.iter().try_for_each(|folder| polling.watch(folder, RecursiveMode::Recursive))?;
+            self.polling = Some(polling);
+        }
+        self.noted.change(|todo| todo.look_over(Instant::now()));
+        Ok(())
     }
 
-    fn native(folder: &Path, noted: Arc<Noted>) -> notify::Result<RecommendedWatcher> {
+    fn watch_natively(&self) -> notify::Result<RecommendedWatcher> {
         let wanted = EventKindMask::CREATE
             | EventKindMask::REMOVE
             | EventKindMask::MODIFY_NAME
             | EventKindMask::ACCESS_CLOSE;
         let config = Config::default().with_follow_symlinks(false).with_event_kinds(wanted);
-        let mut native = RecommendedWatcher::new(handler(noted), config)?;
-        native.watch(folder, RecursiveMode::Recursive)?;
+        let mut native = RecommendedWatcher::new(self.handler(true), config)?;
+        native.watch(&self.folder, RecursiveMode::Recursive)?;
         Ok(native)
     }
-}
 
-fn handler(noted: Arc<Noted>) -> impl notify::EventHandler {
-    move |event: notify::Result<Event>| {
-        let now = Instant::now();
-        match event {
-            Ok(event) if event.need_rescan() => noted.change(|todo| todo.look_over(now)),
-            Ok(event) => {
-                if let Some(sign) = sign(event.kind) {
-                    noted.change(|todo| {
-                        event.paths.into_iter().for_each(|path: PathBuf| todo.note(path, sign, now))
-                    });
+    fn handler(&self, is_native: bool) -> impl notify::EventHandler + use<> {
+        let (noted, folder) = (self.noted.clone(), self.folder.clone());
+        move |event: notify::Result<Event>| {
+            let now = Instant::now();
+            match event {
+                Ok(event) if is_native && loses_watches(&event, &folder) => {
+                    noted.is_stale.store(true, Ordering::Relaxed);
                 }
+                Ok(event) => {
+                    if let Some(sign) = sign(event.kind, is_native) {
+                        noted.change(|todo| {
+                            event.paths.into_iter().for_each(|path| todo.note(path, sign, now))
+                        });
+                    }
+                }
+                Err(error) if is_limit(&error) => noted.is_stale.store(true, Ordering::Relaxed),
+                Err(notify::Error { kind: notify::ErrorKind::Io(error), paths, .. })
+                    if error.kind() == ErrorKind::PermissionDenied && !paths.is_empty() =>
+                {
+                    paths.into_iter().for_each(|path| noted.deny(path));
+                }
+                // Something was missed. Where a folder cannot be watched, a look at everything finds its files.
+                Err(_) => noted.change(|todo| todo.look_over(now + Duration::from_millis(POLL_MS))),
             }
-            // Something was missed. Where a folder cannot be watched, a look at everything finds its files.
-            Err(_) => noted.change(|todo| todo.look_over(now + Duration::from_millis(POLL_MS))),
         }
     }
 }
 
+/// Whether this user may not read a file or folder.
+pub fn is_denied(path: &Path) -> bool {
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    matches!(open(path, flags, Mode::empty()), Err(Errno::ACCESS | Errno::PERM))
+}
+
+fn is_shared(folder: &Path) -> bool {
+    statfs(folder).is_ok_and(|disk| SHARED.contains(&(disk.f_type as u32)))
+}
+
+/// Whether the kernel has dropped events, a disk was unmounted, or the folder itself was removed or renamed.
+fn loses_watches(event: &Event, folder: &Path) -> bool {
+    event.need_rescan()
+        || event.kind == EventKind::Remove(RemoveKind::Other)
+        || event.paths.iter().any(|path| path == folder)
+}
+
 /// What an event means for its paths; `None` if it means nothing.
-fn sign(event: EventKind) -> Option<Sign> {
+fn sign(event: EventKind, is_native: bool) -> Option<Sign> {
     match event {
+        EventKind::Remove(_) | EventKind::Modify(ModifyKind::Name(RenameMode::From)) if is_native => {
+            Some(Sign::Removed)
+        }
+        // Each of the two names has an event of its own.
+        EventKind::Modify(ModifyKind::Name(RenameMode::Both)) => None,
         EventKind::Access(AccessKind::Close(AccessMode::Write))
         | EventKind::Create(CreateKind::Folder)
         | EventKind::Modify(ModifyKind::Name(_))

@@ -1,0 +1,105 @@
+//! Decides whether a key may be deleted. Pure: all facts come from a [`Source`].
+//!
+//! A key is deleted only if its file is missing, and the place where it is missing does not look like an
+//! unplugged disk. A missing folder is an ordinary deletion. A folder without files is not, because that is
+//! what a disk leaves behind.
+
+use std::path::{Path, PathBuf};
+
+use crate::files::names::{Place, place_of};
+
+/// The folder that is mirrored. Paths are relative to it, and it may change between two calls.
+pub trait Source {
+    fn entry(&mut self, path: &Path) -> Entry;
+    /// Whether there is a file in this folder, at any depth.
+    fn has_files(&mut self, folder: &Path) -> bool;
+    /// The mount point at or above a missing path whose disk may be missing, or another one.
+    fn unreliable_mount(&mut self, missing: &Path) -> Option<PathBuf>;
+}
+
+/// What is at a path. Links are followed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Entry {
+    File,
+    Folder,
+    Missing,
+    DanglingLink,
+    Unreadable,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Keep,
+    Delete,
+    /// The file was not found, but may exist, because of what is at this path.
+    Hold(PathBuf, Doubt),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Doubt {
+    Empty,
+    Unmounted,
+    DanglingLink,
+    Unreadable,
+}
+
+/// What is known of a deletion apart from the state of the folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Evidence {
+    None,
+    /// The kernel has reported that this very file was deleted.
+    Observed,
+    /// The user has confirmed that what is missing is gone.
+    Confirmed,
+}
+
+/// `name` is the key without the prefix.
+pub fn decide(source: &mut impl Source, name: &[u8], evidence: Evidence) -> Verdict {
+    let missing = match first_missing(source, name) {
+        Ok(missing) => missing,
+        Err(Verdict::Hold(_, Doubt::DanglingLink)) if evidence == Evidence::Confirmed => {
+            return Verdict::Delete;
+        }
+        Err(verdict) => return verdict,
+    };
+    let top = Path::new("");
+    let folder = if evidence == Evidence::Observed { top } else { missing.parent().unwrap_or(top) };
+    if evidence == Evidence::None
+        && let Some(point) = source.unreliable_mount(&missing)
+    {
+        return Verdict::Hold(point, Doubt::Unmounted);
+    }
+    if evidence != Evidence::Confirmed && !source.has_files(folder) {
+        return Verdict::Hold(folder.into(), Doubt::Empty);
+    }
+    // The files that were just found may be those of a disk that has come back since the first lookup.
+    match first_missing(source, name) {
+        Ok(again) if again == missing => Verdict::Delete,
+        Ok(_) => Verdict::Keep,
+        Err(verdict) => verdict,
+    }
+}
+
+/// The first part of the key's path that is missing, or is a file instead of a folder or the reverse. The
+/// empty path if no file can have this name.
+fn first_missing(source: &mut impl Source, name: &[u8]) -> Result<PathBuf, Verdict> {
+    let (target, last) = match place_of(name) {
+        Ok(Place::File(path)) => (path, Entry::File),
+        Ok(Place::Folder(path)) => (path, Entry::Folder),
+        Err(_) => return Ok(PathBuf::new()),
+    };
+    let mut path = PathBuf::new();
+    for part in &target {
+        path.push(part);
+        let expected = if path == target { last } else { Entry::Folder };
+        match source.entry(&path) {
+            found if found == expected => {}
+            Entry::File | Entry::Folder | Entry::Missing => return Ok(path),
+            Entry::DanglingLink => return Err(Verdict::Hold(path, Doubt::DanglingLink)),
+            Entry::Unreadable => {
+                return Err(Verdict::Hold(path.parent().unwrap_or(&path).into(), Doubt::Unreadable));
+            }
+        }
+    }
+    Err(Verdict::Keep)
+}

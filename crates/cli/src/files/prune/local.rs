@@ -1,0 +1,99 @@
+//! The facts for the decision, from the file system.
+
+use std::collections::{HashMap, HashSet};
+use std::ffi::{OsStr, OsString};
+use std::fs::{metadata, read_dir, symlink_metadata};
+use std::io::{self, ErrorKind};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use super::decision::{Entry, Source};
+use crate::files::mounts::{Mounts, Table};
+
+/// File managers and tools leave these in folders that are otherwise empty.
+const CLUTTER: [&str; 6] = [".DS_Store", ".directory", ".gitkeep", ".keep", "Thumbs.db", "desktop.ini"];
+
+/// Serves one page of keys, and must be newer than that page.
+pub struct Local<'a> {
+    top: &'a Path,
+    mounts: &'a Mutex<Mounts>,
+    /// The opposite is never cached, because a disk can be unplugged at any time.
+    empty: HashSet<PathBuf>,
+    /// The names in folders that ignore case.
+    names: HashMap<PathBuf, Option<HashSet<OsString>>>,
+}
+
+impl<'a> Local<'a> {
+    pub fn new(top: &'a Path, mounts: &'a Mutex<Mounts>) -> Local<'a> {
+        Local { top, mounts, empty: HashSet::new(), names: HashMap::new() }
+    }
+
+    /// FAT and SMB still find `A.JPG` after it was renamed to `a.jpg`, which is another key.
+    fn is_spelled_otherwise(&mut self, path: &Path) -> bool {
+        let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else { return false };
+        let flip = |byte: &u8| if byte.is_ascii_alphabetic() { byte ^ 0x20 } else { *byte };
+        let flipped: Vec<u8> = name.as_bytes().iter().map(flip).collect();
+        if flipped == name.as_bytes() || symlink_metadata(folder.join(OsStr::from_bytes(&flipped))).is_err() {
+            return false;
+        }
+        let list = || read_dir(folder).ok()?.map(|entry| Some(entry.ok()?.file_name())).collect();
+        let names = self.names.entry(folder.into()).or_insert_with(list);
+        names.as_ref().is_some_and(|names| {
+            !names.contains(name) && names.iter().any(|other| other.eq_ignore_ascii_case(name))
+        })
+    }
+}
+
+impl Source for Local<'_> {
+    fn entry(&mut self, path: &Path) -> Entry {
+        let path = self.top.join(path);
+        let meta = match symlink_metadata(&path) {
+            Ok(meta) if meta.is_symlink() => metadata(&path).map_err(|error| (error, Entry::DanglingLink)),
+            meta => meta.map_err(|error| (error, Entry::Missing)),
+        };
+        match meta {
+            Ok(_) if self.is_spelled_otherwise(&path) => Entry::Missing,
+            Ok(meta) if meta.is_dir() => Entry::Folder,
+            Ok(_) => Entry::File,
+            Err((error, absent)) if is_absent(&error) => absent,
+            Err(_) => Entry::Unreadable,
+        }
+    }
+
+    fn has_files(&mut self, folder: &Path) -> bool {
+        let found = !self.empty.contains(folder) && has_files(&self.top.join(folder));
+        if !found {
+            self.empty.insert(folder.into());
+        }
+        found
+    }
+
+    fn unreliable_mount(&mut self, missing: &Path) -> Option<PathBuf> {
+        let folder = self.top.join(missing.parent().unwrap_or(missing)).canonicalize().ok()?;
+        let mut mounts = self.mounts.lock().unwrap();
+        mounts.update(Table::read());
+        mounts.unreliable_for(&folder.join(missing.file_name().unwrap_or_default()))
+    }
+}
+
+/// Whether there is a regular file at any depth. Links are not followed.
+pub fn has_files(folder: &Path) -> bool {
+    let mut folders = vec![folder.to_path_buf()];
+    while let Some(folder) = folders.pop() {
+        for entry in read_dir(folder).into_iter().flatten().map_while(Result::ok) {
+            match entry.file_type() {
+                Ok(kind) if kind.is_dir() => folders.push(entry.path()),
+                Ok(kind) if kind.is_file() && !CLUTTER.iter().any(|name| entry.file_name() == *name) => {
+                    return true;
+                }
+                _ => {}
+            }
+        }
+    }
+    false
+}
+
+fn is_absent(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::InvalidFilename)
+}

@@ -1,0 +1,221 @@
+//! Deletes keys whose files are not in the folder any more.
+//!
+//! Promises:
+//! - A key is deleted only if its file is certainly missing. Where the folder looks like an unplugged disk, or
+//!   cannot be read, the keys are held back and counted; the other keys are still deleted.
+//! - Keys that were held back for an empty folder stay so while the command runs, even if files appear in it:
+//!   a camera goes on writing to the mount point.
+//! - A key that was written after it was listed stays.
+
+mod decision;
+mod local;
+#[cfg(test)]
+mod properties;
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use tokio::task::{JoinError, JoinSet, spawn_blocking};
+
+use crate::{
+    files::{
+        mounts::Mounts,
+        report::{Report, concerns_all},
+    },
+    json_output,
+    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, text::counted},
+};
+use client::{Client, Condition, Deleted, Error, Item, Kind};
+pub use decision::Evidence;
+use decision::{Doubt, Verdict, decide};
+use local::Local;
+pub use local::has_files;
+
+const DELETES_MAX: usize = 64;
+/// Most folders that a message names.
+const NAMED_MAX: usize = 5;
+
+/// A delete that has ended.
+type Done = (Result<Deleted, Error>, Item);
+
+/// What is mirrored, and who is told.
+pub struct Mirror<'a> {
+    pub client: &'a Client,
+    pub folder: &'a Path,
+    pub prefix: &'a [u8],
+    pub history: &'a Arc<History>,
+    pub tells_each: bool,
+    pub console: &'a Console,
+    pub bar: &'a FilesBar,
+}
+
+/// What the command has seen of the disks since its start.
+pub struct History {
+    pub mounts: Mutex<Mounts>,
+    /// The folders that were found empty, each with the newest revision among the keys that were held back.
+    emptied: Mutex<BTreeMap<PathBuf, u64>>,
+}
+
+/// How many keys were held back, for each path and reason.
+#[derive(Default)]
+pub struct Held(BTreeMap<(PathBuf, Doubt), u64>);
+
+impl Mirror<'_> {
+    /// Deletes the keys at and below `within`, a path in the folder, whose files are missing.
+    pub async fn prune(
+        &self,
+        within: &[u8],
+        evidence: Evidence,
+        held: &mut Held,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let start = [self.prefix, within].concat();
+        let mut listing = self.client.list(&start, b"", None);
+        let mut deleting = JoinSet::new();
+        while let Some(mut page) = listing.next_page().await? {
+            // The name of `within` may be the beginning of other names, too.
+            page.retain(|item| match item.key.get(start.len()) {
+                None => true,
+                Some(next) => evidence != Evidence::Observed && (within.is_empty() || *next == b'/'),
+            });
+            let (folder, prefix, history) =
+                (self.folder.to_path_buf(), self.prefix.len(), self.history.clone());
+            let judged = spawn_blocking(move || history.judge(&folder, prefix, page, evidence)).await;
+            for (item, verdict) in judged.expect("looking at files does not panic") {
+                match verdict {
+                    Verdict::Keep => {}
+                    Verdict::Hold(path, doubt) => *held.0.entry((path, doubt)).or_default() += 1,
+                    Verdict::Delete => {
+                        while deleting.len() >= DELETES_MAX {
+                            self.settle(deleting.join_next().await, report)?;
+                        }
+                        let client = self.client.clone();
+                        deleting.spawn(async move {
+                            let condition = Condition::Revision(item.meta.modify_revision);
+                            (client.delete(&item.key, Some(condition)).await, item)
+                        });
+                    }
+                }
+            }
+        }
+        while !deleting.is_empty() {
+            self.settle(deleting.join_next().await, report)?;
+        }
+        Ok(())
+    }
+
+    /// Prunes the whole folder. Fails if keys were held back.
+    pub async fn prune_all(&self, evidence: Evidence, report: &mut Report) -> Result<(), Error> {
+        let mut held = Held::default();
+        self.prune(b"", evidence, &mut held, report).await?;
+        held.refusal(self.folder, self.prefix).map_or(Ok(()), Err)
+    }
+
+    fn settle(&self, joined: Option<Result<Done, JoinError>>, report: &mut Report) -> Result<(), Error> {
+        let Some(joined) = joined else { return Ok(()) };
+        let (result, item) = joined.expect("a delete does not panic");
+        match result {
+            Ok(Deleted::Done) => {
+                report.deleted += 1;
+                if self.tells_each {
+                    self.bar.beside(|| self.console.message(&format!("deleted {}", escape(&item.key))));
+                }
+                if self.console.is_json() {
+                    report.tell(self.console.object(&json_output::write(&item.key, "deleted", None)));
+                }
+            }
+            Ok(Deleted::Absent | Deleted::ConditionFalse(_)) => {}
+            Err(error) if concerns_all(&error) => return Err(error),
+            Err(error) => {
+                report.fail(&error);
+                self.bar.beside(|| self.console.fail(&error));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl History {
+    pub fn begin() -> Arc<History> {
+        Arc::new(History { mounts: Mutex::new(Mounts::read()), emptied: Mutex::default() })
+    }
+
+    fn judge(
+        &self,
+        folder: &Path,
+        prefix: usize,
+        page: Vec<Item>,
+        evidence: Evidence,
+    ) -> Vec<(Item, Verdict)> {
+        let mut source = Local::new(folder, &self.mounts);
+        let judge = |item: Item| {
+            let name = &item.key[prefix..];
+            let mut verdict = decide(&mut source, name, evidence);
+            if evidence == Evidence::None {
+                verdict = self.recall(Path::new(OsStr::from_bytes(name)), item.meta.modify_revision, verdict);
+            }
+            (item, verdict)
+        };
+        page.into_iter().map(judge).collect()
+    }
+
+    /// Remembers an empty folder, and holds back what was held back for one before.
+    fn recall(&self, path: &Path, revision: u64, verdict: Verdict) -> Verdict {
+        let mut emptied = self.emptied.lock().unwrap();
+        match &verdict {
+            Verdict::Hold(folder, Doubt::Empty) => {
+                let newest = emptied.entry(folder.clone()).or_default();
+                *newest = revision.max(*newest);
+            }
+            Verdict::Delete => {
+                let was_held =
+                    |folder: &&Path| emptied.get(*folder).is_some_and(|newest| revision <= *newest);
+                if let Some(folder) = path.ancestors().find(was_held) {
+                    return Verdict::Hold(folder.into(), Doubt::Empty);
+                }
+            }
+            _ => {}
+        }
+        verdict
+    }
+}
+
+impl Held {
+    pub fn keys(&self) -> u64 {
+        self.0.values().sum()
+    }
+
+    /// Says how many keys were held back, why, and how to go on. `None` if there are none.
+    pub fn refusal(&self, folder: &Path, prefix: &[u8]) -> Option<Error> {
+        let reason = |((path, doubt), keys): (&(PathBuf, Doubt), &u64)| {
+            let why = match doubt {
+                Doubt::Empty => "is empty",
+                Doubt::Unmounted => "is not mounted, or was mounted or unmounted meanwhile",
+                Doubt::DanglingLink => "is a link to nothing",
+                Doubt::Unreadable => "cannot be read",
+            };
+            let path: PathBuf = folder.join(path).components().collect();
+            format!("{} {why} ({})", escape(path.as_os_str().as_bytes()), counted(*keys, "key"))
+        };
+        let mut reasons: Vec<String> = self.0.iter().take(NAMED_MAX).map(reason).collect();
+        if self.0.len() > NAMED_MAX {
+            reasons.push(format!("and {} more", self.0.len() - NAMED_MAX));
+        }
+        let readable = self.0.iter().filter(|((_, doubt), _)| *doubt != Doubt::Unreadable);
+        let next = match readable.map(|(_, keys)| keys).sum() {
+            0 => "check the disk and the permissions; keys stay while their files cannot be looked up".into(),
+            keys => format!(
+                "if the files are really gone, this deletes {}: rusty-kv sync {} {} --delete --yes",
+                counted(keys, "key"),
+                quote(&folder.to_string_lossy()),
+                quote(&String::from_utf8_lossy(prefix))
+            ),
+        };
+        let (keys, reasons) = (counted(self.keys(), "key"), reasons.join(", "));
+        let message = format!("{keys} not deleted, because an unplugged disk looks like this: {reasons}");
+        (!self.0.is_empty()).then(|| Error::new(Kind::File, message, next))
+    }
+}

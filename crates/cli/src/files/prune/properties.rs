@@ -1,0 +1,253 @@
+//! Checks the decision against seeded folders in which it is known what the user deleted, and what only lies
+//! on a disk that is away. Planted bugs show that the checks can fail.
+
+use std::collections::BTreeSet;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+use super::decision::{Doubt, Entry, Evidence, Source, Verdict, decide};
+
+const SEEDS: u64 = 3_000;
+
+struct Random(u64);
+
+impl Random {
+    /// SplitMix64.
+    fn below(&mut self, end: usize) -> usize {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (mixed ^ mixed >> 31) as usize % end
+    }
+
+    fn pick<T: Clone>(&mut self, all: &BTreeSet<T>) -> Option<T> {
+        all.iter().nth(self.below(all.len().max(1))).cloned()
+    }
+}
+
+/// What a folder looks like while its disk is away.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Outage {
+    EmptyMountPoint,
+    /// A program has created its folders again in the mount point.
+    EmptyFolders,
+    /// A program has written a file to a mount point that the system knows of.
+    StrayFile,
+    /// The system knows the mount point, and has removed it.
+    NoMountPoint,
+    DanglingLink,
+    Unreadable,
+}
+
+const OUTAGES: [Outage; 6] = [
+    Outage::EmptyMountPoint,
+    Outage::EmptyFolders,
+    Outage::StrayFile,
+    Outage::NoMountPoint,
+    Outage::DanglingLink,
+    Outage::Unreadable,
+];
+
+/// Wrong variants of the decision. Most leave out a check, by answering it in favour of deletion.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Bug {
+    ChecksOnlyTheTop,
+    CountsFoldersAsFiles,
+    RemembersThatThereWereFiles,
+    DoesNotLookAgain,
+    IgnoresMounts,
+    DanglingMeansMissing,
+    UnreadableMeansMissing,
+    KeepsWhatBecameAFolder,
+    DistrustsMissingFolders,
+    IgnoresConfirmation,
+    ConfirmsUnreadable,
+}
+
+#[derive(Debug)]
+struct World {
+    /// What really exists, with all disks plugged in.
+    files: BTreeSet<PathBuf>,
+    folders: BTreeSet<PathBuf>,
+    keys: BTreeSet<PathBuf>,
+    disk: PathBuf,
+    outage: Outage,
+    is_away: bool,
+    /// The disk comes or goes after this many further calls.
+    changes_in: Option<usize>,
+    bug: Option<Bug>,
+    had_files: BTreeSet<PathBuf>,
+    was_missing: BTreeSet<PathBuf>,
+}
+
+impl World {
+    fn new(random: &mut Random, bug: Option<Bug>) -> World {
+        let mut path = |number| {
+            let folders: PathBuf = (0..random.below(4)).map(|_| ["a", "ab"][random.below(2)]).collect();
+            folders.join(format!("{number}.jpg"))
+        };
+        let keys: BTreeSet<PathBuf> = (0..12).map(&mut path).collect();
+        let mut folders: BTreeSet<PathBuf> =
+            keys.iter().flat_map(|key| key.ancestors().skip(1)).map(PathBuf::from).collect();
+        let mut files = keys.clone();
+        for _ in 0..random.below(5) {
+            let (Some(file), Some(folder)) = (random.pick(&files), random.pick(&folders)) else { break };
+            match random.below(4) {
+                0 if folder.parent().is_some() => {
+                    files.retain(|path| !path.starts_with(&folder));
+                    folders.retain(|path| !path.starts_with(&folder));
+                }
+                1 => {
+                    files.remove(&file);
+                    files.insert(file.join("inside"));
+                    folders.insert(file);
+                }
+                _ => drop(files.take(&file)),
+            }
+        }
+        let disk = random.pick(&folders).expect("the top is never removed");
+        // If the top itself is missing or cannot be read, the command does not get this far.
+        let outage = OUTAGES[random.below(if disk.parent().is_none() { 3 } else { OUTAGES.len() })];
+        let (is_away, changes_in) = (random.below(2) == 0, (random.below(2) == 0).then(|| random.below(60)));
+        let (had_files, was_missing) = Default::default();
+        World { files, folders, keys, disk, outage, is_away, changes_in, bug, had_files, was_missing }
+    }
+
+    fn tick(&mut self) {
+        self.is_away ^= self.changes_in == Some(0);
+        self.changes_in = self.changes_in.and_then(|calls| calls.checked_sub(1));
+    }
+
+    fn visible(&self, path: &Path) -> Entry {
+        let real = match (self.files.contains(path), self.folders.contains(path)) {
+            (true, _) => Entry::File,
+            (_, true) => Entry::Folder,
+            _ => Entry::Missing,
+        };
+        match self.outage {
+            _ if !self.is_away || !path.starts_with(&self.disk) => real,
+            Outage::DanglingLink if path == self.disk => Entry::DanglingLink,
+            Outage::NoMountPoint => Entry::Missing,
+            _ if path == self.disk => Entry::Folder,
+            Outage::Unreadable => Entry::Unreadable,
+            Outage::EmptyFolders if real == Entry::Folder => real,
+            _ => Entry::Missing,
+        }
+    }
+
+    fn verdict(&mut self, key: &Path, evidence: Evidence) -> Verdict {
+        let evidence = if self.bug == Some(Bug::IgnoresConfirmation) { Evidence::None } else { evidence };
+        self.was_missing.clear();
+        match (decide(self, key.as_os_str().as_bytes(), evidence), self.bug) {
+            (_, Some(Bug::KeepsWhatBecameAFolder)) if self.folders.contains(key) => Verdict::Keep,
+            (Verdict::Delete, Some(Bug::DistrustsMissingFolders))
+                if evidence == Evidence::None && !self.folders.contains(key.parent().unwrap()) =>
+            {
+                Verdict::Hold(key.into(), Doubt::Empty)
+            }
+            (Verdict::Hold(..), Some(Bug::ConfirmsUnreadable)) if evidence == Evidence::Confirmed => {
+                Verdict::Delete
+            }
+            (verdict, _) => verdict,
+        }
+    }
+}
+
+impl Source for World {
+    fn entry(&mut self, path: &Path) -> Entry {
+        self.tick();
+        match (self.visible(path), self.bug) {
+            (_, Some(Bug::DoesNotLookAgain)) if self.was_missing.contains(path) => Entry::Missing,
+            (Entry::DanglingLink, Some(Bug::DanglingMeansMissing))
+            | (Entry::Unreadable, Some(Bug::UnreadableMeansMissing))
+            | (Entry::Missing, _) => {
+                self.was_missing.insert(path.into());
+                Entry::Missing
+            }
+            (entry, _) => entry,
+        }
+    }
+
+    fn has_files(&mut self, folder: &Path) -> bool {
+        self.tick();
+        let folder = if self.bug == Some(Bug::ChecksOnlyTheTop) { Path::new("") } else { folder };
+        let has = |all: &BTreeSet<PathBuf>, sort| {
+            all.iter().any(|path| path != folder && path.starts_with(folder) && self.visible(path) == sort)
+        };
+        let has_files = has(&self.files, Entry::File)
+            || self.is_away && self.outage == Outage::StrayFile && self.disk.starts_with(folder)
+            || self.bug == Some(Bug::CountsFoldersAsFiles) && has(&self.folders, Entry::Folder)
+            || self.bug == Some(Bug::RemembersThatThereWereFiles) && self.had_files.contains(folder);
+        if has_files {
+            self.had_files.insert(folder.into());
+        }
+        has_files
+    }
+
+    fn unreliable_mount(&mut self, missing: &Path) -> Option<PathBuf> {
+        self.tick();
+        let is_known = matches!(self.outage, Outage::StrayFile | Outage::NoMountPoint);
+        (self.is_away && is_known && missing.starts_with(&self.disk) && self.bug != Some(Bug::IgnoresMounts))
+            .then(|| self.disk.clone())
+    }
+}
+
+/// The first property that does not hold for this seed.
+fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
+    let mut random = Random(seed);
+    let mut world = World::new(&mut random, bug);
+    let evidence = if random.below(4) == 0 { Evidence::Confirmed } else { Evidence::None };
+    let (was_away, is_steady) = (world.is_away, world.changes_in.is_none());
+    for key in world.keys.clone() {
+        let verdict = world.verdict(&key, evidence);
+        let (is_deleted, exists) = (verdict == Verdict::Delete, world.files.contains(&key));
+        let is_affected = (was_away || !is_steady) && key.starts_with(&world.disk);
+        let is_unreadable = is_affected && world.outage == Outage::Unreadable;
+        let nearest = key.ancestors().skip(1).find(|folder| world.folders.contains(*folder)).unwrap();
+        let has_neighbours = world.files.iter().any(|file| {
+            file.starts_with(nearest) && (!was_away && is_steady || !file.starts_with(&world.disk))
+        });
+        let broken = match evidence {
+            _ if exists && !is_affected && verdict != Verdict::Keep => "a file that is there keeps its key",
+            _ if exists && is_unreadable && is_deleted => "what cannot be read is never deleted",
+            Evidence::None if exists && is_deleted => "a disk that is away loses no key",
+            Evidence::None if exists && is_affected && is_steady && verdict == Verdict::Keep => {
+                "a key that is held back is reported"
+            }
+            Evidence::None if !exists && !is_affected && has_neighbours && !is_deleted => {
+                "an ordinary deletion needs no confirmation"
+            }
+            Evidence::Confirmed if is_steady && !is_unreadable && (!exists || is_affected) && !is_deleted => {
+                "a confirmed mirror is exact"
+            }
+            _ => continue,
+        };
+        return Some(format!("seed {seed}: {broken}: {key:?} got {verdict:?} in {world:?}"));
+    }
+    None
+}
+
+#[test]
+fn deletes_what_is_gone_and_nothing_else() {
+    assert_eq!((0..SEEDS).find_map(|seed| violation(seed, None)), None);
+}
+
+#[test]
+fn planted_bugs_are_found() {
+    for (bug, property) in [
+        (Bug::ChecksOnlyTheTop, "loses no key"),
+        (Bug::CountsFoldersAsFiles, "loses no key"),
+        (Bug::RemembersThatThereWereFiles, "loses no key"),
+        (Bug::DoesNotLookAgain, "loses no key"),
+        (Bug::IgnoresMounts, "loses no key"),
+        (Bug::DanglingMeansMissing, "loses no key"),
+        (Bug::UnreadableMeansMissing, "never deleted"),
+        (Bug::KeepsWhatBecameAFolder, "ordinary deletion"),
+        (Bug::DistrustsMissingFolders, "ordinary deletion"),
+        (Bug::IgnoresConfirmation, "is exact"),
+        (Bug::ConfirmsUnreadable, "never deleted"),
+    ] {
+        let mut found = (0..SEEDS).filter_map(|seed| violation(seed, Some(bug)));
+        assert!(found.any(|violation| violation.contains(property)), "{bug:?} is not found");
+    }
+}
