@@ -17,7 +17,6 @@ use replica::{
     state::{self, BucketChange, ObjectOutcome, Outcome},
 };
 use tokio::time::Instant;
-use unftp_core::storage::ErrorKind;
 
 use super::{login::Guest, looking::record, own::OwnFile, paths::Spot, refusal::Refusal, session::Session};
 
@@ -57,7 +56,7 @@ pub async fn rename(session: Arc<Session>, guest: Guest, from: Spot, to: Spot) -
     let meta = match objects::write(node, copy, None).await? {
         Outcome::Done(Some(meta)) => meta,
         Outcome::ConditionFalse(_) => {
-            return Err(Refusal::new(ErrorKind::PermissionDenied, "there is a file of the new name"));
+            return Err(Refusal::new(550, "there is a file of the new name"));
         }
         other => return Err(other.into()),
     };
@@ -111,7 +110,7 @@ pub async fn make_folder(session: Arc<Session>, guest: Guest, spot: Spot) -> Res
     }
     check_bucket_name(&name).map_err(|rule| {
         let why = format!("a bucket cannot have this name: {rule}");
-        Refusal::new(ErrorKind::FileNameNotAllowedError, why)
+        Refusal::new(553, why)
     })?;
     let change = BucketChange::Make { name, at: objects::now() };
     match objects::write(&session.door.node, Operation::Bucket(change), None).await? {
@@ -149,6 +148,6 @@ pub async fn remove_folder(session: Arc<Session>, guest: Guest, spot: Spot) -> R
     match (is_empty.await?, was_made) {
         (true, true) => Ok(()),
         (true, false) => Err(Refusal::no_such_folder()),
-        (false, _) => Err(Refusal::new(ErrorKind::PermanentDirectoryNotEmpty, "the folder is not empty")),
+        (false, _) => Err(Refusal::new(550, "the folder is not empty")),
     }
 }

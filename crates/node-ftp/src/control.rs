@@ -1,99 +1,212 @@
-//! What the system knows of the connection on which a client gives its commands. `libunftp` reads it, and
-//! tells nothing about it.
+//! The control connection: commands in, replies out.
+//!
+//! It is also read during a transfer, to notice ABOR. Other commands wait until the transfer has its reply,
+//! so replies are always in the order of their commands.
 
-use std::{
-    io,
-    net::{Shutdown, TcpStream},
-    os::fd::AsRawFd as _,
+use std::{future::pending, io, net::SocketAddr, time::Duration};
+
+use rustix::net::sockopt::set_socket_oobinline;
+use tokio::{
+    io::{AsyncWriteExt as _, Interest},
+    net::TcpStream,
+    time::{Instant, sleep_until, timeout},
 };
 
-/// Length of `struct tcp_info` up to the number of bytes received, which Linux has since 4.1.
-const INFO_BYTES: usize = 136;
-const STATE_AT: usize = 0;
-const ESTABLISHED: u8 = 1;
-/// Bytes sent that the client has acknowledged, and bytes received, as 64-bit numbers.
-const SENT_AT: usize = 120;
-const RECEIVED_AT: usize = 128;
+use super::{
+    command::{Command, Decoder},
+    refusal::Refusal,
+};
 
-/// A second handle of the socket.
-#[derive(Debug)]
-pub struct Control(TcpStream);
+const READ_BYTES: usize = 4 << 10;
+/// A client that sends commands faster than this is read more slowly.
+const RATE_MAX_BYTES_PER_S: u64 = 128 << 10;
+/// Commands that wait for the end of a transfer. More abort it, because an ABOR behind them would go unseen.
+const QUEUED_MAX: usize = 1_024;
+/// How long a client may read nothing of a reply, a listing or a download.
+const SEND_TIMEOUT_MS: u64 = 60_000;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Heard {
-    /// Neither side has closed it.
-    pub is_open: bool,
-    pub sent: u64,
-    pub received: u64,
+pub struct Reply {
+    pub code: u16,
+    /// Lines are separated by line feeds.
+    text: String,
+}
+
+impl Reply {
+    pub fn new(code: u16, text: impl Into<String>) -> Reply {
+        Reply { code, text: text.into() }
+    }
+
+    /// Inner lines begin with a space, so that none can be taken for the last one.
+    fn encode(&self) -> String {
+        let (code, lines) = (self.code, self.text.lines().collect::<Vec<_>>());
+        match &lines[..] {
+            [first, inner @ .., last] => {
+                let inner: String = inner.iter().map(|line| format!(" {line}\r\n")).collect();
+                format!("{code}-{first}\r\n{inner}{code} {last}\r\n")
+            }
+            _ => format!("{code} {}\r\n", self.text.trim_end()),
+        }
+    }
+}
+
+pub struct Control {
+    socket: TcpStream,
+    decoder: Decoder,
+    /// The client sends no more.
+    is_closed: bool,
+    /// When the bytes read so far are due at the highest rate.
+    due: Instant,
 }
 
 impl Control {
-    pub fn of(socket: &TcpStream) -> io::Result<Control> {
-        socket.try_clone().map(Control)
+    pub fn new(socket: TcpStream) -> io::Result<Control> {
+        // A file has two replies, and the second would wait until the client has acknowledged the first.
+        socket.set_nodelay(true)?;
+        // Clients send a part of ABOR as urgent data, which would otherwise be missing from the stream.
+        set_socket_oobinline(&socket, true)?;
+        Ok(Control { socket, decoder: Decoder::default(), is_closed: false, due: Instant::now() })
     }
 
-    /// A connection of which nothing can be learnt counts as closed.
-    pub fn heard(&self) -> Heard {
-        let Some(info) = info(&self.0) else { return Heard::default() };
-        let number = |at: usize| u64::from_ne_bytes(info[at..at + 8].try_into().expect("8 bytes"));
-        Heard { is_open: info[STATE_AT] == ESTABLISHED, sent: number(SENT_AT), received: number(RECEIVED_AT) }
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        self.socket.local_addr()
     }
 
-    /// The client still reads what was sent before.
-    pub fn end(&self) {
-        // It may have ended already.
-        let _ = self.0.shutdown(Shutdown::Both);
+    /// `None` once the client is gone. Cancel safe.
+    pub async fn next(&mut self) -> Option<Command> {
+        while self.decoder.queued().is_empty() && !self.is_closed {
+            self.receive().await;
+        }
+        self.decoder.pop()
+    }
+
+    pub async fn reply(&mut self, reply: &Reply) -> io::Result<()> {
+        send(&mut self.socket, reply.encode().as_bytes()).await
+    }
+
+    /// Runs a part of a transfer, and drops it if the client aborts. A closed control connection does not
+    /// abort: some cameras close it while their picture is still in flight.
+    pub async fn abortable<T>(
+        &mut self,
+        work: impl Future<Output = Result<T, Refusal>>,
+    ) -> Result<T, Refusal> {
+        let aborted = async {
+            while !self.has_abort() {
+                match self.is_closed {
+                    true => pending().await,
+                    false => self.receive().await,
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = aborted => Err(Refusal::aborted()),
+            done = work => done,
+        }
+    }
+
+    /// An error if anything that has reached this board by now aborts the transfer. Asks the kernel, because
+    /// the runtime may learn of the two connections in any order.
+    pub fn check_not_aborted(&mut self) -> Result<(), Refusal> {
+        let mut buffer = [0; READ_BYTES];
+        // The bound is for a line without an end.
+        for _ in 0..QUEUED_MAX {
+            if self.is_closed || self.has_abort() {
+                break;
+            }
+            match read(&self.socket, &mut buffer) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+                read => self.take(&buffer[..read.unwrap_or(0)]),
+            }
+        }
+        if self.has_abort() || self.decoder.has_partial_abort() { Err(Refusal::aborted()) } else { Ok(()) }
+    }
+
+    /// Whether the client waits for a reply, or has said that it leaves.
+    pub fn is_client_here(&self) -> bool {
+        !self.is_closed || self.decoder.queued().contains(&Command::Quit)
+    }
+
+    fn has_abort(&self) -> bool {
+        let queued = self.decoder.queued();
+        queued.len() > QUEUED_MAX || queued.contains(&Command::Abor)
+    }
+
+    async fn receive(&mut self) {
+        // A second's worth of bytes may come at once.
+        if self.due > Instant::now() + Duration::from_secs(1) {
+            sleep_until(self.due).await;
+        }
+        let mut buffer = [0; READ_BYTES];
+        // A read stops short at urgent data. `AsyncRead` would conclude that no more is there, and wait.
+        let read = self.socket.async_io(Interest::READABLE, || read(&self.socket, &mut buffer)).await;
+        self.take(&buffer[..read.unwrap_or(0)]);
+    }
+
+    /// `bytes`: empty if the connection has ended or failed.
+    fn take(&mut self, bytes: &[u8]) {
+        self.is_closed = bytes.is_empty();
+        self.decoder.push(bytes);
+        let cost = Duration::from_micros(bytes.len() as u64 * 1_000_000 / RATE_MAX_BYTES_PER_S);
+        self.due = self.due.max(Instant::now()) + cost;
     }
 }
 
-#[allow(unsafe_code)]
-fn info(socket: &TcpStream) -> Option<[u8; INFO_BYTES]> {
-    let mut info = [0; INFO_BYTES];
-    let mut length = INFO_BYTES as libc::socklen_t;
-    // SAFETY: the kernel writes at most `length` bytes to `info`, and their number to `length`.
-    let asked = unsafe {
-        libc::getsockopt(
-            socket.as_raw_fd(),
-            libc::IPPROTO_TCP,
-            libc::TCP_INFO,
-            info.as_mut_ptr().cast(),
-            &mut length,
-        )
-    };
-    (asked == 0 && length as usize == INFO_BYTES).then_some(info)
+fn read(socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
+    Ok(rustix::io::read(socket, buffer)?)
+}
+
+/// Writes to either connection, and gives up on a client that has stopped reading.
+pub async fn send(socket: &mut TcpStream, mut bytes: &[u8]) -> io::Result<()> {
+    while !bytes.is_empty() {
+        timeout(Duration::from_millis(SEND_TIMEOUT_MS), socket.write_buf(&mut bytes)).await??;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        io::{Read as _, Write as _},
-        net::TcpListener,
-        thread::sleep,
-        time::{Duration, Instant},
-    };
+    use std::{io::Write as _, net};
+
+    use rustix::net::SendFlags;
+    use tokio::net::TcpListener;
 
     use super::*;
 
+    async fn connected() -> (net::TcpStream, Control) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        (client, Control::new(listener.accept().await.unwrap().0).unwrap())
+    }
+
+    /// The last byte of each urgent send is the urgent one: as ftplib, BSD's ftp and lftp send ABOR.
+    #[tokio::test]
+    async fn urgent_abort_ends_a_transfer() {
+        for (urgent, rest) in [
+            (&b"ABOR\r\n"[..], &b""[..]),
+            (b"\xff\xf4\xff", b"\xf2ABOR\r\n"),
+            (b"NOOP\r\n\xff\xf4\xff\xf2", b"ABOR\r\n"),
+        ] {
+            let (mut client, mut control) = connected().await;
+            rustix::net::send(&client, urgent, SendFlags::OOB).unwrap();
+            client.write_all(rest).unwrap();
+            let ended = timeout(Duration::from_secs(60), control.abortable::<()>(pending())).await;
+            assert_eq!(ended.expect("ABOR was not seen").unwrap_err().code, 426);
+        }
+    }
+
+    #[tokio::test]
+    async fn last_check_reads_the_socket() {
+        for (sent, is_aborted) in [("NOOP\r\n", false), ("ABOR\r\n", true), ("AB", true)] {
+            let (mut client, mut control) = connected().await;
+            client.write_all(sent.as_bytes()).unwrap();
+            control.socket.peek(&mut [0]).await.unwrap();
+            assert_eq!(control.check_not_aborted().is_err(), is_aborted, "{sent}");
+        }
+    }
+
     #[test]
-    fn it_is_known_how_much_was_said_and_whether_the_client_is_there() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let mut socket = listener.accept().unwrap().0;
-        let control = Control::of(&socket).unwrap();
-        assert_eq!(control.heard(), Heard { is_open: true, sent: 0, received: 0 });
-        client.write_all(b"NOOP\r\n").unwrap();
-        socket.read_exact(&mut [0; 6]).unwrap();
-        socket.write_all(b"200\r\n").unwrap();
-        client.read_exact(&mut [0; 5]).unwrap();
-        let until = |is_so: &dyn Fn(Heard) -> bool| {
-            let begun = Instant::now();
-            while !is_so(control.heard()) {
-                assert!(begun.elapsed() < Duration::from_secs(10), "{:?}", control.heard());
-                sleep(Duration::from_millis(5));
-            }
-        };
-        until(&|heard| heard == Heard { is_open: true, sent: 5, received: 6 });
-        drop(client);
-        until(&|heard| !heard.is_open);
+    fn multiline_reply() {
+        assert_eq!(Reply::new(211, "a\n211 b\nEnd").encode(), "211-a\r\n 211 b\r\n211 End\r\n");
+        assert_eq!(Reply::new(200, "OK").encode(), "200 OK\r\n");
     }
 }

@@ -1,9 +1,6 @@
 //! What lies in a folder, and what a client is told of it.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, SystemTime},
-};
+use std::collections::BTreeMap;
 
 use node_http::Visitor;
 use replica::{
@@ -11,17 +8,14 @@ use replica::{
     state::{self, Head},
 };
 use storage::StateStore;
-use unftp_core::storage::{Metadata, Permissions, Result as FtpResult};
 
 use super::{own::OwnFile, paths::is_name};
 
-/// `libunftp` needs a whole listing in memory, so a longer one ends here.
+/// A listing is built in memory, so a longer one ends here.
 const LISTED_MAX: usize = 20_000;
 /// What is read at a time. Small values are read with their keys.
 const SCAN_ITEMS: usize = 256;
 const SCAN_BYTES: usize = 1 << 20;
-/// The last millisecond that dates of four digits can show.
-const LAST_MS: u64 = 253_402_300_799_999;
 
 /// What a client is told of a file or a folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,40 +46,6 @@ impl From<&Head> for Facts {
 impl From<&OwnFile> for Facts {
     fn from(own: &OwnFile) -> Facts {
         Facts { is_folder: false, size: own.size, written: own.written }
-    }
-}
-
-impl Metadata for Facts {
-    fn len(&self) -> u64 {
-        self.size
-    }
-
-    fn is_dir(&self) -> bool {
-        self.is_folder
-    }
-
-    fn is_file(&self) -> bool {
-        !self.is_folder
-    }
-
-    fn is_symlink(&self) -> bool {
-        false
-    }
-
-    fn modified(&self) -> FtpResult<SystemTime> {
-        Ok(SystemTime::UNIX_EPOCH + Duration::from_millis(self.written.ms.min(LAST_MS)))
-    }
-
-    fn gid(&self) -> u32 {
-        0
-    }
-
-    fn uid(&self) -> u32 {
-        0
-    }
-
-    fn permissions(&self) -> Permissions {
-        Permissions(if self.is_folder { 0o755 } else { 0o644 })
     }
 }
 

@@ -1,16 +1,10 @@
 //! Who comes in: the user name is the id of an access key, and the password is its secret.
 //!
 //! Beyond this board the secret crosses the network in clear. So it opens nothing there, unless its access
-//! key is made for that. Wrong secrets are answered later each time, and of several at once only the first is
-//! judged.
+//! key is made for that. Wrong secrets are answered later each time.
 
-use std::{
-    fmt,
-    sync::{Arc, Mutex as SyncMutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use async_trait::async_trait;
 use node::{
     Node,
     membership::features::is_in_force,
@@ -18,14 +12,7 @@ use node::{
 };
 use node_http::Visitor;
 use replica::state::{self, AccessKey, AccessRole};
-use tokio::{sync::Mutex, time::sleep};
-use unftp_core::{
-    auth::{
-        AuthenticationError, Authenticator, Credentials, Principal, UserDetail, UserDetailError,
-        UserDetailProvider,
-    },
-    storage::ErrorKind,
-};
+use tokio::time::sleep;
 
 use super::{paths::Root, refusal::Refusal, session::Session};
 
@@ -59,73 +46,43 @@ impl Guest {
     }
 }
 
-impl UserDetail for Guest {}
-
-impl fmt::Display for Guest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.visitor.key.id)
-    }
-}
-
+/// The login of one connection.
+#[derive(Default)]
 pub struct Login {
-    session: Arc<Session>,
-    /// How many secrets were wrong. Held while one is judged.
-    wrong: Mutex<u32>,
-    found: SyncMutex<Option<Guest>>,
+    /// From USER, for the next PASS.
+    id: Option<String>,
+    /// How many secrets were wrong.
+    wrong: u32,
 }
 
 impl Login {
-    pub fn new(session: Arc<Session>) -> Login {
-        Login { session, wrong: Mutex::default(), found: SyncMutex::default() }
+    pub fn user(&mut self, id: String) {
+        self.id = Some(id);
     }
-}
 
-#[async_trait]
-impl Authenticator for Login {
-    async fn authenticate(&self, id: &str, given: &Credentials) -> Result<Principal, AuthenticationError> {
-        // Nobody who knows a secret sends others with it.
-        let Ok(mut wrong) = self.wrong.try_lock() else { return Err(AuthenticationError::BadPassword) };
-        let Session { door, from, .. } = &*self.session;
-        let secret = given.password.clone().unwrap_or_default();
-        let key = self.session.there(access_key(door.node.clone(), id.to_owned(), secret)).await;
-        let key = key.map_err(|refusal| {
+    /// Every failure has the same reply, which reveals nothing about the secret. The log has the reason.
+    pub async fn pass(&mut self, session: &Session, secret: String) -> Result<Guest, Refusal> {
+        let id = self.id.take().ok_or_else(|| Refusal::new(503, "send USER first"))?;
+        let Session { door, from, .. } = session;
+        let failed = || Refusal::new(530, "Authentication failed");
+        let key = access_key(door.node.clone(), id.clone(), secret).await.map_err(|refusal| {
             door.tell("", *from, &refusal.why);
-            AuthenticationError::new(refusal.why)
+            failed()
         })?;
         let Some(key) = key else {
             door.node.guard.refused(*from, "a wrong access key or secret, over FTP");
-            let delay_ms = (FIRST_DELAY_MS << *wrong).min(DELAY_MAX_MS);
-            *wrong = (*wrong + 1).min(DOUBLINGS_MAX);
+            let delay_ms = (FIRST_DELAY_MS << self.wrong).min(DELAY_MAX_MS);
+            self.wrong = (self.wrong + 1).min(DOUBLINGS_MAX);
             sleep(Duration::from_millis(delay_ms)).await;
-            return Err(AuthenticationError::BadPassword);
+            return Err(failed());
         };
         if !from.is_loopback() && !key.allow_http {
             let why = "everybody in the network can read the secret of an access key that is used for FTP; \
                        make one with `rusty-kv key new NAME --allow-http`";
-            door.tell(id, *from, why);
-            return Err(AuthenticationError::new(why));
+            door.tell(&id, *from, why);
+            return Err(failed());
         }
-        *self.found.lock().unwrap() = Some(Guest::new(key));
-        Ok(Principal { username: id.to_owned() })
-    }
-}
-
-#[async_trait]
-impl UserDetailProvider for Login {
-    type User = Guest;
-
-    async fn provide_user_detail(&self, principal: &Principal) -> Result<Guest, UserDetailError> {
-        let found = self.found.lock().unwrap().take();
-        let guest = found.filter(|guest| guest.visitor.key.id == principal.username);
-        let guest = guest.ok_or_else(|| UserDetailError::new("somebody else has logged in meanwhile"))?;
-        self.session.is_now_known();
-        Ok(guest)
-    }
-}
-
-impl fmt::Debug for Login {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Login")
+        Ok(Guest::new(key))
     }
 }
 
@@ -134,7 +91,7 @@ async fn access_key(node: Arc<Node>, id: String, secret: String) -> Result<Optio
     // Older members would end on what is written here.
     if !is_in_force(&node, 1).await? {
         let why = "not every node of the cluster has the version that this needs; upgrade them all";
-        return Err(Refusal::new(ErrorKind::LocalError, why));
+        return Err(Refusal::new(451, why));
     }
     read_barrier(&node).await?;
     let state = node.state.get();

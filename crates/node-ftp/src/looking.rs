@@ -15,7 +15,6 @@ use replica::{
 };
 use storage::StateStore;
 use tokio::time::Instant;
-use unftp_core::storage::ErrorKind;
 
 use super::{
     listing::{Facts, Listing, read, show},
@@ -109,7 +108,7 @@ pub async fn open(
     let found = blocking(move || file(&*state, &guest.visitor, &spot)).await?;
     let record = found.ok_or_else(Refusal::no_such_file)?;
     let length = record.meta().size.checked_sub(start);
-    let length = length.ok_or_else(|| Refusal::new(ErrorKind::LocalError, "the file is shorter"))?;
+    let length = length.ok_or_else(|| Refusal::new(451, "the file is shorter"))?;
     Ok((outgoing(&session.door.node, &record.value, start, length).await?, length))
 }
 

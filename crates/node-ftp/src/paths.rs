@@ -6,15 +6,15 @@
 //! Invariants:
 //! - no path leads out of this folder: `..` in it leads to itself;
 //! - names with control characters are neither taken nor shown, because a line of a listing is a file. Nor
-//!   are those with U+FFFD: `libunftp` puts it in the place of whatever is not UTF-8, so two names could
+//!   are those with U+FFFD: the parser puts it in the place of whatever is not UTF-8, so two names could
 //!   become one.
-
-use std::path::{Component, Path};
 
 use replica::Key;
 
 /// Longest key, without its bucket, that programs for S3 can name.
 const NAME_MAX_BYTES: usize = 1_024;
+/// Longest absolute path. It keeps the working directory from growing without end.
+const PATH_MAX_BYTES: usize = 4 << 10;
 
 /// The deepest folder that all keys of an access key lie in. It ends with a slash, or is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +24,8 @@ pub struct Root(Vec<u8>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spot {
     key: Vec<u8>,
-    /// Without a name it is the client's `/`, and `key` is that folder.
-    name: Option<String>,
+    /// Absolute, as the client sees it. If it is `/`, `key` is that folder.
+    path: String,
 }
 
 impl Root {
@@ -35,37 +35,44 @@ impl Root {
         Root(prefix[..end].to_vec())
     }
 
-    /// `None` if a name in the path cannot be that of a file.
-    pub fn spot(&self, path: &Path) -> Option<Spot> {
-        let mut names: Vec<&str> = Vec::new();
-        for part in path.components() {
-            match part {
-                Component::Normal(name) => names.push(name.to_str().filter(|name| is_name(name))?),
-                Component::ParentDir => _ = names.pop(),
-                Component::RootDir | Component::CurDir | Component::Prefix(_) => {}
+    /// `cwd`: where a relative path begins. `None` if a name in the path cannot be that of a file.
+    pub fn spot(&self, cwd: &str, path: &str) -> Option<Spot> {
+        let start = if path.starts_with('/') { "" } else { cwd };
+        let mut names = Vec::new();
+        for name in start.split('/').chain(path.split('/')) {
+            match name {
+                "" | "." => {}
+                ".." => _ = names.pop(),
+                name if is_name(name) => names.push(name),
+                _ => return None,
             }
         }
-        let key = [&self.0[..], names.join("/").as_bytes()].concat();
-        Some(Spot { key, name: names.last().map(|name| (*name).to_owned()) })
+        let path = names.join("/");
+        let key = [&self.0[..], path.as_bytes()].concat();
+        (path.len() < PATH_MAX_BYTES).then(|| Spot { key, path: format!("/{path}") })
     }
 }
 
 impl Spot {
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
     /// The name in its folder; `None` for the client's `/`.
     pub fn name(&self) -> Option<&str> {
-        self.name.as_deref()
+        self.path.rsplit('/').next().filter(|name| !name.is_empty())
     }
 
     /// The key of the file. `None` if there can be none: files lie in buckets.
     pub fn file(&self) -> Option<Key> {
         let slash = self.key.iter().position(|byte| *byte == b'/')?;
         let is_short = self.key.len() - slash - 1 <= NAME_MAX_BYTES;
-        Key::new(self.key.clone()).ok().filter(|_| self.name.is_some() && is_short)
+        Key::new(self.key.clone()).ok().filter(|_| self.name().is_some() && is_short)
     }
 
     /// What the keys in the folder begin with.
     pub fn folder(&self) -> Vec<u8> {
-        match self.name {
+        match self.name() {
             Some(_) => [&self.key[..], b"/"].concat(),
             None => self.key.clone(),
         }
@@ -87,7 +94,7 @@ mod tests {
     use super::*;
 
     fn key(prefix: &str, path: &str) -> Option<String> {
-        let file = Root::of(prefix.as_bytes()).spot(Path::new(path))?.file()?;
+        let file = Root::of(prefix.as_bytes()).spot("/", path)?.file()?;
         Some(String::from_utf8(file.as_bytes().to_vec()).unwrap())
     }
 
@@ -101,6 +108,15 @@ mod tests {
             ("", "/cams/1.jpg", "cams/1.jpg"),
         ] {
             assert_eq!(key(prefix, path).as_deref(), Some(expected), "{prefix} {path}");
+        }
+    }
+
+    #[test]
+    fn relative_paths() {
+        for (path, absolute) in
+            [("", "/a/b"), ("c", "/a/b/c"), ("../c/", "/a/c"), ("/c", "/c"), ("../../..", "/")]
+        {
+            assert_eq!(Root::of(b"cams/").spot("/a/b", path).unwrap().path(), absolute);
         }
     }
 
@@ -126,7 +142,7 @@ mod tests {
 
     #[test]
     fn buckets_are_folders_and_no_files() {
-        let spot = |prefix: &[u8], path| Root::of(prefix).spot(Path::new(path)).unwrap();
+        let spot = |prefix: &[u8], path| Root::of(prefix).spot("/", path).unwrap();
         let cams = spot(b"", "/cams");
         assert_eq!((cams.bucket(), cams.file(), cams.folder()), (Some("cams"), None, b"cams/".to_vec()));
         let root = spot(b"", "/");

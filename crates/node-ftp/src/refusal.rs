@@ -1,5 +1,4 @@
-//! Why something was not done. The client is told one of the lines that `libunftp` has for it; the log of the
-//! node has the reason.
+//! Why something was not done, with the reply code for it (RFC 959, section 4.2).
 
 use std::borrow::Cow;
 
@@ -7,46 +6,59 @@ use node::services::failure::detail;
 use proto::v1::Reason;
 use replica::state::{ObjectOutcome, Outcome};
 use tonic::Status;
-use unftp_core::storage::{Error, ErrorKind};
+
+use super::control::Reply;
 
 #[derive(Debug)]
 pub struct Refusal {
-    pub kind: ErrorKind,
+    pub code: u16,
     pub why: Cow<'static, str>,
 }
 
 impl Refusal {
-    pub fn new(kind: ErrorKind, why: impl Into<Cow<'static, str>>) -> Refusal {
-        Refusal { kind, why: why.into() }
+    pub fn new(code: u16, why: impl Into<Cow<'static, str>>) -> Refusal {
+        Refusal { code, why: why.into() }
     }
 
     pub fn no_such_file() -> Refusal {
-        Refusal::new(ErrorKind::PermanentFileNotAvailable, "there is no such file")
+        Refusal::new(550, "there is no such file")
     }
 
     pub fn no_such_folder() -> Refusal {
-        Refusal::new(ErrorKind::PermanentDirectoryNotAvailable, "there is no such folder")
+        Refusal::new(550, "there is no such folder")
     }
 
     pub fn bad_name() -> Refusal {
         let why =
             "a file cannot have this name, or lies in no bucket. Names are UTF-8 without control characters";
-        Refusal::new(ErrorKind::FileNameNotAllowedError, why)
+        Refusal::new(553, why)
+    }
+
+    pub fn aborted() -> Refusal {
+        Refusal::new(426, "the client aborted the transfer; nothing was changed")
+    }
+
+    pub fn broken() -> Refusal {
+        Refusal::new(426, "the connection broke, or was too slow; nothing was changed")
+    }
+
+    pub fn not_resumable() -> Refusal {
+        Refusal::new(502, "an upload cannot be resumed, and nothing can be added to a file")
     }
 
     pub fn forbidden() -> Refusal {
         let why = "role or prefix of the access key do not allow it; `rusty-kv key list` shows them";
-        Refusal::new(ErrorKind::PermissionDenied, why)
+        Refusal::new(550, why)
     }
 }
 
 impl From<Status> for Refusal {
     fn from(status: Status) -> Refusal {
-        let kind = match detail(&status).reason() {
-            Reason::NoRoom => ErrorKind::InsufficientStorageSpaceError,
-            _ => ErrorKind::LocalError,
+        let code = match detail(&status).reason() {
+            Reason::NoRoom => 452,
+            _ => 451,
         };
-        Refusal::new(kind, status.message().to_owned())
+        Refusal::new(code, status.message().to_owned())
     }
 }
 
@@ -54,30 +66,32 @@ impl From<Status> for Refusal {
 impl From<Outcome> for Refusal {
     fn from(outcome: Outcome) -> Refusal {
         match outcome {
-            Outcome::Object(ObjectOutcome::NoBucket) => Refusal::new(
-                ErrorKind::PermanentDirectoryNotAvailable,
-                "there is no such bucket; `rusty-kv bucket create` makes one",
-            ),
+            Outcome::Object(ObjectOutcome::NoBucket) => {
+                Refusal::new(550, "there is no such bucket; `rusty-kv bucket create` makes one")
+            }
             Outcome::Object(ObjectOutcome::BucketFull) => {
-                Refusal::new(ErrorKind::ExceededStorageAllocationError, "the bucket is as large as it may be")
+                Refusal::new(552, "the bucket is as large as it may be")
             }
-            Outcome::Object(ObjectOutcome::BucketNotEmpty) => {
-                Refusal::new(ErrorKind::PermanentDirectoryNotEmpty, "the bucket is not empty")
-            }
+            Outcome::Object(ObjectOutcome::BucketNotEmpty) => Refusal::new(550, "the bucket is not empty"),
             Outcome::Object(ObjectOutcome::TooMany) => {
-                Refusal::new(ErrorKind::LocalError, "the cluster has as many buckets as allowed")
+                Refusal::new(451, "the cluster has as many buckets as allowed")
             }
             Outcome::ConditionFalse(_) | Outcome::Object(ObjectOutcome::SourceChanged) => {
-                Refusal::new(ErrorKind::TransientFileNotAvailable, "the file has changed meanwhile")
+                Refusal::new(450, "the file has changed meanwhile")
             }
             Outcome::Absent => Refusal::no_such_file(),
-            _ => Refusal::new(ErrorKind::LocalError, "nobody knows whether it was done; look for the file"),
+            _ => Refusal::new(451, "nobody knows whether it was done; look for the file"),
         }
     }
 }
 
-impl From<Refusal> for Error {
-    fn from(refusal: Refusal) -> Error {
-        Error::new(refusal.kind, refusal.why)
+impl From<Refusal> for Reply {
+    /// Errors of the cluster may name nodes and files, so only the log has them.
+    fn from(refusal: Refusal) -> Reply {
+        match refusal.code {
+            451 => Reply::new(451, "Local error; try again"),
+            452 => Reply::new(452, "Insufficient storage space"),
+            code => Reply::new(code, refusal.why),
+        }
     }
 }

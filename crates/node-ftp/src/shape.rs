@@ -6,7 +6,6 @@
 //! its way when the camera tries again.
 
 use replica::Condition;
-use unftp_core::storage::ErrorKind;
 
 use super::refusal::Refusal;
 
@@ -82,11 +81,15 @@ impl Shape {
         self.segment.clear();
     }
 
+    pub fn is_whole_picture(&self) -> bool {
+        self.part == Part::WholePicture
+    }
+
     /// The condition under which the file is stored, if it would be stored under `wanted`. `is_client_here`:
     /// the client waits for the answer, or has said goodbye.
     pub fn judge(&self, wanted: Condition, is_client_here: bool) -> Result<Condition, Refusal> {
         let is_empty = self.part == Part::Beginning && self.segment.is_empty();
-        let broken_off = |why: &'static str| Err(Refusal::new(ErrorKind::ConnectionClosed, why));
+        let broken_off = |why: &'static str| Err(Refusal::new(426, why));
         match self.part {
             Part::WholePicture => Ok(wanted),
             Part::Segments | Part::Scans(_) => broken_off("the picture has no end; nothing was stored"),

@@ -19,5 +19,6 @@ mod plain;
 mod s3;
 mod visitor;
 
+pub use folders::Moment;
 pub use listener::serve;
 pub use visitor::{Access, Visitor};

@@ -5,6 +5,7 @@ mod cards;
 mod drawn;
 mod eviction;
 mod ftp;
+mod ftp_dialogues;
 mod lan;
 mod many;
 mod page;
