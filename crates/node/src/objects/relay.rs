@@ -4,10 +4,12 @@
 //! - a write is repeated until its outcome is known or [`PATIENCE_MS`] have passed, whichever node leads
 //!   meanwhile, and is executed at most once: all attempts have the same stamp;
 //! - if the fate of one attempt is unknown, only an outcome makes it known, not a later refusal;
+//! - an attempt does not wait for a node that has been replaced as leader, whose disk may hang;
 //! - a blob is confirmed anew when the leader has changed or a collection came between. Until the write has
 //!   ended, this node keeps its copy.
 
 use std::{
+    future::pending,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -39,6 +41,8 @@ use crate::{
 /// How long a write is repeated.
 const PATIENCE_MS: u64 = 30_000;
 const PAUSE_MS: u64 = 50;
+/// How long a former leader may still answer. A healthy one does, and its refusal leaves no doubt.
+const FORMER_LEADER_TIMEOUT_MS: u64 = 200;
 /// How long writes may be refused for want of room before the client is told.
 const REFUSED_PATIENCE: Duration = Duration::from_secs(2);
 /// Sessions kept for further writes. The state remembers a limited number of them, so they are used again.
@@ -123,10 +127,26 @@ async fn acks(node: &Arc<Node>, blob: &mut Option<Confirmed>) -> Result<Option<B
 }
 
 async fn propose(node: &Arc<Node>, command: &Command, acks: Option<BlobAcks>) -> Result<Outcome, Status> {
-    match member(node)?.engine.status().leader {
-        Some(leader) if leader == node.id => requests::write(node, command.clone(), acks).await,
-        Some(leader) => ask(node, leader, command, acks).await,
-        None => Err(not_leader(node, None)),
+    let mut status = member(node)?.engine.watch();
+    let leader = status.borrow().leader.ok_or_else(|| not_leader(node, None))?;
+    let attempt = async {
+        match leader == node.id {
+            true => requests::write(node, command.clone(), acks).await,
+            false => ask(node, leader, command, acks).await,
+        }
+    };
+    let replaced = async {
+        if status.wait_for(|status| status.leader.is_some_and(|now| now != leader)).await.is_err() {
+            // The engine has stopped, which the attempt reports.
+            pending::<()>().await;
+        }
+        sleep(Duration::from_millis(FORMER_LEADER_TIMEOUT_MS)).await;
+    };
+    tokio::select! {
+        biased;
+        outcome = attempt => outcome,
+        // The entry may be committed. Then the stamp gets its outcome from the new leader.
+        () = replaced => Err(unknown(Reason::LeaderChanged, "the leader changed; read the key")),
     }
 }
 

@@ -8,6 +8,7 @@ mod curl;
 mod doors;
 mod everyday;
 pub mod files;
+mod hung_leader;
 mod intruders;
 pub mod loss;
 mod memory;
