@@ -4,7 +4,8 @@
 //! - [`form`]: files in posted forms; [`pieces`]: bodies that come in pieces with a length each;
 //! - [`claim`]: who a request says that it is from; [`signature`]: what its signature covers;
 //! - [`address`]: text in addresses; [`kinds`]: what kind of file something is;
-//! - [`headers`]: the headers that are kept with a file.
+//! - [`headers`]: the headers that are kept with a file;
+//! - [`host`], [`query`], [`lifecycle`]: what `s3s` would misread in an S3 request.
 //!
 //! Everybody in the network can send these bytes, so the following holds for all modules:
 //! - no input causes a panic;
@@ -15,6 +16,9 @@ pub mod address;
 pub mod claim;
 pub mod form;
 pub mod headers;
+pub mod host;
 pub mod kinds;
+pub mod lifecycle;
 pub mod pieces;
+pub mod query;
 pub mod signature;

@@ -16,6 +16,8 @@ import random
 import ssl
 import sys
 import time
+import urllib.error
+import urllib.parse
 import urllib.request
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -142,6 +144,20 @@ class Story:
 
         ask("put_object", b"value")
         equal(ask("get_object", None), b"value")
+
+        # With the bucket in the host name, an empty file looks like a new bucket.
+        virtual = Config(signature_version="s3v4", s3={"addressing_style": "virtual"})
+        signer = boto3.client("s3", endpoint_url="http://example.com", config=virtual)
+        empty = {"Bucket": self.bucket, "Key": "empty.txt"}
+        url = urllib.parse.urlsplit(signer.generate_presigned_url("put_object", Params=empty))
+        upload = urllib.request.Request(f"{self.url}{url.path}?{url.query}", method="PUT")
+        upload.add_header("Host", url.netloc)
+        try:
+            urllib.request.urlopen(upload, context=context, timeout=30)
+        except urllib.error.HTTPError as error:
+            equal(b"path-style" in error.read(), True)
+        else:
+            raise AssertionError("the upload was taken for a new bucket")
 
     def copies(self) -> None:
         """Copies within the server, also of an object onto itself to change its headers."""

@@ -37,7 +37,7 @@ use crate::{
     failures::refused,
     keys::OBJECT_KEY_MAX_BYTES,
     listener::{Arrival, told},
-    s3::no_bucket,
+    s3::{declined, no_bucket},
 };
 
 /// How many pictures can have the same time in one folder.
@@ -231,6 +231,7 @@ async fn keep(
                 received = again(node, received).await.map_err(refused)?;
             }
             Outcome::Object(ObjectOutcome::NoBucket) => return Err(no_bucket(bucket(stem))),
+            full @ Outcome::Object(ObjectOutcome::BucketFull) => return Err(declined(full)),
             _ => {
                 return Err(s3_error!(
                     InternalError,

@@ -21,7 +21,7 @@ use s3s::{
 };
 use web::signature::is_signed_whole;
 
-use super::{checks::uncheckable, errors::refused};
+use super::{checks::uncheckable, errors::refused, lifecycle, routing};
 use crate::{Access, Visitor, keys::OBJECT_KEY_MAX_BYTES};
 
 /// Beginnings of headers whose wish would be broken silently: encryption, protection from being deleted,
@@ -69,6 +69,8 @@ impl S3Access for Gate {
         if request.extensions_mut().get::<Visitor>().is_none() {
             return Err(s3_error!(AccessDenied, "an access key is needed"));
         }
+        routing::check(&self.0, request).await?;
+        lifecycle::check_inspected(request)?;
         // Forms are read whole before anybody asks whether they are allowed, so they are not.
         let is_form = request.s3_op().name() == "PostObject";
         let is_unkept =

@@ -2,7 +2,10 @@
 //! are refused: whoever sets one relies on it.
 //!
 //! The size of a bucket is a rule that S3 does not know. These calls leave it as it is.
+//!
+//! A configuration replaces the one before, so one that is not understood in full is rejected.
 
+use hyper::Method;
 use node::{
     objects::{self, KEPT_BUCKET},
     services::{requests::blocking, understood},
@@ -12,7 +15,8 @@ use replica::{
     state::{self, Bucket, BucketChange, BucketRules, ObjectOutcome, Outcome, Record, WhenFull},
 };
 use s3s::{
-    S3Request, S3Response, S3Result,
+    HttpRequest, S3Request, S3Response, S3Result,
+    access::S3AccessContext,
     dto::{
         DeleteBucketLifecycleInput, DeleteBucketLifecycleOutput, ExpirationStatus,
         GetBucketLifecycleConfigurationInput, GetBucketLifecycleConfigurationOutput, LifecycleExpiration,
@@ -32,6 +36,36 @@ use super::{
 
 const DAY_S: u64 = 86_400;
 const RULE_ID: &str = "keep";
+/// A configuration is read before its sender is known, so it must be short. One rule is enough here.
+const XML_MAX_BYTES: usize = 64 << 10;
+
+/// What is wrong with the XML of a configuration, if anything.
+#[derive(Clone)]
+struct Inspected(Result<(), String>);
+
+/// Looks at the XML of a configuration before `s3s` has parsed it (`web::lifecycle`).
+pub async fn inspect(request: &mut HttpRequest) {
+    let mut names = request.uri().query().unwrap_or_default().split(['&', '=']);
+    let is_for_bucket = !request.uri().path().trim_matches('/').contains('/');
+    if request.method() != Method::PUT || !is_for_bucket || !names.any(|name| name == "lifecycle") {
+        return;
+    }
+    let inspected = match request.body_mut().store_all_limited(XML_MAX_BYTES).await {
+        Ok(xml) => web::lifecycle::check(&String::from_utf8_lossy(&xml)).map_err(|error| error.to_string()),
+        Err(_) => Err(format!("the body is incomplete, or longer than {XML_MAX_BYTES} bytes")),
+    };
+    request.extensions_mut().insert(Inspected(inspected));
+}
+
+/// An error if [`inspect`] has found a fault, or has missed a configuration.
+pub fn check_inspected(request: &mut S3AccessContext<'_>) -> S3Result<()> {
+    let is_configuration = request.s3_op().name() == "PutBucketLifecycleConfiguration";
+    match request.extensions_mut().get() {
+        Some(Inspected(Err(why))) => Err(s3_error!(MalformedXML, "{why}")),
+        None if is_configuration => Err(s3_error!(InvalidURI, "write /BUCKET?lifecycle without escapes")),
+        _ => Ok(()),
+    }
+}
 
 pub async fn get(
     door: &Door,
@@ -136,7 +170,12 @@ fn rule(keep_s: u64) -> LifecycleRule {
 /// completes end after a week anyway, so a rule for them needs nothing.
 fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
     let mut shortest = None;
-    for rule in rules.iter().filter(|rule| rule.status.as_str() == ExpirationStatus::ENABLED) {
+    for rule in rules {
+        match rule.status.as_str() {
+            ExpirationStatus::ENABLED => {}
+            ExpirationStatus::DISABLED => continue,
+            _ => return Err(s3_error!(MalformedXML, "the Status of a rule is Enabled or Disabled")),
+        }
         if let Some(what) = unsupported(rule) {
             return Err(s3_error!(
                 NotImplemented,
@@ -144,6 +183,12 @@ fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
             ));
         }
         let days = rule.expiration.as_ref().and_then(|expiration| expiration.days);
+        if days.is_none() && rule.abort_incomplete_multipart_upload.is_none() {
+            return Err(s3_error!(
+                InvalidRequest,
+                "a rule needs an Expiration with Days; DeleteBucketLifecycle removes the rule"
+            ));
+        }
         let keep_s = days.map(|days| match u64::try_from(days) {
             Ok(days @ 1..) => Ok(days * DAY_S),
             _ => Err(s3_error!(InvalidArgument, "an expiration is after one day or more")),
@@ -215,6 +260,15 @@ mod tests {
         let marker = LifecycleExpiration { expired_object_delete_marker: Some(true), ..Default::default() };
         assert!(refusal(LifecycleRule { expiration: Some(marker), ..days(1) }).contains("versions"));
         assert!(refusal(days(0)).contains("one day"));
+    }
+
+    #[test]
+    fn mistyped_rule_is_not_an_empty_one() {
+        let status = ExpirationStatus::from_static("enabled");
+        assert!(refusal(LifecycleRule { status, ..days(1) }).contains("Enabled or Disabled"));
+        for expiration in [None, Some(LifecycleExpiration::default())] {
+            assert!(refusal(LifecycleRule { expiration, ..days(1) }).contains("with Days"));
+        }
     }
 
     #[test]

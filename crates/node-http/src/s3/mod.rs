@@ -5,6 +5,7 @@
 //!
 //! - `access`: who asks; `aside`: headers that `s3s` would refuse; `framing`: bodies that come in pieces;
 //!   `checks`: whether they came as they were sent; `begun`: answers that begin early;
+//! - `routing`: requests that were meant as another call;
 //! - `buckets`, `objects`, `reading`, `copying`: calls for buckets and objects;
 //! - `lifecycle`: calls for the time that a bucket keeps its objects;
 //! - `listing`: one page of a bucket; `lists`: the calls that show it; `text`: keys in XML;
@@ -30,6 +31,7 @@ mod lists;
 mod objects;
 mod parts;
 mod reading;
+mod routing;
 mod text;
 mod upload_ids;
 mod uploads;
@@ -61,7 +63,7 @@ use self::{
 };
 use crate::Visitor;
 
-pub use errors::no_bucket;
+pub use errors::{declined, no_bucket};
 
 /// Large values that are read at a time, to send them or to hash them.
 const DOWNLOADS_MAX: usize = 24;
@@ -93,6 +95,7 @@ pub async fn call(service: &S3Service, mut request: HttpRequest) -> Result<HttpR
         request.headers_mut().remove(AUTHORIZATION);
     }
     aside::set_aside(&mut request);
+    lifecycle::inspect(&mut request).await;
     service.call(framing::in_small_pieces(request)).await.map(explained).map(begun::declared_once)
 }
 

@@ -12,6 +12,7 @@ mod hung_leader;
 mod intruders;
 pub mod loss;
 mod memory;
+mod mistakes;
 mod odd_requests;
 mod recipes;
 mod roles;

@@ -1,0 +1,88 @@
+//! The parts of a lifecycle configuration that `s3s` would drop silently.
+//!
+//! It reads `<Days>3O</Days>` as 3, and skips CDATA, stray text and unknown elements beside the rules. A rule
+//! for `<Filter>tmp/</Filter>` would then expire the whole bucket. All other faults are left to `s3s`.
+
+/// The elements that have text. All others contain only elements.
+const WITH_TEXT: [&str; 15] = [
+    "Date",
+    "Days",
+    "DaysAfterInitiation",
+    "ExpiredObjectDeleteMarker",
+    "ID",
+    "Key",
+    "NewerNoncurrentVersions",
+    "NoncurrentDays",
+    "ObjectSizeGreaterThan",
+    "ObjectSizeLessThan",
+    "Prefix",
+    "Status",
+    "StorageClass",
+    "Value",
+    // Outside of the root, where a body in chunks has their lengths.
+    "",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unreadable {
+    #[error("Days must be a whole number")]
+    Days,
+    #[error("a configuration contains only Rule elements")]
+    NoRule,
+    #[error("there is text where an element belongs; a filter is written <Filter><Prefix>...")]
+    StrayText,
+    #[error("CDATA and DOCTYPE are not supported; write plain text")]
+    Markup,
+}
+
+pub fn check(xml: &str) -> Result<(), Unreadable> {
+    let (mut open, mut rest) = (Vec::new(), xml);
+    while let Some((text, markup)) = rest.split_once('<') {
+        let (parent, text) = (open.last().copied().unwrap_or(""), text.trim_ascii());
+        if parent == "Days" && !text.bytes().all(|byte| byte.is_ascii_digit()) {
+            return Err(Unreadable::Days);
+        }
+        if !text.is_empty() && !WITH_TEXT.contains(&parent) {
+            return Err(Unreadable::StrayText);
+        }
+        let end = if markup.starts_with("!--") { "-->" } else { ">" };
+        let Some((tag, after)) = markup.split_once(end) else { break };
+        rest = after;
+        match tag.as_bytes() {
+            [b'!', b'-', b'-', ..] | [b'?', ..] => {}
+            [b'!', ..] => return Err(Unreadable::Markup),
+            [b'/', ..] => _ = open.pop(),
+            _ => {
+                let name = tag.trim_end_matches('/').split_ascii_whitespace().next().unwrap_or_default();
+                if open.len() == 1 && name != "Rule" {
+                    return Err(Unreadable::NoRule);
+                }
+                open.extend((!tag.ends_with('/')).then_some(name));
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const XML: &str = "<?xml version=\"1.0\"?>\n<LifecycleConfiguration xmlns=\"http://s3.amazonaws.com/\">\n \
+        <!-- a > b --><Rule><ID>a &amp; b</ID><Filter/><Status>Enabled</Status>\n \
+        <Expiration><Days>30</Days></Expiration></Rule>\n</LifecycleConfiguration>";
+
+    #[test]
+    fn nothing_is_dropped() {
+        assert_eq!(check(XML), Ok(()));
+        for (right, wrong, error) in [
+            (">30<", ">3O<", Unreadable::Days),
+            (">30<", ">1,000<", Unreadable::Days),
+            ("<Filter/>", "<Filter>tmp/</Filter>", Unreadable::StrayText),
+            ("<Filter/>", "<Prefix><![CDATA[tmp/]]></Prefix>", Unreadable::Markup),
+            ("<Rule>", "<Prefix>tmp/</Prefix><Rule>", Unreadable::NoRule),
+        ] {
+            assert_eq!(check(&XML.replace(right, wrong)), Err(error), "{wrong}");
+        }
+    }
+}
