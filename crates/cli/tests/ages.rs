@@ -105,3 +105,22 @@ fn rules_are_set_one_by_one_and_nobody_loses_objects_unasked() {
     assert_eq!(run(&user, &node, &["bucket", "list"], 0).0, "cams\n", "a pipe gets one name a line");
     run(&user, &node, &["bucket", "set", "other", "--keep", "7d"], 1);
 }
+
+#[test]
+fn changed_or_unknown_rules_stay() {
+    let (user, node) = (User::new("rules-stay"), Fake::start());
+    run(&user, &node, &["bucket", "create", "cams", "--keep", "1500ms"], 0);
+    let objects = || node.state.objects.lock().unwrap();
+    assert_eq!(objects().buckets["cams"].keep_s, 2);
+    let set = ["bucket", "set", "cams", "--keep", "7d"];
+
+    let theirs = BucketRules { max_bytes: 5, ..Default::default() };
+    objects().next_rules.insert("cams".into(), theirs);
+    assert!(run(&user, &node, &set, 5).1.contains("meanwhile"));
+    assert_eq!(objects().buckets["cams"], theirs);
+
+    let newer = BucketRules { when_full: 7, ..theirs };
+    objects().buckets.insert("cams".into(), newer);
+    assert!(run(&user, &node, &set, 5).1.contains("update rusty-kv"));
+    assert_eq!(objects().buckets["cams"], newer);
+}

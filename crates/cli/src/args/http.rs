@@ -66,9 +66,10 @@ fn parse_keep(text: &str) -> Result<Limit, String> {
     match text {
         // The other limit of a bucket is cleared by `none`.
         "forever" | "none" => Ok(Limit::None),
-        _ => match parse_age(text).map_err(|why| format!("{why}; `forever` keeps all"))?.as_secs() {
-            0 => Err("it must be at least a second".into()),
-            seconds => Ok(Limit::To(seconds)),
+        _ => match parse_age(text).map_err(|why| format!("{why}; `forever` keeps all"))? {
+            age if age.as_secs() == 0 => Err("it must be at least a second".into()),
+            // Objects are never kept for less than was asked.
+            age => Ok(Limit::To(age.as_secs() + u64::from(age.subsec_nanos() > 0))),
         },
     }
 }

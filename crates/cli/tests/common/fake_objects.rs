@@ -10,6 +10,8 @@ use super::fake::{Order, Service};
 #[derive(Default)]
 pub struct Objects {
     pub buckets: BTreeMap<String, v1::BucketRules>,
+    /// Somebody else sets these rules right after the next list of buckets.
+    pub next_rules: BTreeMap<String, v1::BucketRules>,
     /// What it says that each bucket with rules holds.
     pub usage: v1::BucketUsage,
     pub keys: Vec<v1::AccessKey>,
@@ -45,14 +47,16 @@ impl objects_server::Objects for Service {
     ) -> Result<Response<v1::ListBucketsResponse>, Status> {
         self.0.enter("list_buckets").await?;
         let created = Some(v1::WallTime { ms: 1_798_761_599_000, certain: true });
-        let objects = self.0.objects.lock().unwrap();
+        let objects = &mut *self.0.objects.lock().unwrap();
         let bucket = |(name, rules): (&String, &v1::BucketRules)| v1::Bucket {
             name: name.clone(),
             created,
             rules: Some(*rules),
             usage: (*rules != v1::BucketRules::default()).then_some(objects.usage),
         };
-        Ok(Response::new(v1::ListBucketsResponse { buckets: objects.buckets.iter().map(bucket).collect() }))
+        let buckets = objects.buckets.iter().map(bucket).collect();
+        objects.buckets.append(&mut objects.next_rules);
+        Ok(Response::new(v1::ListBucketsResponse { buckets }))
     }
 
     async fn set_bucket(

@@ -106,7 +106,7 @@ impl objects_server::Objects for ObjectsService {
         let caller = Caller::of(&request);
         let wire::SetBucketRequest { name, rules } = request.into_inner();
         caller.may(Role::Write, Some(&keys_of(&name)))?;
-        let rules = rules_of(&name, rules.unwrap_or_default())?;
+        let rules = rules_of(&name, rules)?;
         understood(&self.node, 2).await?;
         let set = BucketChange::SetRules { name: name.clone(), rules, now: objects::now() };
         match self.change(Operation::Bucket(set)).await? {
@@ -230,7 +230,11 @@ fn reads_some_of(caller: &Caller, bucket: &str) -> bool {
     is_bound_within || caller.may(Role::Read, Some(&keys)).is_ok()
 }
 
-fn rules_of(name: &str, asked: wire::BucketRules) -> Result<BucketRules, Status> {
+fn rules_of(name: &str, asked: Option<wire::BucketRules>) -> Result<BucketRules, Status> {
+    let Some(asked) = asked else {
+        let message = "the request has no rules; to remove all rules, send the field `rules` with zeros";
+        return Err(rejected(Reason::Malformed, message));
+    };
     let when_full = match wire::WhenFull::try_from(asked.when_full) {
         Ok(wire::WhenFull::Refuse) => WhenFull::Refuse,
         Ok(wire::WhenFull::DeleteOldest) => WhenFull::DeleteOldest,
@@ -278,6 +282,13 @@ mod tests {
     use trust::Grant;
 
     use super::*;
+
+    #[test]
+    fn missing_or_unknown_rules_are_rejected() {
+        assert!(rules_of("cams", None).is_err());
+        assert!(rules_of("cams", Some(wire::BucketRules { when_full: 7, ..Default::default() })).is_err());
+        assert_eq!(rules_of("cams", Some(wire::BucketRules::default())).unwrap(), BucketRules::default());
+    }
 
     #[test]
     fn a_caller_sees_the_buckets_in_which_it_may_read() {

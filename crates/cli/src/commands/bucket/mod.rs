@@ -24,6 +24,9 @@ use crate::{
 use client::{Client, Error, Kind};
 use loss::{Loss, Object, can_delete, loss};
 
+/// Up to this number, `--keep 6m` may have been meant as months.
+const MONTHS_MAX: u64 = 36;
+
 pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let name = &args.name;
@@ -97,16 +100,36 @@ pub async fn set(args: SetBucket, settings: &Settings, console: &Console) -> Res
 /// Sets what is given, and leaves the other rules as they are. Asks first if objects would be deleted at
 /// once. Returns whether the rules have changed, or `None` if the user does not want that.
 async fn set_rules(client: &Client, buckets: &[v1::Bucket], args: &SetBucket) -> Result<Option<bool>, Error> {
-    let old = buckets.iter().find(|bucket| bucket.name == args.name).and_then(|bucket| bucket.rules);
-    let old = old.unwrap_or_default();
+    let old = rules_of(buckets, &args.name);
     let rules = args.rules(old);
+    if Full::try_from(rules.when_full).is_err() {
+        let message =
+            format!("{} has a rule that this version does not know; nothing was changed", args.name);
+        return Err(Error::new(Kind::Rejected, message, "update rusty-kv on this computer"));
+    }
     if !args.yes && can_delete(&rules) {
+        // Scripts mean what they say.
+        if let Some(question) = args.months_question().filter(|_| std::io::stdin().is_terminal())
+            && !ask(&question).await?
+        {
+            return Ok(None);
+        }
         let goes = loss(objects(client, buckets, &args.name).await?, &old, &rules);
         if goes.objects > 0 && !confirm(&args.name, goes).await? {
             return Ok(None);
         }
+        // The listing and the questions can take minutes, and the request replaces all rules.
+        if rules_of(&client.list_buckets().await?, &args.name) != old {
+            let message = format!("somebody changed the rules of {} meanwhile; these stay", args.name);
+            let next = "`rusty-kv bucket list` shows them; then repeat the command";
+            return Err(Error::new(Kind::Rejected, message, next));
+        }
     }
     client.set_bucket(&args.name, rules).await.map(Some)
+}
+
+fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
+    buckets.iter().find(|bucket| bucket.name == name).and_then(|bucket| bucket.rules).unwrap_or_default()
 }
 
 async fn confirm(name: &str, goes: Loss) -> Result<bool, Error> {
@@ -151,6 +174,15 @@ async fn objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<
 impl SetBucket {
     fn has_rules(&self) -> bool {
         self.keep.is_some() || self.max.is_some() || self.when_full.is_some()
+    }
+
+    /// A question if `--keep` is a few minutes. A new bucket has no objects whose loss would show the mistake.
+    fn months_question(&self) -> Option<String> {
+        let Some(Limit::To(seconds)) = self.keep else { return None };
+        let minutes = seconds / 60;
+        (seconds.is_multiple_of(60) && minutes <= MONTHS_MAX).then(|| {
+            format!("objects will be deleted after {}, not months; go on?", counted(minutes, "minute"))
+        })
     }
 
     /// These rules with what is given.
@@ -198,9 +230,10 @@ fn row(bucket: &v1::Bucket) -> [String; 6] {
         0 => none.to_string(),
         limit => show(limit),
     };
-    let when_full = match rules.when_full() {
-        Full::Refuse => "refuse",
-        Full::DeleteOldest => "delete oldest",
+    let when_full = match Full::try_from(rules.when_full) {
+        Ok(Full::Refuse) => "refuse",
+        Ok(Full::DeleteOldest) => "delete oldest",
+        Err(_) => "unknown",
     };
     let (objects, bytes) = match bucket.usage {
         Some(usage) if usage.counting => {
@@ -261,6 +294,16 @@ mod tests {
         {
             assert_eq!(own_part(name), bucket, "{name}");
         }
+    }
+
+    #[test]
+    fn minutes_may_mean_months() {
+        let question = |seconds| {
+            let keep = Some(Limit::To(seconds));
+            SetBucket { name: "cams".into(), keep, max: None, when_full: None, yes: false }.months_question()
+        };
+        assert!(question(6 * 60).unwrap().contains("6 minutes"));
+        assert_eq!([30, 3_600, 86_400].map(question), [None, None, None]);
     }
 
     #[test]
