@@ -3,7 +3,6 @@
 //! - The configuration sets the level. `RUST_LOG`, if set, overrides it, also for single modules.
 //! - Libraries that report every connection are logged only from the level of warnings. `s3s` calls each
 //!   refused request an error, so nothing of it is logged, nor are the spans that it opens for each request.
-//!   `libunftp` tells every command.
 //! - In the journal, the key-value pairs are fields (`journalctl TERM=7`). They are also part of the message,
 //!   because plain `journalctl` shows nothing else. Do not give a pair the name of one of the journal's own
 //!   fields (`message`, `priority`, `target`, `code_line`): the journal would keep both.
@@ -26,7 +25,7 @@ const MESSAGE_ID: &str = "message_id";
 const NOISY_MODULES: [&str; 6] = ["h2", "hyper", "hyper_util", "mdns_sd", "tonic", "tower"];
 
 /// Not logged at all. What libraries tell of their spans has the second name.
-const SILENT_MODULES: [&str; 3] = ["libunftp", "s3s", "tracing::span"];
+const SILENT_MODULES: [&str; 2] = ["s3s", "tracing::span"];
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
 
