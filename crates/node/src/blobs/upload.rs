@@ -106,7 +106,11 @@ impl Upload {
             hasher.update(&chunk);
         }
         self.size += chunk.len() as u64;
-        self.local.write(chunk.clone()).await?;
+        tokio::select! {
+            biased;
+            written = self.local.write(chunk.clone()) => written?,
+            () = deposed(&self.node), if self.is_bound_to_lead => return Err(UploadError::Deposed),
+        }
         let mut keep = Vec::with_capacity(self.peers.len());
         for mut peer in std::mem::take(&mut self.peers) {
             if peer.write(chunk.clone()).await {
@@ -193,10 +197,18 @@ impl Upload {
                         Err(_) => {}
                     }
                 }
+                () = deposed(&node), if self.is_bound_to_lead => return Err(UploadError::Deposed),
                 () = tokio::time::sleep_until(deadline) => return Err(UploadError::NoQuorum),
             }
         }
     }
+}
+
+/// Returns once another node leads. A disk that hangs would keep an upload waiting long after that.
+async fn deposed(node: &Node) {
+    let mut status = node.member().expect("an upload runs on a member").engine.watch();
+    // An engine that has stopped does not lead either.
+    let _ = status.wait_for(|status| status.leader.is_some_and(|leader| leader != node.id)).await;
 }
 
 /// Has a quorum confirm that it holds a blob that is durable here, and sends it to those who lack it.

@@ -1,5 +1,8 @@
 //! A write that has reached a leader whose disk hangs is completed at the next leader, once.
 
+use std::time::Duration;
+
+use client::Source;
 use rigs::web::Request;
 use rigs::{Cluster, SlowSync, Way, free_ports};
 
@@ -32,11 +35,18 @@ async fn write_follows_the_new_leader() {
         };
         let before = timed_out().await;
 
+        let client = cluster.client(Duration::from_secs(60)).await;
+
         disks[leader].begin();
         let door = &doors[if asks_leader { leader } else { follower }];
         // A second execution would find the key, and fail.
         let put = door.request("PUT", "cams/1.jpg").header("if-none-match", "*").body("picture");
-        put.signed(&door.key).send().await.unwrap().expect("200");
+        let put = put.signed(&door.key);
+        // A large value over gRPC waits for the leader's own disk, and has to start again at the next leader.
+        let (large, progress) = (Source::Bytes(vec![7; 300_000].into()), &mut |_, _| {});
+        let (put, uploaded) = tokio::join!(put.send(), client.put(b"large", large, None, progress));
+        put.unwrap().expect("200");
+        uploaded.expect("the new leader takes it");
         assert_eq!(timed_out().await, before, "the write waited for the former leader's timeout");
         assert_eq!(doors[follower].get("cams/1.jpg").await.unwrap().text(), "picture");
         cluster.assert_no_panics();
