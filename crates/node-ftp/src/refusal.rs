@@ -56,6 +56,7 @@ impl From<Status> for Refusal {
     fn from(status: Status) -> Refusal {
         let code = match detail(&status).reason() {
             Reason::NoRoom => 452,
+            Reason::ValueSize => 552,
             _ => 451,
         };
         Refusal::new(code, status.message().to_owned())
@@ -70,7 +71,7 @@ impl From<Outcome> for Refusal {
                 Refusal::new(550, "there is no such bucket; `rusty-kv bucket create` makes one")
             }
             Outcome::Object(ObjectOutcome::BucketFull) => {
-                Refusal::new(552, "the bucket is as large as it may be")
+                Refusal::new(552, "the bucket would be larger than its rules allow")
             }
             Outcome::Object(ObjectOutcome::BucketNotEmpty) => Refusal::new(550, "the bucket is not empty"),
             Outcome::Object(ObjectOutcome::TooMany) => {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use node::{
     objects::{self, Intake},
+    retention::Limit,
     services::requests::blocking,
 };
 use node_http::Access;
@@ -75,15 +76,15 @@ impl Upload {
         };
         let (state, wanted) = (session.door.node.state.get(), key.clone());
         let (is_bucket, existing) = blocking(move || {
-            Ok((state::has_bucket(&*state, wanted.as_bytes())?, state::get(&*state, &wanted)?))
+            Ok((state::has_bucket(&*state, wanted.as_bytes())?, state::head(&*state, wanted.as_bytes())?))
         })
         .await?;
         let meant = match (mode, existing) {
             _ if !is_bucket => return Err(Outcome::Object(state::ObjectOutcome::NoBucket).into()),
             (_, Some(_)) if allowed == Condition::Absent => return Err(in_the_way()),
             (Mode::Replace, _) => Condition::Always,
-            (Mode::Append, Some(record)) if record.meta().size > 0 => return Err(Refusal::not_resumable()),
-            (Mode::Append, Some(record)) => Condition::Revision(record.modified),
+            (Mode::Append, Some(head)) if head.meta.size > 0 => return Err(Refusal::not_resumable()),
+            (Mode::Append, Some(head)) => Condition::Revision(head.meta.modified),
             (Mode::Append | Mode::Unique, _) => Condition::Absent,
         };
         Ok(Upload { key, allowed, meant })
@@ -96,7 +97,8 @@ impl Upload {
         control: &mut Control,
     ) -> Result<(), Refusal> {
         let Upload { key, allowed, meant } = self;
-        let mut intake = Intake::new(&session.door.node);
+        let node = &session.door.node;
+        let mut intake = Intake::new(node, Limit::of(node, key.as_bytes(), None).await?);
         let shape = control.abortable(receive(data, &mut intake)).await?;
         if !shape.is_whole_picture() {
             sleep(Duration::from_millis(ABORT_GRACE_MS)).await;
@@ -113,7 +115,7 @@ impl Upload {
         let (written, size) = (about.written, received.size);
         let operation =
             Operation::Store { key: key.clone(), value: received.value, condition, about, in_bucket: true };
-        match objects::write(&session.door.node, operation, received.blob).await? {
+        match objects::write(node, operation, received.blob).await? {
             Outcome::Done(Some(meta)) => {
                 let own = OwnFile { key: key.as_bytes().to_vec(), revision: meta.modified, size, written };
                 session.own.lock().unwrap().note(own, Instant::now());

@@ -54,3 +54,10 @@ pub enum Error {
     )]
     TermTooOld { term: raft::Term, last: raft::Term },
 }
+
+impl Error {
+    /// Whether one value could not be read, while the rest of the state can.
+    pub fn is_damaged_value(&self) -> bool {
+        matches!(self, Error::Storage(storage::Error::DamagedValue { .. }))
+    }
+}

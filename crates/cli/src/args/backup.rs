@@ -45,6 +45,9 @@ pub struct Restore {
     /// Replace keys that have other bytes now; otherwise they stay, and are named
     #[arg(long)]
     pub overwrite: bool,
+    /// Also bring back old files for which a full bucket with delete-oldest deletes newer ones
+    #[arg(long)]
+    pub evict_newer: bool,
     /// Bring back the access keys as well, with their secrets; revoked ones stay revoked
     #[arg(long)]
     pub access_keys: bool,

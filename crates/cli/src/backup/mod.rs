@@ -27,6 +27,7 @@ pub mod history;
 pub mod moment;
 pub mod mounts;
 pub mod opening;
+mod order;
 pub mod pass;
 pub mod pruning;
 pub mod record;

@@ -2,14 +2,12 @@
 //! is usually on the card that holds the node's own data.
 
 use std::{
-    ffi::OsString,
     fs,
-    os::unix::ffi::OsStringExt as _,
     path::{Path, PathBuf},
 };
 
 use super::store::MOMENTS;
-use crate::terminal::quote::quote;
+use crate::{files::mounts::mount_points, terminal::quote::quote};
 use client::{Error, Kind};
 
 /// Where disks are mounted by hand and by desktops, without a line in /etc/fstab.
@@ -90,28 +88,6 @@ fn resolve_if_above(point: &Path, dir: &Path) -> PathBuf {
         (Some(parent), Some(name)) => resolve(parent).join(name),
         _ => point.into(),
     }
-}
-
-/// The second column of /etc/fstab or /proc/self/mounts.
-fn mount_points(table: &[u8]) -> Vec<PathBuf> {
-    let point = |line: &[u8]| {
-        let mut fields = line.split(u8::is_ascii_whitespace).filter(|field| !field.is_empty());
-        fields.next().filter(|device| !device.starts_with(b"#"))?;
-        fields.next().filter(|point| point.starts_with(b"/")).map(unescape)
-    };
-    table.split(|byte| *byte == b'\n').filter_map(point).collect()
-}
-
-/// Both tables write a space as `\040`.
-fn unescape(mut field: &[u8]) -> PathBuf {
-    let mut bytes = Vec::new();
-    while let Some((first, rest)) = field.split_first() {
-        let digits = rest.get(..3).filter(|_| *first == b'\\');
-        let escaped = digits.and_then(|digits| u8::from_str_radix(str::from_utf8(digits).ok()?, 8).ok());
-        bytes.push(escaped.unwrap_or(*first));
-        field = if escaped.is_some() { &rest[3..] } else { rest };
-    }
-    OsString::from_vec(bytes).into()
 }
 
 #[cfg(test)]

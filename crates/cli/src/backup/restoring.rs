@@ -1,8 +1,9 @@
 //! Brings a moment back into a cluster, new or running.
 //!
 //! - Buckets come first, with their rules. So the age of what they get counts from now.
-//! - Small values follow in the order of their keys, and then images, the oldest first, because a bucket that
-//!   deletes its oldest objects goes by the order in which they come.
+//!   A rule that would delete files that are there is not set.
+//! - Small values follow in the order of their keys, and then images, the oldest first. Buckets that delete their
+//!   oldest files get all of them by age, and none that would evict newer ones (`order`).
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
 //! - A revoked access key stays revoked, and the fences of locks never fall.
 
@@ -15,12 +16,15 @@ use tokio::task::{JoinSet, spawn_blocking};
 use super::{
     fence,
     moment::Moment,
+    order::{Order, ROUNDS},
     record::{hash_of, records_of, size_of},
     store::{Kept, Store},
 };
 use crate::{
+    commands::bucket::loss_by,
+    exit::Exit,
     files::report::{Report, concerns_all},
-    terminal::{console::Console, escape::escape, files_bar::FilesBar, patience},
+    terminal::{console::Console, escape::escape, files_bar::FilesBar, patience, text::counted},
 };
 use client::{Client, Error, Kind};
 
@@ -38,6 +42,7 @@ pub struct Restoring<'a> {
     pub moment: &'a Moment,
     pub prefix: &'a [u8],
     pub overwrite: bool,
+    pub evicts_newer: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -49,7 +54,7 @@ type Answered = (Batch, Result<Vec<RestoreResult>, Error>);
 
 impl Restoring<'_> {
     /// Creates the buckets that are missing.
-    pub async fn buckets(&self) -> Result<(), Error> {
+    pub async fn buckets(&self, report: &mut Report) -> Result<(), Error> {
         let wait = |text: &str| self.bar.beside(|| self.console.message(text));
         let present = patience::answer(self.client.list_buckets(), wait).await?;
         for bucket in &self.moment.buckets {
@@ -70,9 +75,18 @@ impl Restoring<'_> {
                         bucket.name
                     ));
                 }
-                _ => {
-                    self.client.set_bucket(&bucket.name, wanted).await?;
-                }
+                _ => match loss_by(self.client, &present, &bucket.name, &wanted).await?.objects {
+                    0 => drop(self.client.set_bucket(&bucket.name, wanted).await?),
+                    files => {
+                        report.ends_with(Exit::No);
+                        self.console.warn(&format!(
+                            "the bucket {0} does not get the rules of the backup, which would delete {1} of it; \
+                             `rusty-kv bucket set {0}` sets rules",
+                            bucket.name,
+                            counted(files, "file")
+                        ));
+                    }
+                },
             }
         }
         Ok(())
@@ -120,10 +134,28 @@ impl Restoring<'_> {
     }
 
     pub async fn keys(&self, report: &mut Report) -> Result<(), Error> {
+        let files = &self.moment.files;
+        // The first round reports a damaged file.
+        let records_of = async |file: usize| self.records(&files[file]).await.unwrap_or_default();
+        let order =
+            Order::plan(self.client, self.prefix, files.len(), records_of, self.overwrite, self.evicts_newer)
+                .await?;
+        for round in 0..ROUNDS {
+            self.round(&order, round, report).await?;
+        }
+        if report.too_old > 0 {
+            self.bar.beside(|| report.warn_of_old(self.console));
+        }
+        Ok(())
+    }
+
+    async fn round(&self, order: &Order, round: u8, report: &mut Report) -> Result<(), Error> {
         let mut images = Vec::new();
         let mut tasks: JoinSet<Answered> = JoinSet::new();
         let (mut batch, mut bytes) = (Batch::new(), 0);
-        for file in &self.moment.files {
+        for (number, file) in
+            self.moment.files.iter().enumerate().filter(|(number, _)| order.reads(*number, round))
+        {
             let records = match self.records(file).await {
                 Ok(records) => records,
                 // The keys in the other files still come back.
@@ -132,7 +164,14 @@ impl Restoring<'_> {
                     continue;
                 }
             };
-            for record in records {
+            for (at, record) in records.into_iter().enumerate() {
+                let due = order.round_of(number, at);
+                if due.is_none() && round == 0 {
+                    report.skip_old(&record.key);
+                }
+                if due != Some(round) {
+                    continue;
+                }
                 bytes += bytes_of(&record);
                 if !batch.is_empty() && (batch.len() == BATCH_RECORDS || bytes > BATCH_BYTES) {
                     bytes = bytes_of(&record);

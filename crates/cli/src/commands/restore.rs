@@ -51,12 +51,13 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         moment: &moment,
         prefix: &prefix,
         overwrite: args.overwrite,
+        evicts_newer: args.evict_newer,
         console,
         bar: &bar,
     };
     let (mut report, mut access_keys) = (Report::default(), 0);
     let work = async {
-        restoring.buckets().await?;
+        restoring.buckets(&mut report).await?;
         // Before the keys: a program that finds its data again may take a lock at once.
         let has_fences = restoring.fences().await?;
         if args.access_keys {
@@ -91,6 +92,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     };
     add(report.unchanged.files, "had the same bytes already");
     add(report.kept, "kept with other bytes: --overwrite replaces them");
+    add(report.too_old, "too old for their bucket");
     add(report.failed, "failed, as said above");
     if access_keys > 0 {
         text.push_str(&format!("; {} valid again", counted(access_keys, "access key")));
@@ -112,7 +114,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
             }
             console.message(&text);
             // Some keys are deleted every day. Only a large loss is worth a warning.
-            let restored = report.done.files + report.unchanged.files + report.kept;
+            let restored = report.done.files + report.unchanged.files + report.kept + report.too_old;
             let is_urgent = !moment.is_complete() || older.iter().any(|older| older.keys > restored);
             for hint in &hints {
                 if is_urgent { console.warn(hint) } else { console.message(hint) }

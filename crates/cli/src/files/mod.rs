@@ -10,7 +10,7 @@
 mod by_age;
 pub mod eviction;
 pub mod fetch;
-mod mounts;
+pub mod mounts;
 pub mod names;
 pub mod present;
 pub mod prune;

@@ -68,11 +68,10 @@ impl Mounts {
     }
 
     fn new(table: Table, fstab: &[u8]) -> Mounts {
-        let entries = rows(fstab).filter(|fields| fields.len() > 1 && !fields[0].starts_with(b"#"));
-        let unreliable = entries
-            .map(|fields| unescape(fields[1]))
+        let unreliable = mount_points(fstab)
+            .into_iter()
             // Without a table nothing is known, and in a chroot `/` is not listed.
-            .filter(|point| !table.0.is_empty() && point.is_absolute() && point.parent().is_some())
+            .filter(|point| !table.0.is_empty() && point.parent().is_some())
             // A mounted one is not touched, because its server may hang.
             .filter(|point| !table.0.contains_key(point))
             .map(|point| point.canonicalize().unwrap_or(point))
@@ -104,6 +103,12 @@ impl Mounts {
             && !self.last.0.contains_key(parent)
             && parent.file_name().is_some_and(is_user)
     }
+}
+
+/// The second column of /etc/fstab or /proc/self/mounts.
+pub fn mount_points(table: &[u8]) -> Vec<PathBuf> {
+    let entries = rows(table).filter(|fields| fields.len() > 1 && !fields[0].starts_with(b"#"));
+    entries.map(|fields| unescape(fields[1])).filter(|point| point.is_absolute()).collect()
 }
 
 fn rows(text: &[u8]) -> impl Iterator<Item = Vec<&[u8]>> {

@@ -101,7 +101,7 @@ impl Report {
     }
 
     /// The worst of what happened decides.
-    fn ends_with(&mut self, exit: Exit) {
+    pub fn ends_with(&mut self, exit: Exit) {
         let rank = |exit: &Exit| WORST_FIRST.iter().position(|bad| bad == exit).unwrap_or(WORST_FIRST.len());
         self.exit =
             Some(self.exit.map_or(exit, |known| if rank(&exit) < rank(&known) { exit } else { known }));

@@ -81,7 +81,7 @@ pub struct VerifiedBackup {
 /// What has come back from a backup. Keys that stay are named on stderr.
 #[derive(Serialize)]
 pub struct Restored {
-    /// `done`, or `incomplete` if keys stay as they are or failed.
+    /// `done`, or `incomplete` if keys stay as they are, were skipped or failed.
     pub result: &'static str,
     pub keys: u64,
     pub bytes: u64,
@@ -89,6 +89,8 @@ pub struct Restored {
     pub unchanged: u64,
     /// Keys that have other bytes, and stay.
     pub kept: u64,
+    /// Keys that were skipped because their bucket would delete newer ones for them.
+    pub too_old: u64,
     pub failed: u64,
     /// The numbers of up to two older backups with keys that this one lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -260,11 +262,12 @@ impl From<&Checked> for VerifiedBackup {
 impl Restored {
     pub fn of(report: &Report, older: &[Older]) -> Restored {
         Restored {
-            result: if report.kept + report.failed == 0 { "done" } else { "incomplete" },
+            result: if report.kept + report.too_old + report.failed == 0 { "done" } else { "incomplete" },
             keys: report.done.files,
             bytes: report.done.bytes,
             unchanged: report.unchanged.files,
             kept: report.kept,
+            too_old: report.too_old,
             failed: report.failed,
             older: older.iter().map(|older| older.number).collect(),
         }

@@ -26,7 +26,8 @@ pub struct Restored {
     pub left_s: Option<u64>,
 }
 
-/// The records behind the key `after`.
+/// The records behind the key `after`. A damaged value without a copy looks like a lost image, so a backup names
+/// its key and saves the rest.
 pub fn page(
     state: &dyn StateStore,
     prefix: &[u8],
@@ -34,13 +35,25 @@ pub fn page(
 ) -> Result<Vec<wire::BackupRecord>, replica::Error> {
     // No key lies between a key and the same one followed by a zero.
     let from = if after.is_empty() { Vec::new() } else { [after, &[0]].concat() };
-    let records = state::records(state, prefix, &from, PAGE_ITEMS, PAGE_BYTES)?;
+    let records = match state::records(state, prefix, &from, PAGE_ITEMS, PAGE_BYTES) {
+        Err(error) if error.is_damaged_value() => {
+            state::salvaged_records(state, prefix, &from, PAGE_BYTES / INLINE_VALUE_MAX_BYTES)?
+        }
+        records => records?,
+    };
     Ok(records.into_iter().map(|(key, record)| to_wire(key, record)).collect())
 }
 
 /// The blobs that a large value consists of, and its size; `None` if there is no such value.
 pub fn value_of(state: &dyn StateStore, key: &Key) -> Result<Option<(Vec<BlobRef>, u64)>, replica::Error> {
-    Ok(match state::get(state, key)?.map(|record| record.value) {
+    let record = match state::get(state, key) {
+        Err(error) if error.is_damaged_value() => {
+            let first = state::salvaged_records(state, key.as_bytes(), key.as_bytes(), 1)?.pop();
+            first.filter(|(found, _)| found == key.as_bytes()).map(|(_, record)| record)
+        }
+        record => record?,
+    };
+    Ok(match record.map(|record| record.value) {
         Some(Value::Blob { hash, size }) => Some((vec![BlobRef { hash, size }], size)),
         Some(Value::Parts { list, size, .. }) => {
             let parts = state::parts(state, list, 0, PARTS_MAX.into())?;

@@ -3,7 +3,7 @@
 //! Each write has the condition that the key is still as it was looked at. So it can be repeated, and a key that
 //! somebody else writes meanwhile is judged anew.
 //!
-//! A key whose large value no board has any more is written again, as if its bytes were others.
+//! A key whose value no board has any more is written again, as if its bytes were others.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use proto::v1::{Reason, RestoreResult};
 use replica::{
     Condition, Key, Operation, Value,
     state::{
-        self, AccessChange, AccessKey, BlobRef, Check, ObjectOutcome, Outcome, Transaction, TransactionWrite,
+        self, AccessChange, AccessKey, BlobRef, Check, Head, HeadValue, ObjectOutcome, Outcome, Transaction,
+        TransactionWrite,
     },
 };
 use storage::BlobHash;
@@ -43,19 +44,19 @@ pub async fn restore(
     for _ in 0..LOOKS_MAX {
         read_barrier(node).await?;
         let (state, key) = (node.state.get(), wanted.key.clone());
-        let present = blocking(move || state::get(&*state, &key)).await?;
+        let present = blocking(move || state::head(&*state, key.as_bytes())).await?;
         let condition = match present {
             None => Condition::Absent,
-            Some(present) if hash_of(&present.value) == hash_of(&wanted.value) => {
+            Some(present) if has_value(&present, &wanted.value) => {
                 // Bytes arrive only if they were wanted. If an earlier attempt has written them already, the
                 // client did not hear of it, and has to count the key as restored.
                 if blob.is_none() && is_whole(node, &wanted.key).await? {
                     return Ok(RestoreResult::Unchanged);
                 }
-                Condition::Revision(present.modified)
+                Condition::Revision(present.meta.modified)
             }
             Some(_) if !overwrites => return Ok(RestoreResult::Kept),
-            Some(present) => Condition::Revision(present.modified),
+            Some(present) => Condition::Revision(present.meta.modified),
         };
         if let (Value::Blob { hash, size }, None) = (&wanted.value, &blob) {
             // The board may still have the bytes: another key had them, or an earlier attempt sent them.
@@ -136,6 +137,13 @@ fn operation(wanted: &Restored, condition: Condition, expires: Option<u64>) -> R
         }
         (value, expires) => Operation::Put { key, value, condition, expires },
     })
+}
+
+fn has_value(present: &Head, value: &Value) -> bool {
+    match &present.value {
+        HeadValue::Whole(present) => hash_of(present) == hash_of(value),
+        HeadValue::Hash(hash) => *hash == hash_of(value),
+    }
 }
 
 fn hash_of(value: &Value) -> [u8; 32] {

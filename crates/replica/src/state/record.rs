@@ -116,6 +116,28 @@ pub fn records(
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Record::decode(&record)?.owned()))).collect()
 }
 
+/// As [`records`], for a frozen state with damaged values. Such a value is returned as a blob, which no node has.
+pub fn salvaged_records(
+    store: &dyn StateStore,
+    prefix: &[u8],
+    from: &[u8],
+    max_items: usize,
+) -> Result<Vec<(Vec<u8>, Record)>, Error> {
+    let salvage = |stored: &[u8]| -> Result<Record, Error> {
+        let (Some(Apart { hash, size }), bare) = Apart::split(stored)? else {
+            return Ok(Record::decode(stored)?.owned());
+        };
+        match store.get(&apart::rest(stored).ok_or(Malformed("record"))?) {
+            Err(storage::Error::DamagedValue { .. }) => {
+                Ok(Record { value: Value::Blob { hash, size: size.into() }, ..Record::decode(bare)?.owned() })
+            }
+            value => Ok(Record::decode(&[stored, &value?.unwrap_or_default()].concat())?.owned()),
+        }
+    };
+    let page = store.scan(&page(prefix, from, max_items, usize::MAX))?;
+    page.into_iter().map(|(key, stored)| Ok((key[1..].to_vec(), salvage(&stored)?))).collect()
+}
+
 /// As [`records`], for those who can do without most values.
 pub fn heads(
     store: &dyn StateStore,

@@ -103,7 +103,7 @@ async fn damage_that_a_running_board_meets_is_repaired_at_its_next_start() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn scrub_finds_damaged_tables_and_status_shows_them() {
-    let mut cluster = Cluster::new("damage-scrub", 1, Way::Peers).formed().await;
+    let mut cluster = Cluster::new("damage-scrub", 1, Way::Alone).formed().await;
     fill(&cluster).await;
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
     cluster.start();

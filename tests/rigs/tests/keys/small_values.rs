@@ -65,6 +65,9 @@ async fn value_without_a_copy_is_named_until_it_is_replaced() {
     let is_shown = |said: &String| said.matches("has 1 damaged value").count() == 3 && said.contains(&key(7));
     eventually(60, "status still knows", status, is_shown).await;
 
+    let said = cluster.told(&["backup", cluster.path().join("rest").to_str().unwrap()], 6);
+    assert!(said.contains(&key(7)) && said.contains("incomplete"), "{said}");
+
     // A condition on the value does not need its bytes.
     let client = learnt(&cluster).await;
     let compare = client::Transaction::new()

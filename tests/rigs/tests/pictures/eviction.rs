@@ -45,7 +45,7 @@ fn shoot(folder: &Path, day: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stages `stories` and `pictures`"]
 async fn oversized_file_is_rejected_on_every_path() {
-    let cluster = Cluster::new("eviction-size", 1, Way::Peers).serving_http().serving_ftp();
+    let cluster = Cluster::new("eviction-size", 1, Way::Alone).serving_http().serving_ftp();
     let cluster = with_rule(cluster, &["--max", "3MB"]).await;
     let key = cluster.access_key("camera", &[]).await;
     let http = &cluster.doors(&key)[0];
@@ -99,7 +99,7 @@ async fn oversized_file_is_rejected_on_every_path() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stages `stories` and `pictures`"]
 async fn old_files_do_not_evict_newer_ones() {
-    let cluster = with_rule(Cluster::new("eviction-old", 1, Way::Peers), &["--max", "3500kB"]).await;
+    let cluster = with_rule(Cluster::new("eviction-old", 1, Way::Alone), &["--max", "3500kB"]).await;
     let (folder, backup) = (cluster.path().join("camera"), cluster.path().join("backup"));
     fs::create_dir(&folder).unwrap();
     let sync = ["sync", text(&folder), "cams/"];
@@ -138,7 +138,7 @@ async fn old_files_do_not_evict_newer_ones() {
 #[ignore = "run by the stage `pictures`"]
 async fn growing_log_file_leaves_the_newest_half() {
     const PICTURES: u64 = 100;
-    let mut cluster = Cluster::new("eviction-log", 1, Way::Peers).with_usual_marks();
+    let mut cluster = Cluster::new("eviction-log", 1, Way::Alone).with_usual_marks();
     let card = match SmallDisk::mount(cluster.path(), "card", 512 << 20) {
         Ok(card) => card,
         Err(reason) => return skip(&reason),

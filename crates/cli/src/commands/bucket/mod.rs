@@ -114,7 +114,7 @@ async fn set_rules(client: &Client, buckets: &[v1::Bucket], args: &SetBucket) ->
         {
             return Ok(None);
         }
-        let goes = loss(objects(client, buckets, &args.name).await?, &old, &rules);
+        let goes = loss_by(client, buckets, &args.name, &rules).await?;
         if goes.objects > 0 && !confirm(&args.name, goes).await? {
             return Ok(None);
         }
@@ -126,6 +126,19 @@ async fn set_rules(client: &Client, buckets: &[v1::Bucket], args: &SetBucket) ->
         }
     }
     client.set_bucket(&args.name, rules).await.map(Some)
+}
+
+/// What the bucket would lose at once with these rules. `buckets`: all, as they are now.
+pub async fn loss_by(
+    client: &Client,
+    buckets: &[v1::Bucket],
+    name: &str,
+    rules: &BucketRules,
+) -> Result<Loss, Error> {
+    if !can_delete(rules) {
+        return Ok(Loss::default());
+    }
+    Ok(loss(objects(client, buckets, name).await?, &rules_of(buckets, name), rules))
 }
 
 fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
