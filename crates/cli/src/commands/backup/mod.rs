@@ -175,7 +175,11 @@ fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
     }
     let Saved { moment, name, .. } = saved;
     if !moment.lost.is_empty() {
-        let message = format!("{} of the cluster are lost", counted(moment.lost.len() as u64, "image"));
+        let images = counted(moment.lost.len() as u64, "image");
+        let message = format!(
+            "backup {} is incomplete: the cluster has lost {images}; all others are saved",
+            name.number
+        );
         let next = "`rusty-kv status` names them: upload them again, or delete their keys";
         return Err(Error::new(Kind::Verification, message, next));
     }
