@@ -76,7 +76,7 @@ impl Config {
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.ignored_files.iter().map(|file| {
             format!(
-                "{} is ignored: the name of a configuration file ends in .toml and does not begin with a dot",
+                "{} is ignored: the name of a configuration file must end in .toml and not begin with a dot",
                 fault::visible(&file.to_string_lossy())
             )
         })

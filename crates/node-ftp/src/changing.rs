@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use node::{
     objects,
+    retention::Limit,
     services::{
         check_bucket_name,
         requests::{blocking, read_barrier},
@@ -53,6 +54,7 @@ pub async fn rename(session: Arc<Session>, guest: Guest, from: Spot, to: Spot) -
     let written = about.written;
     let copy = Operation::Copy { from: from.clone(), revision, key: to.clone(), condition, about };
     let node = &session.door.node;
+    Limit::check_copy(node, to.as_bytes(), size).await?;
     let meta = match objects::write(node, copy, None).await? {
         Outcome::Done(Some(meta)) => meta,
         Outcome::ConditionFalse(_) => {

@@ -18,7 +18,7 @@ pub fn refused(status: Status) -> S3Error {
         (_, Reason::NoRoom) => with_status(
             StatusCode::INSUFFICIENT_STORAGE,
             "InsufficientStorage",
-            "the cluster's disks or the bucket have no space for this; delete something",
+            "the cluster's disks or the bucket have no space for this; delete something, or raise the bucket's --max",
         ),
         (_, Reason::ValueSize) => s3_error!(
             EntityTooLarge,

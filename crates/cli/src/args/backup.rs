@@ -12,11 +12,11 @@ pub struct Backup {
     /// Save only keys that begin with this
     #[arg(long, value_parser = bytes(), conflicts_with_all = ["verify", "list"])]
     pub prefix: Option<Bytes>,
-    /// Keep this many backups in the directory and delete older ones; the directory remembers it [default: as last
+    /// Keep this many backups in the directory and delete older ones; the directory remembers it, with --prefix for that prefix only [default: as last
     /// time, at first 7]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = ["verify", "list"])]
     pub keep: Option<u32>,
-    /// End the protection of backup N, which stays because the next one had less than half its keys
+    /// Make a backup, and end the protection of backup N, which stays because its successor had under half its keys
     #[arg(long, value_name = "N", conflicts_with_all = ["verify", "list"])]
     pub release: Vec<u64>,
     /// Save the private keys of a closed cluster's authorities as well, so that a new cluster can go on with its

@@ -84,4 +84,7 @@ pub struct Copy {
     /// The new key; with a slash at its end, the name stays and this comes before it
     #[arg(value_parser = bytes())]
     pub to: Bytes,
+    /// Go on even if a full bucket with delete-oldest then deletes some of these keys, or newer ones
+    #[arg(long)]
+    pub evict_newer: bool,
 }

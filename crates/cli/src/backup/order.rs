@@ -11,7 +11,7 @@ use crate::files::{
     eviction::{Dated, Evicting, Incoming, NEW},
     present::Present,
 };
-use client::{Client, Error, Item};
+use client::{Client, Error, Item, WallTime};
 
 /// Within a round, small values come back in the order of their keys.
 pub const ROUNDS: u8 = 32;
@@ -77,6 +77,6 @@ impl Order {
 }
 
 /// New boards may not know the time yet, and what they have stored is newer than any backup.
-fn time_of(item: &Item) -> u64 {
+fn time_of(item: &Item, _: Option<WallTime>) -> u64 {
     item.written.map_or(0, |written| written.certain_ms().unwrap_or(NEW))
 }

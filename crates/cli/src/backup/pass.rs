@@ -208,10 +208,12 @@ async fn fetch(
         (Err(lapse), _) => return Err(lapse),
     }
     let size = record.size;
-    match spawn_blocking(move || store.keep(Kept::Image, hash, size))
-        .await
-        .expect("syncing files does not panic")
-    {
+    let kept = match spawn_blocking(move || store.keep(Kept::Image, hash, size)).await {
+        // Another error has ended the command, and the runtime is shutting down.
+        Err(error) if error.is_cancelled() => std::future::pending().await,
+        kept => kept.expect("syncing files does not panic"),
+    };
+    match kept {
         Ok(()) => Ok(Fetched::Saved),
         Err(error) if is_full(&error) => Ok(Fetched::Full(error)),
         Err(error) => Err(Lapse::Final(error)),

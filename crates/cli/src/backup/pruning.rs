@@ -55,11 +55,18 @@ pub enum Blocked {
 
 impl Pruner {
     /// Adds what the user asks for to the directory's policy. Must be called before a backup is added.
-    pub fn open(store: Arc<Store>, keep: Option<u32>, release: &[u64]) -> Result<Pruner, Error> {
+    pub fn open(
+        store: Arc<Store>,
+        keep: Option<u32>,
+        prefix: &[u8],
+        release: &[u64],
+    ) -> Result<Pruner, Error> {
         let catalog = Catalog::read(&store)?;
         let (mut policy, names) = (catalog.policy(&store)?, catalog.names());
         if let Some(policy) = &mut policy {
-            policy.keep = keep.or(policy.keep);
+            if let Some(keep) = keep {
+                policy.ask_for(keep, prefix);
+            }
             for number in release {
                 if !names.iter().any(|name| name.number == *number && policy.release(name)) {
                     let message = format!("there is no protected backup {number}");
@@ -187,7 +194,7 @@ mod tests {
     fn a_new_cluster_of_the_same_name_deletes_its_own_old_backups_and_no_others() {
         let folder = folder("prune");
         let store = Arc::new(Store::open(&folder.0, Use::Write).unwrap());
-        let pruner = Pruner::open(store.clone(), Some(1), &[]).unwrap();
+        let pruner = Pruner::open(store.clone(), Some(1), b"", &[]).unwrap();
         let save = |cluster: &str, key: &str| {
             let head = FreezeResponse { cluster_name: "home".into(), ..Default::default() };
             let mut moment = Moment::begin(&head, cluster.into(), b"");
@@ -215,7 +222,8 @@ mod tests {
         let free_space = |keep, missing_bytes| {
             let needed = Needed { keys: [fetched].into(), ..Needed::default() };
             let pending = Pending { moment: moment.clone(), needed, missing_bytes };
-            let pruned = Pruner::open(store.clone(), Some(keep), &[]).unwrap().free_space(&pending).unwrap();
+            let pruned =
+                Pruner::open(store.clone(), Some(keep), b"", &[]).unwrap().free_space(&pending).unwrap();
             pruned.deleted.into_iter().map(|backup| backup.name).collect::<Vec<_>>()
         };
         assert_eq!(free_space(3, 0), []);

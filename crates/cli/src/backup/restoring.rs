@@ -81,7 +81,7 @@ impl Restoring<'_> {
                         report.ends_with(Exit::No);
                         self.console.warn(&format!(
                             "the bucket {0} does not get the rules of the backup, which would delete {1} of it; \
-                             `rusty-kv bucket set {0}` sets rules",
+                             `rusty-kv bucket set --help` shows how to set them yourself",
                             bucket.name,
                             counted(files, "file")
                         ));

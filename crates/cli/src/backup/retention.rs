@@ -6,7 +6,7 @@
 //! - a backup whose successor has less than half its keys is *protected*: it stays until the user releases it;
 //! - backups of other clusters never expire: one of them may be all that is left of its cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,9 @@ pub struct Summary {
 pub struct Policy {
     /// `None`: not known, so all backups stay.
     pub keep: Option<u32>,
+    /// Where the user asked for another number together with a prefix, by that prefix as it is printed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    keep_by_prefix: BTreeMap<String, u32>,
     /// Stored because the successor that is the reason expires.
     protected: BTreeSet<String>,
     released: BTreeSet<String>,
@@ -81,6 +84,14 @@ impl Policy {
         }
     }
 
+    /// A number that comes with a prefix says nothing about other backups.
+    pub fn ask_for(&mut self, keep: u32, prefix: &[u8]) {
+        match prefix {
+            [] => self.keep = Some(keep),
+            prefix => drop(self.keep_by_prefix.insert(prefix.escape_ascii().to_string(), keep)),
+        }
+    }
+
     pub fn protects(&self, name: &Name) -> bool {
         self.protected.contains(&name.file)
     }
@@ -96,8 +107,9 @@ impl Policy {
     /// The backups that may be deleted. `pending`: a backup that still needs space. It counts as a successor, but
     /// never as the only one.
     pub fn expired(&self, backups: &[Summary], cluster_id: &str, pending: Option<&Summary>) -> Vec<Name> {
-        let Some(keep) = self.keep else { return Vec::new() };
         let is_expired = |(at, backup): &(usize, &Summary)| {
+            let own = self.keep_by_prefix.get(&backup.prefix.escape_ascii().to_string()).copied();
+            let Some(keep) = own.or(self.keep) else { return false };
             let newer = successors(backups, *at).count();
             let pending = usize::from(pending.is_some_and(|pending| pending.succeeds(backup)));
             backup.cluster_id == cluster_id
@@ -154,6 +166,16 @@ mod tests {
         assert!(policy.release(&backups[0].name));
         prune(&mut policy, &mut backups, None);
         assert_eq!(numbers(&backups), [6, 7]);
+    }
+
+    #[test]
+    fn keep_with_a_prefix_spares_other_backups() {
+        let of_cams = |number| Summary { prefix: b"cams/".into(), ..backup(number, 1, true) };
+        let mut backups = vec![backup(1, 1, true), backup(2, 1, true), of_cams(3), of_cams(4)];
+        let mut policy = Policy::initial(&backups);
+        policy.ask_for(1, b"cams/");
+        prune(&mut policy, &mut backups, None);
+        assert_eq!(numbers(&backups), [1, 2, 4]);
     }
 
     #[test]

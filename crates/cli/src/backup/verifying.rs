@@ -24,7 +24,7 @@ const NAMED_MAX: usize = 3;
 pub struct Checked {
     /// Without those in `incomplete`.
     pub moments: u64,
-    /// The numbers of backups that lack values which were too large for the disk. That is no damage.
+    /// The numbers of backups that lack values which were too large for the disk, or lost in the cluster. That is no damage.
     pub incomplete: Vec<u64>,
     /// The newest one that can be read.
     pub newest: Option<(Name, Moment)>,
@@ -55,7 +55,7 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
                 continue;
             }
         };
-        if !moment.unsaved.is_empty() {
+        if !moment.is_complete() {
             verified.moments -= 1;
             verified.incomplete.insert(0, name.number);
         }
@@ -65,7 +65,7 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
                 verified.damage.push(format!("{} names a file that cannot be", path.display()));
                 continue;
             };
-            if !files.insert((hash, moment.unsaved.is_empty())) {
+            if !files.insert((hash, moment.is_complete())) {
                 continue;
             }
             let Some(lines) = store.keys(&hash) else {
@@ -83,7 +83,7 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
                     continue;
                 };
                 let Some(hash) = hash_of(&record) else { continue };
-                if moment.unsaved.contains(&hash.to_hex()[..]) {
+                if moment.lacks(&hash) {
                     continue;
                 }
                 let known = images.entry(hash).or_insert_with(|| {
@@ -117,7 +117,9 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
         }
     }
     if Catalog::read(store)?.policy(store)?.is_none() {
-        verified.damage.push(format!("{POLICY_FILE} is damaged, so no backup is deleted"));
+        verified.damage.push(format!(
+            "{POLICY_FILE} is damaged, so no backup is deleted; delete it, and give --keep again"
+        ));
     }
     verified.damage.sort();
     Ok(verified)

@@ -10,6 +10,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     files::{
+        eviction::{self, Dated, Evicting, Incoming},
         names::{as_folder, last_part},
         patient,
     },
@@ -18,7 +19,7 @@ use crate::{
     settings::Settings,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
 };
-use client::{Client, Condition, Copied, Deleted, Error, Kind, Meta, Value, Written};
+use client::{Client, Condition, Copied, Deleted, Error, Item, Kind, Meta, Value, Written};
 use proto::v1::Reason;
 
 /// Keys that are copied at a time.
@@ -49,7 +50,8 @@ pub async fn copy(args: Copy, deed: Deed, settings: &Settings, console: &Console
     local_path::check_copy(if deed == Deed::Move { "move" } else { "copy" }, &from, &to)?;
     local_path::warn_of_prefix(&to, console);
     if from.ends_with(b"/") {
-        return many(&local_path::prefix(from), &as_folder(to), deed, settings, console).await;
+        return many(&local_path::prefix(from), &as_folder(to), deed, args.evict_newer, settings, console)
+            .await;
     }
     let client = patient(connect(settings).await?);
     let from = meant(&client, from).await?;
@@ -75,6 +77,7 @@ async fn many(
     from: &[u8],
     to: &[u8],
     deed: Deed,
+    evicts_newer: bool,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -88,6 +91,9 @@ async fn many(
         return Err(Error::new(Kind::Usage, message, "move it to a folder elsewhere first"));
     }
     let client = patient(connect(settings).await?);
+    if !evicts_newer {
+        check_eviction(&client, from, to, deed).await?;
+    }
     let mut listing = client.list(from, b"", None);
     let (mut tasks, mut done) = (JoinSet::new(), 0);
     let result: Result<(), Error> = async {
@@ -116,6 +122,34 @@ async fn many(
         Ok(()) => {
             console.message(&told);
             Ok(Exit::Done)
+        }
+    }
+}
+
+/// Fails if the target bucket would delete some of these keys right away, or newer ones for them.
+async fn check_eviction(client: &Client, from: &[u8], to: &[u8], deed: Deed) -> Result<(), Error> {
+    let evicting = Evicting::find(client).await?;
+    let Some(bucket) = evicting.bucket_of(to, 0) else { return Ok(()) };
+    if deed == Deed::Move && evicting.bucket_of(from, 0) == Some(bucket) {
+        return Ok(());
+    }
+    let time_of = |item: &Item| item.written.map_or(0, |written| written.ms);
+    let (mut listing, mut incoming) = (client.list(from, b"", None), Vec::new());
+    while let Some(page) = listing.next_page().await? {
+        let dated = |item: &Item| Dated { bytes: item.meta.size, time_ms: time_of(item) };
+        incoming.extend(page.iter().map(|item| Incoming { bucket, file: dated(item) }));
+    }
+    let skipped = evicting.skipped(&incoming, to, |item, _| time_of(item)).await?;
+    match skipped.into_iter().filter(|is_skipped| *is_skipped).count() {
+        0 => Ok(()),
+        keys => {
+            let message = format!(
+                "{} has no space for {}: its rule delete-oldest would delete them, or newer ones; nothing was {}",
+                escape(to),
+                counted(keys as u64, "key"),
+                deed.done()
+            );
+            Err(Error::new(Kind::Rejected, message, eviction::NEXT))
         }
     }
 }

@@ -54,7 +54,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         prefix: &prefix,
         is_only_new: false,
         evicts_newer: args.evict_newer,
-        tells_each: false,
+        is_watching: false,
         console,
         bar: &bar,
     };

@@ -112,7 +112,7 @@ async fn many(
         prefix: &prefix,
         is_only_new,
         evicts_newer,
-        tells_each: false,
+        is_watching: false,
         console,
         bar: &bar,
     };

@@ -1,13 +1,13 @@
 //! Puts the files for a bucket that deletes its oldest in order of their age, and picks those to skip (`eviction`).
 //!
-//! A file's age is its modification time. A stored key has the age of its file here, if it has one, and otherwise
+//! A file's age is its modification time, or the time when it came to this machine if that one cannot be true. A stored key has the age of its file here, if it has one, and otherwise
 //! that of its write.
 
 use std::{
     collections::BTreeSet,
     ffi::OsStr,
-    os::unix::ffi::OsStrExt as _,
-    path::PathBuf,
+    os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
+    path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -15,31 +15,35 @@ use crate::files::{
     eviction::{Dated, Evicting, Incoming, NEW},
     walk::LocalFile,
 };
-use client::{Client, Error, Item};
+use client::{Client, Error, Item, WallTime};
 
 /// Files that are put in order at a time. Each takes a few hundred bytes of memory.
 const FILES_MAX: usize = 200_000;
 /// Folders in which the files of stored keys are looked for.
 const ROOTS_MAX: usize = 16;
-/// A file this young is new, whatever the clocks of the boards say.
+/// For a watch, a file this young is new, so that not every picture causes a listing of the bucket.
 const RECENT: Duration = Duration::from_secs(600);
 /// 2020. A board that dates a write earlier does not know the time.
 const PLAUSIBLE_MS: u64 = 1_577_836_800_000;
+
+/// 1990. An earlier modification time is that of a device without a clock.
+const MODIFIED_MIN_MS: u64 = 631_152_000_000;
 
 /// A file, and what is stored under its key.
 pub type Candidate = (LocalFile, Option<Item>);
 
 pub struct ByAge<'a> {
     prefix: &'a [u8],
+    is_watching: bool,
     evicting: Evicting<'a>,
     held: Vec<(Incoming, Candidate)>,
     roots: BTreeSet<PathBuf>,
 }
 
 impl<'a> ByAge<'a> {
-    pub async fn new(client: &'a Client, prefix: &'a [u8]) -> Result<ByAge<'a>, Error> {
+    pub async fn new(client: &'a Client, prefix: &'a [u8], is_watching: bool) -> Result<ByAge<'a>, Error> {
         let evicting = Evicting::find(client).await?;
-        Ok(ByAge { prefix, evicting, held: Vec::new(), roots: BTreeSet::new() })
+        Ok(ByAge { prefix, is_watching, evicting, held: Vec::new(), roots: BTreeSet::new() })
     }
 
     /// Holds the file back if it would make such a bucket grow, and otherwise returns it.
@@ -55,8 +59,9 @@ impl<'a> ByAge<'a> {
         if bytes == 0 {
             return Some((file, there));
         }
-        let is_old = file.modified.elapsed().is_ok_and(|age| age > RECENT);
-        let time_ms = if is_old { millis(file.modified) } else { NEW };
+        let time_ms = date(&file.path, file.modified);
+        let is_new = self.is_watching && time_ms >= millis(SystemTime::now() - RECENT);
+        let time_ms = if is_new { NEW } else { time_ms };
         self.held.push((Incoming { bucket, file: Dated { bytes, time_ms } }, (file, there)));
         None
     }
@@ -68,25 +73,30 @@ impl<'a> ByAge<'a> {
     /// Returns the files that were held back, the oldest first, each with whether it would evict newer ones.
     pub async fn release(&mut self) -> Result<Vec<(Candidate, bool)>, Error> {
         let mut held = std::mem::take(&mut self.held);
-        held.sort_by_key(|(_, (file, _))| file.modified);
+        held.sort_by_key(|(incoming, (file, _))| (incoming.file.time_ms, file.modified));
         let incoming: Vec<Incoming> = held.iter().map(|(incoming, _)| *incoming).collect();
         if incoming.iter().any(|one| one.file.time_ms != NEW) {
             // The buckets have filled since the walk began.
             self.evicting.refresh().await?;
         }
-        let skipped = self.evicting.skipped(&incoming, self.prefix, |item| self.time_of(item)).await?;
+        let skipped =
+            self.evicting.skipped(&incoming, self.prefix, |item, now| self.time_of(item, now)).await?;
         Ok(held.into_iter().map(|(_, candidate)| candidate).zip(skipped).collect())
     }
 
-    fn time_of(&self, item: &Item) -> u64 {
+    /// By the clock of this machine. `node_now`: what the clock of the listing node says.
+    fn time_of(&self, item: &Item, node_now: Option<WallTime>) -> u64 {
         let local = item.key.strip_prefix(self.prefix).and_then(|name| {
-            let files =
-                self.roots.iter().filter_map(|root| root.join(OsStr::from_bytes(name)).metadata().ok());
-            files.filter(|file| file.len() == item.meta.size).find_map(|file| file.modified().ok())
+            self.roots.iter().map(|root| root.join(OsStr::from_bytes(name))).find_map(|path| {
+                let file = path.metadata().ok().filter(|file| file.len() == item.meta.size)?;
+                Some(date(&path, file.modified().ok()?))
+            })
         });
-        match (local, item.written) {
-            (Some(modified), _) => millis(modified),
-            (None, Some(written)) if written.ms >= PLAUSIBLE_MS => written.ms,
+        match (local, item.written.zip(node_now)) {
+            (Some(time_ms), _) => time_ms,
+            (None, Some((written, now))) if written.ms.min(now.ms) >= PLAUSIBLE_MS => {
+                millis(SystemTime::now()).saturating_sub(now.ms.saturating_sub(written.ms))
+            }
             (None, Some(_)) => NEW,
             // Only the first release wrote values without a time.
             (None, None) => 0,
@@ -94,6 +104,30 @@ impl<'a> ByAge<'a> {
     }
 }
 
+fn date(path: &Path, modified: SystemTime) -> u64 {
+    let (modified_ms, now_ms) = (millis(modified), millis(SystemTime::now()));
+    if (MODIFIED_MIN_MS..=now_ms).contains(&modified_ms) {
+        return modified_ms;
+    }
+    let changed_ms =
+        path.metadata().map(|file| file.ctime().saturating_mul(1_000) + file.ctime_nsec() / 1_000_000);
+    changed_ms.ok().and_then(|ms| u64::try_from(ms).ok()).map_or(now_ms, |ms| ms.min(now_ms))
+}
+
 fn millis(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(NEW))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn impossible_times_count_from_the_arrival() {
+        let (path, now) = (std::env::current_exe().unwrap(), SystemTime::now());
+        let (yesterday, tomorrow) = (now - Duration::from_secs(86_400), now + Duration::from_secs(86_400));
+        assert_eq!(date(&path, yesterday), millis(yesterday));
+        let arrived_s = path.metadata().unwrap().ctime() as u64;
+        assert_eq!([UNIX_EPOCH, tomorrow].map(|modified| date(&path, modified) / 1_000), [arrived_s; 2]);
+    }
 }

@@ -1,13 +1,14 @@
 //! Stores many files, several at a time.
 //!
 //! Promises:
-//! - What is there with the same bytes is not sent. So the same command goes on after an interruption.
+//! - What is there with the same bytes is not sent, unless the cluster has lost it. So the same command goes on after an interruption.
 //! - One bad file does not keep the others from being stored. If an error will meet all of them, no further
 //!   one is begun, and the files under way are finished.
 //! - A bucket that deletes its oldest files gets them in the order of their age, and none that would evict newer
 //!   ones (`by_age`).
 //! - Memory use is bounded, however many files there are.
 
+use std::collections::HashSet;
 use std::fs::{File, symlink_metadata};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OnceCell, Semaphore, mpsc};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
@@ -35,6 +36,7 @@ use crate::{
 };
 use client::{
     Client, Condition, Error, INLINE_VALUE_BYTES, Item, Kind, Ready, Source, Value, Written, hash_of,
+    view::ClusterView,
 };
 use proto::v1::Reason;
 
@@ -54,6 +56,8 @@ const READ_TRIES: u32 = 3;
 const READ_PAUSE_MS: u64 = 300;
 /// How often a file waits its turn at nodes that are busy with the uploads of others.
 const BUSY_TRIES: u32 = 20;
+/// Time limit for asking the nodes which values are lost.
+const SURVEY_MS: u64 = 1_000;
 
 /// Where files go, and who is told.
 pub struct Destination<'a> {
@@ -63,8 +67,8 @@ pub struct Destination<'a> {
     pub is_only_new: bool,
     /// Store old files even if a bucket then deletes newer ones.
     pub evicts_newer: bool,
-    /// Tell people of each file that is stored, and not only of all together.
-    pub tells_each: bool,
+    /// Files are stored as they appear, so each one is reported, and not only all together.
+    pub is_watching: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -79,6 +83,8 @@ struct Limits {
     large: Semaphore,
     large_ready: Semaphore,
     compared: Semaphore,
+    /// Hashes of values of which the cluster has no intact copy.
+    lost: OnceCell<HashSet<Vec<u8>>>,
 }
 
 /// What has become of a file.
@@ -124,6 +130,7 @@ impl Destination<'_> {
                 large: Semaphore::new(LARGE_MAX),
                 large_ready: Semaphore::new(LARGE_MAX + LARGE_READY_MAX),
                 compared: Semaphore::new(COMPARED_MAX),
+                lost: OnceCell::new(),
             }),
             tasks: JoinSet::new(),
         };
@@ -156,7 +163,7 @@ impl Destination<'_> {
             }
             let by_age = match &mut by_age {
                 Some(by_age) => by_age,
-                None => by_age.insert(ByAge::new(self.client, self.prefix).await?),
+                None => by_age.insert(ByAge::new(self.client, self.prefix, self.is_watching).await?),
             };
             match by_age.hold((file, there)) {
                 Some(candidate) => self.start(candidate, uploads, report).await?,
@@ -231,7 +238,7 @@ impl Destination<'_> {
         let told = match result {
             Ok(Sent::Stored) => {
                 report.done.add(file.size);
-                if self.tells_each {
+                if self.is_watching {
                     self.bar.beside(|| self.console.message(&format!("stored {}", escape(&key))));
                 }
                 "done"
@@ -283,17 +290,20 @@ impl Task {
     }
 
     async fn send(&self, share: &mut Share) -> Result<Sent, Error> {
+        let mut condition = self.is_only_new.then_some(Condition::Absent);
         if let Some(there) = &self.there {
             if there.meta.size == self.file.size && self.has_bytes_of(there).await? {
-                return Ok(Sent::Unchanged);
-            }
-            if self.is_only_new {
+                if !self.is_lost(there).await {
+                    return Ok(Sent::Unchanged);
+                }
+                condition = Some(Condition::Revision(there.meta.modify_revision));
+            } else if self.is_only_new {
                 return Ok(Sent::Kept);
             }
         }
         let (mut reads, mut turns) = (1, 1);
         loop {
-            let error = match self.put(share).await {
+            let error = match self.put(condition, share).await {
                 Ok(Written::Done(_)) => return Ok(Sent::Stored),
                 Ok(Written::ConditionFalse(_)) => return Ok(Sent::Kept),
                 Err(error) => error,
@@ -314,13 +324,22 @@ impl Task {
         }
     }
 
-    async fn put(&self, share: &mut Share) -> Result<Written, Error> {
+    async fn put(&self, condition: Option<Condition>, share: &mut Share) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
         let _ready = if is_large { Some(turn(&self.limits.large_ready).await) } else { None };
         let value = Ready::of(Source::File(self.file.path.clone())).await?;
         let _sending = if value.is_large() { Some(turn(&self.limits.large).await) } else { None };
-        let condition = self.is_only_new.then_some(Condition::Absent);
         self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
+    }
+
+    /// The nodes are asked once, and only if some file seems to be there already.
+    async fn is_lost(&self, there: &Item) -> bool {
+        let lost = self.limits.lost.get_or_init(async || {
+            let survey = self.client.survey(Duration::from_millis(SURVEY_MS)).await;
+            ClusterView::of(&survey).lost.into_iter().map(|lost| lost.hash).collect()
+        });
+        let lost = lost.await;
+        there.hash.is_some_and(|hash| lost.contains(&hash[..]))
     }
 
     /// Whether the file has the same bytes as the value that is there, which has the same size.

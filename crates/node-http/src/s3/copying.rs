@@ -3,7 +3,10 @@
 //! Which value is copied is decided when the copy is applied, by the revision of its source. So a copy is
 //! never half old and half new, and no collection comes between.
 
-use node::objects::{self, now};
+use node::{
+    objects::{self, now},
+    retention::Limit,
+};
 use replica::{
     About, Key, Operation,
     state::{ObjectOutcome, Outcome, Record},
@@ -40,6 +43,7 @@ pub async fn copy(
     let mut condition = door.condition(&input.bucket, &key, &demand).await?;
     for _ in 0..TRIES_MAX {
         let record = door.source(&source, &conditions).await?;
+        Limit::check_copy(&door.node, key.as_bytes(), record.value.size()).await.map_err(refused)?;
         let about = about(&record, new.as_ref());
         let result = CopyObjectResult {
             e_tag: Some(etag(&record)),

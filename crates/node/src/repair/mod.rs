@@ -34,7 +34,7 @@ const DAMAGED_MAX: usize = 4_096;
 /// Most values without a copy that are reported with their keys.
 const NAMED_MAX: usize = 64;
 /// Pause before peers are asked again for values that none of them had.
-const RETRY_S: u64 = 30;
+const RETRY_S: u64 = 5;
 
 /// The known damage of this node's database.
 #[derive(Default)]

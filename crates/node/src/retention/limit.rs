@@ -1,6 +1,6 @@
 //! Rejects a large value that can never fit, before its bytes fill the disks and make buckets delete pictures.
 //!
-//! Applying the write checks the bucket's size again, which is what holds for small values and copies.
+//! Applying the write checks the bucket's size again, which is what holds for small values.
 
 use std::sync::atomic::Ordering;
 
@@ -39,7 +39,12 @@ impl Limit {
         Limit::read(node, key, None, announced).await
     }
 
-    /// The same for the part `number` of an upload in parts.
+    /// Fails if a copy of this size can never fit into the bucket of `key`. It needs no space on the disks.
+    pub async fn check_copy(node: &Node, key: &[u8], size: u64) -> Result<(), Status> {
+        Limit::read(node, key, None, None).await?.check(size)
+    }
+
+    /// As [`Limit::of`], for the part `number` of an upload in parts.
     pub async fn of_part(
         node: &Node,
         key: &[u8],

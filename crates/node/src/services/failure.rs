@@ -72,8 +72,8 @@ pub fn too_old(begin_after: raft::Index) -> Status {
 pub fn bucket_full() -> Status {
     not_executed(
         Reason::NoRoom,
-        "the bucket would be larger than its rules allow (`rusty-kv bucket list`); delete values, or give it \
-         more with `rusty-kv bucket set NAME --max SIZE`",
+        "the bucket would be larger than its rules allow (`rusty-kv bucket list`); raise its size with \
+         `rusty-kv bucket set NAME --max SIZE`, or delete values",
     )
 }
 
@@ -143,6 +143,10 @@ pub fn upload_failed(node: &Node, error: UploadError) -> Status {
 
 /// Reading the local state failed.
 pub fn unreadable(error: &replica::Error) -> Status {
+    // The repair has logged it once, and the rest of the state can be read.
+    if error.is_damaged_value() {
+        return not_executed(Reason::BlobMissing, error.to_string());
+    }
     log::error!(error:%; "the state cannot be read");
     not_executed(Reason::Unreadable, format!("this node cannot read its state: {error}"))
 }

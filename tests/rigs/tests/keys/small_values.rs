@@ -65,7 +65,8 @@ async fn value_without_a_copy_is_named_until_it_is_replaced() {
     let is_shown = |said: &String| said.matches("has 1 damaged value").count() == 3 && said.contains(&key(7));
     eventually(60, "status still knows", status, is_shown).await;
 
-    let said = cluster.told(&["backup", cluster.path().join("rest").to_str().unwrap()], 6);
+    let rest = cluster.path().join("rest");
+    let said = cluster.told(&["backup", rest.to_str().unwrap()], 6);
     assert!(said.contains(&key(7)) && said.contains("incomplete"), "{said}");
 
     // A condition on the value does not need its bytes.
@@ -77,6 +78,18 @@ async fn value_without_a_copy_is_named_until_it_is_replaced() {
     assert!(cluster.kv(0).get(b"compared").await.unwrap().is_some());
 
     cluster.told(&["restore", backup.to_str().unwrap(), "--prefix", "cams/"], 0);
+    assert!(
+        cluster
+            .told(&["backup", "--verify", rest.to_str().unwrap()], 6)
+            .contains("all backups are incomplete")
+    );
+
+    // Uploading a folder again replaces a lost value, too.
+    (0..3).for_each(|node| flip(&cluster, node, 9));
+    cluster.told(&["scrub"], 6);
+    fs::write(cluster.path().join("09.jpg"), value(9)).unwrap();
+    cluster.told(&["upload", cluster.path().join("09.jpg").to_str().unwrap(), "--to", "cams/"], 0);
+    assert!(cluster.kv(0).get(key(9).as_bytes()).await.unwrap() == Some(value(9)));
     assert!(cluster.kv(0).get(key(7).as_bytes()).await.unwrap() == Some(value(7)));
     assert_eq!(cluster.told(&["scrub"], 0).matches("all well").count(), 3);
     cluster.assert_no_panics();

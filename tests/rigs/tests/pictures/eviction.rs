@@ -63,7 +63,7 @@ async fn oversized_file_is_rejected_on_every_path() {
     let mut piped = piped.stdin(Stdio::piped()).spawn().unwrap();
     let _rejected_early = piped.stdin.take().unwrap().write_all(&film);
     assert_eq!(piped.wait().unwrap().code(), Some(5));
-    cluster.told(&["cp", "films/1", "cams/film"], 3);
+    cluster.told(&["cp", "films/1", "cams/film"], 5);
     let ftp = format!("ftp://127.0.0.1:{}/cams/film", cluster.nodes[0].ftp.unwrap());
     let url = |path: &str| format!("http://{}/{path}", cluster.nodes[0].http_address());
     let data = format!("@{}", text(&path));
@@ -89,6 +89,12 @@ async fn oversized_file_is_rejected_on_every_path() {
         }
     }
     assert_eq!(keys(&cluster), ["1.jpg", "2.jpg"]);
+
+    // Nor does a folder that fits only file by file.
+    for name in ["films/parts/1", "films/parts/2"] {
+        http.put(name, film.slice(..2_000_000)).await.unwrap().expect("200");
+    }
+    assert!(cluster.told(&["move", "films/parts/", "cams/"], 5).contains("nothing was moved"));
 
     // A file of exactly that size fits, and stays.
     http.put("cams/film", film.slice(1..)).await.unwrap().expect("200");

@@ -100,13 +100,11 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
         return Err(Error::new(Kind::Verification, message, next));
     }
     for number in &verified.incomplete {
-        console.warn(&format!(
-            "backup {number} is incomplete: it lacks values that were too large for the disk"
-        ));
+        console.warn(&format!("backup {number} is incomplete: it lacks values that were lost or too large"));
     }
     if verified.moments == 0 {
         let next =
-            "what they have is intact and can be restored; `rusty-kv backup DIR` names what does not fit";
+            "what they have is intact and can be restored; `rusty-kv backup DIR` names what is missing";
         return Err(Error::new(Kind::Verification, "all backups are incomplete", next));
     }
     let all = if verified.incomplete.is_empty() { "everything" } else { "everything else" };

@@ -52,14 +52,14 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     umask(OTHERS);
     let client = patient(connect(settings).await?);
     let authority = if args.authority { Some(authority_of(&client, settings).await?) } else { None };
-    let (dir, begun) = (args.dir.clone(), Instant::now());
+    let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
+    let (dir, kept_prefix, begun) = (args.dir.clone(), prefix.clone(), Instant::now());
     let opened = spawn_blocking(move || {
         let store = Arc::new(Store::open(&dir, Use::Write)?);
-        Pruner::open(store.clone(), args.keep, &args.release).map(|pruner| (store, pruner))
+        Pruner::open(store.clone(), args.keep, &kept_prefix, &args.release).map(|pruner| (store, pruner))
     });
     let (store, pruner) = opened.await.expect("reading files does not panic")?;
     let bar = FilesBar::new(console);
-    let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
     let saving = Saving {
         client: &client,
         store: store.clone(),
@@ -180,7 +180,7 @@ fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
             "backup {} is incomplete: the cluster has lost {images}; all others are saved",
             name.number
         );
-        let next = "`rusty-kv status` names them: upload them again, or delete their keys";
+        let next = "`rusty-kv status` names them: upload them again, restore them from an older backup, or delete their keys";
         return Err(Error::new(Kind::Verification, message, next));
     }
     if !moment.unsaved.is_empty() {

@@ -14,7 +14,7 @@ pub use plan::Dated;
 use plan::Space;
 
 use crate::operands::look::LOOK_MS;
-use client::{Client, Error, Item};
+use client::{Client, Error, Item, WallTime};
 
 /// The time of a file that is new in any case. It is never skipped, and never evicted for an old one.
 pub const NEW: u64 = u64::MAX;
@@ -79,13 +79,13 @@ impl<'a> Evicting<'a> {
             .position(|bucket| is_inside(bucket) && max_bytes(bucket).is_none_or(|max| size <= max))
     }
 
-    /// For each of the files, whether it has to be skipped. `time_of` dates the stored files. `own_prefix` is what
+    /// For each of the files, whether it has to be skipped. `time_of` dates a stored file, given the node's time. `own_prefix` is what
     /// the user can list in any case.
     pub async fn skipped(
         &self,
         incoming: &[Incoming],
         own_prefix: &[u8],
-        time_of: impl Fn(&Item) -> u64,
+        time_of: impl Fn(&Item, Option<WallTime>) -> u64,
     ) -> Result<Vec<bool>, Error> {
         let mut skipped = vec![false; incoming.len()];
         if incoming.iter().all(|one| one.file.time_ms == NEW) {
@@ -104,8 +104,15 @@ impl<'a> Evicting<'a> {
                 Some(only) => (space_of(&self.buckets[only]), &self.buckets[only..=only]),
                 None => (self.space_of_disks(total(&files)).await, &self.buckets[..]),
             };
-            let Some(space) = space.filter(|space| space.evicted_bytes(total(&files)) > 0) else { continue };
+            let Some(mut space) = space.filter(|space| space.evicted_bytes(total(&files)) > 0) else {
+                continue;
+            };
             let stored = self.stored(buckets, own_prefix, &time_of).await?;
+            if only.is_some() {
+                // The listing is exact, unless the user may see only a part.
+                let used = stored.iter().map(|file| file.bytes).fold(0, u64::saturating_add);
+                space.free_bytes = space.free_bytes.max(signed(space.capacity_bytes) - signed(used));
+            }
             let accepted = space.accepts(&stored, files.iter().map(|at| incoming[*at].file));
             for at in &files[accepted..] {
                 skipped[*at] = incoming[*at].file.time_ms != NEW;
@@ -131,13 +138,14 @@ impl<'a> Evicting<'a> {
         &self,
         buckets: &[Bucket],
         own_prefix: &[u8],
-        time_of: impl Fn(&Item) -> u64,
+        time_of: impl Fn(&Item, Option<WallTime>) -> u64,
     ) -> Result<Vec<Dated>, Error> {
         let mut stored = Vec::new();
         let mut list = async |prefix: &[u8]| {
             let mut listing = self.client.list(prefix, b"", None);
             while let Some(page) = listing.next_page().await? {
-                let dated = |item: &Item| Dated { bytes: item.meta.size, time_ms: time_of(item) };
+                let dated =
+                    |item: &Item| Dated { bytes: item.meta.size, time_ms: time_of(item, listing.now()) };
                 stored.extend(page.iter().map(|item| (item.meta.modify_revision, dated(item))));
             }
             Ok::<_, Error>(())

@@ -297,7 +297,7 @@ impl Watch<'_> {
             prefix: self.prefix,
             is_only_new: false,
             evicts_newer: false,
-            tells_each: true,
+            is_watching: true,
             console: self.console,
             bar,
         }

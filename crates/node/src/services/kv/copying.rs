@@ -20,6 +20,7 @@ use tonic::Status;
 use crate::{
     Node,
     blobs::confirm,
+    retention::Limit,
     services::{
         failure::{not_executed, not_leader, rejected, upload_failed},
         messages::{self, Put},
@@ -41,6 +42,7 @@ pub async fn copy(node: &Arc<Node>, request: wire::CopyRequest) -> Result<Outcom
     let (source, has_bucket) =
         blocking(move || Ok((state::get(&*store, &source)?, state::has_bucket(&*store, &to)?))).await?;
     let source = source.filter(|source| source.modified == request.revision).ok_or_else(changed)?;
+    Limit::check_copy(node, &request.to, source.value.size()).await?;
     let about = node.features.time_of_write().map(|written| {
         let known = source.about.clone().unwrap_or_default();
         About { written, ..known }
