@@ -68,7 +68,7 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
     calls(&node);
     let (_, stderr) = run(&user, &node, &args, 0);
     assert!(stderr.contains("stored 0 files") && stderr.contains("4 had the same bytes already"), "{stderr}");
-    assert_eq!(calls(&node), ["list"]);
+    assert_eq!(calls(&node), ["list", "list_buckets"]);
 
     fs::write(user.home.join("a.jpg"), "A.jpg").unwrap();
     let (stdout, _) = run(&user, &node, &[&args[..], &["-o", "json"]].concat(), 0);
@@ -84,9 +84,9 @@ fn a_node_that_tells_no_hashes_is_asked_for_small_values() {
     *node.state.clock.lock().unwrap() = None;
     fill(&user, &["p/1", "p/2", "p/large"]);
     run(&user, &node, &["upload", "p", "--to", "x"], 0);
-    assert_eq!(calls(&node), ["list", "set", "set", "upload"]);
+    assert_eq!(calls(&node), ["list", "list_buckets", "set", "set", "upload"]);
     run(&user, &node, &["upload", "p", "--to", "x"], 0);
-    assert_eq!(calls(&node), ["get", "get", "list"]);
+    assert_eq!(calls(&node), ["get", "get", "list", "list_buckets"]);
 }
 
 #[test]
