@@ -134,9 +134,11 @@ fn a_mirror_follows_deletions_until_the_folder_is_empty() {
 #[test]
 fn observed_deletions_may_empty_a_subfolder() {
     let (user, node) = (User::new("watch-subfolder"), Fake::start());
-    let child = watch(&user, &node, &["--delete"]);
     let shell = |line| expect(user.shell(&node.addr, line), 0);
-    shell("cd dir; mkdir a b c; touch -d yesterday keep a/1 b/1 c/1");
+    shell("mkdir dir; cd dir; mkdir a b c; touch -d yesterday keep a/1 b/1 c/1");
+    let child = watch(&user, &node, &["--delete"]);
+    // A scan that is still running would find the empty folder before the deletion is reported.
+    child.says("stored 4 files");
     ["x/keep", "x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| stored(&node, key));
     shell("rm -r dir/a/1 dir/b; mv dir/c .");
     ["x/a/1", "x/b/1", "x/c/1"].into_iter().for_each(|key| deleted(&node, key));
