@@ -222,7 +222,7 @@ async fn children_end_before_the_next_holder_begins() {
     let cluster = alone("locks-children").await;
     for (verb, job, signal) in [
         ("lock", "sh child; true", Signal::TERM),
-        ("lock", "setsid sh child & wait", Signal::HUP),
+        ("lock", "setsid sh child & wait", Signal::TERM),
         ("lock", "sh child & exit", Signal::TERM),
         ("lock", "sh child; true", Signal::KILL),
         ("lock", "(sh child &); sleep 1000", Signal::KILL),
