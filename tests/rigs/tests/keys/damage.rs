@@ -80,20 +80,22 @@ async fn damage_that_a_running_board_meets_is_repaired_at_its_next_start() {
     assert!(cluster.nodes[leader].stop(Signal::TERM).status.success());
     damage(cluster.nodes[leader].data_dir(), FIRST_BLOCKS);
     cluster.nodes[leader].start();
-    cluster.settled().await;
-    assert_eq!(cluster.nodes[leader].count_logged(FETCHED), 0, "nothing has read the damaged part yet");
 
-    // A client may be the first to read it. It gets an error, and never wrong bytes.
-    let kv = cluster.kv(leader);
-    let mut refused = 0;
-    for number in 0..VALUES {
-        match kv.get(key(number).as_bytes()).await {
-            Ok(found) => assert!(found.is_some_and(|found| found == value(number)), "{}", key(number)),
-            Err(_) => refused += 1,
+    // A compaction or a client is the first to read it. A client gets an error, and never wrong bytes.
+    let (kv, deadline) = (cluster.kv(leader), Instant::now() + Duration::from_secs(120));
+    let mut numbers = (0..VALUES).cycle();
+    let ended = loop {
+        if let Some(ended) = cluster.nodes[leader].ended() {
+            break ended;
         }
-    }
-    assert!(refused > 0, "nothing was damaged");
-    assert_eq!(cluster.nodes[leader].wait_for_end(60).code(), Some(1));
+        assert!(Instant::now() < deadline, "nothing was damaged");
+        let number = numbers.next().expect("it never ends");
+        if let Ok(found) = kv.get(key(number).as_bytes()).await {
+            assert!(found.is_some_and(|found| found == value(number)), "{}", key(number));
+        }
+    };
+    assert_eq!(ended.code(), Some(1));
+    assert_eq!(cluster.nodes[leader].count_logged(FETCHED), 0, "the start had not read the damaged part");
     // The service manager does this on a board.
     cluster.nodes[leader].start();
     comes_back(&cluster, leader, id, 1).await;
