@@ -17,6 +17,8 @@
 //! - [`web_access`]: what gRPC clients can ask for in order to use HTTP: certificates and links.
 
 pub mod backup;
+pub mod convert;
+pub mod credentials;
 pub mod engine;
 pub mod events;
 pub mod fatal;

@@ -4,14 +4,14 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use config::{Config, Listen};
 use raft::NodeId;
-use storage::{Blobs, RoomReport};
+use storage::{Blobs, SpaceReport};
 use tokio::sync::watch;
 
 use crate::{
     backup::{LastBackup, Moments},
     blobs::Holdings,
     changes::Changes,
-    engine::{Engine, state_in_force::StateInForce},
+    engine::{Engine, active_state::ActiveState},
     fatal::Fatal,
     guard::{Guard, Guesses},
     healing::Turns,
@@ -42,7 +42,7 @@ pub struct Node {
     /// The other nodes.
     pub book: Arc<Book>,
     pub blobs: Arc<Holdings>,
-    pub state: StateInForce,
+    pub state: ActiveState,
     /// What has changed lately.
     pub changes: Arc<Changes>,
     /// The frozen copy of the state that peers may fetch.
@@ -86,9 +86,9 @@ pub struct Parts {
     pub config: Config,
     pub book: Arc<Book>,
     pub blobs: Blobs,
-    pub state: StateInForce,
+    pub state: ActiveState,
     pub fatal: Fatal,
-    pub room: RoomReport,
+    pub room: SpaceReport,
     pub guard: Guard,
 }
 

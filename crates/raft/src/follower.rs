@@ -8,7 +8,7 @@
 //! - a late append never truncates what a newer one of the same leader added: only a conflict does.
 
 use crate::{
-    Append, Entry, Index, LogId, Message, Node, NodeId, ReadId, Room,
+    Append, DiskSpace, Entry, Index, LogId, Message, Node, NodeId, ReadId,
     planted::{Bug, is_planted},
     role::Role,
 };
@@ -45,7 +45,7 @@ impl Node {
         }
         // Below the floor, entries are accepted only from a leader that refuses new data: what it still sends
         // fits into the reserve.
-        let lacks_room = self.room == Room::Floor && !append.refusing;
+        let lacks_room = self.disk_space == DiskSpace::Floor && !append.refusing;
         let mut matched = prev.index;
         let had_entries = !entries.is_empty();
         for entry in entries {

@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::{
-    Append, EntriesRead, Entry, Index, LogId, Message, NeedEntries, Node, NodeId, Payload, ReadId, Report,
-    Room,
+    Append, DiskSpace, EntriesRead, Entry, Index, LogId, Message, NeedEntries, Node, NodeId, Payload, ReadId,
+    Report,
     planted::{Bug, is_planted},
     progress::{Mode, Progress, Validity},
     quick_quorum::QuickQuorum,
@@ -225,12 +225,14 @@ impl Node {
         let me = self.config.id;
         let Role::Leader(leader) = &self.role else { return false };
         let window = ROOM_COUNTS_ELECTION_TIMEOUTS * self.config.election_max_ticks;
-        let of_peer =
-            |peer: &Progress| if peer.is_in_touch(self.now, window) { peer.room() } else { Room::Unknown };
-        let room_of = |id: NodeId| {
-            if id == me { self.room } else { leader.peers.get(&id).map_or(Room::Unknown, of_peer) }
+        let of_peer = |peer: &Progress| {
+            if peer.is_in_touch(self.now, window) { peer.disk_space() } else { DiskSpace::Unknown }
         };
-        self.room != Room::Enough || !self.membership().has_quorum(|id| room_of(id) == Room::Enough)
+        let disk_space_of = |id: NodeId| {
+            if id == me { self.disk_space } else { leader.peers.get(&id).map_or(DiskSpace::Unknown, of_peer) }
+        };
+        self.disk_space != DiskSpace::Enough
+            || !self.membership().has_quorum(|id| disk_space_of(id) == DiskSpace::Enough)
     }
 
     /// If reads are waiting, a leader opens a heartbeat round, and a follower asks its leader.
@@ -288,7 +290,7 @@ impl Node {
             let Some(peer) = leader.peers.get_mut(&id) else { return };
             // A peer below its floor would not accept the entries; repeating them would only load the
             // network.
-            let unwelcome = peer.room() == Room::Floor && !refusing;
+            let unwelcome = peer.disk_space() == DiskSpace::Floor && !refusing;
             if peer.next > last || unwelcome || !peer.window_open(window) {
                 return;
             }
@@ -296,7 +298,7 @@ impl Node {
                 Some(entries) => self.send_entries(id, entries),
                 // The peer's reserve of disk space is meant for new entries, not for hours of missed ones,
                 // unless nothing can be committed without this peer.
-                None if peer.room() == Room::Floor && !needed => return,
+                None if peer.disk_space() == DiskSpace::Floor && !needed => return,
                 None => {
                     peer.reading = true;
                     let (term, first) = (self.hard.term, peer.next);
@@ -320,7 +322,8 @@ impl Node {
     fn is_needed(&self, id: NodeId) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let window = ROOM_COUNTS_ELECTION_TIMEOUTS * self.config.election_max_ticks;
-        let takes_all = |peer: &Progress| peer.is_in_touch(self.now, window) && peer.room() > Room::Floor;
+        let takes_all =
+            |peer: &Progress| peer.is_in_touch(self.now, window) && peer.disk_space() > DiskSpace::Floor;
         let do_without = |other: NodeId| {
             other == self.config.id || other != id && leader.peers.get(&other).is_some_and(takes_all)
         };

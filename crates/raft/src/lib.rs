@@ -51,7 +51,7 @@ pub use config::Config;
 pub use entry::{Batch, Entry, HardState, Install, Payload};
 pub use id::{Index, LogId, NodeId, ReadId, Seq, Term};
 pub use membership::{Change, Intent, Membership};
-pub use message::{Append, Envelope, Message, Report, Room, StateHash};
+pub use message::{Append, DiskSpace, Envelope, Message, Report, StateHash};
 pub use node::{Node, PeerStatus, Recovered, Status};
 pub use output::{EntriesRead, Fetch, NeedEntries, Output, ReadDone, Refusal, Snapshot};
 pub use progress::BOOTS_ASKED_MAX;

@@ -86,7 +86,7 @@ pub struct Report {
     pub boot: u64,
     /// Last index of the log on the disk, whether or not the leader's log agrees with it.
     pub end: Index,
-    pub room: Room,
+    pub disk_space: DiskSpace,
     /// Applied index up to which no blob that the state refers to is missing.
     pub complete_through: Index,
     /// The newest state hash for comparison between members.
@@ -104,7 +104,7 @@ pub struct StateHash {
 
 /// How much free disk space a member has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Room {
+pub enum DiskSpace {
     /// Nothing reported yet; treated as no free space.
     #[default]
     Unknown,

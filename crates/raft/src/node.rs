@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
-    Batch, Config, Entry, Envelope, HardState, Index, LogId, Membership, Message, NodeId, Output, Payload,
-    ReadDone, ReadId, Refusal, Report, RoleName, Room, Seq, StateHash, Term, Terms,
+    Batch, Config, DiskSpace, Entry, Envelope, HardState, Index, LogId, Membership, Message, NodeId, Output,
+    Payload, ReadDone, ReadId, Refusal, Report, RoleName, Seq, StateHash, Term, Terms,
     durable::Durable,
     log::Log,
     message::Append,
@@ -35,7 +35,7 @@ pub struct Node {
     /// ones. The last one is in force; truncation restores the previous one.
     pub(crate) memberships: Vec<(Index, Membership)>,
     pub(crate) role: Role,
-    pub(crate) room: Room,
+    pub(crate) disk_space: DiskSpace,
     pub(crate) complete_through: Index,
     pub(crate) hash: Option<StateHash>,
     pub(crate) garbage: bool,
@@ -138,7 +138,7 @@ impl Node {
             commit: found.applied,
             memberships: found.memberships,
             role: Role::Follower(Follower::default()),
-            room: Room::Unknown,
+            disk_space: DiskSpace::Unknown,
             complete_through: 0,
             hash: None,
             garbage: false,
@@ -249,8 +249,8 @@ impl Node {
     }
 
     /// Sets how much free space the disk has.
-    pub fn set_room(&mut self, room: Room) {
-        self.room = room;
+    pub fn set_disk_space(&mut self, disk_space: DiskSpace) {
+        self.disk_space = disk_space;
     }
 
     /// Sets the applied index up to which no blob that the state refers to is missing here.
@@ -490,7 +490,7 @@ impl Node {
         Report {
             boot: self.config.boot,
             end: self.durable.end(),
-            room: self.room,
+            disk_space: self.disk_space,
             complete_through: self.complete_through,
             hash: self.hash,
             garbage: self.garbage,

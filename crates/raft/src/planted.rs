@@ -131,7 +131,7 @@ pub enum Bug {
     /// Who watches goes on after the last change that it was told, although the entry made further ones.
     PartOfRevisionCounts,
     /// Who watches and comes to another member is told the changes of its last entry once more.
-    ChangeToldTwice,
+    ChangeReportedTwice,
     /// A node promises to form a second cluster.
     SecondPromise,
     /// Other nodes learn of a promise before it is on the disk.

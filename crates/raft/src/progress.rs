@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::{
-    Index, Report, Room,
+    DiskSpace, Index, Report,
     planted::{Bug, is_planted},
 };
 
@@ -182,8 +182,8 @@ impl Progress {
         !self.forgot && self.heard.is_some_and(|at| now - at <= window)
     }
 
-    pub fn room(&self) -> Room {
-        self.report.filter(|_| !self.forgot).map_or(Room::Unknown, |report| report.room)
+    pub fn disk_space(&self) -> DiskSpace {
+        self.report.filter(|_| !self.forgot).map_or(DiskSpace::Unknown, |report| report.disk_space)
     }
 
     pub fn complete_through(&self) -> Index {

@@ -18,7 +18,7 @@
 //! - a snapshot contains the configuration at its position; the log after it brings newer ones.
 
 use crate::{
-    Fetch, HardState, Index, Install, LogId, Node, NodeId, Room, Snapshot,
+    DiskSpace, Fetch, HardState, Index, Install, LogId, Node, NodeId, Snapshot,
     planted::{Bug, is_planted},
     progress::{Mode, Progress},
     role::Role,
@@ -127,7 +127,7 @@ impl Node {
         let Role::Leader(leader) = &self.role else { return false };
         let fetches = |peer: &Progress| {
             peer.mode == Mode::Snapshot
-                && peer.room() != Room::Floor
+                && peer.disk_space() != DiskSpace::Floor
                 && peer.is_in_touch(self.now, self.config.election_max_ticks)
         };
         leader.peers.values().any(fetches)

@@ -7,7 +7,7 @@
 //! - a transfer that takes longer than an election timeout is abandoned; only time is lost.
 
 use crate::{
-    Message, Node, NodeId, Refusal, Room,
+    DiskSpace, Message, Node, NodeId, Refusal,
     planted::{Bug, is_planted},
     progress::Progress,
     role::{Role, Transfer},
@@ -93,14 +93,14 @@ impl Node {
     pub(crate) fn seek_heir_with_room(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
         if self.now < leader.seeks_heir_at
-            || self.room == Room::Enough
-            || self.room == Room::Unknown
+            || self.disk_space == DiskSpace::Enough
+            || self.disk_space == DiskSpace::Unknown
             || leader.transfer.is_some()
             || !self.is_settled_leader()
         {
             return;
         }
-        if let Some(heir) = self.best_heir(|peer| peer.room() == Room::Enough) {
+        if let Some(heir) = self.best_heir(|peer| peer.disk_space() == DiskSpace::Enough) {
             // This cannot fail: the successor is a voter.
             let _ = self.transfer(Some(heir));
             let pause = SEEK_HEIR_ELECTION_TIMEOUTS * self.config.election_max_ticks;

@@ -237,7 +237,7 @@ impl<B: AsRef<[u8]>> Command<B> {
 
     /// Whether the command adds new data, which a cluster that is short of disk space refuses. Commands whose
     /// size is limited anyway are still accepted: admitting a board with free space is a way out.
-    pub fn needs_room(&self) -> bool {
+    pub fn needs_space(&self) -> bool {
         use Operation::{Copy, Put, Store, StoreUntil, Transact, Upload};
         match &self.operation {
             Put { .. } | Store { .. } | StoreUntil { .. } | Copy { .. } => true,

@@ -16,8 +16,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{
-    Batch, Change, Config, EntriesRead, Entry, Envelope, Fetch, Index, LogId, NeedEntries, Node, NodeId,
-    Recovered, Refusal, Room, Seq, Snapshot, Status, Term,
+    Batch, Change, Config, DiskSpace, EntriesRead, Entry, Envelope, Fetch, Index, LogId, NeedEntries, Node,
+    NodeId, Recovered, Refusal, Seq, Snapshot, Status, Term,
     planted::{Bug, is_planted},
 };
 use storage::LogImage;
@@ -140,7 +140,7 @@ pub enum Input {
     Persisted(Seq),
     Applied(Applied),
     EntriesRead(EntriesRead),
-    Room(Room),
+    DiskSpace(DiskSpace),
     Write {
         ticket: Ticket,
         command: Command,
@@ -259,7 +259,7 @@ pub enum Failure {
     /// Too many bytes of entries are uncommitted.
     Overloaded,
     /// The leader or a quorum is short of disk space.
-    NoRoom,
+    NoSpace,
     /// Another leader's entry took its place in the log.
     Overwritten,
     /// No quorum has reported, in this term and since the last collection, that it holds the blob.
@@ -377,7 +377,7 @@ impl Replica {
             }
             Input::Compact { ticket } => self.compacting.push(ticket),
             Input::EntriesRead(read) => self.node.entries_read(read),
-            Input::Room(room) => self.node.set_room(room),
+            Input::DiskSpace(disk_space) => self.node.set_disk_space(disk_space),
             Input::Applied(applied) => self.take_applied(applied),
             Input::Read { ticket } => self.node.read(ticket),
             Input::Write { ticket, command, acks } => match self.write(&command, acks) {
@@ -502,8 +502,8 @@ impl Replica {
         if !self.node.is_leader() {
             return Err(Failure::NotLeader(self.node.leader()));
         }
-        if command.needs_room() && self.node.is_refusing() {
-            return Err(Failure::NoRoom);
+        if command.needs_space() && self.node.is_refusing() {
+            return Err(Failure::NoSpace);
         }
         if command.needs_blob().is_some() {
             let since_collect = |acks: &BlobAcks| {

@@ -328,7 +328,7 @@ fn a_command_says_which_blob_a_quorum_must_hold_and_whether_it_needs_room() {
         .into_iter()
         .map(|operation| {
             let command = Command { session: None, operation };
-            (command.needs_room(), command.needs_blob().map(|hash| hash[0]))
+            (command.needs_space(), command.needs_blob().map(|hash| hash[0]))
         })
         .collect();
     let small = (false, None);
@@ -356,7 +356,7 @@ fn a_command_says_which_blob_a_quorum_must_hold_and_whether_it_needs_room() {
 fn a_cluster_short_of_room_still_decides_whom_it_trusts() {
     for change in changes_of_trust() {
         let command: Command = Command { session: None, operation: Operation::Trust(change) };
-        assert!(!command.needs_room() && command.needs_blob().is_none());
+        assert!(!command.needs_space() && command.needs_blob().is_none());
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use raft::{
-    Append, Config, Entry, Envelope, HardState, Index, LogId, Membership, Message, NodeId, Payload, Report,
-    Room, Term,
+    Append, Config, DiskSpace, Entry, Envelope, HardState, Index, LogId, Membership, Message, NodeId,
+    Payload, Report, Term,
 };
 use replica::{
     ApplyJob, BlobAcks, Command, Condition, Effects, Error, Failure, Input, Key, Limits, Operation, Replica,
@@ -81,9 +81,9 @@ impl Stage {
     }
 
     /// A leader, elected by peers that agree to everything and have this much free space.
-    fn leader(voters: &[u64], room: Room, peers_room: Room) -> Stage {
+    fn leader(voters: &[u64], disk_space: DiskSpace, peers_room: DiskSpace) -> Stage {
         let mut stage = Stage::new(voters);
-        stage.give(Input::Room(room));
+        stage.give(Input::DiskSpace(disk_space));
         for _ in 0..200 {
             stage.give(Input::Tick);
             stage.peers_agree(peers_room);
@@ -114,7 +114,7 @@ impl Stage {
         self.give(Input::Message(Envelope { from: NodeId(from), to: ME, term: Term(term), message }));
     }
 
-    fn peers_agree(&mut self, room: Room) {
+    fn peers_agree(&mut self, disk_space: DiskSpace) {
         while let Some(Envelope { to, term, message, .. }) = self.sent.pop() {
             let answer = match message {
                 Message::PreVote { .. } => Message::PreVoteReply { granted: true, asked: term },
@@ -125,7 +125,7 @@ impl Stage {
                         matched: end,
                         durable: end,
                         round: append.round,
-                        report: Report { boot: 1, end, room, ..Report::default() },
+                        report: Report { boot: 1, end, disk_space, ..Report::default() },
                     }
                 }
                 _ => continue,
@@ -187,11 +187,11 @@ fn take_over(term: u64, prev: LogId) -> Message {
 
 #[test]
 fn a_write_is_answered_when_applied_and_a_read_after_it_is() {
-    let mut stage = Stage::leader(&[1, 2, 3], Room::Enough, Room::Enough);
+    let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     stage.write(10, small(), None);
     stage.give(Input::Read { ticket: 11 });
     assert_eq!((stage.reply(10), stage.reply(11)), (None, None), "no quorum has it yet");
-    stage.peers_agree(Room::Enough);
+    stage.peers_agree(DiskSpace::Enough);
     assert!(matches!(stage.reply(10), Some(Reply::Written(Outcome::Done(Some(_))))));
     assert_eq!(stage.reply(11), Some(Reply::ReadNow));
 }
@@ -212,7 +212,7 @@ fn a_member_that_does_not_lead_refuses_and_names_who_does() {
 
 #[test]
 fn a_write_whose_place_another_entry_took_was_not_executed_and_one_in_doubt_stays_open() {
-    let mut stage = Stage::leader(&[1, 2, 3], Room::Enough, Room::Enough);
+    let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let (term, before) = (stage.term(), stage.last());
     stage.write(10, small(), None);
     stage.write(11, small(), None);
@@ -226,7 +226,7 @@ fn a_write_whose_place_another_entry_took_was_not_executed_and_one_in_doubt_stay
 
 #[test]
 fn a_write_that_a_later_leader_brings_back_is_done() {
-    let mut stage = Stage::leader(&[1, 2, 3], Room::Enough, Room::Enough);
+    let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let (term, before) = (stage.term(), stage.last());
     stage.write(10, small(), None);
     let mine = stage.replica.node().entries(before.index + 1, before.index + 1, 1).unwrap();
@@ -265,7 +265,7 @@ fn a_write_that_a_later_leader_brings_back_is_done() {
 
 #[test]
 fn two_leaderships_may_each_have_a_write_waiting_at_one_place() {
-    let mut stage = Stage::leader(&[1, 2, 3], Room::Enough, Room::Enough);
+    let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let (term, before) = (stage.term(), stage.last());
     (10..13).for_each(|ticket| stage.write(ticket, small(), None));
     let place = stage.last().index;
@@ -287,7 +287,7 @@ fn two_leaderships_may_each_have_a_write_waiting_at_one_place() {
     );
     while !stage.replica.node().is_settled_leader() {
         stage.give(Input::Tick);
-        stage.peers_agree(Room::Enough);
+        stage.peers_agree(DiskSpace::Enough);
     }
     assert_eq!(
         [10, 11].map(|ticket| stage.reply(ticket)),
@@ -296,24 +296,24 @@ fn two_leaderships_may_each_have_a_write_waiting_at_one_place() {
     stage.write(20, small(), None);
     assert_eq!(stage.last().index, place);
     assert_eq!((stage.reply(12), stage.reply(20)), (None, None));
-    stage.peers_agree(Room::Enough);
+    stage.peers_agree(DiskSpace::Enough);
     assert_eq!(stage.reply(12), refused(Failure::Overwritten));
     assert!(matches!(stage.reply(20), Some(Reply::Written(_))));
 }
 
 #[test]
 fn nothing_is_applied_that_is_committed_but_not_on_the_own_disk() {
-    let mut stage = Stage::leader(&[1, 2, 3], Room::Enough, Room::Enough);
+    let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     stage.syncs = false;
     stage.write(10, small(), None);
-    stage.peers_agree(Room::Enough);
+    stage.peers_agree(DiskSpace::Enough);
     assert_eq!(stage.replica.node().commit(), stage.last().index);
     assert_eq!(stage.reply(10), None);
 }
 
 #[test]
 fn a_manifest_needs_the_word_of_a_quorum_of_members_in_this_term() {
-    let mut stage = Stage::leader(&[1, 2, 3], Room::Enough, Room::Enough);
+    let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let now = stage.term();
     let mut ticket = 10;
     let mut upload = |term: u64, nodes: &[u64]| {
@@ -324,7 +324,7 @@ fn a_manifest_needs_the_word_of_a_quorum_of_members_in_this_term() {
             put(Value::Blob { hash: [5; 32], size: 1 << 30 }),
             Some(BlobAcks { term: Term(term), collect: 0, nodes }),
         );
-        stage.peers_agree(Room::Enough);
+        stage.peers_agree(DiskSpace::Enough);
         stage.reply(ticket)
     };
     assert_eq!(upload(now, &[1]), refused(Failure::BlobNotHeld));
@@ -342,12 +342,12 @@ fn a_manifest_needs_the_word_of_a_quorum_of_members_in_this_term() {
 #[test]
 fn without_room_here_or_at_a_quorum_puts_are_refused_and_deletes_pass() {
     for (own, peers, takes_puts) in [
-        (Room::Enough, Room::Enough, true),
-        (Room::Low, Room::Enough, false),
-        (Room::Floor, Room::Enough, false),
-        (Room::Unknown, Room::Enough, false),
-        (Room::Enough, Room::Low, false),
-        (Room::Enough, Room::Unknown, false),
+        (DiskSpace::Enough, DiskSpace::Enough, true),
+        (DiskSpace::Low, DiskSpace::Enough, false),
+        (DiskSpace::Floor, DiskSpace::Enough, false),
+        (DiskSpace::Unknown, DiskSpace::Enough, false),
+        (DiskSpace::Enough, DiskSpace::Low, false),
+        (DiskSpace::Enough, DiskSpace::Unknown, false),
     ] {
         let mut stage = Stage::leader(&[1, 2, 3], own, peers);
         stage.write(10, small(), None);
@@ -355,7 +355,7 @@ fn without_room_here_or_at_a_quorum_puts_are_refused_and_deletes_pass() {
         stage.peers_agree(peers);
         match takes_puts {
             true => assert!(matches!(stage.reply(10), Some(Reply::Written(_)))),
-            false => assert_eq!(stage.reply(10), refused(Failure::NoRoom), "{own:?} {peers:?}"),
+            false => assert_eq!(stage.reply(10), refused(Failure::NoSpace), "{own:?} {peers:?}"),
         }
         assert!(matches!(stage.reply(11), Some(Reply::Written(_))), "{own:?} {peers:?}");
     }
@@ -366,19 +366,19 @@ fn too_much_that_waits_for_its_commit_is_refused_as_overload() {
     let config = Config { uncommitted_max_bytes: 1_000, ..Config::with_defaults(ME, 7, 1) };
     let mut stage =
         Stage { replica: open(config, image(&[1, 2]), LogId::ZERO).unwrap(), ..Stage::new(&[1, 2]) };
-    stage.give(Input::Room(Room::Enough));
+    stage.give(Input::DiskSpace(DiskSpace::Enough));
     for _ in 0..200 {
         stage.give(Input::Tick);
-        stage.peers_agree(Room::Enough);
+        stage.peers_agree(DiskSpace::Enough);
     }
     for ticket in 0..100 {
         stage.write(ticket, small(), None);
     }
     assert_eq!(stage.reply(99), refused(Failure::Overloaded));
-    stage.peers_agree(Room::Enough);
+    stage.peers_agree(DiskSpace::Enough);
     assert!(matches!(stage.reply(0), Some(Reply::Written(_))));
     stage.write(100, small(), None);
-    stage.peers_agree(Room::Enough);
+    stage.peers_agree(DiskSpace::Enough);
     assert!(matches!(stage.reply(100), Some(Reply::Written(_))), "it passes");
 }
 

@@ -12,7 +12,7 @@
 //! - [`Blobs`]: content-addressed files for large values.
 //! - [`Anchor`]: a small file beside the log that records how far the log once reached.
 //! - [`suspicion`]: uses the anchor to prove that a disk has lost synced data.
-//! - [`Room`] and [`Reserve`]: how much free space is left, the marks below which writes are refused, and
+//! - [`SpaceMonitor`] and [`Reserve`]: how much free space is left, the marks below which writes are refused, and
 //!   space set aside for a full disk.
 //! - [`DataDir`]: one node's directory, which holds all of the above. It is created atomically, locked while
 //!   in use, and refused when parts are missing.
@@ -38,10 +38,10 @@ mod mem_home;
 mod reserve;
 #[cfg(feature = "rocksdb")]
 mod rocks;
-mod room;
 #[cfg(test)]
 mod scratch;
 mod segment_log;
+mod space;
 mod state_home;
 mod state_store;
 mod suspicion;
@@ -59,8 +59,8 @@ pub use mem_home::MemHome;
 pub use reserve::Reserve;
 #[cfg(feature = "rocksdb")]
 pub use rocks::{RocksHome, RocksState, RocksTuning};
-pub use room::{Room, RoomReport, RoomState};
 pub use segment_log::SegmentLog;
+pub use space::{SpaceMonitor, SpaceReport, SpaceState};
 pub use state_home::StateHome;
 pub use state_store::{Pair, Rest, Scan, StateStore, Write};
 pub use suspicion::{Suspicion, suspicion};

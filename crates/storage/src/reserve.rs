@@ -31,7 +31,7 @@ const STAT_BLOCK_BYTES: u64 = 512;
 impl Reserve {
     /// The reserve at `path`, sized for the disk there. Creates nothing yet.
     pub fn new(path: &Path) -> Result<Reserve, Error> {
-        let (_, disk_bytes) = room::disk_of(path.parent().unwrap_or(path))?;
+        let (_, disk_bytes) = space::disk_of(path.parent().unwrap_or(path))?;
         Ok(Reserve { path: path.into(), bytes: RESERVE_BYTES.min(disk_bytes / RESERVE_MAX_DISK_SHARE) })
     }
 

@@ -39,7 +39,7 @@ pub use home::RocksHome;
 pub(crate) use home::{is_state, state_path};
 pub use state::RocksState;
 
-use crate::{Error, Pair, RoomReport, durable, latch::Latch};
+use crate::{Error, Pair, SpaceReport, durable, latch::Latch};
 
 /// The memory and file descriptors that a database may use.
 #[derive(Clone)]
@@ -173,7 +173,7 @@ impl RocksTuning {
 /// A disk is short of room below so many low marks. Less garbage is worth a merge then.
 const SHORT_LOW_MARKS: u64 = 2;
 
-fn is_short(room: &RoomReport) -> bool {
+fn is_short(room: &SpaceReport) -> bool {
     room.free_bytes < SHORT_LOW_MARKS * room.low_mark_bytes
 }
 

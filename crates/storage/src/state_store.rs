@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft::{Index, LogId};
 
-use crate::{Error, RoomReport};
+use crate::{Error, SpaceReport};
 
 /// An ordered map from bytes to bytes with atomic, unsynced batches.
 ///
@@ -86,19 +86,19 @@ pub trait StateStore: Send + Sync + 'static {
     fn drop_caches(&self) {}
 
     /// Whether deleted and replaced values still take so much of the disk that
-    /// [`give_room_back`](StateStore::give_room_back) is worth the writing. Cheap, as it is called every second.
-    fn owes_room(&self, _room: &RoomReport) -> bool {
+    /// [`reclaim_space`](StateStore::reclaim_space) is worth the writing. Cheap, as it is called every second.
+    fn has_reclaimable_space(&self, _room: &SpaceReport) -> bool {
         false
     }
 
     /// How many bytes were deleted beyond those that were written since. `None` if the disk is too full to put off
     /// giving them back. Cheap, as it is called every second.
-    fn room_that_can_wait(&self, _room: &RoomReport) -> Option<u64> {
+    fn deferrable_bytes(&self, _room: &SpaceReport) -> Option<u64> {
         None
     }
 
     /// Gives the room of deleted values back to the disk. It may take minutes, in which others can use the state.
-    fn give_room_back(&self, _room: &RoomReport) -> Result<(), Error> {
+    fn reclaim_space(&self, _room: &SpaceReport) -> Result<(), Error> {
         Ok(())
     }
 }

@@ -17,8 +17,8 @@ use std::{
 
 use raft::{Batch, Entry, LogId, NodeId, Payload, Term};
 use storage::{
-    Anchor, AnchorRecord, Blobs, Error, Formation, LogStore as _, Reserve, RocksState, RocksTuning, Room,
-    RoomState, SegmentLog, StateStore as _, Write,
+    Anchor, AnchorRecord, Blobs, Error, Formation, LogStore as _, Reserve, RocksState, RocksTuning,
+    SegmentLog, SpaceMonitor, SpaceState, StateStore as _, Write,
 };
 
 const DISK_MIB: u64 = 24;
@@ -153,13 +153,13 @@ fn blob_story() {
 #[ignore = "runs on a small disk only"]
 fn room_story() {
     let disk = small_disk();
-    let room = Room::new(&disk, None);
+    let room = SpaceMonitor::new(&disk, None);
     let reserve = Reserve::new(&disk.join("reserve")).unwrap();
     reserve.restore().unwrap();
-    assert_eq!(room.read().unwrap().state, RoomState::Enough, "a small disk is not full from the start");
+    assert_eq!(room.read().unwrap().state, SpaceState::Enough, "a small disk is not full from the start");
     let before = room.read().unwrap();
     let _ballast = Ballast::new(&disk, DISK_MIB);
-    assert_eq!(room.read().unwrap().state, RoomState::Floor);
+    assert_eq!(room.read().unwrap().state, SpaceState::Floor);
     reserve.release().unwrap();
     assert!(room.read().unwrap().free_bytes >= reserve.bytes());
     let _more = Ballast::new(&disk, DISK_MIB);

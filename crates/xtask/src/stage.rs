@@ -453,7 +453,7 @@ fn control_build() -> [Step; 2] {
     ]
 }
 
-/// Runs the tests in `tests/rigs/tests` whose names contain one of these.
+/// Runs the tests in `tests/e2e/tests` whose names contain one of these.
 fn rig_tests(names: &[&str]) -> Step {
     // One test at a time, because each runs several nodes, and two clusters at once would slow each other
     // down on a small machine.

@@ -38,11 +38,11 @@ const ARROWS: &[(&str, &[&str])] = &[
             "thumbnails",
         ],
     ),
-    ("node-http", &["raft", "storage", "replica", "proto", "config", "convert", "web", "thumbnails", "node"]),
-    ("node-ftp", &["raft", "storage", "replica", "proto", "node", "node-http"]),
+    ("api-http", &["raft", "storage", "replica", "proto", "config", "convert", "web", "thumbnails", "node"]),
+    ("api-ftp", &["raft", "storage", "replica", "proto", "node", "api-http"]),
     (
         "rusty-kvd",
-        &["raft", "storage", "replica", "discovery", "config", "thumbnails", "node", "node-http", "node-ftp"],
+        &["raft", "storage", "replica", "discovery", "config", "thumbnails", "node", "api-http", "api-ftp"],
     ),
     ("programs", &["rusty-kv", "rusty-kvd"]),
     ("xtask", &[]),
@@ -74,9 +74,9 @@ const SECOND_OPINION: (&str, &str) = ("check", "stateright");
 
 /// Only the outer crates use asynchronous IO, so that the simulator can run the code that keeps data safe.
 const MAY_USE_TOKIO: &[&str] =
-    &["node", "node-http", "node-ftp", "rusty-kvd", "rusty-kv", "client", "discovery", "dial", "rigs"];
+    &["node", "api-http", "api-ftp", "rusty-kvd", "rusty-kv", "client", "discovery", "dial", "rigs"];
 const MAY_USE_TONIC: &[&str] =
-    &["node", "node-http", "node-ftp", "rusty-kv", "client", "discovery", "dial", "rigs", "proto"];
+    &["node", "api-http", "api-ftp", "rusty-kv", "client", "discovery", "dial", "rigs", "proto"];
 
 #[test]
 fn arrows_between_crates_point_one_way() {
@@ -152,7 +152,7 @@ fn the_packages_tell_of_the_version_that_they_have() {
     );
 }
 
-/// Ignored tests may exist only in `tests/rigs`, where a stage runs them, or in a file that runs them itself
+/// Ignored tests may exist only in `tests/e2e`, where a stage runs them, or in a file that runs them itself
 /// by name, in a separate process.
 #[test]
 fn no_test_is_left_out_for_good() {
@@ -160,7 +160,7 @@ fn no_test_is_left_out_for_good() {
     for (path, text) in texts() {
         let runs_its_own = text.contains("--ignored");
         if path.extension().is_some_and(|kind| kind == "rs")
-            && !path.starts_with(root().join("tests/rigs"))
+            && !path.starts_with(root().join("tests/e2e"))
             && !runs_its_own
         {
             assert!(!text.contains(&mark), "{}", path.display());
@@ -171,7 +171,7 @@ fn no_test_is_left_out_for_good() {
 #[test]
 fn every_story_of_the_rigs_is_run_by_a_stage() {
     let stages = fs::read_to_string(root().join("crates/xtask/src/stage.rs")).unwrap();
-    for module in modules(&root().join("tests/rigs/tests"), "main.rs") {
+    for module in modules(&root().join("tests/e2e/tests"), "main.rs") {
         assert!(stages.contains(&format!("\"{module}::\"")), "no stage runs {module}");
     }
 }
@@ -179,7 +179,7 @@ fn every_story_of_the_rigs_is_run_by_a_stage() {
 /// If one program contains all tests of a package, cargo does not look for other test files.
 #[test]
 fn every_test_file_belongs_to_its_program() {
-    let rigs = root().join("tests/rigs/tests");
+    let rigs = root().join("tests/e2e/tests");
     for (folder, list) in [
         (root().join("crates/cli/tests"), "main.rs"),
         (rigs.clone(), "main.rs"),

@@ -92,7 +92,7 @@ pub const ALL: &[Mutant] = &[
     Mutant { bug: Bug::SnapshotHidesChanges, found_by: &[Property::Watches] },
     Mutant { bug: Bug::DeposedHidesChanges, found_by: &[Property::Watches] },
     Mutant { bug: Bug::PartOfRevisionCounts, found_by: &[Property::Watches] },
-    Mutant { bug: Bug::ChangeToldTwice, found_by: &[Property::Watches] },
+    Mutant { bug: Bug::ChangeReportedTwice, found_by: &[Property::Watches] },
     Mutant { bug: Bug::SecondPromise, found_by: &[Property::OneCluster] },
     Mutant { bug: Bug::PromiseNotDurable, found_by: &[Property::OneCluster] },
     Mutant { bug: Bug::Canary, found_by: &[Property::Linearizability] },

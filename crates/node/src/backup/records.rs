@@ -71,7 +71,7 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
             (Bytes::new(), Bytes::copy_from_slice(&hash), size)
         }
     };
-    let written = record.about.as_ref().map(|about| convert::time_to_wire(about.written));
+    let written = record.about.as_ref().map(|about| crate::convert::time_to_wire(about.written));
     let About { etag, headers, .. } = record.about.unwrap_or_default();
     let (md5, parts) = match etag {
         Etag::OfValue => (Bytes::new(), 0),
@@ -91,7 +91,8 @@ impl Restored {
             0 if record.value.len() > INLINE_VALUE_MAX_BYTES => return Err(malformed("too large a value")),
             0 => Value::Inline(record.value.to_vec()),
             _ => {
-                let hash = convert::hash(&record.hash).map_err(|_| malformed("a hash that is none"))?;
+                let hash =
+                    crate::convert::hash(&record.hash).map_err(|_| malformed("a hash that is none"))?;
                 Value::Blob { hash, size: record.size }
             }
         };
@@ -110,10 +111,10 @@ impl Restored {
                 }
             }
         };
-        let written = record.written.map_or_else(objects::now, convert::time_from_wire);
+        let written = record.written.map_or_else(objects::now, crate::convert::time_from_wire);
         let left_s = (record.expires > 0).then(|| record.expires.saturating_sub(expiry_time).max(1));
-        let key =
-            convert::key(&record.key[..]).map_err(|size| rejected(Reason::KeySize, size.to_string()))?;
+        let key = crate::convert::key(&record.key[..])
+            .map_err(|size| rejected(Reason::KeySize, size.to_string()))?;
         Ok(Restored { key, value, about: About { written, etag, headers }, left_s })
     }
 }

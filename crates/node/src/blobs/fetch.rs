@@ -13,7 +13,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use bytes::Bytes;
 use proto::v1 as wire;
 use replica::state::{self, BlobRef};
-use storage::{BlobHash, Blobs, RoomState};
+use storage::{BlobHash, Blobs, SpaceState};
 use tokio::{
     task::{JoinError, spawn_blocking},
     time::timeout,
@@ -156,7 +156,7 @@ async fn pull(node: &Arc<Node>, member: &Member, blob: BlobRef) -> Result<(), St
                 .await
                 .map_err(|_| "the peer went silent")?;
             let Some(part) = next.map_err(|status| status.message().to_owned())? else { break };
-            if node.disk.room.borrow().state != RoomState::Enough {
+            if node.disk.room.borrow().state != SpaceState::Enough {
                 return Err("this disk is short of room".into());
             }
             let chunk: Bytes = part.chunk;

@@ -50,7 +50,7 @@ pub enum UploadError {
     #[error("the bytes received do not have the hash {promised}, which the client sent")]
     HashMismatch { promised: BlobHash },
     #[error("this node is short of disk space")]
-    NoRoom,
+    NoSpace,
     #[error("no quorum of nodes has stored the value within {} s", QUORUM_TIMEOUT_MS / 1_000)]
     NoQuorum,
     #[error("this node no longer leads")]
@@ -94,7 +94,7 @@ impl Upload {
         // Checked at each chunk, because a long upload could fill the disk until not even deletes
         // are accepted.
         if !self.node.disk.takes_data().await {
-            return Err(UploadError::NoRoom);
+            return Err(UploadError::NoSpace);
         }
         // Fail now and not after the last byte, so that the client can start again at the new leader.
         let has_another_leader =

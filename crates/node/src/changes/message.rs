@@ -12,9 +12,9 @@ pub fn changed(change: Change) -> KeyChange {
     match what {
         What::Written { meta, inline, at, .. } => KeyChange {
             r#type: ChangeType::Put.into(),
-            meta: Some(convert::meta_to_wire(&meta)),
+            meta: Some(crate::convert::meta_to_wire(&meta)),
             value: inline.unwrap_or_default(),
-            written: at.map(convert::time_to_wire),
+            written: at.map(crate::convert::time_to_wire),
             ..told
         },
         What::Deleted(why) => {
@@ -34,8 +34,8 @@ pub fn present(key: Vec<u8>, record: Record) -> KeyChange {
         r#type: ChangeType::Put.into(),
         key: key.into(),
         revision: record.modified,
-        meta: Some(convert::meta_to_wire(&record.meta())),
-        written: record.about.as_ref().map(|about| convert::time_to_wire(about.written)),
+        meta: Some(crate::convert::meta_to_wire(&record.meta())),
+        written: record.about.as_ref().map(|about| crate::convert::time_to_wire(about.written)),
         value: if let Value::Inline(bytes) = record.value { bytes.into() } else { Default::default() },
         ..KeyChange::default()
     }

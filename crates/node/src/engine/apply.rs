@@ -15,7 +15,7 @@ use storage::{Error, LogStore, StateHome, StateStore};
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Inbox, Worker};
-use crate::{blobs::News, changes::Changes, engine::state_in_force::StateInForce, fatal::Fatal};
+use crate::{blobs::News, changes::Changes, engine::active_state::ActiveState, fatal::Fatal};
 
 /// Interval between two checks whether the last reader of a replaced state is done.
 const OLD_READERS_PERIOD_MS: u64 = 100;
@@ -33,7 +33,7 @@ pub enum Job {
 pub struct Apply {
     pub log: Arc<dyn LogStore>,
     pub home: Arc<dyn StateHome>,
-    pub state: StateInForce,
+    pub state: ActiveState,
     /// Of the state in force.
     pub applier: Applier,
     pub generation: u64,

@@ -8,6 +8,7 @@
 //! - After a long pause of the process, the node first handles the messages that are waiting, and does not
 //!   catch up on all the ticks that it missed.
 
+pub mod active_state;
 mod apply;
 mod apply_pace;
 mod inbox;
@@ -17,7 +18,6 @@ mod pulse;
 mod run;
 #[cfg(test)]
 mod stall_test;
-pub mod state_in_force;
 mod status;
 mod upkeep;
 mod waiting;
@@ -29,7 +29,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use raft::{NodeId, RoleName, Room};
+use raft::{DiskSpace, NodeId, RoleName};
 use replica::{
     Input, Replica, Reply,
     state::{Applier, Rules},
@@ -53,7 +53,7 @@ use self::{
 use crate::{
     blobs::News,
     changes::Changes,
-    engine::state_in_force::StateInForce,
+    engine::active_state::ActiveState,
     fatal::Fatal,
     metrics::Counts,
     peers::Outbound,
@@ -68,7 +68,7 @@ const TICK: Duration = Duration::from_millis(TICK_MS);
 pub struct Stores {
     pub log: Arc<dyn LogStore>,
     pub home: Arc<dyn StateHome>,
-    pub state: StateInForce,
+    pub state: ActiveState,
     pub generation: u64,
     pub anchor: Anchor,
 }
@@ -194,8 +194,8 @@ impl Engine {
         &self.sync_pulse
     }
 
-    pub fn set_room(&self, room: Room) {
-        self.inbox.complete([Input::Room(room)]);
+    pub fn set_disk_space(&self, room: DiskSpace) {
+        self.inbox.complete([Input::DiskSpace(room)]);
     }
 
     /// Queues a request. The answer may never come, so the caller must set a deadline.

@@ -190,7 +190,7 @@ fn engine(
     let (blobs, _) = tokio::sync::mpsc::unbounded_channel();
     let (wanted, _) = tokio::sync::mpsc::channel(1);
     let (condemn, alarm) = (Box::new(|_: &_| {}), Box::new(|_| {}));
-    let state = StateInForce::new(Arc::new(state));
+    let state = ActiveState::new(Arc::new(state));
     let engine = Engine::start(
         replica,
         Stores { log: Arc::new(log), home: Arc::new(MemHome::new()), state, generation: 0, anchor },
@@ -208,7 +208,7 @@ fn engine(
             is_room_coming: Arc::default(),
         },
     );
-    engine.set_room(Room::Enough);
+    engine.set_disk_space(DiskSpace::Enough);
     engine
 }
 

@@ -8,7 +8,7 @@ use replica::Input;
 use storage::{StateHome, StateStore};
 
 use super::{Inbox, Worker};
-use crate::{engine::state_in_force::StateInForce, fatal::Fatal, snapshots::OfferedSnapshot};
+use crate::{engine::active_state::ActiveState, fatal::Fatal, snapshots::OfferedSnapshot};
 
 pub enum Job {
     /// Make the state durable up to this entry at least.
@@ -21,7 +21,7 @@ pub enum Job {
 
 pub fn start(
     home: Arc<dyn StateHome>,
-    state: StateInForce,
+    state: ActiveState,
     offered: Arc<OfferedSnapshot>,
     inbox: Arc<Inbox>,
     fatal: Fatal,

@@ -46,7 +46,7 @@ impl Waiting {
     ) -> Option<Request> {
         if self.is_room_coming.load(Ordering::Relaxed)
             && self.writes.len() < WRITES_MAX
-            && matches!(&request, Request::Write { command, .. } if command.needs_room())
+            && matches!(&request, Request::Write { command, .. } if command.needs_space())
             && is_refusing()
         {
             self.writes.push_back((now, request));

@@ -180,8 +180,8 @@ async fn admit_node(
 ) -> Result<wire::AdmitResponse, Status> {
     let me =
         applicant.me.ok_or_else(|| rejected(Reason::Malformed, "a board that does not say who it is"))?;
-    let me =
-        convert::identity_from_wire(me).map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
+    let me = crate::convert::identity_from_wire(me)
+        .map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
     if me.protocol_version != PROTOCOL_VERSION {
         let message = format!(
             "it speaks protocol version {}, this cluster {PROTOCOL_VERSION}; upgrade the older one",

@@ -63,11 +63,11 @@ pub async fn belongs(node: &Arc<Node>, member: &Member, known: &[String]) -> Res
 
 async fn identify(node: &Node, address: &Address) -> Result<Identity, Reason> {
     let Dialed { mut client, .. } = dial(&node.guard, address).await.map_err(|_| Reason::UnknownNode)?;
-    let me = convert::identity_to_wire(&node.identity());
+    let me = crate::convert::identity_to_wire(&node.identity());
     let answer = client.identify(wire::IdentifyRequest { me: Some(me) }).await;
     let answer = answer.map_err(|status| details::read(status.details()).unwrap_or_default().reason())?;
     let other = answer.into_inner().me.ok_or(Reason::Malformed)?;
-    convert::identity_from_wire(other).map_err(|_| Reason::Malformed)
+    crate::convert::identity_from_wire(other).map_err(|_| Reason::Malformed)
 }
 
 /// A recovery removes all nodes that were absent, so this message covers removal and recovery.

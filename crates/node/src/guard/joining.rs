@@ -274,7 +274,7 @@ async fn ask(
         proof: trust::prove(&token.secret_hash(), &proof.exporter, csr).to_vec().into(),
         csr: csr.to_vec().into(),
         who: Some(Applicant::Node(wire::NodeApplicant {
-            me: Some(convert::identity_to_wire(&node.identity())),
+            me: Some(crate::convert::identity_to_wire(&node.identity())),
         })),
     };
     let mut client = TrustClient::new(channel);
@@ -286,7 +286,7 @@ async fn ask(
         }
     });
     let admitted = admitted?.into_inner();
-    credentials::admitted(admitted, node.id, token.ca_hash, key).map_err(|error| unreachable(&error))
+    crate::credentials::admitted(admitted, node.id, token.ca_hash, key).map_err(|error| unreachable(&error))
 }
 
 /// Whether a node answers there that shows a certificate of this authority.

@@ -36,11 +36,11 @@ use trust::{Clock, Credentials, UnixSecs, Who};
 
 use crate::peers::Address;
 
+pub use crate::credentials::{CredentialsError, Founding, NodeCredentials};
 pub use admission::{Guesses, admit, renew};
 pub use belonging::removed;
 pub use cluster_time::keep_time;
 pub use creation::{create, found};
-pub use credentials::{CredentialsError, Founding, NodeCredentials};
 pub use joining::join;
 pub use local_login::local_login;
 use paid::Paid;

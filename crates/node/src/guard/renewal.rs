@@ -67,6 +67,6 @@ fn renewed(node: &Arc<Node>) -> Result<NodeCredentials, String> {
         .sign(&csr, &subject, UnixSecs(now), NODE_LIFE_S)
         .map_err(|status| status.message().to_owned())?;
     let formed_id = node.member().map(|member| member.cluster_id).unwrap_or(signer.cluster_id);
-    credentials::credentials_of(admission::certificate(node, &signer, leaf), &key, formed_id)
+    crate::credentials::credentials_of(admission::certificate(node, &signer, leaf), &key, formed_id)
         .map_err(|error| error.to_string())
 }

@@ -24,7 +24,7 @@ use trust::{Authority, WebAuthority};
 use super::{cluster_time, joining, tokens};
 use crate::{
     Node,
-    membership::features::is_in_force,
+    membership::features::is_active,
     objects,
     services::{
         failure::{not_executed, rejected},
@@ -130,7 +130,7 @@ impl SavedAuthority {
     pub async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Status> {
         let Some(https) = &self.https else { return Ok(()) };
         let understood = async {
-            while !is_in_force(node, 1).await? {
+            while !is_active(node, 1).await? {
                 sleep(Duration::from_millis(PAUSE_MS)).await;
             }
             Ok::<(), Status>(())

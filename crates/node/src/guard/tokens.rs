@@ -24,8 +24,8 @@ pub async fn new_token(
     node: &Arc<Node>,
     asked: wire::NewTokenRequest,
 ) -> Result<wire::NewTokenResponse, Status> {
-    let role =
-        convert::token_role(asked.role).map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
+    let role = crate::convert::token_role(asked.role)
+        .map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
     if role.is_none() && !asked.prefix.is_empty() {
         return Err(rejected(Reason::Malformed, "a prefix is for a client's token"));
     }

@@ -53,6 +53,7 @@ pub async fn ask(
         }
     })?;
     let offer = first.and_then(|first| first.offer).ok_or_else(|| told("an answer without an offer"))?;
-    let mark = offer.mark.map(convert::log_id_from_wire).ok_or_else(|| told("a state without a position"))?;
+    let mark =
+        offer.mark.map(crate::convert::log_id_from_wire).ok_or_else(|| told("a state without a position"))?;
     Ok((Offer { mark, term: Term(offer.term), giver: NodeId(offer.giver) }, parts))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use config::{Config, Formation};
 use proto::v1 as wire;
 use raft::LogId;
-use storage::{DataDir, LogImage, LogStore as _, RocksHome, Room, SegmentLog, StateHome as _};
+use storage::{DataDir, LogImage, LogStore as _, RocksHome, SegmentLog, SpaceMonitor, StateHome as _};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
@@ -185,7 +185,7 @@ impl Damaged {
         let batch = batch(&self.image, self.reached, offer, generation).map_err(Obstacle::Passing)?;
         let home = self.home.clone();
         let staged = on_disk(move || home.stage(generation)).await?;
-        let disk = Room::new(self.dir.path(), config.storage.low_mark_bytes);
+        let disk = SpaceMonitor::new(self.dir.path(), config.storage.low_mark_bytes);
         let mut arriving = Arriving::new(staged, disk);
         let position = loop {
             let part = timeout(Duration::from_millis(PAGE_TIMEOUT_MS), parts.message()).await;
@@ -199,7 +199,7 @@ impl Damaged {
                 Ok(None) => {}
                 Ok(Some(position)) => break position,
                 Err(Untaken::Wrong(why)) => return Err(Obstacle::Passing(why.into())),
-                Err(Untaken::NoRoom { .. }) => {
+                Err(Untaken::NoSpace { .. }) => {
                     drop(arriving);
                     let home = self.home.clone();
                     on_disk(move || home.remove(generation)).await?;

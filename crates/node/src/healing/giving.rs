@@ -56,7 +56,7 @@ pub async fn give_anew(
     })?;
     let offer = |mark| wire::RenewStateResponse {
         offer: Some(wire::renew_state_response::Offer {
-            mark: Some(convert::log_id_to_wire(mark)),
+            mark: Some(crate::convert::log_id_to_wire(mark)),
             term: asked.term.0,
             giver: node.id.0,
         }),

@@ -72,7 +72,7 @@ impl Features {
 
 /// Whether this level is in force. A node that has just started reads it from its log, so the answer may have
 /// to wait until the node has caught up.
-pub async fn is_in_force(node: &Arc<Node>, level: u32) -> Result<bool, Status> {
+pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Status> {
     if node.features.level() >= level {
         return Ok(true);
     }

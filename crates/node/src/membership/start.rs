@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use raft::Config;
 use replica::{Keep, Limits, Replica, state};
-use storage::{Anchor, DataDir, LogImage, LogStore, RoomState, Started, StateHome};
+use storage::{Anchor, DataDir, LogImage, LogStore, SpaceState, Started, StateHome};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
 use crate::{
@@ -113,7 +113,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     };
     let engine = Engine::start(replica, stores, around);
     let room = node.disk.room.borrow().state;
-    engine.set_room(room_of(room));
+    engine.set_disk_space(disk_space_of(room));
     let inbox = engine.inbox().clone();
     node.join(Member { cluster_id, engine });
     log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex(&cluster_id).as_str(); "member of a cluster");
@@ -169,11 +169,11 @@ fn limits(node: &Node) -> Limits {
 }
 
 /// Converts a storage reading to the core's type.
-pub fn room_of(state: RoomState) -> raft::Room {
+pub fn disk_space_of(state: SpaceState) -> raft::DiskSpace {
     match state {
-        RoomState::Enough => raft::Room::Enough,
-        RoomState::Low => raft::Room::Low,
-        RoomState::Floor => raft::Room::Floor,
+        SpaceState::Enough => raft::DiskSpace::Enough,
+        SpaceState::Low => raft::DiskSpace::Low,
+        SpaceState::Floor => raft::DiskSpace::Floor,
     }
 }
 

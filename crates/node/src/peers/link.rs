@@ -94,7 +94,7 @@ impl Link {
             let welcome = welcomes.message().await.map_err(|status| status.message().to_owned())?;
             let identity = welcome.and_then(|welcome| welcome.me).ok_or("no welcome")?;
             let identity =
-                convert::identity_from_wire(identity).map_err(|malformed| malformed.to_string())?;
+                crate::convert::identity_from_wire(identity).map_err(|malformed| malformed.to_string())?;
             let (other, level) = (identity.id != self.peer, identity.level);
             if proven.is_none_or(|proven| proven == identity.id) {
                 self.node.book.answered(address, identity);
@@ -151,8 +151,8 @@ fn pack(messages: &mut Vec<Envelope>) -> Vec<wire::PeerFrame> {
     let mut packed = wire::PeerMessages::default();
     let mut bytes = 0;
     for envelope in messages.drain(..) {
-        bytes += convert::message_bytes(&envelope.message);
-        packed.messages.push(convert::message_to_wire(envelope));
+        bytes += crate::convert::message_bytes(&envelope.message);
+        packed.messages.push(crate::convert::message_to_wire(envelope));
         if bytes >= FRAME_BYTES {
             frames.push(std::mem::take(&mut packed));
             bytes = 0;

@@ -96,9 +96,11 @@ async fn meet(node: &Node, address: &Address) -> Met {
         Err(error) if error.stranger => return Met::Stranger,
         Err(_) => return Met::Nobody,
     };
-    let me = convert::identity_to_wire(&node.identity());
+    let me = crate::convert::identity_to_wire(&node.identity());
     let answer = match client.identify(wire::IdentifyRequest { me: Some(me) }).await {
-        Ok(answer) => answer.into_inner().me.and_then(|identity| convert::identity_from_wire(identity).ok()),
+        Ok(answer) => {
+            answer.into_inner().me.and_then(|identity| crate::convert::identity_from_wire(identity).ok())
+        }
         // A node that belongs to no cluster connects without TLS, and a closed cluster refuses that.
         Err(_) if node.member().is_none() => return Met::Stranger,
         Err(refusal) => {

@@ -10,9 +10,9 @@ mod memory;
 mod outbound;
 mod streams;
 
+pub use crate::convert::{Identity, PROTOCOL_VERSION};
 pub use address::Address;
 pub use book::{Book, Origin};
-pub use convert::{Identity, PROTOCOL_VERSION};
 pub use dial::{DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known};
 pub use link::Link;
 pub use locate::{identify, locate};

@@ -86,7 +86,7 @@ pub fn shown(key: &AccessKey) -> wire::AccessKey {
         role: role.into(),
         prefix: key.prefix.clone().into(),
         allow_http: key.allow_http,
-        created: Some(convert::time_to_wire(key.made)),
+        created: Some(crate::convert::time_to_wire(key.made)),
     }
 }
 

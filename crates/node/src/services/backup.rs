@@ -8,7 +8,7 @@ use replica::{
     Operation, Value,
     state::{self, AccessKey, AccessRole, BackupNote, LockChange, LockOutcome, Outcome},
 };
-use storage::{RoomState, StateStore};
+use storage::{SpaceState, StateStore};
 use tokio::{sync::Semaphore, task::JoinSet, time::Instant};
 use tonic::{Request, Response, Status, Streaming};
 use trust::Role;
@@ -70,7 +70,7 @@ impl backup_server::Backup for BackupService {
         request: Request<wire::FreezeRequest>,
     ) -> Result<Response<Self::FreezeStream>, Status> {
         self.admit(&request).await?;
-        if self.node.disk.room.borrow().state == RoomState::Floor {
+        if self.node.disk.room.borrow().state == SpaceState::Floor {
             let message = "the disk of this node is too full for a backup; delete data or free space there";
             return Err(not_executed(Reason::NoRoom, message));
         }
@@ -270,7 +270,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
     let secret = |key: AccessKey| wire::SecretAccessKey { key: Some(shown(&key)), secret: key.secret };
     Ok(wire::FreezeResponse {
         revision: state.applied()?.index,
-        time: Some(convert::time_to_wire(objects::now())),
+        time: Some(crate::convert::time_to_wire(objects::now())),
         // The time in the state is that of the last entry, which may be an hour old.
         expiry_time: state::expiry_time(state)?.max(expiry_time),
         buckets: state::buckets(state)?.into_iter().map(shown_bucket).collect(),
@@ -293,7 +293,7 @@ fn access_key(sent: wire::SecretAccessKey) -> Result<AccessKey, Status> {
     if known.id.is_empty() || secret.is_empty() {
         return Err(malformed());
     }
-    let made = known.created.map(convert::time_from_wire).unwrap_or_default();
+    let made = known.created.map(crate::convert::time_from_wire).unwrap_or_default();
     let (prefix, allow_http) = (known.prefix.to_vec(), known.allow_http);
     Ok(AccessKey { id: known.id, secret, name: known.name, role, prefix, allow_http, made })
 }

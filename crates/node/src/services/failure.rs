@@ -84,7 +84,7 @@ pub fn refused(node: &Node, failure: Failure) -> Status {
         Failure::Overloaded => {
             not_executed(Reason::Overloaded, "too many writes wait for their commit; try again")
         }
-        Failure::NoRoom => not_executed(
+        Failure::NoSpace => not_executed(
             Reason::NoRoom,
             "the leader or a quorum of nodes is short of disk space (`rusty-kv status` shows which); delete \
              data or free space there. If none is, a quorum has not reported its space yet; try again",
@@ -134,7 +134,7 @@ pub fn upload_failed(node: &Node, error: UploadError) -> Status {
         UploadError::Deposed => {
             not_leader(node, node.member().and_then(|member| member.engine.status().leader))
         }
-        UploadError::NoRoom => not_executed(Reason::NoRoom, error.to_string()),
+        UploadError::NoSpace => not_executed(Reason::NoRoom, error.to_string()),
         UploadError::Disk(disk) => {
             not_executed(Reason::NoRoom, format!("this node could not store the value: {disk}"))
         }

@@ -186,7 +186,7 @@ async fn receive(node: &Arc<Node>, caller: &Caller, mut parts: Parts) -> Result<
         return Err(not_leader(node, status.leader));
     }
     if status.refusing && !node.disk.is_room_coming.load(Ordering::Relaxed) {
-        return Err(super::failure::refused(node, replica::Failure::NoRoom));
+        return Err(super::failure::refused(node, replica::Failure::NoSpace));
     }
     let limit = Limit::of(node, &header.key, header.size).await?;
     // A value that turns out to be small is stored like one from `Set`.
@@ -221,8 +221,8 @@ async fn receive(node: &Arc<Node>, caller: &Caller, mut parts: Parts) -> Result<
             Part::Header(_) => return Err(out_of_order()),
         }
     };
-    let promised =
-        convert::hash(&promised).map_err(|malformed| rejected(Reason::Malformed, malformed.to_string()))?;
+    let promised = crate::convert::hash(&promised)
+        .map_err(|malformed| rejected(Reason::Malformed, malformed.to_string()))?;
     let received = large.as_ref().map_or(small.len() as u64, Upload::size);
     if header.size.is_some_and(|size| size != received) {
         return Err(rejected(
@@ -261,7 +261,7 @@ async fn send_value(
     parts: Source<wire::DownloadResponse>,
 ) {
     let head = wire::download_response::Head {
-        meta: record.as_ref().map(|record| convert::meta_to_wire(&record.meta())),
+        meta: record.as_ref().map(|record| crate::convert::meta_to_wire(&record.meta())),
     };
     let part = |part| wire::DownloadResponse { part: Some(part) };
     if parts.give(Ok(part(wire::download_response::Part::Head(head)))).await.is_err() {

@@ -124,7 +124,7 @@ fn shown(lock: Lock) -> wire::Lock {
         fence: lock.fence,
         who: lock.who,
         lease_s: lock.silence_s,
-        since: Some(convert::time_to_wire(lock.since)),
+        since: Some(crate::convert::time_to_wire(lock.since)),
     }
 }
 

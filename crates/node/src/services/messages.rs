@@ -24,9 +24,9 @@ impl Put {
         condition: Option<wire::Condition>,
         session: Option<wire::Session>,
     ) -> Result<Put, Status> {
-        let condition = convert::condition(condition)
+        let condition = crate::convert::condition(condition)
             .map_err(|malformed| rejected(Reason::Malformed, malformed.to_string()))?;
-        Ok(Put { key: key(key_bytes)?, condition, session: convert::stamp(session) })
+        Ok(Put { key: key(key_bytes)?, condition, session: crate::convert::stamp(session) })
     }
 
     /// `written`: when, if all members keep such times.
@@ -72,7 +72,7 @@ pub fn delete(request: wire::DeleteRequest) -> Result<Command, Status> {
 }
 
 pub fn key(bytes: &[u8]) -> Result<Key, Status> {
-    convert::key(bytes).map_err(|size| rejected(Reason::KeySize, size.to_string()))
+    crate::convert::key(bytes).map_err(|size| rejected(Reason::KeySize, size.to_string()))
 }
 
 /// The outcome of a write, or an error if the rules of its bucket did not allow it.
@@ -95,7 +95,7 @@ pub fn was_deleted(outcome: Outcome) -> wire::DeleteResponse {
 
 pub fn found(record: Option<Record>) -> wire::GetResponse {
     let Some(record) = record else { return wire::GetResponse::default() };
-    let meta = Some(convert::meta_to_wire(&record.meta()));
+    let meta = Some(crate::convert::meta_to_wire(&record.meta()));
     let value = match record.value {
         Value::Inline(bytes) => bytes.into(),
         Value::Blob { .. } | Value::Parts { .. } => Bytes::new(),
@@ -104,7 +104,7 @@ pub fn found(record: Option<Record>) -> wire::GetResponse {
 }
 
 pub fn written(outcome: Outcome) -> (wire::WriteResult, Option<wire::Meta>) {
-    let meta = |meta: Option<Meta>| meta.as_ref().map(convert::meta_to_wire);
+    let meta = |meta: Option<Meta>| meta.as_ref().map(crate::convert::meta_to_wire);
     match outcome {
         Outcome::Done(now) => (wire::WriteResult::Done, meta(now)),
         Outcome::ConditionFalse(now) => (wire::WriteResult::ConditionFalse, meta(now)),

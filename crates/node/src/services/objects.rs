@@ -24,7 +24,7 @@ use super::{
 use crate::{
     Node,
     listening::caller::{Caller, Proven},
-    membership::features::is_in_force,
+    membership::features::is_active,
     objects::{self, KEPT_BUCKET},
     web_access,
 };
@@ -198,7 +198,7 @@ impl objects_server::Objects for ObjectsService {
 
 /// An error that names who is in the way, until all members understand what belongs to this feature level.
 pub async fn understood(node: &Arc<Node>, level: u32) -> Result<(), Status> {
-    if is_in_force(node, level).await? {
+    if is_active(node, level).await? {
         return Ok(());
     }
     let status = member(node)?.engine.status();
@@ -271,7 +271,7 @@ pub(super) fn shown_bucket(bucket: Bucket) -> wire::Bucket {
     });
     wire::Bucket {
         name: bucket.name,
-        created: Some(convert::time_to_wire(bucket.made)),
+        created: Some(crate::convert::time_to_wire(bucket.made)),
         rules: Some(rules),
         usage,
     }

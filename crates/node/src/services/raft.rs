@@ -27,7 +27,7 @@ use crate::{
     blobs::{CHUNK_BYTES, Sink, SinkError, is_here, serve},
     healing::give_anew,
     listening::caller::{Caller, Proven},
-    membership::{features::is_in_force, unformed::Hello},
+    membership::{features::is_active, unformed::Hello},
     peers::{Address, Origin, PROTOCOL_VERSION},
     repair::serve_copy,
     retention::disk_of,
@@ -60,7 +60,7 @@ impl RaftService {
             .node
             .member()
             .ok_or_else(|| not_executed(Reason::Unformed, "this node belongs to no cluster yet"))?;
-        if convert::cluster_id(cluster_id).map_err(malformed)? != member.cluster_id {
+        if crate::convert::cluster_id(cluster_id).map_err(malformed)? != member.cluster_id {
             return Err(rejected(
                 Reason::OtherCluster,
                 format!("this node belongs to another cluster named \"{}\"", self.node.config.cluster_name),
@@ -114,7 +114,7 @@ impl RaftService {
             ));
         }
         if self.node.member().is_none() && self.node.guard.current().is_none() {
-            let cluster_id = convert::cluster_id(&hello.cluster_id).map_err(malformed)?;
+            let cluster_id = crate::convert::cluster_id(&hello.cluster_id).map_err(malformed)?;
             self.node.unformed.note_hello(Hello {
                 from: NodeId(hello.from),
                 cluster_id,
@@ -152,7 +152,7 @@ impl raft_server::Raft for RaftService {
             _ => self.speaks_for(&proven, self.node.id)?,
         }
         if let Some(caller) = request.into_inner().me {
-            let caller = convert::identity_from_wire(caller).map_err(malformed)?;
+            let caller = crate::convert::identity_from_wire(caller).map_err(malformed)?;
             self.speaks_for(&proven, caller.id)?;
             if caller.id != self.node.id
                 && !self.node.is_apart_from(&caller.cluster_name, caller.cluster_id)
@@ -162,7 +162,7 @@ impl raft_server::Raft for RaftService {
             }
         }
         Ok(Response::new(wire::IdentifyResponse {
-            me: Some(convert::identity_to_wire(&self.node.identity())),
+            me: Some(crate::convert::identity_to_wire(&self.node.identity())),
         }))
     }
 
@@ -185,7 +185,7 @@ impl raft_server::Raft for RaftService {
         let from = NodeId(hello.from);
         self.note_caller(remote, hello.port);
         let (welcomes, stream) = mpsc::channel(1);
-        let welcome = wire::PeerWelcome { me: Some(convert::identity_to_wire(&self.node.identity())) };
+        let welcome = wire::PeerWelcome { me: Some(crate::convert::identity_to_wire(&self.node.identity())) };
         welcomes.try_send(Ok(welcome)).expect("the queue is new");
         let node = self.node.clone();
         tokio::spawn(async move {
@@ -229,7 +229,7 @@ impl raft_server::Raft for RaftService {
                     sink.get_or_insert_with(open).write(chunk).await.map_err(|error| not_stored(&error))?
                 }
                 Some(Part::End(question)) => {
-                    let hash = convert::hash(&question.hash).map_err(malformed)?;
+                    let hash = crate::convert::hash(&question.hash).map_err(malformed)?;
                     let blob = BlobRef { hash, size: question.size };
                     if sink.is_some() || !is_here(&self.node, blob).await {
                         // Without a chunk it is only asked whether the blob is here, unless it has no bytes.
@@ -268,7 +268,7 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
-        let hash = BlobHash(convert::hash(&request.hash).map_err(malformed)?);
+        let hash = BlobHash(crate::convert::hash(&request.hash).map_err(malformed)?);
         let blobs = self.node.blobs.files.clone();
         // The caller treats a blob that no voter has as lost, so a read error must not look like a missing
         // blob.
@@ -300,7 +300,7 @@ impl raft_server::Raft for RaftService {
             .map_err(|error| rejected(Reason::Malformed, error.to_string()))?
             .owned();
         let is_understood = match level_asked_for(&command.operation) {
-            Some(level) => is_in_force(&self.node, level).await?,
+            Some(level) => is_active(&self.node, level).await?,
             None => false,
         };
         if !is_understood {
@@ -349,7 +349,7 @@ impl raft_server::Raft for RaftService {
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
         let mark = request
             .mark
-            .map(convert::log_id_from_wire)
+            .map(crate::convert::log_id_from_wire)
             .ok_or_else(|| rejected(Reason::Malformed, "a snapshot without a position"))?;
         let copy = self.node.offered.get(mark);
         let copy = copy.ok_or_else(|| {
@@ -425,7 +425,7 @@ async fn listen(node: &Node, from: NodeId, mut frames: Streaming<wire::PeerFrame
         let parsed: Result<Vec<_>, _> = messages
             .messages
             .into_iter()
-            .map(|message| convert::message_from_wire(from, node.id, message))
+            .map(|message| crate::convert::message_from_wire(from, node.id, message))
             .collect();
         let parsed = parsed
             .inspect_err(|error| log::warn!(peer:% = from, error:%; "a peer sent what no peer sends"))
@@ -450,6 +450,6 @@ fn not_stored(error: &SinkError) -> Status {
     not_executed(Reason::NoRoom, error.to_string())
 }
 
-fn malformed(error: convert::Malformed) -> Status {
+fn malformed(error: crate::convert::Malformed) -> Status {
     rejected(Reason::Malformed, error.to_string())
 }

@@ -39,7 +39,7 @@ pub fn of(node: &Node) -> wire::StatusResponse {
         role: wire::Role::Follower.into(),
         free_bytes: room.free_bytes,
         low_mark_bytes: room.low_mark_bytes,
-        room_low: room.state != storage::RoomState::Enough,
+        room_low: room.state != storage::SpaceState::Enough,
         insecure: secured.is_none() && node.config.network.listen == Listen::Any,
         pending: pending(node),
         waits_for: node.unformed.waits_for(),

@@ -49,7 +49,7 @@ pub async fn transact(
     let writes = writes.into_iter().map(|write| change(write, now)).collect::<Result<_, _>>()?;
     let transaction = Transaction::new(conditions, writes, about).map_err(unsound)?;
     let operation = Operation::Transact(transaction);
-    let command = Command { session: convert::stamp(session), operation };
+    let command = Command { session: crate::convert::stamp(session), operation };
     let outcome = messages::accepted(write(node, command, None).await?)?;
     if let Some(ttl_s) = shortest_s {
         node.timekeeper.ends(now.saturating_add(ttl_s));

@@ -5,7 +5,7 @@ use std::{ops::RangeInclusive, sync::Arc};
 use proto::v1 as wire;
 use raft::LogId;
 use replica::state::{self, Position};
-use storage::{Pair, Room, StateStore, Write};
+use storage::{Pair, SpaceMonitor, StateStore, Write};
 use tokio::task::spawn_blocking;
 
 use super::{Digest, crc_of};
@@ -17,7 +17,7 @@ pub const LEFT_FREE_BYTES: RangeInclusive<u64> = 64 << 20..=256 << 20;
 /// The state that the pages are written to, and what has arrived so far.
 pub struct Arriving {
     state: Arc<dyn StateStore>,
-    disk: Room,
+    disk: SpaceMonitor,
     digest: Digest,
     last: Vec<u8>,
 }
@@ -27,7 +27,7 @@ pub struct Arriving {
 pub enum Untaken {
     Wrong(&'static str),
     /// The copy would fill up the disk.
-    NoRoom {
+    NoSpace {
         left_bytes: u64,
     },
     Disk(replica::Error),
@@ -41,7 +41,7 @@ impl<E: Into<replica::Error>> From<E> for Untaken {
 
 impl Arriving {
     /// `state` must be empty. `disk`: the one that it lies on.
-    pub fn new(state: Arc<dyn StateStore>, disk: Room) -> Arriving {
+    pub fn new(state: Arc<dyn StateStore>, disk: SpaceMonitor) -> Arriving {
         Arriving { state, disk, digest: Digest::default(), last: Vec::new() }
     }
 
@@ -89,7 +89,7 @@ impl Arriving {
             let room = disk.read()?;
             let least_bytes = room.floor_bytes.clamp(*LEFT_FREE_BYTES.start(), *LEFT_FREE_BYTES.end());
             match room.free_bytes < least_bytes {
-                true => Err(Untaken::NoRoom { left_bytes: room.free_bytes }),
+                true => Err(Untaken::NoSpace { left_bytes: room.free_bytes }),
                 false => Ok(None),
             }
         });

@@ -9,7 +9,7 @@ use std::{
 use proto::v1 as wire;
 use raft::Snapshot;
 use replica::Input;
-use storage::{Room, RoomState, StateHome};
+use storage::{SpaceMonitor, SpaceState, StateHome};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
@@ -46,7 +46,7 @@ impl Fetcher {
     pub async fn run(self, mut requests: SnapshotRequests) {
         let mut staging: Option<Staging> = None;
         while let Some(wanted) = requests.next().await {
-            if self.node.disk.room.borrow().state == RoomState::Floor {
+            if self.node.disk.room.borrow().state == SpaceState::Floor {
                 sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
                 continue;
             }
@@ -75,7 +75,7 @@ impl Fetcher {
                             from:% = wanted.fetch.from, reason = reason.as_str();
                             "a snapshot could not be fetched yet"
                         );
-                        if self.node.disk.room.borrow().state != RoomState::Floor {
+                        if self.node.disk.room.borrow().state != SpaceState::Floor {
                             staging = Some(held);
                         } else if let Err(error) = self.give_up(held).await {
                             return self.node.fatal.report("a snapshot", &error);
@@ -86,7 +86,7 @@ impl Fetcher {
                         log::warn!(from:% = wanted.fetch.from, reason; "a snapshot came damaged; begun anew");
                         sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
                     }
-                    Err(Failure::NoRoom { left_bytes }) => {
+                    Err(Failure::NoSpace { left_bytes }) => {
                         // An estimate, because the full size of the snapshot is not known.
                         let more_bytes =
                             (held.free_bytes.saturating_sub(left_bytes) / 4).max(*LEFT_FREE_BYTES.start());
@@ -116,7 +116,7 @@ impl Fetcher {
         let state = on_disk(move || Ok(home.stage(wanted.generation)?)).await?;
         log::info!(from:% = wanted.fetch.from, mark:% = wanted.fetch.mark; "fetching a snapshot");
         let free_bytes = self.node.disk.room.borrow().free_bytes;
-        let disk = Room::new(&self.node.config.data_dir, self.node.config.storage.low_mark_bytes);
+        let disk = SpaceMonitor::new(&self.node.config.data_dir, self.node.config.storage.low_mark_bytes);
         Ok(Staging { wanted, arriving: Arriving::new(state, disk), free_bytes })
     }
 
@@ -159,7 +159,7 @@ impl Fetcher {
                     });
                 }
                 Err(Untaken::Wrong(why)) => return Err(Failure::Wrong(why)),
-                Err(Untaken::NoRoom { left_bytes }) => return Err(Failure::NoRoom { left_bytes }),
+                Err(Untaken::NoSpace { left_bytes }) => return Err(Failure::NoSpace { left_bytes }),
                 Err(Untaken::Disk(error)) => return Err(Failure::Disk(error)),
             }
         }
@@ -175,7 +175,7 @@ impl Fetcher {
             let request = wire::PullSnapshotRequest {
                 cluster_id: self.cluster_id.to_vec().into(),
                 from: self.node.id.0,
-                mark: Some(convert::log_id_to_wire(wanted.fetch.mark)),
+                mark: Some(crate::convert::log_id_to_wire(wanted.fetch.mark)),
                 after: after.to_vec().into(),
             };
             match dial_for_blobs(&self.node.guard, &address, wanted.fetch.from).await {
@@ -198,7 +198,7 @@ enum Failure {
     /// The transfer can resume where it stopped.
     Broken(String),
     /// The snapshot would fill up the disk.
-    NoRoom {
+    NoSpace {
         left_bytes: u64,
     },
     Wrong(&'static str),

@@ -15,8 +15,8 @@ mod give;
 mod offered;
 mod requests;
 
+pub use crate::convert::page::{Digest, crc_of};
 pub use arriving::{Arriving, Untaken};
-pub use convert::page::{Digest, crc_of};
 pub use fetch::Fetcher;
 pub use give::give;
 pub use offered::OfferedSnapshot;

@@ -10,7 +10,7 @@ use std::{
 
 use proto::v1::DiskUsage;
 use raft::Index;
-use storage::{RoomReport, RoomState};
+use storage::{SpaceReport, SpaceState};
 use tokio::{
     sync::watch,
     time::{Instant, timeout},
@@ -20,7 +20,7 @@ use super::forecast::Forecast;
 use crate::engine::ROOM_PATIENCE;
 
 pub struct Disk {
-    pub room: watch::Sender<RoomReport>,
+    pub room: watch::Sender<SpaceReport>,
     /// A snapshot did not fit, and is not fetched again before more space is free.
     pub is_short_for_snapshot: AtomicBool,
     /// Buckets lose their oldest values when disks are nearly full, so new data waits for the room.
@@ -36,7 +36,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    pub fn new(room: RoomReport) -> Disk {
+    pub fn new(room: SpaceReport) -> Disk {
         Disk {
             room: watch::Sender::new(room),
             is_short_for_snapshot: AtomicBool::new(false),
@@ -53,7 +53,7 @@ impl Disk {
 
     /// Whether new data may come. Waits a while if room is coming.
     pub async fn takes_data(&self) -> bool {
-        let has_room = |room: &RoomReport| room.state == RoomState::Enough;
+        let has_room = |room: &SpaceReport| room.state == SpaceState::Enough;
         if has_room(&self.room.borrow()) || !self.is_room_coming.load(Ordering::Relaxed) {
             return has_room(&self.room.borrow());
         }
@@ -62,7 +62,7 @@ impl Disk {
     }
 
     /// Takes a new reading. `reclaimed`: what was deleted up to this entry took no room any more before it.
-    pub fn note_room(&self, room: RoomReport, reclaimed: Index) {
+    pub fn note_room(&self, room: SpaceReport, reclaimed: Index) {
         self.forecast.lock().unwrap().note(room.free_bytes, Instant::now());
         self.room.send_replace(room);
         self.reclaimed.store(reclaimed, Ordering::Release);
@@ -90,7 +90,7 @@ impl Disk {
 
     /// What fills the disk; `None` unless it is short of space.
     pub fn usage(&self) -> Option<DiskUsage> {
-        let is_short = self.room.borrow().state != RoomState::Enough;
+        let is_short = self.room.borrow().state != SpaceState::Enough;
         self.usage.lock().unwrap().filter(|_| is_short)
     }
 

@@ -23,11 +23,11 @@ pub async fn merge_tables(node: Arc<Node>) {
         sleep(Duration::from_secs(PERIOD_S)).await;
         let (state, room) = (node.state.get(), *node.disk.room.borrow());
         let merged = spawn_blocking(move || {
-            if !timing.is_time(state.owes_room(&room), state.room_that_can_wait(&room)) {
+            if !timing.is_time(state.has_reclaimable_space(&room), state.deferrable_bytes(&room)) {
                 return Ok((timing, None));
             }
             let applied = state.applied()?;
-            state.give_room_back(&room)?;
+            state.reclaim_space(&room)?;
             Ok::<_, storage::Error>((Timing::default(), Some(applied.index)))
         });
         let through;
@@ -55,7 +55,7 @@ struct Timing {
 }
 
 impl Timing {
-    /// Called once a period. `can_wait`: see [`storage::StateStore::room_that_can_wait`].
+    /// Called once a period. `can_wait`: see [`storage::StateStore::deferrable_bytes`].
     fn is_time(&mut self, is_worth_it: bool, can_wait: Option<u64>) -> bool {
         let Some(deleted_bytes) = can_wait else { return is_worth_it };
         let goes_on = deleted_bytes > self.deleted_bytes;

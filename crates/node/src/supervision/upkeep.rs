@@ -7,17 +7,23 @@ use std::{
 };
 
 use raft::RoleName;
-use storage::{LogStore, Reserve, Room, RoomState};
+use storage::{LogStore, Reserve, SpaceMonitor, SpaceState};
 use tokio::task::spawn_blocking;
 
-use crate::{Node, events, fatal::Fatal, membership::start::room_of, peers::Memory};
+use crate::{Node, events, fatal::Fatal, membership::start::disk_space_of, peers::Memory};
 
 const ROOM_PERIOD_MS: u64 = 1_000;
 /// Changes come in bursts: all members are found within moments.
 const MEMORY_PAUSE_MS: u64 = 300;
 
 /// Reads the free space each second, and asks both stores whether they still work.
-pub async fn watch_disk(node: Arc<Node>, room: Room, reserve: Reserve, log: Arc<dyn LogStore>, fatal: Fatal) {
+pub async fn watch_disk(
+    node: Arc<Node>,
+    room: SpaceMonitor,
+    reserve: Reserve,
+    log: Arc<dyn LogStore>,
+    fatal: Fatal,
+) {
     let shared = Arc::new((room, reserve, log));
     let mut before = None;
     loop {
@@ -29,7 +35,7 @@ pub async fn watch_disk(node: Arc<Node>, room: Room, reserve: Reserve, log: Arc<
             state.check()?;
             let report = disk.0.read()?;
             keep_reserve(&disk.1, report.state);
-            let reclaimed = if state.owes_room(&report) { swept.min(merged) } else { swept };
+            let reclaimed = if state.has_reclaimable_space(&report) { swept.min(merged) } else { swept };
             Ok::<_, storage::Error>((report, reclaimed))
         });
         match looked.await {
@@ -38,8 +44,8 @@ pub async fn watch_disk(node: Arc<Node>, room: Room, reserve: Reserve, log: Arc<
                 node.disk.set_log_bytes(shared.2.size_bytes());
                 if before != Some(report.state) {
                     match report.state {
-                        RoomState::Enough if before.is_none() => {}
-                        RoomState::Enough => {
+                        SpaceState::Enough if before.is_none() => {}
+                        SpaceState::Enough => {
                             log::info!(free_bytes = report.free_bytes; "the disk has room again")
                         }
                         _ => {
@@ -52,7 +58,11 @@ pub async fn watch_disk(node: Arc<Node>, room: Room, reserve: Reserve, log: Arc<
                     // A node that waits for space for a snapshot accepts no entries, and no other node
                     // should keep its log for it.
                     let waits = node.disk.is_short_for_snapshot.load(Ordering::Relaxed);
-                    member.engine.set_room(if waits { raft::Room::Floor } else { room_of(report.state) });
+                    member.engine.set_disk_space(if waits {
+                        raft::DiskSpace::Floor
+                    } else {
+                        disk_space_of(report.state)
+                    });
                 }
             }
             Ok(Err(error)) => return fatal.report("the disk", &error),
@@ -127,11 +137,11 @@ pub async fn remember_addresses(node: Arc<Node>, mut memory: Memory) {
 
 /// Gives the reserve back to the disk below the floor mark, and sets it aside again once there is
 /// enough space.
-fn keep_reserve(reserve: &Reserve, state: RoomState) {
+fn keep_reserve(reserve: &Reserve, state: SpaceState) {
     let done = match state {
-        RoomState::Enough => reserve.restore(),
-        RoomState::Low => Ok(()),
-        RoomState::Floor => reserve.release(),
+        SpaceState::Enough => reserve.restore(),
+        SpaceState::Low => Ok(()),
+        SpaceState::Floor => reserve.release(),
     };
     if let Err(error) = done {
         log::warn!(error:%; "the disk reserve could not be changed");

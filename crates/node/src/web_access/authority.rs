@@ -21,7 +21,7 @@ use trust::{UnixSecs, WebAuthority, is_private_address};
 
 use crate::{
     Node,
-    membership::features::is_in_force,
+    membership::features::is_active,
     objects,
     services::{
         failure::not_executed,
@@ -50,7 +50,7 @@ pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Status> {
         return Ok(known);
     }
     // Older members would end on the entry.
-    if !is_in_force(node, 1).await? {
+    if !is_active(node, 1).await? {
         return Err(not_executed(
             Reason::ProtocolVersion,
             "not all nodes of the cluster know https yet; upgrade them all",

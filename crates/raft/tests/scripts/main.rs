@@ -8,6 +8,7 @@
 mod append;
 mod commit;
 mod disk;
+mod disk_space;
 mod election;
 mod flow;
 mod member;
@@ -15,6 +16,5 @@ mod membership;
 mod quick_quorum;
 mod reads;
 mod reports;
-mod room;
 mod snapshots;
 mod transfer;

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use raft::{
-    Append, Batch, Change, Config, Entry, Envelope, Fetch, HardState, Index, LogId, Membership, Message,
-    NeedEntries, Node, NodeId, Payload, ReadDone, ReadId, Recovered, Report, RoleName, Room, Seq, Snapshot,
-    StateHash, Term, Terms,
+    Append, Batch, Change, Config, DiskSpace, Entry, Envelope, Fetch, HardState, Index, LogId, Membership,
+    Message, NeedEntries, Node, NodeId, Payload, ReadDone, ReadId, Recovered, Report, RoleName, Seq,
+    Snapshot, StateHash, Term, Terms,
 };
 
 /// The id of the member under test; its peers are 2, 3 and so on.
@@ -293,16 +293,16 @@ pub fn held(matched: Index, durable: Index) -> Message {
 }
 
 pub fn answered(matched: Index, durable: Index, round: u64) -> Message {
-    Message::Accepted { matched, durable, round, report: report(Room::Enough, durable) }
+    Message::Accepted { matched, durable, round, report: report(DiskSpace::Enough, durable) }
 }
 
 /// The report of a healthy peer whose log ends here.
-pub fn report(room: Room, end: Index) -> Report {
-    Report { boot: 1, end, room, complete_through: end, hash: None, garbage: false }
+pub fn report(disk_space: DiskSpace, end: Index) -> Report {
+    Report { boot: 1, end, disk_space, complete_through: end, hash: None, garbage: false }
 }
 
 pub fn rejected(prev: Index, hint: LogId) -> Message {
-    Message::Rejected { prev, hint, round: 0, report: report(Room::Enough, u64::MAX) }
+    Message::Rejected { prev, hint, round: 0, report: report(DiskSpace::Enough, u64::MAX) }
 }
 
 pub fn granted() -> Message {

@@ -1,6 +1,6 @@
 //! Which members count, and how the membership changes during normal operation.
 
-use raft::{Change, HardState, Intent, Membership, Message, NodeId, Refusal, RoleName, Room, Term};
+use raft::{Change, DiskSpace, HardState, Intent, Membership, Message, NodeId, Refusal, RoleName, Term};
 
 use crate::member::{
     Member, accepted, append, append_membership, entry, granted, heartbeat, held, id, log, report, voters,
@@ -11,7 +11,7 @@ fn whole_to(index: u64, whole: u64) -> Message {
         matched: index,
         durable: index,
         round: 0,
-        report: raft::Report { complete_through: whole, ..report(Room::Enough, index) },
+        report: raft::Report { complete_through: whole, ..report(DiskSpace::Enough, index) },
     }
 }
 

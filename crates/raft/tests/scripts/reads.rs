@@ -76,7 +76,7 @@ fn a_rejection_proves_leadership_as_well() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(1);
-    let report = report(raft::Room::Enough, 1);
+    let report = report(raft::DiskSpace::Enough, 1);
     leader.hear(2, term, Message::Rejected { prev: 1, hint: id(0, 0), round: 1, report });
     assert_eq!(leader.reads[0].result, Ok(1));
 }

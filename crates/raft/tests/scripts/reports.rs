@@ -1,6 +1,6 @@
 //! What members report about themselves with every answer, and what a leader does with it.
 
-use raft::{Change, Intent, Message, NodeId, Report, RoleName, Room, StateHash, Term};
+use raft::{Change, DiskSpace, Intent, Message, NodeId, Report, RoleName, StateHash, Term};
 
 use crate::member::{Member, accepted, heartbeat, id, report};
 
@@ -14,7 +14,7 @@ fn in_round(round: u64, boot: u64, index: u64, end: u64) -> Message {
         matched: index,
         durable: index,
         round,
-        report: Report { boot, ..report(Room::Enough, end) },
+        report: Report { boot, ..report(DiskSpace::Enough, end) },
     }
 }
 
@@ -73,7 +73,7 @@ fn a_peer_that_forgot_keeps_nobody_in_office_and_confirms_no_read() {
                 matched: 1,
                 durable: 1,
                 round: 1,
-                report: Report { boot: 2, ..report(Room::Enough, 1) },
+                report: Report { boot: 2, ..report(DiskSpace::Enough, 1) },
             },
         );
         assert!(leader.reads.iter().all(|done| done.result.is_err()));
@@ -106,7 +106,7 @@ fn a_peer_that_forgot_does_not_help_to_leave_a_joint_phase() {
         matched: index,
         durable: index,
         round: 0,
-        report: Report { complete_through: 0, ..report(Room::Enough, index) },
+        report: Report { complete_through: 0, ..report(DiskSpace::Enough, index) },
     };
     for peer in [2, 3, 4] {
         leader.hear(peer, term, lacking(at));
@@ -118,7 +118,7 @@ fn a_peer_that_forgot_does_not_help_to_leave_a_joint_phase() {
         matched: 1,
         durable: 1,
         round,
-        report: Report { boot: 2, complete_through: at, ..report(Room::Enough, 1) },
+        report: Report { boot: 2, complete_through: at, ..report(DiskSpace::Enough, 1) },
     };
     leader.said();
     leader.hear(4, term, word(0));
@@ -201,7 +201,7 @@ fn a_peer_that_makes_up_a_boot_with_each_answer_is_asked_a_few_times_between_two
     leader.hear(
         3,
         term,
-        Message::Accepted { matched: 1, durable: 1, round: open, report: report(Room::Enough, 1) },
+        Message::Accepted { matched: 1, durable: 1, round: open, report: report(DiskSpace::Enough, 1) },
     );
     assert_eq!(
         leader.reads.iter().map(|done| (done.token, done.result)).collect::<Vec<_>>(),
@@ -243,12 +243,18 @@ fn a_member_believes_only_its_leader_that_it_has_forgotten_something() {
 fn every_answer_carries_what_the_member_knows_of_itself() {
     let mut member = Member::with(3, &[1, 1], |config| config.boot = 77);
     let hash = StateHash { index: 1_024, digest: 5 };
-    member.node.set_room(Room::Low);
+    member.node.set_disk_space(DiskSpace::Low);
     member.node.set_complete_through(1);
     member.node.set_state_hash(hash);
     member.node.set_garbage(true);
-    let own =
-        Report { boot: 77, end: 2, room: Room::Low, complete_through: 1, hash: Some(hash), garbage: true };
+    let own = Report {
+        boot: 77,
+        end: 2,
+        disk_space: DiskSpace::Low,
+        complete_through: 1,
+        hash: Some(hash),
+        garbage: true,
+    };
     for prev in [id(1, 2), id(9, 9)] {
         member.hear(2, 9, heartbeat(prev, 0));
         member.sync();

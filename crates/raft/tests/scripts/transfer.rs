@@ -1,6 +1,6 @@
 //! Leadership transfer: on request, because of a hanging disk, or because of short disk space.
 
-use raft::{Envelope, HardState, Intent, Membership, Message, NodeId, Refusal, RoleName, Room, Term};
+use raft::{DiskSpace, Envelope, HardState, Intent, Membership, Message, NodeId, Refusal, RoleName, Term};
 
 use crate::member::{Member, accepted, append, heartbeat, held, id, report, voters};
 
@@ -257,20 +257,20 @@ fn a_leader_whose_disk_hangs_does_not_wait_for_an_heir_for_ever() {
     assert_eq!(leader.role(), RoleName::Follower);
 }
 
-fn roomy(index: u64, room: Room) -> Message {
-    Message::Accepted { matched: index, durable: index, round: 0, report: report(room, index) }
+fn roomy(index: u64, disk_space: DiskSpace) -> Message {
+    Message::Accepted { matched: index, durable: index, round: 0, report: report(disk_space, index) }
 }
 
 #[test]
 fn a_leader_without_room_hands_over_to_a_voter_that_has() {
     let mut leader = Member::of(3);
     let term = leader.lead();
-    leader.hear(2, term, roomy(1, Room::Low));
-    leader.hear(3, term, roomy(1, Room::Low));
-    leader.node.set_room(Room::Low);
+    leader.hear(2, term, roomy(1, DiskSpace::Low));
+    leader.hear(3, term, roomy(1, DiskSpace::Low));
+    leader.node.set_disk_space(DiskSpace::Low);
     leader.ticks(5);
     assert_eq!(campaigns(&mut leader), [], "nobody would do better");
-    leader.hear(3, term, roomy(1, Room::Enough));
+    leader.hear(3, term, roomy(1, DiskSpace::Enough));
     leader.ticks(5);
     assert!(campaigns(&mut leader).iter().all(|heir| *heir == 3));
     assert!(leader.node.propose(b"x"[..].into()).is_err(), "the hand-over is under way");
@@ -280,16 +280,16 @@ fn a_leader_without_room_hands_over_to_a_voter_that_has() {
 fn between_two_attempts_to_find_room_elsewhere_there_is_time_to_delete() {
     let mut leader = Member::of(3);
     let term = leader.lead();
-    leader.node.set_room(Room::Low);
+    leader.node.set_disk_space(DiskSpace::Low);
     let mut taken = 0;
     for _ in 0..1_000 {
         leader.ticks(1);
         // Member 3 has enough free space, but its log is never complete.
-        leader.hear(2, term, roomy(1, Room::Low));
+        leader.hear(2, term, roomy(1, DiskSpace::Low));
         leader.hear(
             3,
             term,
-            Message::Accepted { matched: 1, durable: 0, round: 0, report: report(Room::Enough, 1) },
+            Message::Accepted { matched: 1, durable: 0, round: 0, report: report(DiskSpace::Enough, 1) },
         );
         taken += u64::from(leader.node.propose(b"a delete"[..].into()).is_ok());
     }

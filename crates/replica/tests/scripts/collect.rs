@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use raft::{Change, Index, Intent, Message, NodeId, Report, Room, Term};
+use raft::{Change, DiskSpace, Index, Intent, Message, NodeId, Report, Term};
 use replica::{BlobAcks, Condition, Failure, Input, Key, Limits, Operation, Reply, Value, state};
 
 use crate::stage::{Stage, id, noops};
@@ -48,7 +48,9 @@ fn where_there_is_no_garbage_nothing_is_collected() {
 #[test]
 fn garbage_anywhere_leads_to_a_collection_now_and_then() {
     let mut stage = Stage::leader(&[1, 2, 3], limits(100));
-    stage.reports.insert(3, Report { boot: 1, room: Room::Enough, garbage: true, ..Report::default() });
+    stage
+        .reports
+        .insert(3, Report { boot: 1, disk_space: DiskSpace::Enough, garbage: true, ..Report::default() });
     ticks(&mut stage, 505);
     assert!((4..=6).contains(&stage.collected.len()), "{:?}", stage.collected);
     assert_eq!(stage.replica.collect_index(), stage.collected.last().copied());
@@ -61,7 +63,7 @@ fn garbage_is_collected_sooner_while_writes_are_refused_for_want_of_space() {
     let collections = |short_of_space: &[u64]| {
         let mut stage = Stage::leader(&[1, 2, 3], limits(1_000));
         for peer in short_of_space {
-            let report = Report { boot: 1, room: Room::Low, garbage: true, ..Report::default() };
+            let report = Report { boot: 1, disk_space: DiskSpace::Low, garbage: true, ..Report::default() };
             stage.reports.insert(*peer, report);
         }
         ticks(&mut stage, 2_000);
@@ -127,7 +129,7 @@ fn every_word_from_before_a_collection_is_void_from_the_moment_it_is_in_the_log(
 #[test]
 fn a_leader_that_may_hold_a_collection_it_has_not_applied_asks_for_nothing_yet() {
     let mut stage = Stage::new(&[1, 2, 3], limits(10_000));
-    stage.give(Input::Room(Room::Enough));
+    stage.give(Input::DiskSpace(DiskSpace::Enough));
     stage.applies = false;
     ticks(&mut stage, 300);
     assert!(stage.replica.node().is_settled_leader());
@@ -165,7 +167,7 @@ fn a_collection_that_was_cut_off_is_not_waited_for_by_the_next_leadership() {
 fn in_a_joint_phase_a_blob_needs_a_quorum_of_each_half() {
     let mut stage = Stage::leader(&[1, 2, 3], limits(10_000));
     // Neither 1 nor 2 has every blob, so the joint phase lasts.
-    stage.reports.insert(2, Report { boot: 1, room: Room::Enough, ..Report::default() });
+    stage.reports.insert(2, Report { boot: 1, disk_space: DiskSpace::Enough, ..Report::default() });
     stage
         .give(Input::Change { ticket: 1, change: Change::AddLearner(NodeId(4), Intent::Replace(NodeId(3))) });
     ticks(&mut stage, 100);
@@ -181,7 +183,7 @@ fn the_word_of_a_peer_that_forgot_is_none() {
     stage.write(1, crate::stage::put("a", "x"));
     stage.peers_agree();
     let (term, end) = (stage.term(), stage.last().index - 1);
-    let report = Report { boot: 2, end, room: Room::Enough, ..Report::default() };
+    let report = Report { boot: 2, end, disk_space: DiskSpace::Enough, ..Report::default() };
     for round in [0, 1] {
         stage.hear(2, term, Message::Accepted { matched: end, durable: end, round, report });
     }

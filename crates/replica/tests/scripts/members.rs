@@ -1,7 +1,7 @@
 //! Membership changes, leadership transfers, states that differ, and members that must not send messages any
 //! more.
 
-use raft::{Append, Change, Intent, Membership, Message, NodeId, Report, Room, StateHash};
+use raft::{Append, Change, DiskSpace, Intent, Membership, Message, NodeId, Report, StateHash};
 use replica::{Failure, Input, Limits, Reply, Suspect, state};
 
 use crate::stage::{Stage, id, noops, put};
@@ -138,7 +138,8 @@ fn the_hash_of_a_peer_that_forgot_is_not_counted() {
     let (mut stage, own) = compared(&[1, 2, 3]);
     let other = StateHash { digest: !own.digest, ..own };
     let (term, end) = (stage.term(), stage.last().index - 1);
-    let forgetful = Report { boot: 2, end, room: Room::Enough, hash: Some(other), ..Report::default() };
+    let forgetful =
+        Report { boot: 2, end, disk_space: DiskSpace::Enough, hash: Some(other), ..Report::default() };
     for round in [0, 1] {
         stage.hear(2, term, Message::Accepted { matched: end, durable: end, round, report: forgetful });
     }

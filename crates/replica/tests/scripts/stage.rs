@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft::{
-    Append, Config, Entry, Envelope, Fetch, HardState, Index, LogId, Membership, Message, NodeId, Payload,
-    Report, Room, Seq, StateHash, Term,
+    Append, Config, DiskSpace, Entry, Envelope, Fetch, HardState, Index, LogId, Membership, Message, NodeId,
+    Payload, Report, Seq, StateHash, Term,
 };
 use replica::{
     ApplyJob, Command, Condition, Effects, Input, Keep, Key, Limits, Operation, Replica, Reply, Stamp,
@@ -97,7 +97,7 @@ impl Stage {
     }
 
     pub fn lead(&mut self) {
-        self.give(Input::Room(Room::Enough));
+        self.give(Input::DiskSpace(DiskSpace::Enough));
         for _ in 0..300 {
             self.tick();
         }
@@ -184,7 +184,7 @@ impl Stage {
                         let end = append.entries.last().map_or(append.prev.index, |entry| entry.id.index);
                         let healthy = Report {
                             boot: 1,
-                            room: Room::Enough,
+                            disk_space: DiskSpace::Enough,
                             complete_through: Index::MAX,
                             ..Report::default()
                         };
@@ -205,8 +205,10 @@ impl Stage {
 
     /// From now on this peer reports this hash with every answer.
     pub fn reports_hash(&mut self, peer: u64, hash: StateHash) {
-        self.reports
-            .insert(peer, Report { boot: 1, room: Room::Enough, hash: Some(hash), ..Report::default() });
+        self.reports.insert(
+            peer,
+            Report { boot: 1, disk_space: DiskSpace::Enough, hash: Some(hash), ..Report::default() },
+        );
     }
 
     pub fn write(&mut self, ticket: Ticket, operation: Operation) {

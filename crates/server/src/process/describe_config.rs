@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use serde::Serialize;
-use storage::Room;
+use storage::SpaceMonitor;
 
 use config::Config;
 
@@ -40,7 +40,7 @@ struct Description {
 }
 
 pub fn describe(config: &Config) -> ExitCode {
-    let room = Room::new(&config.data_dir, config.storage.low_mark_bytes).read().ok();
+    let room = SpaceMonitor::new(&config.data_dir, config.storage.low_mark_bytes).read().ok();
     let described = Description {
         data_dir: config.data_dir.display().to_string(),
         port: config.port,

@@ -10,7 +10,7 @@ use std::{io::IsTerminal as _, process::ExitCode, sync::Arc, time::Duration};
 use raft::{NodeId, RoleName};
 use sd_notify::NotifyState;
 use storage::{
-    Blobs, DataDir, LogImage, LogStore, Opened, Reserve, RocksHome, RocksTuning, Room, RoomState,
+    Blobs, DataDir, LogImage, LogStore, Opened, Reserve, RocksHome, RocksTuning, SpaceMonitor, SpaceState,
     StateHome as _, StateStore, Suspicion, suspicion,
 };
 use tokio::{
@@ -23,7 +23,7 @@ use tokio::{
 use config::{Config, Formation, Listen, Request};
 use node::{
     Node, Parts,
-    engine::state_in_force::StateInForce,
+    engine::active_state::ActiveState,
     events,
     fatal::{Fatal, abort_on_panic},
     guard::Guard,
@@ -129,7 +129,7 @@ struct Start {
     log: Arc<dyn LogStore>,
     formation: storage::Formation,
     memory: Memory,
-    room: Room,
+    room: SpaceMonitor,
     reserve: Reserve,
     fatals: UnboundedReceiver<String>,
     _dir: DataDir,
@@ -184,8 +184,8 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
     tokio::spawn(upkeep::remember_addresses(node.clone(), memory));
     tokio::spawn(locate(node.clone()));
     tokio::spawn(metrics::serve(node.clone()));
-    let http = tokio::spawn(node_http::serve(node.clone()));
-    let ftp = tokio::spawn(node_ftp::serve(node.clone()));
+    let http = tokio::spawn(api_http::serve(node.clone()));
+    let ftp = tokio::spawn(api_ftp::serve(node.clone()));
     tokio::spawn(form(node.clone(), formation, entrance));
     let lan = tokio::spawn(lan::announce(node.clone(), listen));
     log::info!(listen:% = listen, node:% = node.id, name:% = node.config.node_name; "listening");
@@ -354,7 +354,8 @@ fn verify_all(blobs: &Blobs) -> Result<(), storage::Error> {
 fn try_open(config: &Config, node_if_new: NodeId, takes_damage: bool) -> Result<Found, storage::Error> {
     let opened = DataDir::open(&config.data_dir, node_if_new, config.cluster_name.as_str())?;
     // RocksDB writes while it opens. On a disk that something else has filled, it has only the reserve.
-    if Room::new(opened.dir.path(), config.storage.low_mark_bytes).read()?.state == RoomState::Floor {
+    if SpaceMonitor::new(opened.dir.path(), config.storage.low_mark_bytes).read()?.state == SpaceState::Floor
+    {
         Reserve::new(&opened.dir.reserve_path())?.release()?;
     }
     let home = RocksHome::new(opened.dir.state_dir(), tuning(config));
@@ -419,7 +420,7 @@ fn open(config: Config, takes_damage: bool) -> Result<Start, Unopened> {
         verify_all(&blobs).map_err(told)?;
         dir.blobs_verified().map_err(told)?;
     }
-    let room = Room::new(dir.path(), config.storage.low_mark_bytes);
+    let room = SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes);
     let reserve = Reserve::new(&dir.reserve_path()).map_err(told)?;
     let first_reading = room.read().map_err(told)?;
     let book = Arc::new(Book::new(formation.node));
@@ -443,7 +444,7 @@ fn open(config: Config, takes_damage: bool) -> Result<Start, Unopened> {
     }
     let (fatal, fatals) = Fatal::channel();
     let log: Arc<dyn LogStore> = Arc::new(log);
-    let state = StateInForce::new(state);
+    let state = ActiveState::new(state);
     let parts = Parts {
         id: formation.node,
         boot: random()?,
@@ -478,8 +479,9 @@ fn fail(reason: String) -> ! {
 
 fn tuning(config: &Config) -> RocksTuning {
     // Below the low mark a node still applies what its leader sends, so merges can count on the floor alone.
-    let spare =
-        Room::new(&config.data_dir, config.storage.low_mark_bytes).read().map_or(0, |room| room.floor_bytes);
+    let spare = SpaceMonitor::new(&config.data_dir, config.storage.low_mark_bytes)
+        .read()
+        .map_or(0, |room| room.floor_bytes);
     RocksTuning::new(config.storage.write_buffer_bytes, config.storage.block_cache_bytes, spare)
 }
 

@@ -15,7 +15,7 @@ use std::{
 };
 
 use super::{KeyHash, Sizes, is_short, separate::SEPARATE_MIN_BYTES};
-use crate::RoomReport;
+use crate::SpaceReport;
 
 /// Smaller values take too little room to count.
 const VALUE_MIN_BYTES: usize = 1 << 10;
@@ -155,7 +155,7 @@ impl Dropped {
         *lock(&self.merging) = Note::default();
     }
 
-    pub fn is_worth_a_merge(&self, sizes: &Sizes, room: &RoomReport) -> bool {
+    pub fn is_worth_a_merge(&self, sizes: &Sizes, room: &SpaceReport) -> bool {
         let sum = self.sum();
         let is_much = |bytes: u64, divisor: u64, buffers: u64| {
             bytes >= (sizes.table_bytes / divisor).max(buffers * sizes.write_buffer_bytes)
@@ -173,9 +173,9 @@ impl Dropped {
     }
 
     /// The unmatched bytes, unless the disk is short of room, or would be while the tables are written anew.
-    pub fn bytes_that_can_wait(&self, sizes: &Sizes, room: &RoomReport) -> Option<u64> {
+    pub fn bytes_that_can_wait(&self, sizes: &Sizes, room: &SpaceReport) -> Option<u64> {
         let free_bytes = room.free_bytes.saturating_sub(sizes.table_bytes);
-        (!is_short(&RoomReport { free_bytes, ..*room })).then(|| self.sum().unmatched_bytes)
+        (!is_short(&SpaceReport { free_bytes, ..*room })).then(|| self.sum().unmatched_bytes)
     }
 
     fn sum(&self) -> MutexGuard<'_, Sum> {
@@ -195,17 +195,17 @@ fn place(KeyHash(hash): KeyHash) -> (usize, u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::RoomState;
+    use crate::SpaceState;
 
     const MIB: u64 = 1 << 20;
 
-    fn room(free_mib: u64) -> RoomReport {
-        RoomReport {
+    fn room(free_mib: u64) -> SpaceReport {
+        SpaceReport {
             free_bytes: free_mib * MIB,
             used_bytes: 0,
             low_mark_bytes: 512 * MIB,
             floor_bytes: 128 * MIB,
-            state: RoomState::Enough,
+            state: SpaceState::Enough,
         }
     }
 

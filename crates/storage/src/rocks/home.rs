@@ -27,7 +27,7 @@ use raft::LogId;
 
 use super::{RocksState, RocksTuning, damaged_values::SharedFallback};
 use crate::{
-    Error, Fallback, Pair, Rest, RoomReport, Scan, StateHome, StateStore, Write, durable, state_home,
+    Error, Fallback, Pair, Rest, Scan, SpaceReport, StateHome, StateStore, Write, durable, state_home,
 };
 
 /// The prefix of every directory that holds a state.
@@ -306,16 +306,16 @@ impl StateStore for Open {
         }
     }
 
-    fn owes_room(&self, room: &RoomReport) -> bool {
-        self.state().owes_room(room)
+    fn has_reclaimable_space(&self, room: &SpaceReport) -> bool {
+        self.state().has_reclaimable_space(room)
     }
 
-    fn room_that_can_wait(&self, room: &RoomReport) -> Option<u64> {
-        self.state().room_that_can_wait(room)
+    fn deferrable_bytes(&self, room: &SpaceReport) -> Option<u64> {
+        self.state().deferrable_bytes(room)
     }
 
-    fn give_room_back(&self, room: &RoomReport) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().give_room_back(room))
+    fn reclaim_space(&self, room: &SpaceReport) -> Result<(), Error> {
+        self.home.noting(self.generation, self.state().reclaim_space(room))
     }
 }
 

@@ -14,7 +14,7 @@
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, DBCompressionType, Options};
 
 use super::{Database, Sizes, engine_error, is_short};
-use crate::{Error, RoomReport};
+use crate::{Error, SpaceReport};
 
 /// Smaller values stay in the tables: each value outside needs a second read.
 pub(super) const SEPARATE_MIN_BYTES: u64 = 4 << 10;
@@ -42,7 +42,7 @@ pub(super) fn configure(options: &mut Options, write_buffer_bytes: u64) {
 }
 
 /// Whether it is worth the writing to move the values that are left in the oldest files.
-pub(super) fn is_worth_emptying(sizes: &Sizes, room: &RoomReport) -> bool {
+pub(super) fn is_worth_emptying(sizes: &Sizes, room: &SpaceReport) -> bool {
     let divisor = if is_short(room) { SHORT_GARBAGE_DIVISOR } else { GARBAGE_DIVISOR };
     let least_bytes = (sizes.value_bytes / divisor).max(GARBAGE_BUFFERS_MIN * sizes.write_buffer_bytes);
     // A database that runs into a full disk ends the process.

@@ -26,7 +26,7 @@ use super::{
     next_pair,
     separate::{self, is_worth_emptying},
 };
-use crate::{Error, Pair, Rest, RoomReport, Scan, StateStore, Write, codec, durable};
+use crate::{Error, Pair, Rest, Scan, SpaceReport, StateStore, Write, codec, durable};
 
 pub(super) const APPLIED_KEY: &[u8] = b"a";
 const DROPPED_KEY: &[u8] = b"b";
@@ -91,7 +91,7 @@ impl RocksState {
     }
 
     /// Moving a damaged value would fail the compaction, and with it the database.
-    fn should_move_values(&self, room: &RoomReport) -> bool {
+    fn should_move_values(&self, room: &SpaceReport) -> bool {
         is_worth_emptying(&self.sizes(), room) && !self.fallback.get().is_some_and(|known| known.has_damage())
     }
 
@@ -249,15 +249,15 @@ impl StateStore for RocksState {
         self.database.check()
     }
 
-    fn owes_room(&self, room: &RoomReport) -> bool {
+    fn has_reclaimable_space(&self, room: &SpaceReport) -> bool {
         self.dropped.is_worth_a_merge(&self.sizes(), room) || self.should_move_values(room)
     }
 
-    fn room_that_can_wait(&self, room: &RoomReport) -> Option<u64> {
+    fn deferrable_bytes(&self, room: &SpaceReport) -> Option<u64> {
         self.dropped.bytes_that_can_wait(&self.sizes(), room)
     }
 
-    fn give_room_back(&self, room: &RoomReport) -> Result<(), Error> {
+    fn reclaim_space(&self, room: &SpaceReport) -> Result<(), Error> {
         if let Some((first, last)) = self.dropped.begin_merge().range {
             self.database.merge(&first, &last)?;
             self.dropped.end_merge();

@@ -11,7 +11,7 @@ use std::{
 
 use super::{RocksHome, RocksState, RocksTuning, is_unreadable};
 use crate::{
-    Error, RoomReport, RoomState, Scan, StateHome as _, StateStore, Write,
+    Error, Scan, SpaceReport, SpaceState, StateHome as _, StateStore, Write,
     contract::{HomeDisk, StateDisk},
     scratch::{Killable, Scratch, copy_as_killed},
 };
@@ -193,7 +193,7 @@ fn damage_is_noted_whoever_meets_it_and_the_note_goes_with_the_files() {
                 state.write(vec![put], raft::LogId::new(raft::Term(1), 2))?;
             }
             state.flush()?;
-            state.give_room_back(&room(0))
+            state.reclaim_space(&room(0))
         }),
     ];
     for (who, meet) in meets {
@@ -271,9 +271,9 @@ pub(super) fn noise(seed: u64, len: usize) -> Vec<u8> {
 
 const FREE_BYTES: u64 = 20 << 20;
 
-fn room(low_mark_bytes: u64) -> RoomReport {
-    let (free_bytes, state) = (FREE_BYTES, RoomState::Enough);
-    RoomReport { free_bytes, used_bytes: 0, low_mark_bytes, floor_bytes: 0, state }
+fn room(low_mark_bytes: u64) -> SpaceReport {
+    let (free_bytes, state) = (FREE_BYTES, SpaceState::Enough);
+    SpaceReport { free_bytes, used_bytes: 0, low_mark_bytes, floor_bytes: 0, state }
 }
 
 /// A disk with much room, and one that is short of it.
@@ -353,23 +353,24 @@ fn key(number: u64) -> Vec<u8> {
 fn small_pictures_give_their_room_back_after_they_are_deleted_and_the_others_are_not_written_again() {
     let pictures = Pictures::new();
     let state = &pictures.state;
-    let owes_room = || (state.owes_room(&room(SHORT)), state.owes_room(&room(ROOMY)));
+    let has_reclaimable_space =
+        || (state.has_reclaimable_space(&room(SHORT)), state.has_reclaimable_space(&room(ROOMY)));
     pictures.put(0..400);
     state.flush().unwrap();
     let (files, full) = pictures.files();
     assert!(full >= 400 * PICTURE_BYTES as u64, "{full} bytes in {files:?}");
 
     pictures.delete(0..5);
-    assert_eq!(owes_room(), (false, false), "nothing is merged for little");
+    assert_eq!(has_reclaimable_space(), (false, false), "nothing is merged for little");
     pictures.delete(5..20);
-    assert_eq!(owes_room(), (true, false));
+    assert_eq!(has_reclaimable_space(), (true, false));
     pictures.delete(20..300);
-    assert_eq!(owes_room(), (true, true));
-    assert_eq!(state.room_that_can_wait(&room(ROOMY)), Some(300 * PICTURE_BYTES as u64));
-    assert_eq!(state.room_that_can_wait(&room(SHORT)), None);
-    state.give_room_back(&room(SHORT)).unwrap();
+    assert_eq!(has_reclaimable_space(), (true, true));
+    assert_eq!(state.deferrable_bytes(&room(ROOMY)), Some(300 * PICTURE_BYTES as u64));
+    assert_eq!(state.deferrable_bytes(&room(SHORT)), None);
+    state.reclaim_space(&room(SHORT)).unwrap();
     pictures.settles_below(110);
-    assert_eq!(owes_room(), (false, false));
+    assert_eq!(has_reclaimable_space(), (false, false));
     let is_new = |name: &&String| name.ends_with(".blob") && !files.contains(name);
     assert_eq!(pictures.files().0.iter().find(is_new), None, "a picture that stays was written again");
     pictures.has(0..400, |number| number >= 300);
@@ -388,11 +389,11 @@ fn a_merge_that_is_due_survives_a_restart_and_one_that_has_ended_is_not_repeated
     pictures.delete(0..45);
     pictures.state.flush().unwrap();
     let pictures = killed(pictures);
-    assert!(pictures.state.owes_room(&room(ROOMY)));
-    pictures.state.give_room_back(&room(ROOMY)).unwrap();
+    assert!(pictures.state.has_reclaimable_space(&room(ROOMY)));
+    pictures.state.reclaim_space(&room(ROOMY)).unwrap();
     pictures.settles_below(30);
     let pictures = killed(pictures);
-    assert!(!pictures.state.owes_room(&room(SHORT)));
+    assert!(!pictures.state.has_reclaimable_space(&room(SHORT)));
     pictures.has(0..60, |number| number >= 45);
 }
 
@@ -405,7 +406,7 @@ fn all_values_count_that_one_large_batch_deletes_unseen() {
     (0..COUNT).for_each(|number| state.expect_delete(&key(number), PICTURE_BYTES as u64));
     let deletes = (0..COUNT).map(|number| Write::Delete(key(number))).collect();
     state.write(deletes, raft::LogId::new(raft::Term(1), 1)).unwrap();
-    assert_eq!(state.room_that_can_wait(&room(ROOMY)), Some(COUNT * PICTURE_BYTES as u64));
+    assert_eq!(state.deferrable_bytes(&room(ROOMY)), Some(COUNT * PICTURE_BYTES as u64));
 }
 
 #[test]
@@ -415,8 +416,8 @@ fn a_few_pictures_that_stay_do_not_keep_the_room_of_all_others() {
     pictures.put(0..400);
     pictures.delete((0..400).filter(|number| !stays(*number)));
     let mut merges = 0;
-    while pictures.state.owes_room(&room(ROOMY)) {
-        pictures.state.give_room_back(&room(ROOMY)).unwrap();
+    while pictures.state.has_reclaimable_space(&room(ROOMY)) {
+        pictures.state.reclaim_space(&room(ROOMY)).unwrap();
         merges += 1;
         assert!(merges < 20, "there is no end to it");
     }
@@ -441,7 +442,7 @@ fn values_in_tables_of_older_versions_are_read_and_merged() {
     let pictures = Pictures { state, dir, applied: Cell::new(0) };
     pictures.has(0..100, |_| true);
     pictures.delete(0..50);
-    pictures.state.give_room_back(&room(ROOMY)).unwrap();
+    pictures.state.reclaim_space(&room(ROOMY)).unwrap();
     pictures.settles_below(60);
     pictures.has(0..100, |number| number >= 50);
 }

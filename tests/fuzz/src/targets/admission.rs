@@ -2,7 +2,7 @@
 //! a token, and from the node that answers.
 
 use client::{Login, Logins};
-use credentials::NodeCredentials;
+use node::credentials::NodeCredentials;
 use prost::Message as _;
 use proto::v1 as wire;
 use raft::NodeId;
@@ -32,7 +32,7 @@ fn applicant(asked: wire::AdmitRequest) {
     assert_eq!(is_believed, asked.proof == right[..], "a wrong proof, or none that is right");
     assert!(trust::verify_proof(&SECRET_HASH, &EXPORTER, &asked.csr, &right), "the right proof is refused");
     let id = match asked.who {
-        Some(wire::admit_request::Who::Node(node)) => match node.me.map(convert::identity_from_wire) {
+        Some(wire::admit_request::Who::Node(node)) => match node.me.map(node::convert::identity_from_wire) {
             Some(Ok(me)) => me.id.0,
             _ => return,
         },
@@ -67,7 +67,8 @@ fn made(mut script: Script<'_>) -> wire::AdmitResponse {
 fn answer(answer: wire::AdmitResponse) {
     let pinned = trust::hash_of(circle::AUTHORITY);
     let key = KeyPair::from_pkcs8(circle::NODE_KEY).expect("made by us");
-    if let Ok((credentials, _)) = credentials::admitted(answer.clone(), NodeId(circle::NODE_ID), pinned, &key)
+    if let Ok((credentials, _)) =
+        node::credentials::admitted(answer.clone(), NodeId(circle::NODE_ID), pinned, &key)
     {
         assert_eq!(
             credentials.tls.subject().map(|subject| subject.who),
@@ -94,7 +95,7 @@ fn answer(answer: wire::AdmitResponse) {
 
 fn renewed(certificate: wire::Certificate) {
     let key = KeyPair::from_pkcs8(circle::NODE_KEY).expect("made by us");
-    if let Ok(credentials) = credentials::credentials_of(certificate, &key, circle::CLUSTER) {
+    if let Ok(credentials) = node::credentials::credentials_of(certificate, &key, circle::CLUSTER) {
         install(&credentials);
     }
 }
@@ -116,7 +117,7 @@ fn install(kept: &NodeCredentials) {
 }
 
 fn wanted(asked: wire::NewTokenRequest) {
-    if let Ok(role) = convert::token_role(asked.role) {
+    if let Ok(role) = node::convert::token_role(asked.role) {
         assert_eq!(role.is_none(), asked.role == 0, "a client's token lets in boards");
     }
 }

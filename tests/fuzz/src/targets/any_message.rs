@@ -15,9 +15,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use raft::{
-    Append, Change, Config, EntriesRead, Entry, Envelope, HardState, Index, Intent, LogId, Membership,
-    Message, NeedEntries, Node, NodeId, Payload, ReadId, Recovered, Report, Room, Seq, Snapshot, StateHash,
-    Term, Terms,
+    Append, Change, Config, DiskSpace, EntriesRead, Entry, Envelope, HardState, Index, Intent, LogId,
+    Membership, Message, NeedEntries, Node, NodeId, Payload, ReadId, Recovered, Report, Seq, Snapshot,
+    StateHash, Term, Terms,
 };
 use storage::{Formation, LogStore as _, MemLog};
 
@@ -189,7 +189,7 @@ impl Driver {
 
     fn tell_of_itself(&mut self, script: &mut Script<'_>) {
         match script.below(7) {
-            0 => self.node.set_room(room(script)),
+            0 => self.node.set_disk_space(disk_space(script)),
             1 => self.node.set_complete_through(script.near(self.node.commit())),
             2 => self.node.set_state_hash(hash(self.node.commit(), script)),
             3 => self.node.set_agreed(hash(self.node.commit(), script)),
@@ -364,8 +364,8 @@ fn read_id(script: &mut Script<'_>) -> ReadId {
     ReadId { node: NodeId(script.below(3)), boot: script.below(3), counter: script.near(1) }
 }
 
-fn room(script: &mut Script<'_>) -> Room {
-    [Room::Unknown, Room::Floor, Room::Low, Room::Enough][script.below(4) as usize]
+fn disk_space(script: &mut Script<'_>) -> DiskSpace {
+    [DiskSpace::Unknown, DiskSpace::Floor, DiskSpace::Low, DiskSpace::Enough][script.below(4) as usize]
 }
 
 fn hash(index: Index, script: &mut Script<'_>) -> StateHash {
@@ -376,7 +376,7 @@ fn report(index: Index, script: &mut Script<'_>) -> Report {
     Report {
         boot: script.below(3),
         end: script.near(index),
-        room: room(script),
+        disk_space: disk_space(script),
         complete_through: script.near(index),
         hash: script.flag().then(|| hash(index, script)),
         garbage: script.flag(),

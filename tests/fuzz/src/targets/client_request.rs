@@ -18,7 +18,7 @@ pub fn client_request(bytes: &[u8]) {
             match wire::CallRequest::decode(bytes).ok().and_then(|call| call.call) {
                 Some(Call::Set(request)) => set(request),
                 Some(Call::Delete(request)) => delete(request),
-                Some(Call::Get(request)) => drop(convert::key(request.key)),
+                Some(Call::Get(request)) => drop(node::convert::key(request.key)),
                 _ => {}
             }
         }
@@ -28,8 +28,8 @@ pub fn client_request(bytes: &[u8]) {
                 wire::UploadRequest::decode(bytes)
             {
                 let (stamp, condition) =
-                    (convert::stamp(header.session), convert::condition(header.condition));
-                if let (Ok(key), Ok(condition)) = (convert::key(header.key), condition) {
+                    (node::convert::stamp(header.session), node::convert::condition(header.condition));
+                if let (Ok(key), Ok(condition)) = (node::convert::key(header.key), condition) {
                     let value = Value::Blob { hash: [7; 32], size: header.size.unwrap_or(0) };
                     keep(Command {
                         session: stamp,
@@ -39,10 +39,10 @@ pub fn client_request(bytes: &[u8]) {
             }
         }
         4 => {
-            if let Ok(hash) = convert::hash(bytes) {
+            if let Ok(hash) = node::convert::hash(bytes) {
                 assert_eq!(hash[..], *bytes, "another hash");
             }
-            if let Ok(id) = convert::cluster_id(bytes) {
+            if let Ok(id) = node::convert::cluster_id(bytes) {
                 assert_eq!(id[..], *bytes, "another id");
             }
         }
@@ -57,16 +57,18 @@ pub fn client_request(bytes: &[u8]) {
 }
 
 fn set(request: wire::SetRequest) {
-    let (stamp, condition) = (convert::stamp(request.session), convert::condition(request.condition));
-    if let (Ok(key), Ok(condition)) = (convert::key(request.key), condition) {
+    let (stamp, condition) =
+        (node::convert::stamp(request.session), node::convert::condition(request.condition));
+    if let (Ok(key), Ok(condition)) = (node::convert::key(request.key), condition) {
         let value = Value::Inline(request.value.to_vec());
         keep(Command { session: stamp, operation: Operation::Put { key, value, condition, expires: None } });
     }
 }
 
 fn delete(request: wire::DeleteRequest) {
-    let (stamp, condition) = (convert::stamp(request.session), convert::condition(request.condition));
-    if let (Ok(key), Ok(condition)) = (convert::key(request.key), condition) {
+    let (stamp, condition) =
+        (node::convert::stamp(request.session), node::convert::condition(request.condition));
+    if let (Ok(key), Ok(condition)) = (node::convert::key(request.key), condition) {
         keep(Command { session: stamp, operation: Operation::Delete { key, condition } });
     }
 }

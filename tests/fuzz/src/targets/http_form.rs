@@ -1,6 +1,6 @@
 //! A posted form with a file.
 
-use web::{
+use api_http::parse::{
     form::{About, BOUNDARY_MAX_BYTES, Form, HEAD_MAX_BYTES, Malformed, Step, boundary},
     headers, kinds,
 };

@@ -1,15 +1,15 @@
 //! The head of a request: its address and headers.
 
-use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
-use http::{
-    HeaderMap, HeaderName, HeaderValue, Uri,
-    header::{AUTHORIZATION, HOST, ORIGIN},
-};
-use web::{
+use api_http::parse::{
     address,
     claim::{Claim, is_from_foreign_page},
     headers,
     signature::{is_among, is_signed_whole, signed_headers},
+};
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use http::{
+    HeaderMap, HeaderName, HeaderValue, Uri,
+    header::{AUTHORIZATION, HOST, ORIGIN},
 };
 
 /// The first line is an address, and each further one a header.

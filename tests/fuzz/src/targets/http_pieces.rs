@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
+use api_http::parse::pieces::{Broken, Pieces, SIGNED_PIECE_MAX_BYTES};
 use bytes::Bytes;
-use web::pieces::{Broken, Pieces, SIGNED_PIECE_MAX_BYTES};
 
 use crate::script::Script;
 

@@ -2,7 +2,7 @@
 
 use std::cell::OnceCell;
 
-use credentials::{Founding, NodeCredentials};
+use node::credentials::{Founding, NodeCredentials};
 use trust::{Credentials, Who};
 
 use crate::{circle, der, script::Script, shelf::Shelf};

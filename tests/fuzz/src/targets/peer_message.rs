@@ -29,15 +29,15 @@ pub fn peer_message(bytes: &[u8]) {
 
 fn identity(bytes: &[u8]) {
     let Ok(identity) = wire::Identity::decode(bytes) else { return };
-    let Ok(identity) = convert::identity_from_wire(identity) else { return };
-    let again = convert::identity_from_wire(convert::identity_to_wire(&identity));
+    let Ok(identity) = node::convert::identity_from_wire(identity) else { return };
+    let again = node::convert::identity_from_wire(node::convert::identity_to_wire(&identity));
     assert_eq!(again, Ok(identity), "an identity is another one after a round");
 }
 
 fn message(said: wire::PeerMessage) {
     let (from, to) = (NodeId(2), NodeId(1));
-    let Ok(envelope) = convert::message_from_wire(from, to, said) else { return };
-    assert!(convert::message_bytes(&envelope.message) > 0, "a message of no weight");
+    let Ok(envelope) = node::convert::message_from_wire(from, to, said) else { return };
+    assert!(node::convert::message_bytes(&envelope.message) > 0, "a message of no weight");
     if let Message::Append(append) = &envelope.message {
         let mut before = append.prev;
         for entry in &append.entries {
@@ -51,10 +51,10 @@ fn message(said: wire::PeerMessage) {
         }
         assert!(append.offer.is_none_or(|offer| offer.term <= envelope.term), "an offer of the future");
     }
-    let wire = convert::message_to_wire(envelope.clone());
+    let wire = node::convert::message_to_wire(envelope.clone());
     let wire = wire::PeerMessage::decode(&wire.encode_to_vec()[..]).expect("just encoded");
     assert_eq!(
-        convert::message_from_wire(from, to, wire),
+        node::convert::message_from_wire(from, to, wire),
         Ok(envelope),
         "a message is another one after a round"
     );

@@ -5,7 +5,7 @@ use proto::v1 as wire;
 use replica::state;
 use storage::{MemState, Pair, StateStore, Write};
 
-use convert::page::{Digest, crc_of};
+use node::convert::page::{Digest, crc_of};
 
 /// The digest does not depend on how a snapshot is divided into pages, and its contents can be read.
 pub fn snapshot_page(bytes: &[u8]) {

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use raft::{
-    Change, Config, Envelope, HardState, Index, LogId, Membership, Node, NodeId, Recovered, Refusal, Room,
-    Seq, Terms,
+    Change, Config, DiskSpace, Envelope, HardState, Index, LogId, Membership, Node, NodeId, Recovered,
+    Refusal, Seq, Terms,
 };
 
 use crate::Rng;
@@ -113,7 +113,7 @@ impl World {
             memberships: vec![(0, members)],
         };
         let mut node = Node::new(config, found);
-        node.set_room(Room::Enough);
+        node.set_disk_space(DiskSpace::Enough);
         let (waiting, mail) = (Vec::new(), VecDeque::new());
         let board =
             Board { node, speed, hangs: false, waiting, syncing: None, synced: Seq(0), mail, applied: 0 };

@@ -8,7 +8,7 @@
 //! plain map gives when it executes the log (`ExactlyOnce`). A read shows the keys as they were at some moment
 //! between its call and its answer.
 
-use check::{Action, Call, History, Verdict as Found};
+use linearizability::{Action, Call, History, Verdict as Found};
 use raft::Index;
 
 use super::{Property, Verdict};
@@ -59,7 +59,7 @@ impl Linearizability {
     }
 
     pub fn check(&self) -> Verdict {
-        match check::check(&self.history, STEPS_MAX) {
+        match linearizability::check(&self.history, STEPS_MAX) {
             Found::Ok => Ok(()),
             Found::Violation(why) => Err(Property::Linearizability.broken(why)),
             Found::NoVerdict { key, steps } => Err(Property::Linearizability

@@ -1,6 +1,6 @@
 //! What clients hear, and what they make of it: the history of the keys, which the checker judges.
 
-use check::{Action, Call};
+use linearizability::{Action, Call};
 use replica::{
     Failure, Key, Reply, Value,
     state::{self, LockOutcome, Meta, ObjectOutcome, Outcome, Record, Transaction, TransactionWrite},
@@ -142,7 +142,7 @@ impl World {
             Reply::NotExecuted(failure) => {
                 match failure {
                     Failure::Overwritten => self.answers.overwritten += 1,
-                    Failure::NoRoom => self.answers.no_room += 1,
+                    Failure::NoSpace => self.answers.no_room += 1,
                     Failure::BlobNotHeld => self.answers.blob_not_held += 1,
                     _ => self.answers.refused += 1,
                 }

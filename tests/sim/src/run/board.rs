@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft::{
-    Batch, Fetch, Index, LogId, NodeId, Room, Seq, Term,
+    Batch, DiskSpace, Fetch, Index, LogId, NodeId, Seq, Term,
     planted::{Bug, is_planted},
 };
 use replica::{ApplyJob, Replica, state::Applier};
@@ -35,7 +35,7 @@ pub struct Board {
     pub slow_until: u64,
     /// The result of the next sync.
     pub next_sync: NextSync,
-    pub room: Room,
+    pub disk_space: DiskSpace,
     /// How many more times the board crashes soon after a start.
     pub dies_again: u64,
     /// The board is waiting to be added to the cluster.
@@ -121,7 +121,7 @@ impl Board {
             paused_until: 0,
             slow_until: 0,
             next_sync: NextSync::Fine,
-            room: Room::Enough,
+            disk_space: DiskSpace::Enough,
             dies_again: 0,
             is_newcomer: false,
         }

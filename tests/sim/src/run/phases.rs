@@ -1,6 +1,6 @@
 //! The phases of a run: first faults, then the cluster must serve everybody, and in the end all must agree.
 
-use raft::Room;
+use raft::DiskSpace;
 use replica::Input;
 
 use super::{
@@ -122,12 +122,12 @@ impl World {
             one.slow_until = 0;
             one.next_sync = NextSync::Fine;
             one.interval = TICK;
-            one.room = Room::Enough;
+            one.disk_space = DiskSpace::Enough;
             if resting.contains(&board) {
                 self.crash_for_good(board)?;
                 continue;
             }
-            self.feed(board, Input::Room(Room::Enough))?;
+            self.feed(board, Input::DiskSpace(DiskSpace::Enough))?;
             self.start(board)?;
         }
         self.clients.iter_mut().for_each(|client| client.served = 0);

@@ -80,7 +80,7 @@ impl World {
         let opened = Replica::open(config, self.limits, image, position);
         let mut replica = opened
             .map_err(|error| Property::HonestDisks.broken(format!("{:?} does not start: {error}", one.id)))?;
-        replica.handle(Input::Room(one.room));
+        replica.handle(Input::DiskSpace(one.disk_space));
         let seen = Seen { applied: replica.applied(), ..Seen::default() };
         let mut missing = BTreeSet::new();
         for blob in replica::state::blobs(&state, None, usize::MAX).unwrap_or_default() {

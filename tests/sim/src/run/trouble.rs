@@ -5,7 +5,7 @@
 //! the anchor covers, because a disk that lost only newer entries looks like the same disk at an earlier
 //! time.
 
-use raft::{Membership, Message, NodeId, Payload, Room};
+use raft::{DiskSpace, Membership, Message, NodeId, Payload};
 use replica::Input;
 
 use super::{
@@ -135,14 +135,19 @@ impl World {
             Fault::LostTail => return self.forget(fault, board, chosen),
             Fault::BitFlip => return self.forget(fault, board, chosen),
             Fault::DiskFull if up => {
-                let room =
-                    [Room::Enough, Room::Enough, Room::Enough, Room::Low, Room::Floor][chosen as usize % 5];
-                self.boards[board].room = room;
-                if room != Room::Enough {
+                let disk_space = [
+                    DiskSpace::Enough,
+                    DiskSpace::Enough,
+                    DiskSpace::Enough,
+                    DiskSpace::Low,
+                    DiskSpace::Floor,
+                ][chosen as usize % 5];
+                self.boards[board].disk_space = disk_space;
+                if disk_space != DiskSpace::Enough {
                     self.acts.note(fault);
                     self.count(4, board as u64);
                 }
-                return self.feed(board, Input::Room(room));
+                return self.feed(board, Input::DiskSpace(disk_space));
             }
             Fault::Wipe if self.may_forget(board) => {
                 self.acts.note(fault);

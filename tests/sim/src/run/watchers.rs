@@ -87,7 +87,7 @@ impl Heard {
         if after < self.since {
             return None;
         }
-        let is_known = |change: &Change| match is_planted(Bug::ChangeToldTwice) {
+        let is_known = |change: &Change| match is_planted(Bug::ChangeReportedTwice) {
             true => change.revision < after,
             false => change.revision <= after,
         };

@@ -41,7 +41,7 @@ pub async fn list(node: Arc<Node>, request: wire::ListRequest, pages: Source<wir
         let Some(last) = items.last() else { return };
         after = last.key.clone();
         left -= items.len() as u64;
-        let now = Some(convert::time_to_wire(objects::now()));
+        let now = Some(crate::convert::time_to_wire(objects::now()));
         if pages.give(Ok(wire::ListResponse { items, now })).await.is_err() {
             return;
         }
@@ -76,8 +76,8 @@ fn item(key: Vec<u8>, head: &Head, has_hash: bool) -> wire::list_response::Item 
     };
     wire::list_response::Item {
         key: key.into(),
-        meta: Some(convert::meta_to_wire(&head.meta)),
-        written: head.about.as_ref().map(|about| convert::time_to_wire(about.written)),
+        meta: Some(crate::convert::meta_to_wire(&head.meta)),
+        written: head.about.as_ref().map(|about| crate::convert::time_to_wire(about.written)),
         hash,
     }
 }

@@ -1,0 +1,65 @@
+//! The lines of listings. Times are in UTC. Pure.
+
+use api_http::Moment;
+use replica::WallTime;
+
+use super::{
+    command::Format,
+    listing::{Facts, Listing},
+};
+
+const MONTHS: [&str; 12] =
+    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+/// The last second that a year of four digits can show.
+const LAST_S: u64 = 253_402_300_799;
+
+pub fn listing(format: Format, listing: &Listing, now: WallTime) -> String {
+    listing.iter().map(|((name, _), facts)| line(format, name, facts, now) + "\r\n").collect()
+}
+
+pub fn line(format: Format, name: &str, facts: &Facts, now: WallTime) -> String {
+    let size = facts.size;
+    match format {
+        Format::Names => name.to_owned(),
+        Format::Facts => {
+            let kind = if facts.is_folder { "dir" } else { "file" };
+            format!("type={kind};size={size};modify={}; {name}", timestamp(facts.written))
+        }
+        Format::Long => {
+            let mode = if facts.is_folder { "drwxr-xr-x" } else { "-rw-r--r--" };
+            let Moment { year, month, day, hour, minute, .. } = utc(facts.written);
+            let time =
+                if year == utc(now).year { format!("{hour:02}:{minute:02}") } else { year.to_string() };
+            let date = format!("{} {day:02} {time}", MONTHS[usize::from(month) - 1]);
+            format!("{mode} {:>12} {:>12} {:>12} {size:>14} {date:>12} {name}", 1, 0, 0)
+        }
+    }
+}
+
+/// `20261220093812` (RFC 3659, section 2.3).
+pub fn timestamp(time: WallTime) -> String {
+    utc(time).text().replace(['-', 'T', ':'], "")
+}
+
+fn utc(time: WallTime) -> Moment {
+    Moment::of_unix((time.ms / 1_000).min(LAST_S) as i64).expect("the year has four digits")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formats() {
+        let at = |ms| WallTime { ms, is_certain: true };
+        let now = at(1_797_759_492_345);
+        let file = Facts { is_folder: false, size: 7, written: now };
+        let words =
+            |facts| line(Format::Long, "a", facts, now).split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_eq!(words(&file), "-rw-r--r-- 1 0 0 7 Dec 20 09:38 a");
+        let folder = Facts::folder(at(0));
+        assert_eq!(words(&folder), "drwxr-xr-x 1 0 0 0 Jan 01 1970 a");
+        assert_eq!(line(Format::Facts, "a", &file, now), "type=file;size=7;modify=20261220093812; a");
+        assert_eq!(timestamp(at(u64::MAX)), "99991231235959");
+    }
+}

@@ -1,0 +1,161 @@
+//! The HTTP listener: connections, their limits, and who may ask.
+//!
+//! http and https share one port, because a TLS client begins with a byte that no HTTP client begins with.
+//! Everything is limited:
+//! - a connection beyond a limit is closed at once, so that its client tries again or goes to another node;
+//! - a client must send its first byte and finish its TLS handshake in [`HELLO_TIMEOUT_MS`], and the head of
+//!   each request within [`HEAD_TIMEOUT_MS`] after the previous answer;
+//! - it must neither send a body too slowly (`arrival`) nor stop reading (`line`).
+//!
+//! Memory does not depend on the size of what is sent: bytes are read from a socket only when somebody takes
+//! them.
+
+mod arrival;
+mod browser;
+mod door;
+mod guesses;
+mod line;
+mod patience;
+mod refusals;
+
+use std::{io, net::IpAddr, node::convert::Infallible, sync::Arc, time::Duration};
+
+use hyper::{server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use node::{Node, listening::Places, metrics};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use tokio_rustls::TlsAcceptor;
+
+use self::{
+    door::{Door, Visit},
+    line::Line,
+};
+
+pub use arrival::Arrival;
+pub use door::pass_to_s3;
+pub use refusals::told;
+
+const CONNECTIONS_MAX: usize = 128;
+/// From one address. This board itself is not counted by address.
+const CONNECTIONS_PER_ADDRESS_MAX: usize = 32;
+const HELLO_TIMEOUT_MS: u64 = 10_000;
+const HEAD_TIMEOUT_MS: u64 = 60_000;
+/// The request line and all headers; longer ones are answered with 431.
+const HEAD_MAX_BYTES: usize = 32 << 10;
+/// Pause after a failed accept, for example for lack of file descriptors.
+const ACCEPT_PAUSE_MS: u64 = 100;
+/// The first byte of every TLS connection: a record of the handshake (RFC 8446, section 5.1).
+const TLS_HANDSHAKE: u8 = 0x16;
+
+/// Serves HTTP at the configured address until the node stops, and ends once the requests under way are
+/// answered.
+pub async fn serve(node: Arc<Node>) {
+    let Some(address) = node.config.network.http else { return };
+    let listener = tokio::select! {
+        listener = metrics::bind(address, "network.http", "HTTP clients") => listener,
+        () = node.stopped() => return,
+    };
+    log::info!(address:%; "answering over http and https");
+    let door = Arc::new(Door::new(node.clone()));
+    let places = Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
+    let mut open = JoinSet::new();
+    let watching = door.clone();
+    let watch = tokio::spawn(async move { watching.page.watch(&watching.node).await });
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            Some(_) = open.join_next() => continue,
+            () = node.stopped() => break,
+        };
+        let Ok((socket, from)) = accepted else {
+            sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
+            continue;
+        };
+        let from = from.ip().to_canonical();
+        if let (Some(at), Some(place)) = (places.at(from), places.client()) {
+            let door = door.clone();
+            open.spawn(async move {
+                converse(door, socket, from).await;
+                drop((at, place));
+            });
+        }
+    }
+    drop(listener);
+    while open.join_next().await.is_some() {}
+    // It ends with the node, too.
+    let _ = watch.await;
+}
+
+/// A client's connection, encrypted or not.
+trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
+
+async fn converse(door: Arc<Door>, socket: TcpStream, from: IpAddr) {
+    let hello = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), hello(&door, socket));
+    let Ok(Ok((wire, is_encrypted))) = hello.await else { return };
+    let node = door.node.clone();
+    let visit = Visit { from, is_encrypted };
+    let service = service_fn(move |request| {
+        let door = door.clone();
+        async move { Ok::<_, Infallible>(door.answer(visit, request).await) }
+    });
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(Duration::from_millis(HEAD_TIMEOUT_MS))
+        .max_buf_size(HEAD_MAX_BYTES)
+        // Some clients say that they will send no more, and then wait for the answer.
+        .half_close(true)
+        .serve_connection(TokioIo::new(wire), service);
+    tokio::pin!(connection);
+    // Errors of a connection concern only its client.
+    tokio::select! {
+        _ = connection.as_mut() => return,
+        () = node.stopped() => connection.as_mut().graceful_shutdown(),
+    }
+    let _ = connection.await;
+}
+
+/// Waits for the client's first byte, and for the end of the handshake if that is how it begins.
+async fn hello(door: &Door, socket: TcpStream) -> io::Result<(Box<dyn Wire>, bool)> {
+    let mut first = [0];
+    if socket.peek(&mut first).await? == 0 {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    let line = Line::new(socket);
+    if first != [TLS_HANDSHAKE] {
+        return Ok((Box::new(line), false));
+    }
+    let config = door.https.config(&door.node).await.map_err(|status| {
+        log::debug!(reason = status.message(); "no certificate for https");
+        io::Error::other(status)
+    })?;
+    Ok((Box::new(TlsAcceptor::from(config).accept(line).await?), true))
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::{ClientConfig, ClientConnection, RootCertStore, crypto::ring};
+
+    use super::*;
+
+    #[test]
+    fn tls_and_http_begin_with_different_bytes() {
+        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(RootCertStore::empty())
+            .with_no_client_auth();
+        let mut client = ClientConnection::new(Arc::new(config), "pi1.local".try_into().unwrap()).unwrap();
+        let mut hello = Vec::new();
+        client.write_tls(&mut hello).unwrap();
+        assert_eq!(hello[0], TLS_HANDSHAKE);
+        // Methods are words, and empty lines may come before them.
+        assert!(!TLS_HANDSHAKE.is_ascii_alphabetic() && !b"\r\n".contains(&TLS_HANDSHAKE));
+    }
+}

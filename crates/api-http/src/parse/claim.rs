@@ -1,0 +1,123 @@
+//! What a request says about who sends it. Nothing of it is proven yet.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use http::{
+    HeaderMap, Uri,
+    header::{AUTHORIZATION, HOST, ORIGIN},
+};
+
+use crate::parse::signature::is_in_address;
+
+const SEC_FETCH_SITE: &str = "sec-fetch-site";
+
+#[derive(Clone, PartialEq, Eq)]
+pub enum Claim {
+    /// A signature, in a header or in the address. The calls of S3 check it.
+    Signed,
+    /// The id of an access key as user name, and its secret as password.
+    Password {
+        id: String,
+        secret: String,
+    },
+    Nobody,
+}
+
+impl Claim {
+    /// Browsers send the password that they know along with a signed address. The signature counts.
+    pub fn of(uri: &Uri, headers: &HeaderMap) -> Claim {
+        if is_in_address(uri) {
+            return Claim::Signed;
+        }
+        let Some((scheme, rest)) =
+            text(headers, AUTHORIZATION.as_str()).and_then(|text| text.split_once(' '))
+        else {
+            return Claim::Nobody;
+        };
+        match scheme.to_ascii_lowercase().as_str() {
+            "aws" => Claim::Signed,
+            version if version.starts_with("aws4-") => Claim::Signed,
+            "basic" => password(rest.trim()).unwrap_or(Claim::Nobody),
+            _ => Claim::Nobody,
+        }
+    }
+}
+
+fn password(encoded: &str) -> Option<Claim> {
+    let decoded = String::from_utf8(STANDARD.decode(encoded).ok()?).ok()?;
+    let (id, secret) = decoded.split_once(':')?;
+    Some(Claim::Password { id: id.to_owned(), secret: secret.to_owned() })
+}
+
+/// Whether a browser sends this for a page that is not ours. It adds the password that it knows by itself, so
+/// any page could otherwise change something in the name of whoever looks at it.
+pub fn is_from_foreign_page(headers: &HeaderMap) -> bool {
+    if let Some(site) = text(headers, SEC_FETCH_SITE) {
+        return !matches!(site, "same-origin" | "none");
+    }
+    // Browsers leave the header above out where there is no https.
+    let Some(origin) = text(headers, ORIGIN.as_str()) else { return headers.contains_key(ORIGIN) };
+    let page = origin.split_once("://").map(|(_, host)| host);
+    !page.is_some_and(|page| text(headers, HOST.as_str()).is_some_and(|host| host.eq_ignore_ascii_case(page)))
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use http::header::HeaderName;
+
+    use super::*;
+
+    fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
+        pairs.iter().map(|(name, value)| (HeaderName::from_static(name), value.parse().unwrap())).collect()
+    }
+
+    fn claim(uri: &str, authorization: &str) -> Claim {
+        Claim::of(&uri.parse().unwrap(), &headers(&[("authorization", authorization)]))
+    }
+
+    #[test]
+    fn a_password_may_have_colons_and_the_scheme_any_case() {
+        let expected = Claim::Password { id: "id".into(), secret: "a:b".into() };
+        for scheme in ["Basic", "basic", "BASIC"] {
+            assert!(claim("/", &format!("{scheme} {}", STANDARD.encode("id:a:b"))) == expected);
+        }
+        for wrong in ["Basic", "Basic !", "Basic aWQ=", "Bearer aWQ6YQ==", "Digest username=\"id\"", ""] {
+            assert!(claim("/", wrong) == Claim::Nobody, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_signature_is_known_in_a_header_and_in_an_address() {
+        assert!(
+            claim("/", "AWS4-HMAC-SHA256 Credential=id/20261220/us-east-1/s3/aws4_request") == Claim::Signed
+        );
+        assert!(claim("/", "AWS id:signature") == Claim::Signed);
+        let password = format!("Basic {}", STANDARD.encode("id:secret"));
+        assert!(claim("/cams/1.jpg?X-Amz-Date=1&X-Amz-Signature=00", &password) == Claim::Signed);
+        assert!(claim("/cams/1.jpg?AWSAccessKeyId=id&Signature=00&Expires=1", &password) == Claim::Signed);
+        assert!(claim("/cams/1.jpg?Signatures=00", &password) != Claim::Signed);
+    }
+
+    #[test]
+    fn only_pages_of_this_node_may_change_something() {
+        for (sent, is_foreign) in [
+            (&[][..], false),
+            (&[("sec-fetch-site", "same-origin"), ("origin", "https://pi1.local:50080")], false),
+            (&[("sec-fetch-site", "none")], false),
+            (&[("sec-fetch-site", "cross-site")], true),
+            (&[("sec-fetch-site", "same-site")], true),
+            (&[("origin", "http://pi1.local:50080")], false),
+            (&[("origin", "http://PI1.local:50080")], false),
+            (&[("origin", "http://pi1.local")], true),
+            (&[("origin", "https://evil.example")], true),
+            (&[("origin", "null")], true),
+        ] {
+            let mut headers = headers(sent);
+            headers.insert(HOST, "pi1.local:50080".parse().unwrap());
+            assert_eq!(is_from_foreign_page(&headers), is_foreign, "{sent:?}");
+        }
+    }
+}

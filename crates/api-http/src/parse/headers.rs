@@ -1,0 +1,112 @@
+//! The headers that a client gives a file, which are kept with it and sent with it later.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use http::{
+    HeaderMap,
+    header::{HeaderName, HeaderValue},
+};
+
+use crate::parse::kinds::CURL_TYPE;
+
+const OF_THE_CLIENT: &str = "x-amz-meta-";
+const ENCODING: &str = "content-encoding";
+/// Those that a client may give a file, and that the address of a download may replace.
+pub const KEPT: [&str; 6] =
+    ["cache-control", "content-disposition", ENCODING, "content-language", "content-type", "expires"];
+
+/// A header that cannot be kept, because its value is not UTF-8.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the header {0} is not UTF-8")]
+pub struct NotText(pub String);
+
+/// Whether a file can have a header of this name.
+pub fn is_kept(name: &str) -> bool {
+    KEPT.contains(&name) || name.starts_with(OF_THE_CLIENT)
+}
+
+/// The headers of a request that belong to the file which it stores, as they came.
+pub fn kept(headers: &HeaderMap, is_signed: bool) -> Result<Vec<(String, String)>, NotText> {
+    let mut kept = Vec::new();
+    let names = headers.keys().map(HeaderName::as_str);
+    for name in KEPT.into_iter().chain(names.filter(|name| name.starts_with(OF_THE_CLIENT))) {
+        let Some(value) = headers.get(name) else { continue };
+        let value = std::str::from_utf8(value.as_bytes()).map_err(|_| NotText(name.to_owned()))?;
+        let value = if name == ENCODING { encoding(value) } else { value.to_owned() };
+        if !value.is_empty() && (is_signed || value != CURL_TYPE) {
+            kept.push((name.to_owned(), value));
+        }
+    }
+    kept.sort();
+    Ok(kept)
+}
+
+/// The content encoding without the one that only the request has.
+fn encoding(value: &str) -> String {
+    let codings =
+        value.split(',').map(str::trim).filter(|coding| !coding.eq_ignore_ascii_case("aws-chunked"));
+    codings.collect::<Vec<_>>().join(", ")
+}
+
+/// Kept headers in the form in which they are sent. Text that is not ASCII is encoded as S3 does it
+/// (RFC 2047), because most clients read nothing else in headers.
+pub fn map<'a>(headers: impl IntoIterator<Item = &'a (String, String)>) -> HeaderMap {
+    let pair = |(name, value): &(String, String)| {
+        let name = HeaderName::from_bytes(name.as_bytes()).ok()?;
+        let value = match value.is_ascii() {
+            true => HeaderValue::from_bytes(value.as_bytes()),
+            false => HeaderValue::try_from(format!("=?UTF-8?B?{}?=", STANDARD.encode(value))),
+        };
+        Some((name, value.ok()?))
+    };
+    headers.into_iter().filter_map(pair).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pairs(headers: &[(&str, &str)]) -> Vec<(String, String)> {
+        headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
+    fn request(headers: &[(&str, &str)]) -> HeaderMap {
+        map(&pairs(headers))
+    }
+
+    #[test]
+    fn a_file_keeps_its_own_headers_and_not_those_of_the_request() {
+        let sent = request(&[
+            ("x-amz-meta-mtime", "1.5"),
+            ("x-amz-acl", "private"),
+            ("content-type", "image/jpeg"),
+            ("content-encoding", "aws-chunked,gzip"),
+            ("content-length", "7"),
+        ]);
+        let expected =
+            [("content-encoding", "gzip"), ("content-type", "image/jpeg"), ("x-amz-meta-mtime", "1.5")];
+        assert_eq!(kept(&sent, true).unwrap(), pairs(&expected));
+        assert_eq!(kept(&request(&[("content-encoding", "aws-chunked")]), true).unwrap(), pairs(&[]));
+    }
+
+    #[test]
+    fn the_type_that_curl_invents_is_not_believed() {
+        let sent = request(&[("content-type", CURL_TYPE)]);
+        assert!(kept(&sent, false).unwrap().is_empty());
+        assert_eq!(kept(&sent, true).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn a_header_that_is_no_text_is_named() {
+        let sent = HeaderMap::from_iter([(
+            HeaderName::from_static("x-amz-meta-note"),
+            HeaderValue::from_bytes(b"\xff").unwrap(),
+        )]);
+        assert_eq!(kept(&sent, true), Err(NotText("x-amz-meta-note".into())));
+    }
+
+    #[test]
+    fn text_beyond_ascii_is_sent_as_s3_sends_it() {
+        let sent = request(&[("x-amz-meta-greeting", "你好，世界")]);
+        assert_eq!(sent["x-amz-meta-greeting"], "=?UTF-8?B?5L2g5aW977yM5LiW55WM?=");
+    }
+}

@@ -1,0 +1,126 @@
+//! The headers that are kept with an object and sent with it.
+
+use hyper::{
+    HeaderMap,
+    header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS},
+};
+use replica::{About, HEADERS_MAX_BYTES};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+
+pub use crate::parse::headers::{KEPT, is_kept, map};
+
+/// Room for the checksum that is kept with the headers of the client.
+const CHECKSUM_MAX_BYTES: usize = 256;
+/// Beginning of the headers with checksums.
+pub const CHECKSUM: &str = "x-amz-checksum-";
+const UNKNOWN_TYPE: &str = "application/octet-stream";
+/// Types by the ending of a key, for objects that came without one.
+const TYPES: [(&str, &str); 30] = [
+    ("avif", "image/avif"),
+    ("bmp", "image/bmp"),
+    ("css", "text/css"),
+    ("csv", "text/csv"),
+    ("gif", "image/gif"),
+    ("gz", "application/gzip"),
+    ("heic", "image/heic"),
+    ("htm", "text/html"),
+    ("html", "text/html"),
+    ("jpeg", "image/jpeg"),
+    ("jpg", "image/jpeg"),
+    ("js", "text/javascript"),
+    ("json", "application/json"),
+    ("log", "text/plain"),
+    ("md", "text/markdown"),
+    ("mkv", "video/x-matroska"),
+    ("mov", "video/quicktime"),
+    ("mp3", "audio/mpeg"),
+    ("mp4", "video/mp4"),
+    ("pdf", "application/pdf"),
+    ("png", "image/png"),
+    ("svg", "image/svg+xml"),
+    ("tif", "image/tiff"),
+    ("tiff", "image/tiff"),
+    ("txt", "text/plain"),
+    ("wav", "audio/wav"),
+    ("webm", "video/webm"),
+    ("webp", "image/webp"),
+    ("xml", "application/xml"),
+    ("zip", "application/zip"),
+];
+
+/// The headers of a request that belong to the object which it stores, as they came.
+pub fn kept(headers: &HeaderMap, is_signed: bool) -> S3Result<Vec<(String, String)>> {
+    let kept = crate::parse::headers::kept(headers, is_signed)
+        .map_err(|error| S3Error::with_message(S3ErrorCode::InvalidArgument, error.to_string()))?;
+    let bytes: usize = kept.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if bytes + CHECKSUM_MAX_BYTES > HEADERS_MAX_BYTES {
+        return Err(s3_error!(MetadataTooLarge, "the headers of this object have {bytes} bytes, too many"));
+    }
+    Ok(kept)
+}
+
+/// The headers to send with an object. A stored page or SVG must not act with its viewer's login, so browsers
+/// are told to believe the type and to run nothing.
+pub fn served(about: Option<&About>, key: &str, with_checksum: bool) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(type_of(key)));
+    let stored = about.into_iter().flat_map(|about| &about.headers);
+    headers.extend(map(stored.filter(|(name, _)| match name.starts_with(CHECKSUM) {
+        true => with_checksum,
+        // Backups that somebody has changed may have others.
+        false => is_kept(name),
+    })));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
+    headers
+}
+
+/// The checksum among the headers of an object.
+pub fn checksum(about: &About) -> impl Iterator<Item = &(String, String)> {
+    about.headers.iter().filter(|(name, _)| name.starts_with(CHECKSUM))
+}
+
+fn type_of(key: &str) -> &'static str {
+    let ending = key.rsplit_once('.').map_or("", |(_, ending)| ending);
+    let known = TYPES.iter().find(|(known, _)| known.eq_ignore_ascii_case(ending));
+    known.map_or(UNKNOWN_TYPE, |(_, content_type)| content_type)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pairs(headers: &[(&str, &str)]) -> Vec<(String, String)> {
+        headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
+    #[test]
+    fn too_many_headers_are_refused() {
+        let long = "a".repeat(HEADERS_MAX_BYTES);
+        let error = kept(&map(&pairs(&[("x-amz-meta-note", &long)])), true).unwrap_err();
+        assert_eq!(error.code(), &S3ErrorCode::MetadataTooLarge);
+    }
+
+    #[test]
+    fn the_type_is_the_one_stored_or_follows_from_the_name() {
+        let about = About { headers: pairs(&[("content-type", "text/x-log")]), ..About::default() };
+        assert_eq!(served(Some(&about), "a.txt", false)[CONTENT_TYPE], "text/x-log");
+        assert_eq!(served(None, "front/1.JPG", false)[CONTENT_TYPE], "image/jpeg");
+        assert_eq!(served(None, "jpg", false)[CONTENT_TYPE], UNKNOWN_TYPE);
+    }
+
+    #[test]
+    fn what_is_served_cannot_act_and_shows_its_checksum_only_if_asked() {
+        let about = About { headers: pairs(&[("x-amz-checksum-crc32", "AAAAAA==")]), ..About::default() };
+        let headers = served(Some(&about), "a.svg", false);
+        assert_eq!(headers[X_CONTENT_TYPE_OPTIONS], "nosniff");
+        assert_eq!(headers[CONTENT_SECURITY_POLICY], "sandbox");
+        assert!(!headers.contains_key("x-amz-checksum-crc32"));
+        let forged = [("content-security-policy", "default-src *"), ("set-cookie", "a=b")];
+        let forged = About { headers: pairs(&forged), ..About::default() };
+        let forged = served(Some(&forged), "a.svg", false);
+        assert_eq!(forged[CONTENT_SECURITY_POLICY], "sandbox");
+        assert!(!forged.contains_key("set-cookie"));
+        assert!(served(Some(&about), "a.svg", true).contains_key("x-amz-checksum-crc32"));
+    }
+}

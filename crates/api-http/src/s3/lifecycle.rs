@@ -1,0 +1,301 @@
+//! Calls for the time that a bucket keeps its objects. S3 counts it in days, and has many other rules, which
+//! are refused: whoever sets one relies on it.
+//!
+//! The size of a bucket is a rule that S3 does not know. These calls leave it as it is.
+//!
+//! A configuration replaces the one before, so one that is not understood in full is rejected.
+
+use hyper::Method;
+use node::{
+    objects::{self, KEPT_BUCKET},
+    services::{requests::blocking, understood},
+};
+use replica::{
+    Operation, WallTime,
+    state::{self, Bucket, BucketChange, BucketRules, ObjectOutcome, Outcome, Record, WhenFull},
+};
+use s3s::{
+    HttpRequest, S3Request, S3Response, S3Result,
+    access::S3AccessContext,
+    dto::{
+        DeleteBucketLifecycleInput, DeleteBucketLifecycleOutput, ExpirationStatus,
+        GetBucketLifecycleConfigurationInput, GetBucketLifecycleConfigurationOutput, LifecycleExpiration,
+        LifecycleRule, LifecycleRuleFilter, PutBucketLifecycleConfigurationInput,
+        PutBucketLifecycleConfigurationOutput, TimestampFormat,
+    },
+    s3_error,
+};
+
+use super::{
+    Door,
+    access::visitor,
+    buckets::{known, may_change_all},
+    conditions::{date, written},
+    errors::{declined, no_bucket, refused},
+};
+
+const DAY_S: u64 = 86_400;
+const RULE_ID: &str = "keep";
+/// A configuration is read before its sender is known, so it must be short. One rule is enough here.
+const XML_MAX_BYTES: usize = 64 << 10;
+
+/// What is wrong with the XML of a configuration, if anything.
+#[derive(Clone)]
+struct Inspected(Result<(), String>);
+
+/// Looks at the XML of a configuration before `s3s` has parsed it (`crate::parse::lifecycle`).
+pub async fn inspect(request: &mut HttpRequest) {
+    let mut names = request.uri().query().unwrap_or_default().split(['&', '=']);
+    let is_for_bucket = !request.uri().path().trim_matches('/').contains('/');
+    if request.method() != Method::PUT || !is_for_bucket || !names.any(|name| name == "lifecycle") {
+        return;
+    }
+    let inspected = match request.body_mut().store_all_limited(XML_MAX_BYTES).await {
+        Ok(xml) => {
+            crate::parse::lifecycle::check(&String::from_utf8_lossy(&xml)).map_err(|error| error.to_string())
+        }
+        Err(_) => Err(format!("the body is incomplete, or longer than {XML_MAX_BYTES} bytes")),
+    };
+    request.extensions_mut().insert(Inspected(inspected));
+}
+
+/// An error if [`inspect`] has found a fault, or has missed a configuration.
+pub fn check_inspected(request: &mut S3AccessContext<'_>) -> S3Result<()> {
+    let is_configuration = request.s3_op().name() == "PutBucketLifecycleConfiguration";
+    match request.extensions_mut().get() {
+        Some(Inspected(Err(why))) => Err(s3_error!(MalformedXML, "{why}")),
+        None if is_configuration => Err(s3_error!(InvalidURI, "write /BUCKET?lifecycle without escapes")),
+        _ => Ok(()),
+    }
+}
+
+pub async fn get(
+    door: &Door,
+    request: S3Request<GetBucketLifecycleConfigurationInput>,
+) -> S3Result<S3Response<GetBucketLifecycleConfigurationOutput>> {
+    let name = &request.input.bucket;
+    known(door, visitor(&request), name).await?;
+    let Some(keep_s) = bucket(door, name).await?.rules.keep_s else {
+        return Err(s3_error!(
+            NoSuchLifecycleConfiguration,
+            "this bucket keeps its objects until somebody deletes them"
+        ));
+    };
+    let rules = Some(vec![rule(keep_s)]);
+    Ok(S3Response::new(GetBucketLifecycleConfigurationOutput { rules, ..Default::default() }))
+}
+
+pub async fn put(
+    door: &Door,
+    request: S3Request<PutBucketLifecycleConfigurationInput>,
+) -> S3Result<S3Response<PutBucketLifecycleConfigurationOutput>> {
+    let name = request.input.bucket.clone();
+    may_change_all(visitor(&request), &name)?;
+    let asked = request.input.lifecycle_configuration.unwrap_or_default().rules;
+    if asked.is_empty() {
+        return Err(s3_error!(MalformedXML, "a configuration has at least one rule"));
+    }
+    let keep_s = shortest_keep_s(&asked)?;
+    if keep_s.is_some() && name == KEPT_BUCKET {
+        return Err(s3_error!(
+            InvalidRequest,
+            "this bucket has what people want to keep; no rule deletes there"
+        ));
+    }
+    set(door, name, keep_s).await?;
+    Ok(S3Response::new(PutBucketLifecycleConfigurationOutput::default()))
+}
+
+pub async fn delete(
+    door: &Door,
+    request: S3Request<DeleteBucketLifecycleInput>,
+) -> S3Result<S3Response<DeleteBucketLifecycleOutput>> {
+    let name = request.input.bucket.clone();
+    may_change_all(visitor(&request), &name)?;
+    set(door, name, None).await?;
+    Ok(S3Response::new(DeleteBucketLifecycleOutput::default()))
+}
+
+async fn bucket(door: &Door, name: &str) -> S3Result<Bucket> {
+    let (state, asked) = (door.node.state.get(), name.to_owned());
+    let found = blocking(move || state::bucket(&*state, &asked)).await.map_err(refused)?;
+    found.ok_or_else(|| no_bucket(name))
+}
+
+async fn set(door: &Door, name: String, keep_s: Option<u64>) -> S3Result<()> {
+    let before = bucket(door, &name).await?.rules;
+    let rules = BucketRules { keep_s, ..before };
+    if rules == before {
+        return Ok(());
+    }
+    // The error itself names members, which callers over HTTP are not told.
+    understood(&door.node, 2).await.map_err(|_| {
+        s3_error!(ServiceUnavailable, "a member is off, or of a version without such rules; try again")
+    })?;
+    let change = BucketChange::SetRules { name, rules, now: objects::now() };
+    match objects::write(&door.node, Operation::Bucket(change), None).await.map_err(refused)? {
+        Outcome::Object(ObjectOutcome::Changed | ObjectOutcome::Unchanged) => Ok(()),
+        other => Err(declined(other)),
+    }
+}
+
+/// What `x-amz-expiration` says of an object: the date before which no rule deletes it. `None` if there is no
+/// such date, or if nobody knows it: a bucket that loses its oldest objects when it is full may lose this one
+/// any time.
+pub fn expiration(rules: &BucketRules, record: &Record) -> Option<String> {
+    let written = written(record.about.as_ref());
+    let may_go_before = rules.when_full == WhenFull::DeleteOldest || record.expires.is_some();
+    let keep_s = rules.keep_s.filter(|_| written.is_certain && !may_go_before)?;
+    let ms = written.ms.saturating_add(keep_s.saturating_mul(1_000));
+    let mut end = Vec::new();
+    date(WallTime { ms, ..written }).format(TimestampFormat::HttpDate, &mut end).ok()?;
+    Some(format!("expiry-date=\"{}\", rule-id=\"{RULE_ID}\"", String::from_utf8(end).ok()?))
+}
+
+/// The rule as S3 shows it. A part of a day counts as a whole one.
+fn rule(keep_s: u64) -> LifecycleRule {
+    let days = i32::try_from(keep_s.div_ceil(DAY_S)).unwrap_or(i32::MAX);
+    LifecycleRule {
+        id: Some(RULE_ID.into()),
+        status: ExpirationStatus::from_static(ExpirationStatus::ENABLED),
+        filter: Some(LifecycleRuleFilter { prefix: Some(String::new()), ..Default::default() }),
+        expiration: Some(LifecycleExpiration { days: Some(days), ..Default::default() }),
+        abort_incomplete_multipart_upload: None,
+        noncurrent_version_expiration: None,
+        noncurrent_version_transitions: None,
+        prefix: None,
+        transitions: None,
+    }
+}
+
+/// The shortest time that the rules name; `None` if they expire nothing. Uploads in parts that nobody
+/// completes end after a week anyway, so a rule for them needs nothing.
+fn shortest_keep_s(rules: &[LifecycleRule]) -> S3Result<Option<u64>> {
+    let mut shortest = None;
+    for rule in rules {
+        match rule.status.as_str() {
+            ExpirationStatus::ENABLED => {}
+            ExpirationStatus::DISABLED => continue,
+            _ => return Err(s3_error!(MalformedXML, "the Status of a rule is Enabled or Disabled")),
+        }
+        if let Some(what) = unsupported(rule) {
+            return Err(s3_error!(
+                NotImplemented,
+                "rules for {what} are not supported, only an expiration in days for a whole bucket"
+            ));
+        }
+        let days = rule.expiration.as_ref().and_then(|expiration| expiration.days);
+        if days.is_none() && rule.abort_incomplete_multipart_upload.is_none() {
+            return Err(s3_error!(
+                InvalidRequest,
+                "a rule needs an Expiration with Days; DeleteBucketLifecycle removes the rule"
+            ));
+        }
+        let keep_s = days.map(|days| match u64::try_from(days) {
+            Ok(days @ 1..) => Ok(days * DAY_S),
+            _ => Err(s3_error!(InvalidArgument, "an expiration is after one day or more")),
+        });
+        shortest = shortest.into_iter().chain(keep_s.transpose()?).min();
+    }
+    Ok(shortest)
+}
+
+/// What the rule has that would be ignored.
+fn unsupported(rule: &LifecycleRule) -> Option<&'static str> {
+    let is_some = |text: &Option<String>| text.as_ref().is_some_and(|text| !text.is_empty());
+    let filter = rule.filter.clone().unwrap_or_default();
+    let expiration = rule.expiration.clone().unwrap_or_default();
+    let has_versions = rule.noncurrent_version_expiration.is_some()
+        || rule.noncurrent_version_transitions.is_some()
+        || expiration.expired_object_delete_marker == Some(true);
+    [
+        (is_some(&rule.prefix) || is_some(&filter.prefix) || filter.and.is_some(), "a part of a bucket"),
+        (filter.tag.is_some(), "tags"),
+        (
+            filter.object_size_greater_than.is_some() || filter.object_size_less_than.is_some(),
+            "objects of some sizes",
+        ),
+        (rule.transitions.is_some(), "other storage classes"),
+        (has_versions, "versions"),
+        (expiration.date.is_some(), "a date"),
+    ]
+    .into_iter()
+    .find_map(|(is_there, what)| is_there.then_some(what))
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::{About, Value};
+    use s3s::dto::{AbortIncompleteMultipartUpload, Transition};
+
+    use super::*;
+
+    fn days(days: i32) -> LifecycleRule {
+        let expiration = Some(LifecycleExpiration { days: Some(days), ..Default::default() });
+        LifecycleRule { expiration, ..rule(DAY_S) }
+    }
+
+    fn refusal(rule: LifecycleRule) -> String {
+        shortest_keep_s(&[rule]).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn the_shortest_time_counts_and_what_is_switched_off_does_not() {
+        let disabled = ExpirationStatus::from_static(ExpirationStatus::DISABLED);
+        let off = LifecycleRule { status: disabled, ..days(1) };
+        let rules = [days(30), off, days(7)];
+        assert_eq!(shortest_keep_s(&rules).unwrap(), Some(7 * DAY_S));
+        let uploads = LifecycleRule {
+            expiration: None,
+            abort_incomplete_multipart_upload: Some(AbortIncompleteMultipartUpload::default()),
+            ..days(1)
+        };
+        assert_eq!(shortest_keep_s(&[uploads]).unwrap(), None);
+    }
+
+    #[test]
+    fn a_rule_that_would_not_be_kept_is_refused_and_named() {
+        let filter = LifecycleRuleFilter { prefix: Some("front/".into()), ..Default::default() };
+        assert!(refusal(LifecycleRule { filter: Some(filter), ..days(1) }).contains("a part of a bucket"));
+        let moves = LifecycleRule { transitions: Some(vec![Transition::default()]), ..days(1) };
+        assert!(refusal(moves).contains("storage classes"));
+        let marker = LifecycleExpiration { expired_object_delete_marker: Some(true), ..Default::default() };
+        assert!(refusal(LifecycleRule { expiration: Some(marker), ..days(1) }).contains("versions"));
+        assert!(refusal(days(0)).contains("one day"));
+    }
+
+    #[test]
+    fn mistyped_rule_is_not_an_empty_one() {
+        let status = ExpirationStatus::from_static("enabled");
+        assert!(refusal(LifecycleRule { status, ..days(1) }).contains("Enabled or Disabled"));
+        for expiration in [None, Some(LifecycleExpiration::default())] {
+            assert!(refusal(LifecycleRule { expiration, ..days(1) }).contains("with Days"));
+        }
+    }
+
+    #[test]
+    fn a_date_is_told_only_if_no_rule_can_delete_the_object_before() {
+        let rules = BucketRules { keep_s: Some(2 * DAY_S), ..BucketRules::default() };
+        let record = |is_certain| Record {
+            created: 1,
+            modified: 1,
+            expires: None,
+            value: Value::Inline(Vec::new()),
+            about: Some(About::written(WallTime { ms: 1_797_768_000_500, is_certain })),
+            place: 0,
+        };
+        let told = "expiry-date=\"Tue, 22 Dec 2026 12:00:00 GMT\", rule-id=\"keep\"";
+        assert_eq!(expiration(&rules, &record(true)).as_deref(), Some(told));
+        assert_eq!(expiration(&rules, &record(false)), None, "the clock was not synchronized");
+        assert_eq!(expiration(&rules, &Record { about: None, ..record(true) }), None);
+        assert_eq!(expiration(&BucketRules::default(), &record(true)), None);
+        let giving = BucketRules { when_full: WhenFull::DeleteOldest, ..rules };
+        assert_eq!(expiration(&giving, &record(true)), None);
+    }
+
+    #[test]
+    fn a_part_of_a_day_is_shown_as_a_day() {
+        let shown = |keep_s| rule(keep_s).expiration.unwrap().days.unwrap();
+        assert_eq!([1, DAY_S, DAY_S + 1, u64::MAX].map(shown), [1, 1, 2, i32::MAX]);
+    }
+}

@@ -1,0 +1,404 @@
+//! `cargo xtask bench`: measures a cluster of this machine's making, and another store beside it.
+
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
+
+use e2e::{
+    Cluster,
+    bench::{
+        Amount, Connections, Etcd, Figures, IMAGE_BYTES, KEY_BYTES, KEYS, Kind, Load, Measured, Nats, Rival,
+        RustyKv, Table, VALUE_BYTES, WRITES_MIN, Way, failovers, files, give_way, handshakes, idle, in_turns,
+        over_http, size, uploads,
+    },
+};
+use tokio::{
+    runtime::Builder,
+    signal::unix::{SignalKind, signal},
+};
+
+const USAGE: &str =
+    "usage: bench [--tls] [--seconds N] [--clients N,N...] [--only PART,PART...] [--failovers N] [--unary]
+             [--beside-etcd PROGRAM | --beside-nats PROGRAM | --beside-build PROGRAM]
+       bench idle [--seconds N]
+--tls: a closed cluster beside an open one; handshakes too
+--beside-build: writes and reads beside a cluster of another rusty-kvd
+parts: writes reads each uploads http failover; each: writes and reads again, with a connection per client
+only when named:
+  files: 10,000 pictures by one command, beside cp -r; 36 GB
+  size: ten times as much data as usual beside the usual amount; half an hour and 50 GB
+The column `expected` shows what the project aims at. A miss does not change the exit code.";
+
+const PARTS: [&str; 6] = ["writes", "reads", "each", "uploads", "http", "failover"];
+/// Takes longer than all others together.
+const SIZE: &str = "size";
+const FILES: &str = "files";
+const USUAL: Amount = Amount { keys: 100_000, images: 20_000 };
+const LARGE: Amount = Amount { keys: 10 * USUAL.keys, images: 10 * USUAL.images };
+const CLIENTS: [usize; 3] = [1, 64, 500];
+/// Of each measurement.
+const SECONDS: u64 = 10;
+const IDLE_SECONDS: u64 = 120;
+const IMAGES_TOGETHER: u64 = 4;
+const IMAGES: u64 = 24;
+const IMAGES_ALONE: u64 = 12;
+
+struct Plan {
+    seconds: u64,
+    clients: Vec<usize>,
+    parts: Vec<String>,
+    failovers: u64,
+    way: Way,
+    beside: Option<Beside>,
+    /// Another build of our server.
+    other_build: Option<PathBuf>,
+    idle: bool,
+    tls: bool,
+}
+
+/// Another store, and where its program is.
+enum Beside {
+    Etcd(PathBuf),
+    Nats(PathBuf),
+}
+
+impl Beside {
+    fn name(&self) -> &'static str {
+        match self {
+            Beside::Etcd(_) => "etcd",
+            Beside::Nats(_) => "NATS",
+        }
+    }
+
+    async fn start(&self) -> Result<Rival, String> {
+        match self {
+            Beside::Etcd(program) => {
+                let etcd = Etcd::start(program).await?;
+                println!(
+                    "beside it: etcd {}, over unary calls, as its own client does",
+                    Etcd::version(program)
+                );
+                Ok(Rival::Etcd(etcd))
+            }
+            Beside::Nats(program) => {
+                let nats = Nats::start(program).await?;
+                println!(
+                    "beside it: NATS JetStream {}, three replicas, each message synced",
+                    Nats::version(program)
+                );
+                Ok(Rival::Nats(nats))
+            }
+        }
+    }
+}
+
+fn main() -> ExitCode {
+    if std::env::args().any(|word| word == "--help" || word == "-h") {
+        println!("{USAGE}");
+        return ExitCode::SUCCESS;
+    }
+    let plan = match parse(std::env::args().skip(1)) {
+        Ok(plan) => plan,
+        Err(complaint) => {
+            eprintln!("bench: {complaint}\n{USAGE}");
+            return ExitCode::from(2);
+        }
+    };
+    let clients =
+        Builder::new_multi_thread().worker_threads(2).on_thread_start(give_way).enable_all().build();
+    clients.expect("the system has threads left").block_on(async {
+        // Whatever was started ends with the future that started it, and takes its files along.
+        tokio::select! {
+            code = run(plan) => code,
+            () = interrupted() => ExitCode::from(130),
+        }
+    })
+}
+
+async fn interrupted() {
+    let mut terminate = signal(SignalKind::terminate()).expect("signals can be waited for");
+    let mut interrupt = signal(SignalKind::interrupt()).expect("signals can be waited for");
+    tokio::select! {
+        _ = terminate.recv() => {}
+        _ = interrupt.recv() => {}
+    }
+}
+
+async fn run(plan: Plan) -> ExitCode {
+    if plan.idle {
+        idle(plan.seconds).await;
+        return ExitCode::SUCCESS;
+    }
+    if plan.does(SIZE) {
+        by_size().await;
+        return ExitCode::SUCCESS;
+    }
+    if plan.does(FILES) {
+        files().await;
+        return ExitCode::SUCCESS;
+    }
+    println!("timing profile: the default one (heartbeat 50 ms, election 150-300 ms)");
+    println!(
+        "{KEY_BYTES} B keys and {VALUE_BYTES} B values of random bytes; {KEYS} keys, each written once \
+         before any is written again"
+    );
+    let rival = match &plan.beside {
+        None => None,
+        Some(beside) => match beside.start().await {
+            Ok(rival) => Some(rival),
+            Err(reason) => {
+                eprintln!("bench: {} did not start: {reason}", beside.name());
+                return ExitCode::FAILURE;
+            }
+        },
+    };
+    if let Some(program) = &plan.other_build {
+        beside_build(&plan, program).await;
+        return ExitCode::SUCCESS;
+    }
+    if plan.tls {
+        beside_tls(&plan).await;
+        return ExitCode::SUCCESS;
+    }
+    let cluster = Cluster::new("bench", 3, e2e::Way::Peers).with_usual_marks().serving_http();
+    let mut cluster = cluster.formed().await;
+    let (ours, theirs) =
+        in_turns(&RustyKv::new(&cluster, plan.way).await, rival.as_ref(), &plan.load()).await;
+    drop(rival);
+    let mut table = Table::new("rusty-kv", plan.beside.as_ref().map_or("-", Beside::name));
+    let aims = if matches!(plan.beside, Some(Beside::Etcd(_))) { aims_beside_etcd } else { no_aims };
+    compare(&mut table, &ours, theirs.as_ref(), aims);
+    if plan.does("uploads") {
+        measure_uploads(&mut table, &cluster).await;
+    }
+    if plan.does("http") {
+        over_http(&cluster).await;
+    }
+    if plan.does("failover") && plan.failovers > 0 {
+        let gaps = failovers(&mut cluster, plan.failovers).await;
+        let ms = |gap: Duration| gap.as_secs_f64() * 1e3;
+        table.add(
+            format!("failover median of {} kills, ms", plan.failovers),
+            ms(gaps[gaps.len() / 2]),
+            None,
+            "< 500",
+        );
+        table.add("failover worst, ms", ms(gaps[gaps.len() - 1]), None, "< 1500");
+    }
+    table.print();
+    ExitCode::SUCCESS
+}
+
+async fn by_size() {
+    let (usual, large) = (size(USUAL).await, size(LARGE).await);
+    let mut table = Table::new("large", "usual");
+    let mut line =
+        |what: &str, large: f64, usual: f64, expected| table.add(what, large, Some(usual), expected);
+    let seconds = |time: Duration| time.as_secs_f64();
+    let megabytes = |bytes: u64| bytes as f64 / 1e6;
+    line("keys of 1 KiB", LARGE.keys as f64, USUAL.keys as f64, "");
+    line("images of 50 KiB", LARGE.images as f64, USUAL.images as f64, "");
+    line("start after a kill, s", seconds(large.start), seconds(usual.start), "<= 10x");
+    line("RSS at rest, largest node, MB", megabytes(large.rss), megabytes(usual.rss), "<= 10x");
+    line("list 100 keys, median, ms", 1e3 * seconds(large.page), 1e3 * seconds(usual.page), "<= 10x");
+    line("a new board has everything, s", seconds(large.new_board), seconds(usual.new_board), "<= 10x");
+    line("delete all images by prefix, s", seconds(large.deletion), seconds(usual.deletion), "<= 10x");
+    line(
+        "written for that by a node, MB",
+        megabytes(large.deletion_bytes),
+        megabytes(usual.deletion_bytes),
+        "<= 10x",
+    );
+    table.print();
+}
+
+/// What a change has gained.
+async fn beside_build(plan: &Plan, program: &Path) {
+    let this = Cluster::new("bench", 3, e2e::Way::Peers).with_usual_marks().formed().await;
+    let mut other = Cluster::new("bench-other", 3, e2e::Way::Peers).with_usual_marks();
+    for node in &mut other.nodes {
+        node.program = program.into();
+    }
+    let other = other.formed().await;
+    let theirs = RustyKv::new(&other, plan.way).await.named("other");
+    let (ours, theirs) = in_turns(&RustyKv::new(&this, plan.way).await, Some(&theirs), &plan.load()).await;
+    let mut table = Table::new("this build", "other");
+    compare(&mut table, &ours, theirs.as_ref(), no_aims);
+    table.print();
+}
+
+/// What encryption and proof cost.
+async fn beside_tls(plan: &Plan) {
+    let open = Cluster::new("bench", 3, e2e::Way::Peers).with_usual_marks().formed().await;
+    let closed = Cluster::new("bench-tls", 3, e2e::Way::Mdns).with_usual_marks().closed().await;
+    let without = RustyKv::new(&open, Way::Library).await;
+    let (with, without) =
+        in_turns(&RustyKv::new(&closed, Way::Library).await.named("with TLS"), Some(&without), &plan.load())
+            .await;
+    drop(open);
+    let mut table = Table::new("with TLS", "without");
+    compare(&mut table, &with, without.as_ref(), |_, _| (">= 0.8x", ""));
+    if plan.does("uploads") {
+        measure_uploads(&mut table, &closed).await;
+    }
+    let pass = closed.pass().expect("the cluster is closed");
+    let greeted = handshakes(&closed.nodes[0].address(), &pass, Duration::from_secs(plan.seconds)).await;
+    println!(
+        "handshakes: {:.0} per s, p99 {:.2} ms, {} failed",
+        greeted.per_second,
+        greeted.p99.as_secs_f64() * 1e3,
+        greeted.failed
+    );
+    table.add("handshakes with one node, per s", greeted.per_second, None, "");
+    table.print();
+}
+
+impl Plan {
+    fn load(&self) -> Load {
+        Load {
+            clients: self.clients.clone(),
+            time: Duration::from_secs(self.seconds),
+            fill: self.clients == CLIENTS,
+            writes: self.does("writes"),
+            reads: self.does("reads"),
+            each: self.does("each"),
+        }
+    }
+
+    fn does(&self, part: &str) -> bool {
+        self.parts.iter().any(|wanted| wanted == part)
+    }
+}
+
+fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
+    let all = PARTS.map(String::from).into();
+    let mut plan = Plan {
+        seconds: 0,
+        clients: CLIENTS.into(),
+        parts: all,
+        failovers: 20,
+        way: Way::Library,
+        beside: None,
+        other_build: None,
+        idle: false,
+        tls: false,
+    };
+    while let Some(word) = words.next() {
+        match word.as_str() {
+            "idle" => {
+                plan.idle = true;
+                continue;
+            }
+            "--tls" => {
+                plan.tls = true;
+                continue;
+            }
+            "--unary" => {
+                plan.way = Way::Unary;
+                continue;
+            }
+            _ => {}
+        }
+        let value = words.next().ok_or_else(|| format!("{word} needs a value"))?;
+        let number = |text: &str| {
+            text.parse::<u64>()
+                .ok()
+                .filter(|number| *number > 0)
+                .ok_or_else(|| format!("{word} {text}: no number"))
+        };
+        match word.as_str() {
+            "--seconds" => plan.seconds = number(&value)?,
+            "--failovers" => {
+                plan.failovers = value.parse().map_err(|_| format!("--failovers {value}: no number"))?
+            }
+            "--clients" => {
+                plan.clients = value
+                    .split(',')
+                    .map(|text| number(text).map(|count| count as usize))
+                    .collect::<Result<_, _>>()?
+            }
+            "--only" => plan.parts = value.split(',').map(String::from).collect(),
+            "--beside-etcd" => plan.beside = Some(Beside::Etcd(value.into())),
+            "--beside-nats" => plan.beside = Some(Beside::Nats(value.into())),
+            "--beside-build" => {
+                // Nodes run in directories of their own.
+                let program = std::fs::canonicalize(&value);
+                plan.other_build = Some(program.map_err(|error| format!("{word} {value}: {error}"))?);
+            }
+            _ => return Err(format!("{word}?")),
+        }
+    }
+    if [plan.tls, plan.beside.is_some(), plan.other_build.is_some()].iter().filter(|given| **given).count()
+        > 1
+    {
+        return Err("a run makes one comparison: choose --tls, --beside or --beside-build".into());
+    }
+    if plan.seconds == 0 {
+        plan.seconds = if plan.idle { IDLE_SECONDS } else { SECONDS };
+    }
+    let is_known = |part: &&String| PARTS.iter().chain(&[SIZE, FILES]).any(|known| known == part);
+    match plan.parts.iter().find(|part| !is_known(part)) {
+        Some(unknown) => Err(format!("no part '{unknown}'")),
+        None => Ok(plan),
+    }
+}
+
+/// The ratios of the rate and of p99 that are expected with so many clients on shared connections.
+type Aims = fn(Kind, usize) -> (&'static str, &'static str);
+
+fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>, aims: Aims) {
+    for (at, (kind, clients, connections, figures)) in ours.runs.iter().enumerate() {
+        let beside = theirs.map(|theirs| theirs.runs[at].3);
+        let what = format!("{} {clients} clients, {}", kind.name(), connections.name(*clients));
+        let (rate, p99) = if *connections == Connections::OneEach { ("", "") } else { aims(*kind, *clients) };
+        let mut line = |unit: &str, of: fn(Figures) -> f64, aim| {
+            table.add(format!("{what}, {unit}"), of(*figures), beside.map(of), aim);
+        };
+        line("per s", |figures| figures.per_second, rate);
+        line("p50 ms", |figures| figures.p50.as_secs_f64() * 1e3, "");
+        line("p99 ms", |figures| figures.p99.as_secs_f64() * 1e3, p99);
+    }
+    if let Some(written) = ours.written_per_byte {
+        let beside = theirs.and_then(|theirs| theirs.written_per_byte);
+        table.add("written per payload byte and node, small", written, beside, "<= 2.2");
+    }
+    if let Some(rss) = ours.rss {
+        let beside = theirs.and_then(|theirs| theirs.rss).map(|rss| rss as f64 / 1e6);
+        table.add(
+            format!("RSS after {WRITES_MIN} writes, largest node, MB"),
+            rss as f64 / 1e6,
+            beside,
+            "< 100",
+        );
+    }
+}
+
+fn aims_beside_etcd(kind: Kind, clients: usize) -> (&'static str, &'static str) {
+    match (kind, clients) {
+        (Kind::Writes, 1) => (">= 1x", ""),
+        (Kind::Writes, 64) => (">= 3x", "< 1x"),
+        (Kind::Writes, 500) => (">= 6x", "<= 0.5x"),
+        (Kind::Writes, _) => ("", ""),
+        (Kind::Reads, _) => (">= 3x", ""),
+    }
+}
+
+fn no_aims(_: Kind, _: usize) -> (&'static str, &'static str) {
+    ("", "")
+}
+
+async fn measure_uploads(table: &mut Table, cluster: &Cluster) {
+    for (images, together) in [(IMAGES_ALONE, 1), (IMAGES, IMAGES_TOGETHER)] {
+        let came_to = uploads(cluster, images, together, together << 32).await;
+        let what = format!("uploads of {} MiB, {together} at a time", IMAGE_BYTES >> 20);
+        println!(
+            "rusty-kv   {what}: {:.1} MB/s, {:.2} bytes written per payload byte and node",
+            came_to.bytes_per_second / 1e6,
+            came_to.written_per_byte
+        );
+        table.add(format!("{what}, MB/s"), came_to.bytes_per_second / 1e6, None, "");
+        table.add("  written per payload byte and node", came_to.written_per_byte, None, "<= 1.1");
+    }
+}

@@ -1,0 +1,123 @@
+//! Continuously writes and reads a few keys while boards are changed, and records the answers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use client::{Client, Kind, Logins, Options, Targets, Value, parse_peers};
+use linearizability::{Action, Call, History, STEPS_MAX, Verdict, check};
+use tokio::task::JoinHandle;
+
+use super::Controller;
+use crate::command_line::{client_ok, token_in};
+
+const KEYS: u64 = 64;
+const PAUSE_MS: u64 = 10;
+const TIMEOUT_S: u64 = 30;
+
+pub struct Scribe {
+    client: Client,
+    stop: Arc<AtomicBool>,
+    writing: JoinHandle<Journal>,
+}
+
+struct Journal {
+    /// A name for the activity under test. All keys begin with it, so that each scribe starts with absent
+    /// keys.
+    during: &'static str,
+    start: Instant,
+    history: History,
+    acknowledged: u64,
+    longest_gap: Duration,
+}
+
+impl Scribe {
+    /// Logs in with its own token.
+    pub async fn start(controller: &Controller<'_>, during: &'static str) -> Scribe {
+        let token =
+            token_in(&controller.boards[0].told(&["rusty-kv", "token", "new", "--client", "--uses", "1"], 0));
+        let addresses = controller.boards.iter().map(|board| board.address()).collect::<Vec<_>>().join(",");
+        client_ok(controller.home(), &["--addr", &addresses, "login", &token]);
+        let login = Logins::at(controller.home().join(".config/rusty-kv/logins")).load().pop();
+        let options = Options { timeout: Duration::from_secs(TIMEOUT_S), login, ..Options::default() };
+        let targets = Targets::Given(parse_peers(&addresses).expect("addresses"));
+        let client = Client::connect(targets, options).await.expect("nothing is sent yet");
+        let stop = Arc::new(AtomicBool::new(false));
+        Scribe { writing: tokio::spawn(write(during, client.clone(), stop.clone())), client, stop }
+    }
+
+    /// Stops, reads every key once more to detect lost writes, and checks that all answers are linearizable.
+    pub async fn verify(self) {
+        self.stop.store(true, Ordering::Relaxed);
+        let mut journal = self.writing.await.expect("nothing was refused");
+        for key in 0..KEYS {
+            journal.read(&self.client, key).await;
+        }
+        assert!(journal.acknowledged > 0);
+        println!(
+            "{}: {} writes acknowledged, {:.1?} at most without one",
+            journal.during, journal.acknowledged, journal.longest_gap
+        );
+        let verdict = check(&journal.history, STEPS_MAX);
+        assert!(matches!(verdict, Verdict::Ok), "{verdict:?}");
+    }
+}
+
+async fn write(during: &'static str, client: Client, stop: Arc<AtomicBool>) -> Journal {
+    let mut journal = Journal {
+        during,
+        start: Instant::now(),
+        history: History::new(),
+        acknowledged: 0,
+        longest_gap: Duration::ZERO,
+    };
+    let mut last = Instant::now();
+    for value in 1.. {
+        if stop.load(Ordering::Relaxed) {
+            break;
+        }
+        let (key, action) = (value % KEYS, Action::Write { value });
+        let call = Call::new(0, key, action, journal.now());
+        match client.set(&journal.key(key), value.to_string(), None).await {
+            Ok(_) => {
+                journal.history.done(call, action, journal.now());
+                journal.acknowledged += 1;
+                journal.longest_gap = journal.longest_gap.max(last.elapsed());
+                last = Instant::now();
+            }
+            Err(error) if error.kind == Kind::NotExecuted => {}
+            Err(error) if error.kind == Kind::Unknown => journal.history.unknown(call),
+            Err(error) => panic!("{error}"),
+        }
+        journal.read(&client, key).await;
+        tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
+    }
+    journal
+}
+
+impl Journal {
+    fn now(&self) -> u64 {
+        u64::try_from(self.start.elapsed().as_nanos()).expect("tests are shorter than centuries")
+    }
+
+    fn key(&self, number: u64) -> Vec<u8> {
+        format!("{}/{number}", self.during).into_bytes()
+    }
+
+    async fn read(&mut self, client: &Client, key: u64) {
+        let call = Call::new(1, key, Action::Read { found: None }, self.now());
+        let found = match client.get(&self.key(key)).await {
+            Ok(Some(Value::Inline(_, bytes))) => Some(
+                std::str::from_utf8(&bytes)
+                    .ok()
+                    .and_then(|text| text.parse().ok())
+                    .expect("only numbers were written"),
+            ),
+            Ok(None) => None,
+            Ok(Some(_)) => panic!("a number is no large value"),
+            // A failed read has seen nothing.
+            Err(_) => return,
+        };
+        self.history.done(call, Action::Read { found }, self.now());
+    }
+}

@@ -1,0 +1,330 @@
+//! What Ansible does with single boards: it refuses unsuitable ones, tunes a board, adds it, lets it replace
+//! a dead one, removes it and wipes it.
+//!
+//! A container cannot show whether a kernel accepts its command line, whether a hardware watchdog works, or
+//! whether memory is compressed. For these, only the files and commands are checked.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::thread::{scope, sleep};
+use std::time::{Duration, Instant};
+
+use e2e::boards::{Board, Debian, GIVEN, Shelf};
+use e2e::controller::{Controller, Run, Scribe};
+use e2e::{eventually, skip, target_dir, token_in};
+use serde_json::{Map, Value as Json};
+
+/// All tuning options.
+const TUNED: &str = r#"{"board_noatime": true, "board_journal_persistent": true, "board_journal_max": "64M",
+    "board_zram": true, "board_watchdog_s": 15, "board_memory_cgroup": true}"#;
+/// The directory in which Raspberry Pi OS 13 has the file below.
+const JOURNAL_DIR: &str = "/usr/lib/systemd/journald.conf.d";
+const JOURNAL_IN_MEMORY: (&str, &[u8]) = ("40-rpi-volatile-storage.conf", b"[Journal]\nStorage=volatile\n");
+/// The kernel command line of a Raspberry Pi, with an option that its owner has added.
+const CMDLINE: &str = "console=tty1 root=PARTUUID=4e639091-02 rootwait cfg80211.ieee80211_regdom=DE\n";
+const CMDLINE_FILE: &str = "/boot/firmware/cmdline.txt";
+/// Enough for an election and for catching up on a slow machine.
+const LIMIT_S: u64 = 60;
+/// How long the power test runs, as a variable of the playbook.
+const PULLING: &str = "power_time=20s";
+
+#[test]
+#[ignore = "run by the stage `ansible`"]
+fn what_roles_say_of_their_variables_is_so() {
+    let roles = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ansible/roles");
+    let mut looked_at = 0;
+    for role in fs::read_dir(roles).unwrap().map(|entry| entry.unwrap().path()) {
+        let defaults = yaml(&role.join("defaults/main.yml"));
+        for (entry, told) in
+            yaml(&role.join("meta/argument_specs.yml"))["argument_specs"].as_object().unwrap()
+        {
+            let options = told["options"].as_object().unwrap().iter();
+            let told: Map<String, Json> =
+                options.map(|(name, option)| (name.clone(), option["default"].clone())).collect();
+            assert_eq!(Json::from(told), defaults, "{}, {entry}", role.display());
+            looked_at += 1;
+        }
+    }
+    assert!(looked_at >= 4, "each role has one");
+}
+
+/// Parsed by the Python of the Ansible installation.
+fn yaml(path: &Path) -> Json {
+    let mut python = Command::new(target_dir().join("ansible/venv/bin/python"));
+    let output = python
+        .args(["-c", "import json, sys, yaml; print(json.dumps(yaml.safe_load(open(sys.argv[1]))))"])
+        .arg(path)
+        .output();
+    serde_json::from_slice(&output.expect("the stage has installed it").stdout)
+        .unwrap_or_else(|_| panic!("{}", path.display()))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `ansible`"]
+async fn boards_come_and_go_while_somebody_writes() {
+    let shelf = match Shelf::set_up("ansible-boards", Debian::Bookworm) {
+        Ok(shelf) => shelf,
+        Err(reason) => return skip(&reason),
+    };
+    let mut controller = Controller::new(&shelf);
+    controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
+    controller.laptop = controller.flash(&["laptop"]).await.pop();
+    controller.write_down();
+    form(&controller).await;
+
+    refuse(&controller);
+    let scribe = Scribe::start(&controller, "boards that come and go").await;
+    add(&controller).await;
+    pull_a_plug(&controller).await;
+    replace(&mut controller).await;
+    remove(&mut controller);
+    scribe.verify().await;
+    reset(&controller);
+}
+
+/// Forms the cluster by hand, as the documentation describes: the first two boards are members, and the
+/// laptop is logged in.
+async fn form(controller: &Controller<'_>) {
+    let install = |board: &Board<'_>, package: &str| {
+        let script = format!(
+            "cp {GIVEN}/apt/rusty-kv.sources /etc/apt/sources.list.d/ && apt-get update && apt-get install \
+             --yes {package}"
+        );
+        board.told(&["sh", "-c", &script], 0);
+    };
+    let [first, second] = [&controller.boards[0], &controller.boards[1]];
+    scope(|scope| {
+        [first, second]
+            .map(|board| scope.spawn(move || install(board, "rusty-kv")))
+            .map(|done| done.join().unwrap())
+    });
+    let token = token_in(&first.told(&["rusty-kv", "cluster", "create"], 0));
+    second.told(&["rusty-kv", "cluster", "join", &token], 0);
+    eventually(LIMIT_S, "both vote", async || voters(first), |voters| voters == &["pi1", "pi2"]).await;
+    let laptop = controller.laptop.as_ref().unwrap();
+    install(laptop, "rusty-kv-cli");
+    let token = token_in(&first.told(&["rusty-kv", "token", "new", "--client"], 0));
+    laptop.told(&["runuser", "-u", "pi", "--", "rusty-kv", "login", &token], 0);
+}
+
+/// Boards that could not work or would do harm: nothing is installed, and the message says what to do.
+fn refuse(controller: &Controller<'_>) {
+    let [first, new] = [&controller.boards[0], &controller.boards[2]];
+    let add = |more: &[&str]| controller.play("add_node", &[more, &["-e", "node=pi3"]].concat());
+
+    // All programs that Ansible runs on this board see another year.
+    let faked = "LD_PRELOAD=/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1\nFAKETIME=-6y\nFAKETIME_DONT_FAKE_MONOTONIC=1\n";
+    new.write("/etc/past", faked.as_bytes());
+    new.write("/etc/sudoers.d/past", b"Defaults env_file=/etc/past\n");
+    add(&["-e", "board_clock_patience_s=5"]).stopped_with(&[
+        "The clock of pi3 says 20",
+        "Nothing was installed",
+        "timedatectl",
+    ]);
+    new.told(&["rm", "/etc/sudoers.d/past"], 0);
+
+    new.write("/usr/local/bin/dpkg", b"#!/bin/sh\necho armhf\n");
+    new.told(&["chmod", "+x", "/usr/local/bin/dpkg"], 0);
+    add(&[]).stopped_with(&["is for armhf", "64-bit"]);
+    new.told(&["rm", "/usr/local/bin/dpkg"], 0);
+
+    let own = new.told(&["cat", "/etc/machine-id"], 0);
+    new.write("/etc/machine-id", first.told(&["cat", "/etc/machine-id"], 0).as_bytes());
+    add(&[]).stopped_with(&["pi1 and pi3 have the same machine-id", "Flash each card by itself"]);
+    new.write("/etc/machine-id", own.as_bytes());
+
+    controller.play("add_node", &["-e", "node=pi9"]).stopped_with(&["Which board?", "pi1, pi2, pi3"]);
+    new.told(&["sh", "-c", "! command -v rusty-kvd"], 0);
+}
+
+/// Adds a board with all tuning options, which are then reverted.
+async fn add(controller: &Controller<'_>) {
+    let new = &controller.boards[2];
+    new.told(&["mkdir", "-p", "/boot/firmware"], 0);
+    new.write(CMDLINE_FILE, CMDLINE.as_bytes());
+    new.told(&["mkdir", "-p", JOURNAL_DIR], 0);
+    new.write(&format!("{JOURNAL_DIR}/{}", JOURNAL_IN_MEMORY.0), JOURNAL_IN_MEMORY.1);
+    new.told(&["systemctl", "restart", "systemd-journald"], 0);
+    // A container may not run these programs, and its kernel may lack the feature.
+    for program in ["modprobe", "zramctl", "mkswap", "swapon"] {
+        let path = format!("/usr/local/sbin/{program}");
+        new.write(
+            &path,
+            format!(
+                "#!/bin/sh\necho {program} \"$@\" >>/run/asked\n[ {program} != zramctl ] || echo /dev/zram0\n"
+            )
+            .as_bytes(),
+        );
+        new.told(&["chmod", "+x", &path], 0);
+    }
+    let before = settings(new);
+    let add = |more: &[&str]| controller.play("add_node", &[more, &["-e", "node=pi3"]].concat()).went_well();
+
+    let told = add(&["-e", TUNED, "--check", "--diff"]);
+    assert!(told.said.contains("+SystemMaxUse=64M") && told.said.contains("+console=tty1"), "{}", told.said);
+    assert_eq!(settings(new), before);
+    let start = Instant::now();
+    let done = add(&["-e", TUNED]);
+    println!("a board was tuned and has joined after {:.0?}", start.elapsed());
+    assert_eq!(of_tuning(&done), of_tuning(&told));
+    eventually(LIMIT_S, "it votes", async || voters(new), |voters| voters == &["pi1", "pi2", "pi3"]).await;
+
+    assert_eq!(new.told(&["systemctl", "show", "--value", "--property", "RuntimeWatchdogUSec"], 0), "15s\n");
+    new.told(&["sh", "-c", "grep -q '^overlay / .*noatime' /proc/mounts"], 0);
+    // journald logs where it writes and how much space it may use.
+    let on_disk = "^System Journal \\(/var/log/journal/.* max 64.0M";
+    new.told(&["journalctl", "--quiet", "--unit", "systemd-journald", "--grep", on_disk], 0);
+    let asked = new.told(&["cat", "/run/asked"], 0);
+    assert!(
+        asked.starts_with("modprobe zram\nzramctl --find --size ")
+            && asked.ends_with("swapon --priority 100 /dev/zram0\n"),
+        "{asked}"
+    );
+    assert_eq!(
+        new.told(&["cat", CMDLINE_FILE], 0),
+        format!("{} rusty_kv.tuned cgroup_enable=memory\n", CMDLINE.trim())
+    );
+
+    assert_eq!(add(&["-e", TUNED]).steps_that_changed(), [""; 0]);
+    add(&[]);
+    assert_eq!(settings(new), before);
+    assert_eq!(add(&[]).steps_that_changed(), [""; 0]);
+}
+
+/// The names of all files that tuning may leave behind, and the kernel command line.
+fn settings(board: &Board<'_>) -> String {
+    let files = "find /etc/systemd /etc/rpi -name '*rusty-kv*' ! -path '*rusty-kv.service*' ! -name \
+                 rusty-kvd.service 2>/dev/null; cat /boot/firmware/cmdline.txt";
+    board.told(&["sh", "-c", files], 0)
+}
+
+/// The tuning steps that changed something, each one once.
+fn of_tuning(run: &Run) -> Vec<String> {
+    let mut steps = run.steps_that_changed();
+    let role = "rusty_kv.cluster.board : ";
+    steps.retain(|step| step.starts_with(role));
+    steps.dedup();
+    steps
+}
+
+async fn pull_a_plug(controller: &Controller<'_>) {
+    let run = scope(|scope| {
+        let play = scope.spawn(|| {
+            controller.play("power_test", &["--tags", "power_test", "-e", "power_desk=laptop", "-e", PULLING])
+        });
+        let laptop = controller.laptop.as_ref().unwrap();
+        while !play.is_finished()
+            && laptop.run(&["test", "-s", "/home/pi/rusty-kv.ledger"]).status.code() != Some(0)
+        {
+            sleep(Duration::from_millis(500));
+        }
+        controller.boards[1].cut_power();
+        sleep(Duration::from_secs(5));
+        controller.boards[1].restore_power();
+        play.join().unwrap()
+    });
+    run.went_well();
+}
+
+/// The card is lost together with the board. There are never more than three voters in the meantime.
+async fn replace(controller: &mut Controller<'_>) {
+    drop(controller.boards.remove(1));
+    let new = controller.flash(&["pi2"]).await.remove(0);
+    controller.boards.insert(1, new);
+    controller.write_down();
+    forget(controller);
+    let tokens = good_tokens(&controller.boards[0]);
+    let replace = || controller.play("replace_node", &["-e", "node=pi2"]);
+    let start = Instant::now();
+    let (run, most) = scope(|scope| {
+        let play = scope.spawn(replace);
+        let mut most = 0;
+        while !play.is_finished() {
+            most = most.max(voters(&controller.boards[0]).len());
+            sleep(Duration::from_millis(500));
+        }
+        (play.join().unwrap(), most)
+    });
+    println!("a board has taken the place of a dead one after {:.0?}", start.elapsed());
+    run.went_well();
+    assert_eq!(most, 3);
+    assert_eq!(voters(&controller.boards[1]), ["pi1", "pi2", "pi3"]);
+    assert_eq!(good_tokens(&controller.boards[0]), tokens, "none is left of those that the play has made");
+    assert_eq!(replace().went_well().steps_that_changed(), [""; 0]);
+}
+
+/// Removes the known host keys, as `ssh-keygen -R` does, and open connections to boards without power.
+fn forget(controller: &Controller<'_>) {
+    let _ = fs::remove_file(controller.home().join("known_hosts"));
+    let _ = fs::remove_dir_all(controller.home().join(".ansible/cp"));
+}
+
+/// First removes a board that is gone, then one that is running.
+fn remove(controller: &mut Controller<'_>) {
+    controller.boards[2].cut_power();
+    forget(controller);
+    controller.play("doctor", &[]).stopped_with(&["out of reach"]);
+    controller
+        .play("remove_node", &["-e", "node=pi2", "-e", "sure=true"])
+        .stopped_with(&["only 1 of 2 voters would get on", "pi3"]);
+    controller.play("remove_node", &["-e", "node=pi3"]).stopped_with(&["one of 3 voters", "-e sure=true"]);
+    controller.play("remove_node", &["-e", "node=pi3", "-e", "sure=true"]).went_well();
+    assert_eq!(voters(&controller.boards[0]), ["pi1", "pi2"]);
+    drop(controller.boards.pop());
+    controller.write_down();
+    let timer = "rusty-kv-backup@srv-home.timer";
+    controller.boards[1].told(&["systemctl", "enable", "--now", timer], 0);
+    for _again in 0..2 {
+        controller.play("remove_node", &["-e", "node=pi2", "-e", "sure=true"]).went_well();
+        assert_eq!(voters(&controller.boards[0]), ["pi1"]);
+    }
+    for unit in ["rusty-kv", timer] {
+        assert_eq!(controller.boards[1].property(unit, "ActiveState"), "inactive", "{unit}");
+    }
+    // A single node has no other member to ask.
+    controller.play("site", &["--limit", "pi1", "-e", "node_allow_interruption=true"]).went_well();
+    // If this were ignored, the cluster would rely on a vote that does not exist.
+    controller
+        .play("add_node", &["-e", "node=pi2"])
+        .stopped_with(&["pi2 is no member of the cluster", "reset --tags reset --limit pi2"]);
+}
+
+fn reset(controller: &Controller<'_>) {
+    let data =
+        || controller.boards[1].told(&["sh", "-c", "rusty-kvd --describe-data | grep cluster_id || true"], 0);
+    let reset = |more: &[&str]| controller.play("reset", &[more, &["--tags", "reset"]].concat());
+    let before = data();
+    assert!(before.contains("cluster_id"));
+    controller.play("reset", &[]).went_well();
+    reset(&["--limit", "pi2"]).stopped_with(&["Nothing was deleted"]);
+    reset(&["--limit", "pi1", "-e", "reset_sure=delete"])
+        .stopped_with(&["pi1 is at work", "remove_node -e node=pi1"]);
+    assert_eq!(data(), before);
+    reset(&["--limit", "pi2", "-e", "reset_sure=delete"]).went_well();
+    assert_eq!(
+        (data().as_str(), controller.boards[1].property("rusty-kv", "ActiveState").as_str()),
+        ("", "active")
+    );
+    // If all boards are reset at once, they need not be removed one by one.
+    reset(&["-e", "reset_sure=delete"]).went_well();
+    controller.boards[0].told(&["sh", "-c", "! rusty-kv list"], 0);
+}
+
+/// The ids of the tokens that can still be used.
+fn good_tokens(board: &Board<'_>) -> Vec<String> {
+    let listed = board.told(&["rusty-kv", "token", "show"], 0);
+    let good = listed.lines().filter(|token| !token.ends_with(" 0 uses left"));
+    good.filter_map(|token| token.split_whitespace().next()).map(String::from).collect()
+}
+
+/// The names of the voters, sorted. Voters that are about to lose their vote are left out.
+fn voters(board: &Board<'_>) -> Vec<String> {
+    let listed = board.run(&["rusty-kv", "--output", "json", "member", "list"]).stdout;
+    let listed: Json = serde_json::from_slice(&listed).unwrap_or_default();
+    let members =
+        listed["members"].as_array().into_iter().flatten().filter(|member| member["kind"] == "voter");
+    let mut names: Vec<String> = members.map(|member| member["name"].as_str().unwrap().to_owned()).collect();
+    names.sort();
+    names
+}

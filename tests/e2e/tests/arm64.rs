@@ -1,0 +1,241 @@
+//! The cross-built programs for the boards: what they require of a board, and clusters that run on an
+//! emulated processor.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use e2e::{Cluster, Emulator, Way, board_binary, libraries, skip};
+
+const PROGRAMS: [&str; 2] = ["rusty-kvd", "rusty-kv"];
+
+/// The newest symbol versions in Debian 12, by the names that programs use.
+const VERSIONS: [(&str, &str); 3] = [("GLIBC", "2.36"), ("GLIBCXX", "3.4.30"), ("CXXABI", "1.3.13")];
+/// The libraries of C and C++, which every Debian system has.
+const LIBRARIES: [&str; 5] =
+    ["libc.so.6", "libm.so.6", "libgcc_s.so.1", "libstdc++.so.6", "ld-linux-aarch64.so.1"];
+/// The largest page size of a kernel for arm64.
+const PAGE_BYTES: u64 = 64 * 1024;
+
+#[test]
+#[ignore = "needs the programs for the boards"]
+fn they_ask_for_nothing_that_debian_12_lacks() {
+    for program in PROGRAMS {
+        let header = tool("readelf", &["-h"], program);
+        assert!(header.contains("ELF64") && header.contains("AArch64"), "{program}: {header}");
+
+        // "Name: GLIBC_2.34  Flags: none"
+        let needed = tool("readelf", &["-V"], program);
+        let mut asked = BTreeSet::new();
+        for (library, version) in needed.split_whitespace().filter_map(|word| word.split_once('_')) {
+            if let Some((_, newest)) = VERSIONS.iter().find(|(known, _)| *known == library) {
+                assert!(
+                    numbers(version) <= numbers(newest),
+                    "{program} needs {library} {version}, Debian 12 has {newest}"
+                );
+                asked.insert((library, numbers(version)));
+            }
+        }
+        println!("{program}: {:?}", asked.iter().map(|(library, _)| *library).collect::<BTreeSet<_>>());
+        assert!(asked.iter().any(|(library, _)| *library == "GLIBC"), "{program}: {needed}");
+
+        // "(NEEDED)  Shared library: [libc.so.6]"
+        let linked = tool("readelf", &["-d"], program);
+        let linked: Vec<&str> = linked
+            .lines()
+            .filter(|line| line.contains("(NEEDED)"))
+            .filter_map(|line| line.split(['[', ']']).nth(1))
+            .collect();
+        assert!(
+            linked.contains(&"libc.so.6") && linked.iter().all(|library| LIBRARIES.contains(library)),
+            "{program}: {linked:?}"
+        );
+
+        // The last column is the alignment.
+        let segments = tool("readelf", &["-lW"], program);
+        let loaded: Vec<&str> =
+            segments.lines().map(str::trim).filter(|line| line.starts_with("LOAD")).collect();
+        let aligned = |line: &&str| {
+            line.rsplit_once("0x")
+                .and_then(|(_, hex)| u64::from_str_radix(hex, 16).ok())
+                .is_some_and(|bytes| bytes >= PAGE_BYTES)
+        };
+        assert!(!loaded.is_empty() && loaded.iter().all(aligned), "{program}: {loaded:#?}");
+    }
+}
+
+/// Instructions that an arm64 processor may lack, by the beginning of their names. Of these, the processor of
+/// a Raspberry Pi 4 supports only CRC.
+const OPTIONAL: [(&str, &[&str]); 6] = [
+    ("AES", &["aes"]),
+    ("SHA", &["sha1", "sha256", "sha512", "sm3", "sm4", "eor3", "rax1", "bcax"]),
+    ("CRC", &["crc32"]),
+    (
+        "LSE",
+        &[
+            "cas", "swp", "ldadd", "ldclr", "ldeor", "ldset", "ldsm", "ldum", "stadd", "stclr", "steor",
+            "stset", "stsm", "stum",
+        ],
+    ),
+    ("RCPC", &["ldapr", "ldapur"]),
+    ("DotProd", &["sdot", "udot"]),
+];
+/// Functions that may contain such instructions, because they are called only if the processor supports them.
+/// Each is identified by a part of its name.
+const CALLED_WHERE_KNOWN: [(&str, &str); 11] = [
+    // ring chooses between these functions and others without such instructions.
+    ("AES", "_aes_hw_"),
+    ("AES", "_aes_gcm_"),
+    ("AES", "_clmul"),
+    ("SHA", "_block_data_order_hw"),
+    ("CRC", "crc32fast11specialized7aarch64"),
+    ("AES", "crc32fast11specialized7aarch64"),
+    // So do the crates that compute the checksums of S3.
+    ("AES", "crc_fast"),
+    ("CRC", "crc_fast"),
+    ("SHA", "crc_fast"),
+    ("SHA", "aarch64_sha2"),
+    // Both compilers call functions for atomic operations that first check the processor.
+    ("LSE", "__aarch64_"),
+];
+
+#[test]
+#[ignore = "needs the programs for the boards"]
+fn they_use_what_a_processor_may_lack_only_after_asking_it() {
+    for program in PROGRAMS {
+        let listing = tool("objdump", &["--disassemble", "--no-show-raw-insn"], program);
+        let mut function = "";
+        let mut users: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for line in listing.lines() {
+            // "0000000000401000 <name>:", then "  401000:\tcasal\tw0, w1, [x2]"
+            if let Some(name) = line.strip_suffix(">:").and_then(|line| line.split_once(" <")) {
+                function = name.1;
+            } else if let Some((_, instruction)) = line.split_once(":\t")
+                && let Some(extension) = extension_of(instruction)
+            {
+                users.entry(extension).or_default().insert(function);
+            }
+        }
+        for (extension, functions) in &users {
+            println!("{program}: {extension} in {} functions", functions.len());
+        }
+        let is_called_anywhere = |extension: &str, function: &str| {
+            !CALLED_WHERE_KNOWN.iter().any(|(known, part)| *known == extension && function.contains(part))
+        };
+        let unasked: Vec<(&str, &str)> = users
+            .iter()
+            .flat_map(|(extension, functions)| functions.iter().map(|function| (*extension, *function)))
+            .filter(|(extension, function)| is_called_anywhere(extension, function))
+            .collect();
+        assert!(unasked.is_empty(), "{program}: {unasked:#?}");
+        // Each program contains such functions. If none is found, the test examines the wrong data.
+        assert!(users.contains_key("LSE") && users.contains_key("AES"), "{program}: {users:#?}");
+    }
+}
+
+fn extension_of(instruction: &str) -> Option<&'static str> {
+    // All processors can multiply 8-bit polynomials; the 64-bit variant belongs to AES.
+    if instruction.starts_with("pmull") && instruction.contains(".1q") {
+        return Some("AES");
+    }
+    let begins = |names: &&[&str]| names.iter().any(|name| instruction.starts_with(name));
+    OPTIONAL.iter().find(|(_, names)| begins(names)).map(|(extension, _)| *extension)
+}
+
+#[test]
+#[ignore = "needs the programs for the boards"]
+fn they_hold_neither_planted_faults_nor_another_allocator() {
+    for program in PROGRAMS {
+        let content = fs::read(board_binary(program)).unwrap();
+        let holds = |text: &str| content.windows(text.len()).any(|window| window == text.as_bytes());
+        assert!(holds("RUSTY_KV_"), "{program}: this looks at the wrong bytes");
+        for fault in ["RUSTY_KV_PLANTED", "no-directory-sync", "local-reads", "is_planted"] {
+            assert!(!holds(fault), "{program} can be told to have a fault: {fault}");
+        }
+        let symbols = tool("nm", &[], program);
+        assert!(symbols.contains(" main\n"), "{program}: it has no symbols");
+        // jemalloc assumes the page size of the machine on which it was built, and crashes if pages are
+        // larger.
+        let foreign = symbols.lines().find(|line| {
+            ["mallctl", "_rjem_", "je_malloc", "mi_malloc"].iter().any(|name| line.contains(name))
+        });
+        assert_eq!(foreign, None, "{program}");
+    }
+}
+
+/// Parsed, so that versions are compared numerically.
+fn numbers(version: &str) -> Vec<u32> {
+    version.split('.').map_while(|part| part.parse().ok()).collect()
+}
+
+/// The output of a binutils program for one of our programs.
+fn tool(name: &str, args: &[&str], program: &str) -> String {
+    let name = format!("aarch64-linux-gnu-{name}");
+    let output = Command::new(&name).args(args).arg(board_binary(program)).output();
+    let output =
+        output.unwrap_or_else(|error| panic!("{name} (binutils-aarch64-linux-gnu) does not start: {error}"));
+    assert!(output.status.success(), "{name}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Slow enough for an emulated processor on a busy machine: ten times the default values.
+const TIMING: [&str; 4] = ["--heartbeat-ms", "500", "--election-ms", "1500-3000"];
+const KEY: &str = "photos/astronaut";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn three_boards_find_each_other_and_keep_a_picture() {
+    match Emulator::with_multicast() {
+        Ok(emulator) => a_picture_outlives_a_board("arm64-mdns", Way::Mdns, &emulator).await,
+        Err(reason) => skip(&reason),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn three_boards_with_large_pages_keep_a_picture() {
+    match Emulator::with_large_pages() {
+        Ok(emulator) => {
+            let page =
+                emulator.command(&libraries().join("usr/bin/getconf")).arg("PAGESIZE").output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&page.stdout).trim(), "16384", "{page:?}");
+            a_picture_outlives_a_board("arm64-pages", Way::Peers, &emulator).await;
+        }
+        Err(reason) => skip(&reason),
+    }
+}
+
+async fn a_picture_outlives_a_board(test: &str, way: Way, emulator: &Emulator) {
+    let mut cluster = Cluster::new(test, 3, way);
+    for node in &mut cluster.nodes {
+        (node.program, node.launcher) = (board_binary("rusty-kvd"), emulator.launcher.clone());
+        node.args.extend(TIMING.map(String::from));
+    }
+    cluster.start();
+    let leader = cluster.settled().await;
+
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the rigs");
+    let picture = Path::new(&own).join("../photo/astronaut.png");
+    let home = cluster.path().to_path_buf();
+    let addresses = cluster.addresses();
+    let told = |args: &[&str]| {
+        let mut client = emulator.command(&board_binary("rusty-kv"));
+        client.args(["--addr", &addresses, "--timeout", "60s"]).args(args);
+        let output = client.current_dir(&home).env_clear().env("HOME", &home).output().unwrap();
+        assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
+    };
+    told(&["upload", KEY, &picture.to_string_lossy()]);
+    cluster.nodes[leader].kill();
+    told(&["download", KEY, "restored.png"]);
+    let picture = fs::read(picture).unwrap();
+    assert_eq!(fs::read(home.join("restored.png")).unwrap(), picture);
+
+    cluster.nodes[leader].start();
+    cluster.equal().await;
+    let whole = Some((picture.len() as u64, *blake3::hash(&picture).as_bytes()));
+    for node in &cluster.nodes {
+        assert_eq!(node.kv().digest(KEY.as_bytes()).await.unwrap(), whole, "{}", node.name);
+    }
+    cluster.assert_no_panics();
+}

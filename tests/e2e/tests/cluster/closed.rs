@@ -1,0 +1,534 @@
+//! A closed cluster: it is created on one board, joined with a token, and inaccessible without one.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::Output;
+use std::time::{Duration, Instant};
+
+use e2e::{
+    Node, Scratch, application, client, connect_with, eventually, free_ports, invented_board, token_in,
+    within,
+};
+use proto::v1::admit_request::Who;
+use proto::v1::{ClientApplicant, NodeApplicant};
+use rustix::process::Signal;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// So long that no board is replaced on a slow machine.
+const REPLACE_AFTER_S: u64 = 10;
+/// Enough time for many requests to a node that cannot be reached.
+const GO_ON_TIME: Duration = Duration::from_secs(8);
+
+/// The id of a board that does not exist.
+const NOBODY: u64 = 0x0bad_0bad_0bad_0bad;
+
+/// Boards on loopback that belong to no cluster, and the home directories of users.
+struct Boards {
+    scratch: Scratch,
+    nodes: Vec<Node>,
+}
+
+impl Boards {
+    fn up<const COUNT: usize>(test: &str) -> Boards {
+        let scratch = Scratch::new(test);
+        let ports: [u16; COUNT] = free_ports();
+        let board = |(number, port): (usize, &u16)| {
+            let mut node = Node::new(scratch.path(), &format!("board{}", number + 1), *port);
+            node.args = ["--interface", "lo"].map(Into::into).to_vec();
+            node.env.push(("RUSTY_KV_NODE_BOARD".into(), format!("board {number}")));
+            node.env.push(("RUSTY_KV_CLUSTER_REPLACE_AFTER_S".into(), REPLACE_AFTER_S.to_string()));
+            node.start();
+            node
+        };
+        let nodes = ports.iter().enumerate().map(board).collect();
+        Boards { scratch, nodes }
+    }
+
+    /// Runs the command line as root on a board.
+    fn on_board(&self, number: usize, args: &[&str]) -> Output {
+        let socket = self.nodes[number].data_dir().join("control.sock");
+        client(&self.home("root"), &[args, &["--socket", socket.to_str().unwrap()]].concat())
+    }
+
+    /// Runs the command line as a user with a separate home directory, with the address of one node.
+    fn ask(&self, who: &str, number: usize, args: &[&str]) -> Output {
+        client(&self.home(who), &[&["--addr", &self.nodes[number].address()], args].concat())
+    }
+
+    fn home(&self, who: &str) -> PathBuf {
+        let home = self.scratch.path().join(who);
+        fs::create_dir_all(&home).unwrap();
+        home
+    }
+
+    /// The first board creates a cluster in which all boards can be voters, two others join it, and the
+    /// administrator logs in.
+    async fn close(&self) {
+        self.first_is_up().await;
+        let token = token_in(&told(
+            &self.on_board(0, &["cluster", "create", "--voters", &self.nodes.len().to_string()]),
+            0,
+        ));
+        for number in [1, 2] {
+            told(&self.on_board(number, &["--addr", &self.nodes[0].address(), "cluster", "join", &token]), 0);
+        }
+        let admin = token_in(&told(&self.by_root(&["token", "new", "--client", "--role", "admin"]), 0));
+        told(&self.ask("admin", 1, &["login", &admin]), 0);
+        let members = async || told(&self.ask("admin", 0, &["member", "list"]), 0);
+        let settled =
+            |list: &String| list.matches("  voter").count() == 3 && !list.contains("change under way");
+        eventually(30, "three voters are up", members, settled).await;
+    }
+
+    async fn first_is_up(&self) {
+        let socket = self.nodes[0].data_dir().join("control.sock");
+        eventually(10, "the first board is up", async || socket.exists(), |up| *up).await;
+    }
+
+    /// Commands without a flag for the socket read its path from the environment.
+    fn by_root(&self, args: &[&str]) -> Output {
+        let socket = self.nodes[0].data_dir().join("control.sock");
+        let mut command = std::process::Command::new(e2e::binary("client"));
+        let home = self.home("root");
+        command.args(args).current_dir(&home).env_clear().env("HOME", &home).env("RUSTY_KV_SOCKET", socket);
+        command.output().expect("the binary starts")
+    }
+}
+
+/// Returns the output of a command after checking its exit code.
+#[track_caller]
+fn told(output: &Output, code: i32) -> String {
+    let (out, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(code), "{out}{error}");
+    format!("{out}{error}")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn one_token_makes_a_cluster_of_boards_that_speak_to_nobody_else() {
+    let mut boards = Boards::up::<3>("closed");
+    within(90, "the boards come together", boards.close()).await;
+
+    // A provisioning tool may repeat both commands on every run.
+    assert!(told(&boards.on_board(0, &["cluster", "create"]), 0).contains("already"));
+    let token = token_in(&told(&boards.ask("admin", 2, &["token", "new", "--uses", "1"]), 0));
+    assert!(told(&boards.on_board(2, &["cluster", "join", &token]), 0).contains("already"));
+
+    told(&boards.ask("admin", 0, &["set", "cam/1", "picture"]), 0);
+    told(&boards.ask("admin", 1, &["set", "door", "open"]), 0);
+
+    // A client without a login gets nothing from any node, whatever protocol it uses.
+    told(&boards.ask("guest", 0, &["--timeout", "2s", "get", "door"]), 5);
+    let mut plain = TcpStream::connect(boards.nodes[0].address()).await.unwrap();
+    plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
+    let mut heard = Vec::new();
+    let _reset = within(10, "it is shown the door", plain.read_to_end(&mut heard)).await;
+    assert!(
+        heard.len() < 64 && !heard.windows(6).any(|some| some == b"\0\0\0\x04\x01\0"),
+        "no HTTP/2 is spoken: {heard:?}"
+    );
+
+    // A login allows only what its role permits.
+    let reader = ["token", "new", "--client", "--role", "read", "--prefix", "cam/"];
+    let reader = token_in(&told(&boards.ask("admin", 0, &reader), 0));
+    told(&boards.ask("camera", 0, &["login", &reader]), 0);
+    assert_eq!(told(&boards.ask("camera", 1, &["get", "cam/1"]), 0), "picture");
+    for refused in [
+        &["get", "door"][..],
+        &["set", "cam/1", "x"],
+        &["delete", "cam/1"],
+        &["member", "list"],
+        &["token", "new"],
+    ] {
+        let code = boards.ask("camera", 2, refused).status.code();
+        let expected = if refused[0] == "member" { 0 } else { 5 };
+        assert_eq!(code, Some(expected), "{refused:?}");
+    }
+    assert!(told(&boards.ask("camera", 0, &["set", "cam/1", "x"]), 5).contains("role write"));
+
+    // A token for boards admits no user, and a token for users admits no board. A token that is used up or
+    // revoked admits nobody.
+    assert!(told(&boards.ask("guest", 0, &["login", &token]), 5).contains("for boards"));
+    let once = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0));
+    told(&boards.ask("friend", 0, &["login", &once]), 0);
+    assert!(told(&boards.ask("guest", 0, &["login", &once]), 5).contains("used up"));
+    // The answer may get lost, so repeating the same request does not count as a second use.
+    let once = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0))
+        .parse()
+        .unwrap();
+    let (mut door, exporter) = connect_with(&once, &boards.nodes[0].address()).await;
+    let somebody = || application(&once, &exporter, Who::Client(ClientApplicant { name: "somebody".into() }));
+    let request = somebody();
+    for _ in 0..2 {
+        door.admit(request.clone()).await.expect("it has paid");
+    }
+    assert!(door.admit(somebody()).await.expect_err("another one has not").message().contains("used up"));
+    let gone = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    let shown = told(&boards.ask("admin", 0, &["token", "show"]), 0);
+    for id in shown.lines().filter_map(|line| line.split_whitespace().next()) {
+        told(&boards.ask("admin", 0, &["token", "revoke", id]), 0);
+    }
+    assert!(told(&boards.ask("guest", 0, &["login", &gone]), 5).contains("not known"));
+
+    // If a user has logins for two clusters of the same name, each address selects the right one, even after
+    // the other cluster is gone.
+    let other = Boards::up::<1>("closed-other");
+    other.first_is_up().await;
+    told(&other.on_board(0, &["cluster", "create"]), 0);
+    let guest = token_in(&told(&other.by_root(&["token", "new", "--client"]), 0));
+    let at_other = |args: &[&str]| {
+        client(&boards.home("friend"), &[&["--addr", &other.nodes[0].address()], args].concat())
+    };
+    told(&at_other(&["login", &guest]), 0);
+    told(&at_other(&["get", "door"]), 1);
+    assert_eq!(told(&boards.ask("friend", 1, &["get", "door"]), 0), "open");
+    drop(other);
+    // A client with any login does not use an open cluster either, because anybody could run it.
+    let [port] = free_ports();
+    let mut open = Node::new(boards.scratch.path(), "open", port);
+    open.args =
+        ["--interface", "lo", "--insecure", "--cluster", "open", "--expect", "1"].map(Into::into).to_vec();
+    open.start();
+    let at_open = |who: &str| client(&boards.home(who), &["--addr", &open.address(), "set", "door", "x"]);
+    eventually(
+        10,
+        "it serves whoever comes",
+        async || at_open("guest").status.code(),
+        |code| *code == Some(0),
+    )
+    .await;
+    assert!(told(&at_open("friend"), 5).contains("open cluster"));
+    drop(open);
+
+    // All this still holds after a restart.
+    for node in &mut boards.nodes {
+        assert!(node.stop(Signal::TERM).status.success());
+        node.start();
+    }
+    let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
+    eventually(30, "they are up again", healthy, |code| *code == Some(0)).await;
+    assert_eq!(told(&boards.ask("friend", 2, &["get", "door"]), 0), "open");
+    told(&boards.ask("guest", 2, &["--timeout", "2s", "get", "door"]), 5);
+    for private in ["papers.toml", "control.sock"] {
+        assert_eq!(mode(&boards.nodes[1].data_dir().join(private)), 0o600, "{private}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn the_authority_is_exchanged_while_nobody_who_takes_part_is_locked_out() {
+    let mut boards = Boards::up::<3>("rotation");
+    within(90, "the boards come together", boards.close()).await;
+    told(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
+    let token = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    for friend in ["present", "absent"] {
+        told(&boards.ask(friend, 0, &["login", &token]), 0);
+    }
+    let before = papers(&boards.home("present"));
+    // Restarting the nodes stores their current state on disk. Later changes are only in the log.
+    for node in &mut boards.nodes {
+        assert!(node.stop(Signal::TERM).status.success());
+        node.start();
+    }
+    let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
+    eventually(30, "they are up again", healthy, |code| *code == Some(0)).await;
+
+    assert!(told(&boards.ask("admin", 1, &["ca", "rotate", "--finish"]), 0).contains("nothing to finish"));
+    assert!(told(&boards.ask("admin", 1, &["ca", "rotate"]), 0).contains("beside the old one"));
+    assert!(told(&boards.ask("admin", 2, &["ca", "rotate"]), 0).contains("already"));
+    let heard = async || told(&boards.ask("admin", 0, &["ca", "show"]), 0).matches("trusts them").count();
+    eventually(20, "every board has heard", heard, |boards| *boards == 3).await;
+    // Boards issue certificates of the new authority only after the time that all of them need to learn of
+    // it.
+    tokio::time::sleep(Duration::from_secs(7)).await;
+    for number in 0..3 {
+        assert_eq!(told(&boards.ask("present", number, &["get", "door"]), 0), "open");
+    }
+    assert_ne!(papers(&boards.home("present")), before, "the login has a certificate of the new authority");
+    // The old token is still valid, because boards still present the authority that it names.
+    told(&boards.ask("late", 2, &["login", &token]), 0);
+    assert_eq!(told(&boards.ask("late", 1, &["get", "door"]), 0), "open");
+
+    // The rotation cannot be completed while a board is down that does not know the new authority.
+    boards.nodes[2].kill();
+    let stopped = told(&boards.ask("admin", 0, &["ca", "rotate", "--finish", "--timeout", "4s"]), 3);
+    assert!(stopped.contains("board3"), "{stopped}");
+    boards.nodes[2].start();
+    assert!(told(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("no more"));
+    assert!(told(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("nothing to finish"));
+
+    let trusted = async || boards.nodes.iter().map(trusted_by).collect::<Vec<_>>();
+    eventually(20, "no board trusts the old authority", trusted, |trusted| {
+        trusted.iter().all(|trusted| trusted.len() == 1)
+    })
+    .await;
+    let trusted = trusted_by(&boards.nodes[2]);
+    boards.nodes.iter_mut().for_each(Node::kill);
+    boards.nodes[2].start();
+    tokio::time::sleep(GO_ON_TIME).await;
+    assert_eq!(
+        trusted_by(&boards.nodes[2]),
+        trusted,
+        "its state knows the old authority alone, and it waits for better news"
+    );
+    boards.nodes[..2].iter_mut().for_each(Node::start);
+    let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
+    eventually(30, "they believe each other", healthy, |code| *code == Some(0)).await;
+    for friend in ["present", "late"] {
+        assert_eq!(told(&boards.ask(friend, 2, &["get", "door"]), 0), "open", "{friend}");
+    }
+    let locked_out = told(&boards.ask("absent", 0, &["--timeout", "2s", "get", "door"]), 5);
+    assert!(locked_out.contains("rusty-kv login"), "{locked_out}");
+    // Waiting longer does not help, whichever other nodes are down.
+    boards.nodes[2].kill();
+    let all = boards.nodes.iter().map(Node::address).collect::<Vec<_>>().join(",");
+    for until in ["--ready", "--healthy"] {
+        let begun = Instant::now();
+        let ended =
+            told(&client(&boards.home("absent"), &["--addr", &all, "--timeout", "90s", "wait", until]), 5);
+        assert!(
+            ended.contains("rusty-kv login") && begun.elapsed() < Duration::from_secs(45),
+            "after {:?}: {ended}",
+            begun.elapsed()
+        );
+    }
+    assert!(
+        told(&boards.ask("guest", 0, &["--timeout", "2s", "login", &token]), 5).contains("token"),
+        "the old authority is what it names"
+    );
+    let token = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    told(&boards.ask("absent", 0, &["login", &token]), 0);
+    assert_eq!(told(&boards.ask("absent", 1, &["get", "door"]), 0), "open");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_board_with_an_empty_card_takes_its_old_place_and_no_place_is_kept_for_one_that_never_came() {
+    let mut boards = Boards::up::<4>("empty");
+    within(90, "the boards come together", boards.close()).await;
+    told(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
+    let token = token_in(&told(&boards.ask("admin", 0, &["token", "new"]), 0));
+
+    // This board is admitted as the planned fourth voter, but is wiped before it receives the answer. The
+    // next board that joins finds no free place.
+    let vanished = Who::Node(NodeApplicant { me: Some(invented_board(NOBODY, "rusty-kv")) });
+    let (mut door, exporter) = connect_with(&token.parse().unwrap(), &boards.nodes[0].address()).await;
+    door.admit(application(&token.parse().unwrap(), &exporter, vanished)).await.expect("it has a token");
+    told(&boards.on_board(3, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
+
+    boards.nodes[2].kill();
+    fs::remove_dir_all(boards.nodes[2].data_dir()).unwrap();
+    boards.nodes[2].start();
+    let socket = boards.nodes[2].data_dir().join("control.sock");
+    eventually(10, "the board is up", async || socket.exists(), |up| *up).await;
+    told(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
+    let members = async || {
+        let text = told(&boards.ask("admin", 0, &["member", "list"]), 0);
+        (text.matches("board3").count(), text.matches("  voter").count(), text)
+    };
+    eventually(
+        90,
+        "it has its place again, its old self is gone, and the fourth is a voter",
+        members,
+        |(self_and_old, voters, _)| (*self_and_old, *voters) == (1, 4),
+    )
+    .await;
+    let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
+    eventually(30, "all voters are up", healthy, |code| *code == Some(0)).await;
+    assert_eq!(told(&boards.ask("admin", 2, &["get", "door"]), 0), "open");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn root_on_a_board_is_told_how_things_are_when_no_other_board_is_up() {
+    let mut boards = Boards::up::<3>("alone");
+    within(90, "the boards come together", boards.close()).await;
+    let token = token_in(&told(&boards.by_root(&["token", "new"]), 0));
+    // A power failure. The credentials on one card are readable by other users, and those on another card are
+    // damaged.
+    boards.nodes.iter_mut().for_each(Node::kill);
+    let papers: Vec<PathBuf> = boards.nodes.iter().map(|node| node.data_dir().join("papers.toml")).collect();
+    fs::set_permissions(&papers[0], fs::Permissions::from_mode(0o644)).unwrap();
+    fs::write(&papers[2], "format = 1\n").unwrap();
+
+    boards.nodes[0].start();
+    let status = async || boards.by_root(&["status"]);
+    let status =
+        told(&eventually(20, "the first board is up", status, |told| told.status.success()).await, 0);
+    for part in
+        ["unavailable", "1 of 3 voters is up", "board2 does not answer", "what the node of this board knows"]
+    {
+        assert!(status.contains(part), "{part}: {status}");
+    }
+    told(&boards.by_root(&["status", "--check"]), 11);
+    assert!(told(&boards.by_root(&["--timeout", "2s", "get", "door"]), 3).contains("quorum"));
+    let joined = told(&boards.on_board(0, &["cluster", "join", &token]), 3);
+    assert!(
+        joined.contains("already")
+            && joined.contains("no other board answers")
+            && joined.contains("cluster recover"),
+        "{joined}"
+    );
+    assert_eq!(mode(&papers[0]), 0o600);
+    assert_eq!(boards.nodes[0].count_logged("others than the node's user could read its key"), 1);
+
+    boards.nodes[2].start();
+    assert!(!boards.nodes[2].wait_for_end(20).success());
+    let damaged = format!("{} is damaged", papers[2].display());
+    assert!(
+        boards.nodes[2].log_text().contains(&damaged)
+            && boards.nodes[2].log_text().contains("join anew with a token")
+    );
+    boards.nodes[1].start();
+    told(&boards.by_root(&["wait", "--ready"]), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_board_that_is_out_is_told_so_and_nothing_is_recovered_that_is_not_lost() {
+    let mut boards = Boards::up::<3>("out");
+    within(90, "the boards come together", boards.close()).await;
+    let noted =
+        async || fs::read_to_string(boards.nodes[2].data_dir().join("peers.toml")).unwrap_or_default();
+    let others = [0, 1].map(|number| boards.nodes[number].port.to_string());
+    eventually(60, "it has noted where the others are", noted, |text| {
+        others.iter().all(|port| text.contains(port))
+    })
+    .await;
+
+    // Anybody who has the board's card can use its credentials to ask the other nodes, without a login.
+    boards.nodes[2].stop(Signal::TERM);
+    let data_dir = boards.nodes[2].data_dir().to_str().unwrap().to_owned();
+    let recover = [
+        "--timeout",
+        "5s",
+        "cluster",
+        "recover",
+        "--accept-loss",
+        "--yes",
+        "rusty-kv",
+        "--data-dir",
+        &data_dir,
+    ];
+    let refused = told(&client(&boards.home("root"), &recover), 5);
+    assert!(
+        refused.contains("the cluster has a leader") && refused.contains("2 of 3 voters answer"),
+        "{refused}"
+    );
+
+    boards.nodes[2].start();
+    told(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
+    let removed = told(&boards.ask("admin", 0, &["member", "remove", "board3", "--yes"]), 0);
+    assert!(
+        removed.contains("card of board3") && removed.contains("rusty-kv ca rotate --finish"),
+        "{removed}"
+    );
+    // The removed node continues to run but has no authority. A client that contacts it first goes on to the
+    // other nodes.
+    let friend = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    let both = [2, 0].map(|number| boards.nodes[number].address()).join(",");
+    told(&client(&boards.home("friend"), &["--addr", &both, "login", &friend]), 0);
+    // The old id is never accepted again, and the message says how to join again.
+    let token = token_in(&told(&boards.ask("admin", 0, &["token", "new"]), 0));
+    let out =
+        told(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 5);
+    assert!(out.contains("was removed") && out.contains(&format!("move {data_dir} away")), "{out}");
+    boards.nodes[2].stop(Signal::TERM);
+    let refused = told(&client(&boards.home("root"), &recover), 5);
+    assert!(refused.contains("removed"), "{refused}");
+    fs::remove_dir_all(&data_dir).unwrap();
+    boards.nodes[2].start();
+    let socket = boards.nodes[2].socket();
+    eventually(10, "the board is up", async || socket.exists(), |up| *up).await;
+    // Without a token, the cluster would wait for the node in vain.
+    let id = told(&boards.nodes[2].told_on_board(&["-o", "json", "status"]), 0);
+    let id = id.split("\"node_id\":\"").nth(1).expect("it says who it is")[..16].to_owned();
+    let refused = told(&boards.ask("admin", 0, &["member", "add", &id]), 1);
+    assert!(refused.contains("no node is called"), "{refused}");
+    told(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
+    told(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
+}
+
+/// A user mistook unreachable boards for lost ones and made a new cluster from the data on one card. In that
+/// cluster, all other boards are removed members.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_quorum_does_not_believe_a_board_that_was_recovered_behind_its_back() {
+    let mut boards = Boards::up::<3>("behind");
+    within(90, "the boards come together", boards.close()).await;
+    boards.nodes.iter_mut().for_each(Node::kill);
+    let data_dir = boards.nodes[0].data_dir().to_str().unwrap().to_owned();
+    let recover = [
+        "--timeout",
+        "5s",
+        "cluster",
+        "recover",
+        "--accept-loss",
+        "--yes",
+        "rusty-kv",
+        "--data-dir",
+        &data_dir,
+    ];
+    told(&client(&boards.home("root"), &recover), 0);
+
+    boards.nodes.iter_mut().for_each(Node::start);
+    let refused = async || boards.nodes[0].log_text();
+    eventually(60, "it tells the others that they are out", refused, |log| log.contains("a removed node"))
+        .await;
+    let write = || boards.ask("admin", 1, &["--timeout", "5s", "set", "door", "open"]).status.code();
+    eventually(30, "the others go on", async || write(), |code| *code == Some(0)).await;
+    let end = Instant::now() + GO_ON_TIME;
+    while Instant::now() < end {
+        assert_eq!(write(), Some(0));
+        assert_eq!(told(&boards.ask("admin", 2, &["--timeout", "5s", "get", "door"]), 0), "open");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_cluster_has_the_name_that_is_meant_or_is_not_made() {
+    let mut boards = Boards::up::<3>("name");
+    let socket = boards.nodes[0].socket();
+    let up = async || UnixStream::connect(&socket).is_ok();
+    eventually(10, "the first board is up", up, |up| *up).await;
+    let create = ["cluster", "create", "--cluster", "attic"];
+    let refused = told(&boards.on_board(0, &create), 2);
+    assert!(refused.contains("\"rusty-kv\", not of \"attic\"") && refused.contains("[cluster]"), "{refused}");
+
+    // The service runs under the default name until it is configured.
+    boards.nodes[0].stop(Signal::TERM);
+    boards.nodes[0].args.extend(["--cluster", "attic"].map(String::from));
+    boards.nodes[0].start();
+    eventually(10, "it is up again", up, |up| *up).await;
+    let token = token_in(&told(&boards.on_board(0, &create), 0));
+    assert!(told(&boards.on_board(0, &create), 0).contains("already"));
+    assert!(
+        told(&boards.on_board(0, &["cluster", "create", "--cluster", "barn"]), 2).contains("keeps its name")
+    );
+    let other =
+        told(&boards.on_board(1, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 5);
+    assert!(
+        other.contains("\"rusty-kv\"") && other.contains("\"attic\"") && other.contains("cluster.name"),
+        "{other}"
+    );
+}
+
+/// The authorities in a node's credentials.
+fn trusted_by(node: &Node) -> Vec<toml::Value> {
+    let papers = fs::read_to_string(node.data_dir().join("papers.toml")).unwrap();
+    papers.parse::<toml::Table>().unwrap()["authorities"].as_array().unwrap().clone()
+}
+
+/// The contents of a user's only login file.
+fn papers(home: &Path) -> String {
+    let logins = home.join(".config/rusty-kv/logins");
+    let [login] = &Vec::from_iter(fs::read_dir(logins).unwrap().flatten())[..] else { panic!("one login") };
+    fs::read_to_string(login.path()).unwrap()
+}
+
+fn mode(path: &Path) -> u32 {
+    fs::metadata(path).unwrap().permissions().mode() & 0o777
+}

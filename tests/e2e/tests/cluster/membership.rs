@@ -1,0 +1,313 @@
+//! The membership changes under load: the cluster grows from one node to five and shrinks to one, a wiped
+//! board is replaced, and leadership is transferred. No acknowledged write is lost, everything that clients
+//! saw is linearizable, and removed nodes stay removed.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use e2e::{Cluster, Load, Node, Plan, Way, client, eventually, within};
+use proto::v1::StatusResponse;
+use rustix::process::Signal;
+
+const PLAN: Plan = Plan {
+    writers: 4,
+    readers_per_node: 1,
+    keys: 24,
+    pause: Duration::from_millis(5),
+    timeout: Duration::from_secs(20),
+};
+/// The number of writes that must be acknowledged between two changes.
+const BETWEEN: u64 = 40;
+const MOST: usize = 5;
+const HAND_OVERS: usize = 10;
+/// How long the test waits for a node that should not answer.
+const REFUSED_LIMIT: Duration = Duration::from_secs(2);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_node_alone_becomes_five_and_one_again() {
+    let mut cluster = Cluster::new("grow", MOST, Way::Alone);
+    cluster.nodes[0].start();
+    cluster.settled().await;
+    cluster.told(&["can-stop", "node1"], 10);
+    let load = Load::start(&cluster, PLAN).await;
+    for index in 1..MOST {
+        cluster.nodes[index].start();
+        cluster.outside(index).await;
+        let name = cluster.nodes[index].name.clone();
+        cluster.told(&["member", "add", &name], 0);
+        assert_eq!(voters(&cluster.led().await).len(), index + 1);
+        cluster.settled().await;
+        load.goes_on(BETWEEN).await;
+        if index == 2 {
+            cluster.told(&["wait", "--healthy"], 0);
+            cluster.told(&["status", "--check"], 0);
+            cluster.told(&["can-stop", &name], 0);
+            // Requesting the current state is not an error.
+            cluster.told(&["member", "add", &name], 0);
+            assert_eq!(voters(&cluster.led().await).len(), index + 1);
+        }
+    }
+    let growth = load.longest_gap();
+
+    // Every second time, the leader is removed. Removed nodes continue to run, so that the test would notice
+    // any harm that they do.
+    let mut gone: Vec<Node> = Vec::new();
+    for left in (1..MOST).rev() {
+        let leader = cluster.settled().await;
+        let goes = if left % 2 == 0 { leader } else { cluster.followers(leader)[0] };
+        let node = cluster.nodes.remove(goes);
+        cluster.told(&["member", "remove", &node.name, "--yes"], 0);
+        gone.push(node);
+        assert_eq!(voters(&cluster.led().await).len(), left);
+        load.goes_on(BETWEEN).await;
+    }
+    let shrinking = load.longest_gap();
+    println!(
+        "the longest time without an acknowledged write: {growth:.2?} while it grew, {shrinking:.2?} while \
+         it shrank"
+    );
+    cluster.told(&["member", "remove", &cluster.nodes[0].name, "--yes"], 5);
+    let term = cluster.led().await.term;
+    for node in &gone {
+        let kv = node.kv();
+        let served = tokio::time::timeout(REFUSED_LIMIT, async {
+            kv.set(b"key", "x").await.is_ok() || kv.get(b"load/0").await.is_ok()
+        });
+        assert!(!matches!(served.await, Ok(true)), "{} is no member, and serves", node.name);
+        node.assert_no_panic();
+    }
+    assert_eq!(cluster.led().await.term, term, "whoever is out calls no elections");
+    load.verify(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn those_who_are_removed_at_the_same_moment_leave_a_quorum() {
+    let mut cluster = Cluster::new("removed-at-once", MOST, Way::Peers);
+    cluster.start();
+    let leader = cluster.settled().await;
+    let followers = cluster.followers(leader);
+    cluster.nodes[followers[0]].kill();
+    // Any two of them can be removed. Without the third, the leader would be left with only the dead one.
+    let remove = |index: &usize| {
+        let args = ["--timeout", "20s", "member", "remove", &cluster.nodes[*index].name, "--yes"];
+        cluster.command(&args).status.code().expect("it ends by itself")
+    };
+    let mut codes: Vec<i32> = std::thread::scope(|scope| {
+        let removals: Vec<_> =
+            followers[1..].iter().map(|index| scope.spawn(move || remove(index))).collect();
+        removals.into_iter().map(|removal| removal.join().expect("it does not panic")).collect()
+    });
+    codes.sort_unstable();
+    assert_eq!(codes, [0, 0, 5]);
+    cluster.told(&["set", "after", "x"], 0);
+    // A removed node that still runs refers readers to other nodes and does not let them wait.
+    let members = cluster.led().await.members;
+    let is_out = |index: &&usize| members.iter().all(|member| member.name != cluster.nodes[**index].name);
+    let out = cluster.nodes[*followers[1..].iter().find(is_out).expect("two are out")].address();
+    let read =
+        async || client(cluster.path(), &["--addr", &out, "--timeout", "3s", "get", "after"]).status.code();
+    eventually(10, "a reader is sent on", read, |code| *code == Some(0)).await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_wiped_board_takes_the_place_of_the_one_that_it_was() {
+    let mut cluster = Cluster::new("wiped", 3, Way::Peers).patient();
+    cluster.start();
+    cluster.settled().await;
+    let load = Load::start(&cluster, PLAN).await;
+    load.goes_on(BETWEEN).await;
+    let leader = cluster.settled().await;
+    let wiped = cluster.followers(leader)[0];
+    let before = voters(&cluster.led().await);
+    let old = cluster.kv(wiped).status().await.unwrap().node_id;
+    assert!(cluster.nodes[wiped].stop(Signal::TERM).status.success());
+    let copy = cluster.path().join("copy");
+    copy_dir(cluster.nodes[wiped].data_dir(), &copy);
+    fs::remove_dir_all(cluster.nodes[wiped].data_dir()).unwrap();
+    verdict(&cluster, 10).await;
+    cluster.told(&["can-stop", &cluster.nodes[leader].name], 10);
+    cluster.told(&["wait", "--healthy", "--timeout", "1s"], 3);
+    cluster.told(&["wait", "--ready"], 0);
+
+    cluster.nodes[wiped].start();
+    let new = cluster.outside(wiped).await;
+    assert!(new != old && !before.contains(&new));
+    assert_eq!(voters(&cluster.led().await), before, "nobody is let in without being asked for");
+    cluster.told(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}")], 0);
+    let expected: BTreeSet<u64> = before.iter().copied().filter(|id| *id != old).chain([new]).collect();
+    assert_eq!(voters(&cluster.led().await), expected);
+    cluster.told(&["wait", "--healthy"], 0);
+    cluster.told(&["can-stop", &cluster.nodes[leader].name], 0);
+    load.goes_on(BETWEEN).await;
+
+    // The old card is found and started again. The members ignore this node, and it serves no client.
+    let of_leader = cluster.led().await;
+    let mut drawer = Node::new(cluster.path(), "drawer", e2e::free_ports::<1>()[0]);
+    drawer.set_data_dir(&copy);
+    drawer.args = cluster.nodes[wiped].args.clone();
+    drawer.start();
+    let kv = drawer.kv();
+    eventually(
+        30,
+        "it is up",
+        || kv.status(),
+        |status| status.as_ref().is_ok_and(|status| status.node_id == old),
+    )
+    .await
+    .unwrap();
+    load.goes_on(BETWEEN).await;
+    let served = async { kv.set(b"key", "x").await.is_ok() || kv.get(b"load/0").await.is_ok() };
+    assert!(
+        !tokio::time::timeout(REFUSED_LIMIT, served).await.unwrap_or(false),
+        "a node that was replaced serves"
+    );
+    let after = cluster.led().await;
+    assert_eq!(
+        (after.term, after.node_id, voters(&after)),
+        (of_leader.term, of_leader.node_id, expected),
+        "the old one did harm"
+    );
+    cluster.told(&["member", "add", &format!("{old:016x}")], 5);
+    drawer.assert_no_panic();
+    drop(drawer);
+    load.verify(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn the_lead_is_handed_over_ten_times_under_load() {
+    let mut cluster = Cluster::of_three("hand-over").await;
+    let load = Load::start(&cluster, PLAN).await;
+    load.goes_on(BETWEEN).await;
+    load.longest_gap();
+    let mut longest = Duration::ZERO;
+    for number in 0..HAND_OVERS {
+        let leader = cluster.settled().await;
+        let heir = cluster.followers(leader)[number / 2 % 2];
+        let name = cluster.nodes[heir].name.clone();
+        // Alternately, the cluster and the operator choose the new leader.
+        let (before, chosen) = (cluster.kv(leader).status().await.unwrap(), number % 2 == 0);
+        let command = ["leader", "transfer", &name];
+        cluster.told(if chosen { &command } else { &command[..2] }, 0);
+        let now = cluster.settled().await;
+        assert!(if chosen { now == heir } else { now != leader }, "{number}: {now} leads");
+        assert!(cluster.kv(now).status().await.unwrap().term > before.term);
+        load.goes_on(BETWEEN).await;
+        longest = longest.max(load.longest_gap());
+    }
+    println!(
+        "the longest time without an acknowledged write in {HAND_OVERS} hand-overs: {longest:.2?}; {} of \
+         unknown outcome",
+        load.unknown()
+    );
+    let leader = cluster.settled().await;
+    cluster.told(&["can-stop", &cluster.nodes[leader].name], 0);
+    load.longest_gap();
+    assert!(cluster.nodes[leader].stop(Signal::TERM).status.success());
+    load.goes_on(BETWEEN).await;
+    println!("the longest when the leader was told to terminate: {:.2?}", load.longest_gap());
+    cluster.nodes[leader].start();
+    load.verify(&cluster).await;
+}
+
+/// A removed node's id is never accepted again, but its name is.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_board_that_was_removed_comes_back_under_its_name_once_it_is_wiped() {
+    let mut cluster = Cluster::new("ghost", 3, Way::Alone);
+    cluster.nodes[0].start();
+    cluster.settled().await;
+    cluster.told(&["leader", "transfer"], 3);
+    for index in [1, 2] {
+        cluster.nodes[index].start();
+        cluster.outside(index).await;
+        cluster.told(&["member", "add", &cluster.nodes[index].name.clone()], 0);
+    }
+    let name = cluster.nodes[2].name.clone();
+    let old = cluster.kv(2).status().await.unwrap().node_id;
+    cluster.told(&["member", "remove", "node9", "--yes"], 1);
+    cluster.told(&["member", "remove", &name, "--yes"], 0);
+    cluster.told(&["member", "remove", &name, "--yes"], 1);
+    cluster.told(&["member", "remove", &format!("{old:016x}"), "--yes"], 0);
+
+    let list = async || cluster.told(&["member", "list"], 0);
+    let said = eventually(30, "the removed board is told of", list, |said| {
+        said.contains("was removed; wipe its board")
+    })
+    .await;
+    assert!(!said.contains("member add"), "{said}");
+    assert!(cluster.told(&["member", "add", &name], 5).contains("an id never comes back"));
+    assert!(cluster.nodes[2].stop(Signal::TERM).status.success());
+    fs::remove_dir_all(cluster.nodes[2].data_dir()).unwrap();
+    cluster.nodes[2].start();
+    let new = cluster.outside(2).await;
+    cluster.told(&["member", "add", &name], 0);
+    assert!(voters(&cluster.led().await).contains(&new));
+    cluster.told(&["wait", "--healthy"], 0);
+    cluster.assert_no_panics();
+}
+
+/// The commands that scripts use before they stop a board, and their results.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn scripts_are_told_what_the_cluster_can_lose() {
+    let mut cluster = Cluster::of_three("scripts").await;
+    let leader = cluster.settled().await;
+    let [first, second] = [cluster.followers(leader)[0], cluster.followers(leader)[1]];
+    let name = |index: usize| format!("node{}", index + 1);
+    cluster.told(&["wait", "--healthy"], 0);
+    for index in 0..3 {
+        cluster.told(&["can-stop", &name(index)], 0);
+    }
+    cluster.told(&["status", "--check"], 0);
+
+    cluster.nodes[first].kill();
+    // The two remaining voters would wait forever for the dead one, from which the leader has received a
+    // message only a moment ago.
+    cluster.told(&["member", "remove", &name(second), "--yes"], 5);
+    assert_eq!(voters(&cluster.led().await).len(), 3);
+    verdict(&cluster, 10).await;
+    cluster.told(&["can-stop", &name(second)], 10);
+    cluster.told(&["can-stop", &name(leader)], 10);
+    // This node is already down.
+    cluster.told(&["can-stop", &name(first)], 0);
+    cluster.told(&["wait", "--ready"], 0);
+    cluster.told(&["wait", "--healthy", "--timeout", "1s"], 3);
+
+    cluster.nodes[second].kill();
+    verdict(&cluster, 11).await;
+    cluster.told(&["can-stop", &name(leader)], 10);
+    cluster.told(&["wait", "--ready", "--timeout", "1s"], 3);
+    cluster.told(&["member", "remove", &name(first), "--yes", "--timeout", "2s"], 3);
+    cluster.told(&["leader", "transfer", "--timeout", "2s"], 3);
+
+    cluster.nodes[first].start();
+    cluster.nodes[second].start();
+    cluster.told(&["wait", "--healthy"], 0);
+    cluster.told(&["status", "--check"], 0);
+    assert_eq!(voters(&cluster.led().await).len(), 3, "what was not executed did not happen");
+    within(30, "they agree", cluster.equal()).await;
+    cluster.assert_no_panics();
+}
+
+/// Waits until `status --check` ends with this exit code.
+async fn verdict(cluster: &Cluster, code: i32) {
+    let told = async || cluster.command(&["status", "--check"]).status.code();
+    eventually(30, "the verdict changes", told, |now| *now == Some(code)).await;
+}
+
+fn voters(status: &StatusResponse) -> BTreeSet<u64> {
+    status.members.iter().filter(|member| member.voter).map(|member| member.node_id).collect()
+}
+
+fn copy_dir(from: &Path, to: &Path) {
+    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().expect("cp runs");
+    assert!(copied.success(), "{} cannot be copied", from.display());
+}

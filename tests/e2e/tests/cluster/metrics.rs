@@ -1,0 +1,288 @@
+//! Monitoring: metrics that follow events, checks whether a node is alive and ready, and alerts that are
+//! raised when they should be.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use client::Source;
+use e2e::{Cluster, Node, Scratch, Way, eventually, free_ports, promtool, skip, within};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+const MIB: usize = 1 << 20;
+/// The number of connections that are served at a time, and the maximum duration of each.
+const CONNECTIONS: usize = 8;
+const CONNECTION_S: u64 = 5;
+const HEAD_BYTES: usize = 8 << 10;
+/// Absent until the node has seen its disk fill for a while.
+const FORECAST: &str = "rusty_kv_disk_full_seconds";
+const PROMTOOL_MISSING: &str = "promtool is not there: the stage could not fetch Debian's package prometheus";
+
+/// A node and its port for metrics.
+struct Watched {
+    name: String,
+    port: u16,
+}
+
+#[derive(Debug)]
+struct Answer {
+    status: u16,
+    body: String,
+}
+
+impl Answer {
+    /// The value of one series, which is named as Prometheus writes it.
+    fn figure(&self, series: &str) -> Option<f64> {
+        let value = self.body.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '))?;
+        Some(value.parse().expect("a number"))
+    }
+
+    #[track_caller]
+    fn has(&self, series: &str) -> f64 {
+        self.figure(series).unwrap_or_else(|| panic!("{series} is missing in\n{}", self.body))
+    }
+
+    fn families(&self) -> BTreeSet<String> {
+        self.body
+            .lines()
+            .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next())
+            .map(String::from)
+            .collect()
+    }
+}
+
+impl Watched {
+    /// Takes effect at the node's next start.
+    fn new(node: &mut Node, port: u16) -> Watched {
+        node.env.push(("RUSTY_KV_NETWORK_METRICS".into(), format!("127.0.0.1:{port}")));
+        Watched { name: node.name.clone(), port }
+    }
+
+    async fn told(&self, request: &str) -> Answer {
+        self.answered(&format!("{request} HTTP/1.1\r\nHost: {}\r\n\r\n", self.name)).await
+    }
+
+    async fn answered(&self, bytes: &str) -> Answer {
+        let asking = async {
+            let mut socket = TcpStream::connect(("127.0.0.1", self.port)).await?;
+            socket.write_all(bytes.as_bytes()).await?;
+            let mut text = String::new();
+            socket.read_to_string(&mut text).await?;
+            Ok::<_, std::io::Error>(text)
+        };
+        let text =
+            within(30, "an answer", asking).await.unwrap_or_else(|error| panic!("{}: {error}", self.name));
+        let (head, body) = text.split_once("\r\n\r\n").expect("a head and a body");
+        Answer { status: head[9..12].parse().expect("a status"), body: body.into() }
+    }
+
+    async fn figures(&self) -> Answer {
+        let answer = self.told("GET /metrics").await;
+        assert_eq!(answer.status, 200, "{answer:?}");
+        answer
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn figures_follow_what_happens() {
+    let mut cluster = Cluster::new("metrics", 3, Way::Mdns);
+    let name = cluster.name().to_owned();
+    let ports = free_ports::<3>();
+    let mut watched = Vec::new();
+    for (node, port) in cluster.nodes.iter_mut().zip(ports) {
+        node.args = ["--cluster", &name, "--interface", "lo"].map(String::from).into();
+        watched.push(Watched::new(node, port));
+    }
+    let leader = cluster.close(3).await;
+    for node in &watched {
+        assert_eq!(node.told("GET /livez").await.status, 200);
+        eventually(20, "it serves", || node.told("GET /readyz"), |answer| answer.status == 200).await;
+    }
+
+    let before = watched[leader].figures().await;
+    let client = cluster.client(Duration::from_secs(30)).await;
+    client.set(b"small", vec![7; 100], None).await.expect("the cluster serves");
+    client
+        .put(b"large", Source::Bytes(vec![7; MIB].into()), None, &mut |_, _| {})
+        .await
+        .expect("the cluster serves");
+    client.get(b"small").await.expect("the cluster serves");
+    cluster.equal().await;
+    let after = watched[leader].figures().await;
+    for (series, least) in [
+        ("rusty_kv_request_duration_seconds_count{request=\"write\"}", 2.0),
+        ("rusty_kv_request_duration_seconds_count{request=\"upload\"}", 1.0),
+        ("rusty_kv_log_sync_duration_seconds_count", 1.0),
+        ("rusty_kv_commit_index", 2.0),
+        ("rusty_kv_applied_index", 2.0),
+        ("rusty_kv_disk_written_bytes_total{purpose=\"blobs\"}", MIB as f64),
+    ] {
+        let grown = after.has(series) - before.has(series);
+        assert!(grown >= least, "{series} has grown by {grown}");
+    }
+    let mut reads = 0.0;
+    for node in &watched {
+        reads += node.figures().await.has("rusty_kv_request_duration_seconds_count{request=\"read\"}");
+    }
+    assert!(reads >= 1.0, "whichever node was asked has counted it");
+    assert_eq!(
+        (after.has("rusty_kv_is_leader"), after.has("rusty_kv_voters"), after.has("rusty_kv_blobs_missing")),
+        (1.0, 3.0, 0.0)
+    );
+
+    // Some figures exist only with a bucket that has rules, and after a backup.
+    eventually(
+        20,
+        "buckets are known",
+        async || cluster.command(&["bucket", "create", "door"]),
+        |made| made.status.success(),
+    )
+    .await;
+    cluster.told(&["bucket", "set", "door", "--keep", "30d"], 0);
+    cluster.told(&["backup", &cluster.path().join("backup").to_string_lossy()], 0);
+    let but_forecast = |mut families: BTreeSet<String>| {
+        families.remove(FORECAST);
+        families
+    };
+    let page = but_forecast(page_names().collect());
+    let all = eventually(
+        20,
+        "a leader of a closed cluster tells everything that the page promises, and no more",
+        || watched[leader].figures(),
+        |answer| but_forecast(answer.families()) == page,
+    )
+    .await;
+    lint(&all.body);
+
+    let heir = &watched[cluster.followers(leader)[0]];
+    let changes = heir.figures().await.has("rusty_kv_leader_changes_total");
+    cluster.nodes[leader].kill();
+    let next = cluster.settled().await;
+    let changed = |answer: &Answer| answer.figure("rusty_kv_leader_changes_total") > Some(changes);
+    eventually(20, "the change of the lead is counted", || heir.figures(), changed).await;
+
+    cluster.nodes[next].kill();
+    let last = (0..3).find(|index| ![leader, next].contains(index)).expect("three less two");
+    let alone = &watched[last];
+    let refused =
+        eventually(20, "it does not serve", || alone.told("GET /readyz"), |answer| answer.status == 503)
+            .await;
+    assert!(refused.body.contains("fewer than a quorum") && refused.body.lines().count() == 1, "{refused:?}");
+    assert_eq!(alone.told("GET /livez").await.status, 200, "a restart would not help");
+    eventually(
+        20,
+        "no leader is known",
+        || alone.figures(),
+        |answer| answer.figure("rusty_kv_has_leader") == Some(0.0),
+    )
+    .await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs a node"]
+async fn whoever_watches_costs_little() {
+    let mut cluster = Cluster::new("metrics-limits", 1, Way::Mdns);
+    let node = Watched::new(&mut cluster.nodes[0], free_ports::<1>()[0]);
+    // The node belongs to no cluster, and reports that.
+    cluster.nodes[0].args.truncate(2);
+    cluster.start();
+    cluster.nodes[0].logged("metrics are told here", 60).await;
+    assert_eq!(node.figures().await.has("rusty_kv_member"), 0.0);
+    assert_eq!(node.told("GET /livez").await.status, 200);
+    let outside = node.told("GET /readyz").await;
+    assert!(outside.status == 503 && outside.body.contains("belongs to no cluster"), "{outside:?}");
+
+    assert_eq!(node.told("POST /metrics").await.status, 405);
+    assert_eq!(node.told("GET /").await.status, 404);
+    let head = node.told("HEAD /metrics").await;
+    assert_eq!((head.status, head.body.as_str()), (200, ""));
+    let endless = format!("GET /{}", "x".repeat(HEAD_BYTES - 5));
+    assert_eq!(node.answered(&endless).await.status, 431);
+
+    let mut silent = Vec::new();
+    for _ in 0..CONNECTIONS {
+        silent.push(TcpStream::connect(("127.0.0.1", node.port)).await.expect("the system accepts it"));
+    }
+    let asked = tokio::time::Instant::now();
+    assert_eq!(
+        node.told("GET /livez").await.status,
+        200,
+        "it has its turn when the silent ones are sent away"
+    );
+    assert!(asked.elapsed() > Duration::from_secs(CONNECTION_S - 1), "all places were taken");
+    cluster.assert_no_panics();
+}
+
+#[test]
+#[ignore = "needs promtool, which the stage fetches"]
+fn alerts_come_when_they_should() {
+    let Some(promtool) = promtool() else { return skip(PROMTOOL_MISSING) };
+    let scratch = Scratch::new("alerts");
+    let run = |args: &[&str], file: &Path| {
+        let output = Command::new(&promtool).args(args).arg(file).output().expect("promtool starts");
+        let said =
+            [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
+        assert!(output.status.success(), "{args:?} {}: {said}", file.display());
+    };
+    run(&["check", "rules"], &root().join("packaging/prometheus/rusty-kv.rules.yml"));
+    run(&["test", "rules"], &root().join("tests/e2e/rules/rusty-kv.test.yml"));
+
+    // The dashboard's queries are checked as rules, because promtool can read those.
+    let dashboard =
+        fs::read_to_string(root().join("packaging/grafana/rusty-kv.json")).expect("the dashboard is there");
+    let dashboard: Value = serde_json::from_str(&dashboard).expect("it is JSON");
+    let panels = dashboard["panels"].as_array().expect("it has panels");
+    let targets =
+        panels.iter().flat_map(|panel| panel["targets"].as_array().expect("each asks for something"));
+    let queries =
+        targets.map(|target| target["expr"].as_str().expect("a query").replace("$__rate_interval", "5m"));
+    let rules: Vec<Value> = queries
+        .enumerate()
+        .map(|(number, expr)| json!({ "record": format!("query{number}"), "expr": expr }))
+        .collect();
+    assert!(rules.len() > 5);
+    let file = scratch.path().join("dashboard.yml");
+    fs::write(&file, json!({ "groups": [{ "name": "dashboard", "rules": rules }] }).to_string())
+        .expect("the scratch directory is writable");
+    run(&["check", "rules"], &file);
+}
+
+/// Checks names, types and help texts with promtool.
+fn lint(figures: &str) {
+    let Some(promtool) = promtool() else { return skip(PROMTOOL_MISSING) };
+    let mut process = Command::new(promtool);
+    let process = process
+        .args(["check", "metrics"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let mut process = process.spawn().expect("promtool starts");
+    process.stdin.take().expect("piped").write_all(figures.as_bytes()).expect("promtool reads");
+    let output = process.wait_with_output().expect("promtool ends");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.is_empty(), "{said}{}", String::from_utf8_lossy(&output.stdout));
+}
+
+/// The names of the metrics in the documentation's table.
+fn page_names() -> impl Iterator<Item = String> {
+    let page = fs::read_to_string(root().join("docs/watching.md")).expect("the page is there");
+    let names: Vec<String> = page
+        .lines()
+        .filter_map(|line| {
+            line.strip_prefix("| `rusty_kv_")?.split('`').next().map(|name| format!("rusty_kv_{name}"))
+        })
+        .collect();
+    names.into_iter()
+}
+
+fn root() -> PathBuf {
+    let own = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests"));
+    own.ancestors().nth(2).expect("two levels below the top").to_path_buf()
+}

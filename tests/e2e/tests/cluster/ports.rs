@@ -1,0 +1,84 @@
+//! Ports that an outgoing connection occupies when a node needs them. Linux assigns any port from 32768 on to
+//! such connections, including the packaged defaults.
+
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::time::{Duration, Instant};
+
+use e2e::{Cluster, ServiceManager, Way, eventually, free_ports, network_reserving, skip};
+
+const WATCHDOG: Duration = Duration::from_secs(30);
+/// The node informs the service manager after two seconds.
+const TOLD_S: u64 = 10;
+
+/// A connection from `port` that is held until this is dropped. The far end closes first, so that the port is
+/// free at once.
+struct Held {
+    far: Option<TcpStream>,
+    _near: TcpStream,
+}
+
+impl Held {
+    fn new(port: u16) -> Held {
+        use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, connect, socket_with};
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        // Without CLOEXEC, the node that is started would inherit the socket and occupy its own port.
+        let near = socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None).unwrap();
+        bind(&near, &SocketAddr::from(([127, 0, 0, 1], port))).unwrap();
+        connect(&near, &listener.local_addr().unwrap()).unwrap();
+        Held { far: Some(listener.accept().unwrap().0), _near: near.into() }
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.far = None;
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_node_waits_for_its_ports_and_asks_the_service_manager_for_time() {
+    let mut cluster = Cluster::new("ports", 1, Way::Alone);
+    let [metrics] = free_ports();
+    cluster.nodes[0].env.push(("RUSTY_KV_NETWORK_METRICS".into(), format!("127.0.0.1:{metrics}")));
+    let manager = ServiceManager::of(&mut cluster.nodes[0], WATCHDOG);
+    let (port, watched) = (cluster.nodes[0].port, Held::new(metrics));
+    let held = Held::new(port);
+    let start = Instant::now();
+    cluster.start();
+    manager.hears(start, &format!("STATUS=waiting for port {port}"), TOLD_S).await;
+    manager.hears(start, "EXTEND_TIMEOUT_USEC=", TOLD_S).await;
+    assert!(!manager.heard(start).contains(&"READY=1".into()), "it does not listen yet");
+    drop(held);
+    cluster.settled().await;
+    assert!(manager.heard(start).contains(&"READY=1".into()));
+
+    let is_told = async || TcpStream::connect(("127.0.0.1", metrics)).is_ok();
+    assert!(!is_told().await, "the other port is still held");
+    drop(watched);
+    eventually(TOLD_S, "metrics are told", is_told, |told| *told).await;
+    let warnings = cluster.nodes[0].log_text().matches("cannot listen for those who ask for metrics").count();
+    assert_eq!(warnings, 1, "it says so once");
+    cluster.assert_no_panics();
+}
+
+/// The stories whose nodes cannot choose their ports rely on this.
+#[test]
+#[ignore = "needs root"]
+fn no_connection_takes_a_reserved_port() {
+    // Nearly all ports that Linux gives to outgoing connections.
+    let reserved = 32_768..=60_000;
+    let network = match network_reserving(reserved.clone()) {
+        Ok(network) => network,
+        Err(error) => return skip(&format!("reserving ports needs a network namespace: {error}")),
+    };
+    network.run(|| {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        for _ in 0..50 {
+            let connection = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+            let port = connection.local_addr().unwrap().port();
+            assert!(!reserved.contains(&port), "a connection took port {port}");
+        }
+    });
+}

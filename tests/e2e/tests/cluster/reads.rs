@@ -1,0 +1,28 @@
+//! A node looks the key of a single read up before the leader has confirmed the read. The answer is never older
+//! for that.
+
+use std::time::Duration;
+
+use e2e::{Cluster, calls::Calls};
+
+const WRITES: u32 = 200;
+/// A node looks early only after two reads between which it has applied nothing.
+const READS_AFTER_EACH: u32 = 2;
+
+/// A follower has not applied a write yet when the leader acknowledges it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_single_reader_at_a_follower_sees_each_write_at_once() {
+    let cluster = Cluster::of_three("single-reader").await;
+    let leader = cluster.settled().await;
+    let writer = cluster.client_beside(leader, Duration::from_secs(15)).await;
+    let mut reader = Calls::open(&cluster.kv(cluster.followers(leader)[0])).await.unwrap();
+    for number in 0..WRITES {
+        let value = number.to_string();
+        writer.set(b"counter", value.clone(), None).await.unwrap();
+        for _ in 0..READS_AFTER_EACH {
+            assert_eq!(reader.get(b"counter").await.unwrap(), Some(value.clone().into()));
+        }
+    }
+    cluster.assert_no_panics();
+}

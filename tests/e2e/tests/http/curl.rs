@@ -1,0 +1,108 @@
+//! What cameras and people do with curl: a user name, a password, and plain requests.
+
+use std::fs;
+
+use e2e::web::{AccessKey, Program};
+use e2e::{Cluster, Way, skip};
+
+use super::files::{assert_same, export_authority, write};
+
+const PICTURE_BYTES: u64 = 500_000;
+
+/// curl with the login of an access key, in the folder that has the files.
+struct Curl {
+    program: Program,
+    login: String,
+}
+
+impl Curl {
+    /// Returns the status and what was printed. A status that is an error is none for curl.
+    #[track_caller]
+    fn ask(&self, args: &[&str]) -> (String, String) {
+        let always =
+            ["--silent", "--show-error", "--user", &self.login, "--write-out", "%{stderr}%{http_code}"];
+        let said = self.program.run(&[&always, args].concat()).went_well();
+        (said.err, said.out)
+    }
+
+    #[track_caller]
+    fn does(&self, args: &[&str]) -> String {
+        let (status, out) = self.ask(args);
+        assert!(status.starts_with('2'), "{args:?}: {status}: {out}");
+        out
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `http`"]
+async fn curl_stores_fetches_resumes_and_posts() {
+    let cluster = Cluster::new("http-curl", 3, Way::Peers).serving_http().formed().await;
+    let home = cluster.path().join("user");
+    fs::create_dir(&home).unwrap();
+    let Some(program) = Program::find("curl", &home) else { return skip("curl is not installed") };
+    let curl =
+        |key: AccessKey| Curl { program: program.clone(), login: format!("{}:{}", key.id, key.secret) };
+    let user = curl(cluster.access_key("laptop", &[]).await);
+    let camera = curl(cluster.access_key("front", &["--role", "add", "--prefix", "cams/front/"]).await);
+    cluster.bucket("cams").await;
+    let url = |node: usize, path: &str| format!("http://{}{path}", cluster.nodes[node].http_address());
+    let file = |name: &str| home.join(name);
+    write(&file("1.jpg"), 1, PICTURE_BYTES);
+    write(&file("2.jpg"), 2, PICTURE_BYTES);
+
+    // A file keeps its name if the address ends with a slash.
+    user.does(&["-T", "1.jpg", &url(0, "/cams/mine/")]);
+    let stored = url(1, "/cams/mine/1.jpg");
+    user.does(&["-o", "whole.jpg", &stored]);
+    assert_same(&file("whole.jpg"), &file("1.jpg"));
+    let head = user.does(&["--head", &stored]).to_lowercase();
+    for line in ["content-length: 500000", "content-type: image/jpeg", "etag:", "last-modified:"] {
+        assert!(head.contains(line), "no {line} in {head}");
+    }
+    user.does(&["-r", "499990-", "-o", "end", &stored]);
+    let whole = fs::read(file("1.jpg")).unwrap();
+    assert_eq!(fs::read(file("end")).unwrap(), whole[499_990..]);
+    fs::write(file("part.jpg"), &whole[..123_456]).unwrap();
+    user.does(&["-C", "-", "-o", "part.jpg", &stored]);
+    assert_same(&file("part.jpg"), &file("1.jpg"));
+
+    // A camera posts pictures, one as the whole body and one in a form, and the nodes name them.
+    let front = url(2, "/cams/front/");
+    let raw = ["-i", "-H", "Content-Type: image/jpeg", "--data-binary", "@1.jpg", &front];
+    let first = posted(&camera, &raw);
+    let second = posted(&camera, &["-i", "-F", "picture=@2.jpg;type=image/jpeg", &front]);
+    assert!(first < second, "{second} does not come after {first}");
+    for (path, picture) in [(first.as_str(), "1.jpg"), (&second, "2.jpg"), ("/cams/front/latest", "2.jpg")] {
+        for node in 0..cluster.nodes.len() {
+            user.does(&["-o", "fetched.jpg", &url(node, path)]);
+            assert_same(&file("fetched.jpg"), &file(picture));
+        }
+    }
+    assert_eq!(camera.ask(&[&url(0, &first)]).0, "403", "the camera may only store");
+
+    // https is on the same port.
+    export_authority(&cluster, &file("ca.pem"));
+    let encrypted = stored.replace("http:", "https:");
+    user.does(&["--cacert", "ca.pem", "-o", "encrypted.jpg", &encrypted]);
+    assert_same(&file("encrypted.jpg"), &file("1.jpg"));
+
+    user.does(&["-X", "DELETE", &stored]);
+    assert_eq!(user.ask(&[&stored]).0, "404");
+    cluster.assert_no_panics();
+}
+
+/// Posts a picture and returns the path that it was given.
+#[track_caller]
+fn posted(curl: &Curl, args: &[&str]) -> String {
+    let (status, answer) = curl.ask(args);
+    assert_eq!(status, "201", "{answer}");
+    let location = answer.lines().find_map(|line| {
+        let (name, value) = line.split_once(':')?;
+        name.eq_ignore_ascii_case("location").then(|| value.trim().to_owned())
+    });
+    let location = location.unwrap_or_else(|| panic!("nobody knows where it is: {answer}"));
+    let path = location.find("/cams/front/").map(|at| location[at..].to_owned());
+    let path = path.unwrap_or_else(|| panic!("it is elsewhere: {location}"));
+    assert!(path.ends_with(".jpg") && path.contains('T'), "{path} does not tell the time");
+    path
+}

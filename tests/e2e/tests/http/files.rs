@@ -1,0 +1,56 @@
+//! Files for programs, and whether they came back as they were.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use e2e::{Cluster, Noise};
+
+/// Writes a file that depends only on `seed`, in a folder that is made if necessary.
+pub fn write(path: &Path, seed: u64, bytes: u64) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, Noise::new(seed, bytes).into_bytes()).unwrap();
+}
+
+/// Gives the file a time of its own, years ago.
+pub fn date(path: &Path, seed: u64) {
+    let time = UNIX_EPOCH + Duration::from_secs(1_500_000_000 + 1_000 * seed) + Duration::from_millis(123);
+    File::options().write(true).open(path).unwrap().set_modified(time).unwrap();
+}
+
+/// Compares two files or folders byte by byte.
+#[track_caller]
+pub fn assert_same(one: &Path, other: &Path) {
+    let output = Command::new("diff").args(["--recursive", "--brief"]).args([one, other]).output().unwrap();
+    let said =
+        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
+    assert!(output.status.success(), "they differ:\n{said}");
+}
+
+/// The times of all files below a folder.
+pub fn dates(folder: &Path) -> BTreeMap<String, SystemTime> {
+    let mut found = BTreeMap::new();
+    let mut folders = vec![folder.to_path_buf()];
+    while let Some(next) = folders.pop() {
+        for entry in fs::read_dir(next).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() {
+                folders.push(path);
+            } else {
+                let name = path.strip_prefix(folder).unwrap().to_string_lossy().into_owned();
+                found.insert(name, path.metadata().unwrap().modified().unwrap());
+            }
+        }
+    }
+    found
+}
+
+/// Writes the certificate that browsers and programs need for https.
+pub fn export_authority(cluster: &Cluster, path: &Path) -> PathBuf {
+    let exported = cluster.command(&["ca", "export"]);
+    assert!(exported.status.success(), "{exported:?}");
+    fs::write(path, exported.stdout).unwrap();
+    path.into()
+}

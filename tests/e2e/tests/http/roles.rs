@@ -1,0 +1,91 @@
+//! An access key opens what its role and its prefix say, whatever a path is made to look like.
+
+use e2e::web::{AccessKey, Door};
+use e2e::{Cluster, Way};
+
+const DENIED: &str = "403 AccessDenied";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `http`"]
+async fn a_key_opens_its_own_part_and_no_other() {
+    let cluster = Cluster::new("http-roles", 3, Way::Peers).serving_http().formed().await;
+    let owner = cluster.access_key("owner", &[]).await;
+    let viewer = cluster.access_key("viewer", &["--role", "read", "--prefix", "cams/front/"]).await;
+    let camera = cluster.access_key("camera", &["--role", "add", "--prefix", "cams/front/"]).await;
+    cluster.bucket("cams").await;
+    cluster.bucket("diary").await;
+    let doors = cluster.doors(&owner);
+    for path in ["cams/front/1.jpg", "cams/back/1.jpg", "diary/today"] {
+        doors[0].put(path, path.to_owned()).await.unwrap().expect("200");
+    }
+
+    for (number, owner) in doors.iter().enumerate() {
+        let by = |key: &AccessKey| Door { key: key.clone(), ..owner.clone() };
+        read_only(&by(&viewer)).await;
+        store_only(&by(&camera), &format!("cams/front/by-{number}.jpg")).await;
+    }
+    // Each camera's picture, and what the sneaking ones have stored in their own folder.
+    let everything = doors[0].list("cams", "").await.unwrap();
+    for number in 0..doors.len() {
+        assert!(everything.contains(&format!("front/by-{number}.jpg")), "{everything:?}");
+    }
+    let elsewhere: Vec<_> = everything.iter().filter(|name| !name.starts_with("front/")).collect();
+    assert_eq!(elsewhere, ["back/1.jpg"], "a camera wrote outside of its folder");
+    assert_eq!(doors[0].list("diary", "").await.unwrap(), ["today"]);
+    for path in ["cams/front/1.jpg", "cams/back/1.jpg", "diary/today"] {
+        assert_eq!(doors[1].get(path).await.unwrap().expect("200").text(), path);
+    }
+    cluster.assert_no_panics();
+}
+
+async fn read_only(door: &Door) {
+    door.get("cams/front/1.jpg").await.unwrap().expect("200");
+    // Nobody learns which keys there are outside of the own part.
+    for path in ["cams/back/1.jpg", "cams/back/none.jpg", "diary/today", "diary/none", "none/none"] {
+        door.get(path).await.unwrap().expect(DENIED);
+    }
+    door.put("cams/front/2.jpg", "x").await.unwrap().expect(DENIED);
+    door.put("cams/front/1.jpg", "x").await.unwrap().expect(DENIED);
+    door.ask(door.request("DELETE", "cams/front/1.jpg")).await.unwrap().expect(DENIED);
+    door.ask(door.request("POST", "cams/front/3.jpg").query("uploads", "")).await.unwrap().expect(DENIED);
+
+    let listed = door.list("cams", "").await.unwrap();
+    assert!(listed.iter().all(|name| name.starts_with("front/")), "{listed:?}");
+    let other = door.request("GET", "diary").query("list-type", "2");
+    door.ask(other).await.unwrap().expect_one_of(&[DENIED, "404 NoSuchBucket"]);
+    let buckets = door.get("").await.unwrap().expect("200");
+    assert_eq!(buckets.elements("Name"), ["cams"], "{buckets}");
+}
+
+async fn store_only(door: &Door, path: &str) {
+    door.put(path, "new").await.unwrap().expect("200");
+    door.put(path, "newer").await.unwrap().expect_one_of(&[DENIED, "412 PreconditionFailed"]);
+    door.get(path).await.unwrap().expect(DENIED);
+    door.ask(door.request("DELETE", path)).await.unwrap().expect(DENIED);
+    door.ask(door.request("GET", "cams").query("list-type", "2")).await.unwrap().expect(DENIED);
+    door.put("cams/back/2.jpg", "x").await.unwrap().expect(DENIED);
+    door.put("diary/tomorrow", "x").await.unwrap().expect(DENIED);
+    let copy = door.request("PUT", "cams/front/copy").header("x-amz-copy-source", "/diary/today");
+    door.ask(copy).await.unwrap().expect(DENIED);
+
+    // A path may look as if it led out of the folder. It may be refused, or be the name of a key in the
+    // folder.
+    for path in [
+        "/cams/front/../back/2.jpg",
+        "/cams/front/%2e%2e/back/2.jpg",
+        "/cams/front%2F..%2Fback%2F2.jpg",
+        "/cams/front/..%2f..%2Fdiary/tomorrow",
+        "//cams/back/2.jpg",
+        "/cams//back/2.jpg",
+        "/cams%2Fback/2.jpg",
+        "/./cams/back/2.jpg",
+    ] {
+        let mut request = door.request("PUT", "").body("sneaked");
+        request.path = path.into();
+        for request in [request.clone().with_password(&door.key), request.signed(&door.key)] {
+            let answer = request.send().await.unwrap_or_else(|error| panic!("{path}: {error}"));
+            println!("{path}: {}", answer.verdict());
+            assert!(answer.status < 500, "{path}: {answer}");
+        }
+    }
+}

@@ -1,0 +1,346 @@
+//! A backup shows one moment of a cluster that goes on, and brings it back when all boards are gone. Whatever
+//! interrupts it, the earlier ones are whole.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use client::{Client, Kind, Sink, Value};
+use e2e::{Card, Cluster, Noise, Way, blob_file, client_command, eventually, skip};
+use serde_json::Value as Json;
+
+const IMAGE_BYTES: u64 = 1_500_000;
+const IMAGES: u64 = 24;
+const SMALL: u64 = 400;
+
+async fn image(client: &Client, key: &str, seed: u64) {
+    Noise::new(seed, IMAGE_BYTES).store(client, key).await;
+}
+
+async fn number(client: &Client, key: &str) -> Option<u64> {
+    match client.get(key.as_bytes()).await.unwrap()? {
+        Value::Inline(_, bytes) => Some(std::str::from_utf8(&bytes).unwrap().parse().unwrap()),
+        Value::Large(_) => panic!("{key} is large"),
+    }
+}
+
+/// Counts up two keys in turn, so that the second never is ahead of the first.
+async fn count(client: Client, stop: Arc<AtomicBool>) -> u64 {
+    for turn in 1.. {
+        for key in ["count/first", "count/second"] {
+            while let Err(error) = client.set(key.as_bytes(), turn.to_string(), None).await {
+                assert_ne!(error.kind, Kind::Rejected, "{error}");
+            }
+        }
+        if stop.load(Ordering::Relaxed) {
+            return turn;
+        }
+    }
+    unreachable!("it counts for ever")
+}
+
+fn command(cluster: &Cluster, args: &[&str]) -> Command {
+    client_command(cluster.path(), &[&["--addr", &cluster.addresses()], args].concat())
+}
+
+/// Runs the command with JSON, and returns its last object.
+#[track_caller]
+fn json(cluster: &Cluster, args: &[&str], code: i32) -> Json {
+    let output = cluster.command(&[&["-o", "json"], args].concat());
+    let said = String::from_utf8_lossy(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {said}{errors}");
+    said.lines().last().map(|line| serde_json::from_str(line).unwrap()).unwrap_or_default()
+}
+
+/// Any of the files in the subfolders of a folder.
+fn file_in(dir: &Path) -> PathBuf {
+    let first = |dir: &Path| fs::read_dir(dir).unwrap().next().unwrap().unwrap().path();
+    first(&first(dir))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn one_moment_under_load_comes_back_whole_on_new_boards_though_the_leader_dies() {
+    let mut old = Cluster::of_three("backup").await;
+    let client = old.client(Duration::from_secs(30)).await;
+    old.told(&["bucket", "create", "cams", "--keep", "30d"], 0);
+    for seed in 0..IMAGES {
+        image(&client, &format!("cams/{seed}"), seed).await;
+    }
+    image(&client, "the same as cams/3", 3).await;
+    for seed in 0..SMALL {
+        client.set(format!("small/{seed}").as_bytes(), seed.to_string(), None).await.unwrap();
+    }
+    let stop = Arc::new(AtomicBool::new(false));
+    let counting = tokio::spawn(count(client.clone(), stop.clone()));
+    eventually(10, "the count begins", async || number(&client, "count/second").await, Option::is_some).await;
+
+    let dir = old.path().join("disk");
+    let dir = dir.to_str().unwrap().to_owned();
+    let leader = old.settled().await;
+    let mut backup = command(&old, &["-o", "json", "backup", &dir]).stdout(Stdio::piped()).spawn().unwrap();
+    let images = PathBuf::from(&dir).join("new");
+    eventually(20, "the first image arrives", async || images.is_dir(), |is_there| *is_there).await;
+    old.nodes[leader].kill();
+    let ended = tokio::task::spawn_blocking(move || (backup.wait().unwrap(), backup)).await.unwrap().0;
+    assert!(ended.success(), "{ended}");
+    old.nodes[leader].start();
+    client.set(b"later", "x", None).await.unwrap();
+    stop.store(true, Ordering::Relaxed);
+    let last = counting.await.unwrap();
+
+    // The second one has the few keys that have changed, and no image.
+    let second = json(&old, &["backup", &dir], 0);
+    assert!(second["new_files"].as_u64().unwrap() <= 8, "{second}");
+    assert!(second["new_bytes"].as_u64().unwrap() < IMAGE_BYTES, "{second}");
+    assert_eq!(second["number"], 2);
+    let verified = json(&old, &["backup", "--verify", &dir], 0);
+    assert_eq!((&verified["backups"], &verified["images"]), (&2.into(), &IMAGES.into()), "{verified}");
+    let age = async || old.kv(leader).status().await.ok().and_then(|status| status.backup_age_s);
+    eventually(20, "the cluster knows of it", age, Option::is_some).await;
+
+    // All boards are destroyed.
+    old.nodes.iter_mut().for_each(e2e::Node::kill);
+    let new = Cluster::of_three("restore").await;
+    let client = new.client(Duration::from_secs(30)).await;
+    let restored = json(&new, &["restore", "--number", "1", &dir], 0);
+    println!("{restored}");
+    for seed in 0..IMAGES {
+        let expected = Some((IMAGE_BYTES, Noise::new(seed, IMAGE_BYTES).hash()));
+        assert_eq!(new.kv(0).digest(format!("cams/{seed}").as_bytes()).await.unwrap(), expected, "{seed}");
+    }
+    let twin = Some((IMAGE_BYTES, Noise::new(3, IMAGE_BYTES).hash()));
+    assert_eq!(new.kv(1).digest(b"the same as cams/3").await.unwrap(), twin);
+    for seed in 0..SMALL {
+        assert_eq!(number(&client, &format!("small/{seed}")).await, Some(seed));
+    }
+    assert!(client.get(b"later").await.unwrap().is_none(), "it was written after the moment");
+    let first = number(&client, "count/first").await.unwrap();
+    let second = number(&client, "count/second").await.unwrap();
+    assert!(second <= first && first <= second + 1 && first <= last, "{first} {second} of {last}");
+    assert_eq!(json(&new, &["bucket", "list"], 0)["keep_s"], 30 * 86_400);
+
+    // What somebody has written since then stays, unless it is to be replaced.
+    client.set(b"small/7", "newer", None).await.unwrap();
+    client.delete(b"cams/7", None).await.unwrap();
+    let again = json(&new, &["restore", "--number", "1", &dir], 1);
+    assert_eq!((&again["keys"], &again["kept"]), (&1.into(), &1.into()), "{again}");
+    let said = new.told(&["restore", "--number", "1", &dir], 1);
+    assert!(said.contains("small/7"), "{said}");
+    json(&new, &["restore", "--number", "1", "--prefix", "small/", "--overwrite", &dir], 0);
+    assert_eq!(number(&client, "small/7").await, Some(7));
+
+    // A damaged image is found, and its key named.
+    let damaged = file_in(&PathBuf::from(&dir).join("images"));
+    let mut bytes = fs::read(&damaged).unwrap();
+    bytes[70_000] ^= 1;
+    fs::write(&damaged, bytes).unwrap();
+    let said = new.told(&["backup", "--verify", &dir], 6);
+    assert!(said.contains("cams/") && said.contains(damaged.to_str().unwrap()), "{said}");
+    new.equal().await;
+    new.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn a_disk_that_is_pulled_in_the_middle_still_has_the_earlier_backup() {
+    let cluster = Cluster::of_three("pulled").await;
+    let mut card = match Card::insert(cluster.path(), "usb", 96 << 20) {
+        Ok(card) => card,
+        Err(reason) => return skip(&reason),
+    };
+    let client = cluster.client(Duration::from_secs(30)).await;
+    for seed in 0..8 {
+        image(&client, &format!("first/{seed}"), seed).await;
+    }
+    let dir = card.path().join("home").to_str().unwrap().to_owned();
+    let on_card = |card: &Card, args: &[&str]| {
+        let enter = card.enter();
+        let inner = command(&cluster, args);
+        let mut command = Command::new(&enter[0]);
+        command.args(&enter[1..]).arg(inner.get_program()).args(inner.get_args());
+        command.env_clear().env("HOME", cluster.path()).env("PATH", "/usr/bin:/bin").stdin(Stdio::null());
+        command
+    };
+    // A backup to which some images have come.
+    let begun = async |card: &Card| {
+        let backup = on_card(card, &["backup", &dir]).stderr(Stdio::null()).spawn().unwrap();
+        let new = card.seen_from_outside().join("home/new");
+        let arrived = async || fs::read_dir(&new).map_or(0, |files| files.count());
+        eventually(20, "some images arrive", arrived, |files| *files >= 3).await;
+        backup
+    };
+    let code = |command: &mut Command| command.output().unwrap().status.code();
+    assert_eq!(code(&mut on_card(&card, &["backup", &dir])), Some(0));
+
+    for seed in 100..120 {
+        image(&client, &format!("second/{seed}"), seed).await;
+    }
+    let mut backup = begun(&card).await;
+    card.cut();
+    let ended = tokio::task::spawn_blocking(move || backup.wait().unwrap()).await.unwrap();
+    assert_eq!(ended.code(), Some(7));
+    card.restore();
+    let verified = on_card(&card, &["-o", "json", "backup", "--verify", &dir]).output().unwrap();
+    let said: Json = serde_json::from_slice(&verified.stdout).unwrap();
+    assert_eq!((verified.status.code(), &said["images"]), (Some(0), &8.into()), "{said}");
+
+    // Killed in the middle, it goes on from what is there.
+    let mut backup = begun(&card).await;
+    backup.kill().unwrap();
+    backup.wait().unwrap();
+    assert_eq!(code(&mut on_card(&card, &["backup", "--verify", &dir])), Some(0));
+    assert_eq!(code(&mut on_card(&card, &["backup", &dir])), Some(0));
+
+    // A full disk is a failure of this backup alone.
+    for seed in 200..240 {
+        image(&client, &format!("third/{seed}"), seed).await;
+    }
+    assert_eq!(code(&mut on_card(&card, &["backup", &dir])), Some(7));
+    let verified = on_card(&card, &["-o", "json", "backup", "--verify", &dir]).output().unwrap();
+    let said: Json = serde_json::from_slice(&verified.stdout).unwrap();
+    assert_eq!((verified.status.code(), &said["backups"]), (Some(0), &2.into()), "{said}");
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn images_that_are_deleted_during_a_backup_stay_until_it_ends() {
+    let mut cluster = Cluster::new("moment", 3, Way::Peers);
+    cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
+    cluster.start();
+    cluster.settled().await;
+    let client = cluster.client(Duration::from_secs(30)).await;
+    for seed in 0..2 {
+        image(&client, &format!("image/{seed}"), seed).await;
+    }
+    let moment = client.freeze().await.unwrap();
+    let records = moment.keys(b"image/", &Default::default()).await.unwrap();
+    client.delete(b"image/0", None).await.unwrap();
+    let held = async || {
+        let mut held: Vec<usize> = cluster.nodes.iter().map(|node| node.blobs().len()).collect();
+        held.sort_unstable();
+        held
+    };
+    eventually(40, "all other nodes have deleted it", held, |held| held == &[1, 1, 2]).await;
+    let path = cluster.path().join("copy");
+    let mut sink = Sink::file(&path).await.unwrap();
+    moment.download(&records[0], &mut sink, &mut |_, _| {}).await.unwrap();
+    assert_eq!(*blake3::hash(&fs::read(&path).unwrap()).as_bytes(), Noise::new(0, IMAGE_BYTES).hash());
+    drop(moment);
+    eventually(40, "it goes with the moment", held, |held| held == &[1, 1, 1]).await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn a_moment_ends_when_the_disk_needs_the_room_of_its_images() {
+    let mut cluster = Cluster::new("short", 3, Way::Peers);
+    cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
+    let disk = rustix::fs::statvfs(cluster.path()).unwrap();
+    // New data is still taken, but there is less than twice that.
+    let low_mark_mib = (disk.f_bavail * disk.f_frsize * 2 / 3) >> 20;
+    cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", &low_mark_mib.to_string());
+    cluster.start();
+    cluster.settled().await;
+    let client = cluster.client(Duration::from_secs(30)).await;
+    for seed in 0..2 {
+        image(&client, &format!("image/{seed}"), seed).await;
+    }
+    let moment = client.freeze().await.unwrap();
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert_eq!(moment.keys(b"", &Default::default()).await.unwrap().len(), 2, "it is in nobody's way");
+    client.delete(b"image/0", None).await.unwrap();
+    let held = async || cluster.nodes.iter().map(|node| node.blobs().len()).collect::<Vec<_>>();
+    eventually(40, "all nodes have deleted it", held, |held| held == &[1, 1, 1]).await;
+    let over = moment.keys(b"", &Default::default()).await;
+    assert!(matches!(over, Err(client::Lapse::Over(_))), "{over:?}");
+    assert_eq!(client.freeze().await.unwrap().keys(b"", &Default::default()).await.unwrap().len(), 1);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn an_image_that_all_boards_have_lost_comes_back_and_a_damaged_file_of_the_backup_is_named() {
+    let cluster = Cluster::of_three("lost").await;
+    let client = cluster.client(Duration::from_secs(30)).await;
+    for seed in 0..4 {
+        image(&client, &format!("image/{seed}"), seed).await;
+    }
+    for node in &cluster.nodes {
+        eventually(20, "it has its copies", async || node.blobs().len(), |held| *held == 4).await;
+    }
+    let dir = cluster.path().join("disk").to_str().unwrap().to_owned();
+    // Wherever it is interrupted, the next one succeeds.
+    for _ in 0..3 {
+        let mut backup = command(&cluster, &["backup", &dir]).stderr(Stdio::null()).spawn().unwrap();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        backup.kill().unwrap();
+        backup.wait().unwrap();
+    }
+    let number = json(&cluster, &["backup", &dir], 0)["number"].as_u64().unwrap();
+
+    let damage = |path: &Path| {
+        let mut bytes = fs::read(path).unwrap();
+        bytes[700_000] ^= 1;
+        fs::write(path, bytes).unwrap();
+    };
+    let hash = |seed| Noise::new(seed, IMAGE_BYTES).hash();
+    cluster.nodes.iter().for_each(|node| damage(&node.blob_file(&hash(0))));
+    assert!(cluster.told(&["scrub"], 6).contains("image/0"));
+    let restored = json(&cluster, &["restore", &dir, "--prefix", "image/0"], 0);
+    assert_eq!((&restored["keys"], &restored["unchanged"]), (&1.into(), &0.into()), "{restored}");
+    assert_eq!(cluster.kv(0).digest(b"image/0").await.unwrap(), Some((IMAGE_BYTES, hash(0))));
+    assert_eq!(cluster.told(&["scrub"], 0).matches("all well").count(), 3);
+
+    let damaged = blob_file(&Path::new(&dir).join("images"), &hash(1));
+    damage(&damaged);
+    let new = Cluster::of_three("lost-new").await;
+    let said = new.told(&["restore", &dir], 6);
+    assert!(said.contains(damaged.to_str().unwrap()) && said.contains("backup --verify"), "{said}");
+    assert!(said.contains("3 keys") && said.contains("1 failed"), "{said}");
+    assert!(new.told(&["restore", &dir, "--prefix", "nothere/"], 1).contains("no key that begins with"));
+
+    // Both clusters write to the same folder, and the new one keeps only its own last backup.
+    new.told(&["backup", &dir, "--keep", "1"], 0);
+    new.told(&["backup", &dir, "--keep", "1"], 0);
+    let said = new.told(&["restore", &dir], 2);
+    let choices = [number, number + 2].map(|number| format!("--number {number} "));
+    assert!(choices.iter().all(|choice| said.contains(choice)), "{said}");
+    cluster.assert_no_panics();
+    new.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn fences_grow_and_revoked_keys_stay_revoked() {
+    let fence = |cluster: &Cluster| -> u64 {
+        cluster
+            .told(&["-q", "lock", "report", "--", "/bin/sh", "-c", "echo $RUSTY_KV_FENCE"], 0)
+            .trim()
+            .parse()
+            .unwrap()
+    };
+    let mut old = Cluster::new("generation-0", 1, Way::Alone).formed().await;
+    let key = old.access_key("camera", &[]).await;
+    for generation in 1..=3 {
+        let dir = old.path().join("disk").to_str().unwrap().to_owned();
+        old.told(&["backup", &dir], 0);
+        let before = fence(&old);
+        let new = Cluster::new(&format!("generation-{generation}"), 1, Way::Alone).formed().await;
+        let said = new.told(&["restore", "--access-keys", &dir], 0);
+        assert!(said.contains("1 access key valid again"), "{said}");
+        let after = fence(&new);
+        assert!(before + 1_000_000_000 < after && after < 1 << 53, "{before} {after}");
+        if generation == 3 {
+            new.told(&["key", "revoke", &key.id], 0);
+            assert!(new.told(&["restore", "--access-keys", &dir], 0).contains("stays revoked"));
+            assert!(!new.told(&["key", "list"], 0).contains(&key.id));
+        }
+        old = new;
+    }
+}

@@ -1,0 +1,121 @@
+//! Backups on a real file system that is full, damaged under the page cache, or not mounted.
+
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::process::Command;
+use std::time::Duration;
+
+use e2e::{Card, Cluster, Noise, Way, client_command, skip};
+
+const CARD_BYTES: u64 = 96 << 20;
+
+/// Runs the command line after the words in `enter`, checks its exit code, and returns its output.
+#[track_caller]
+fn run(cluster: &Cluster, enter: &[String], args: &[&str], code: i32) -> String {
+    let inner = client_command(cluster.path(), &[&["--addr", &cluster.addresses()], args].concat());
+    let mut command = Command::new(&enter[0]);
+    command.args(&enter[1..]).arg(inner.get_program()).args(inner.get_args());
+    let output =
+        command.env_clear().env("HOME", cluster.path()).env("PATH", "/usr/bin:/bin").output().unwrap();
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {said}");
+    said
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn full_disk_recovers() {
+    let cluster = Cluster::new("full-usb", 1, Way::Alone).formed().await;
+    let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
+        Ok(card) => card,
+        Err(reason) => return skip(&reason),
+    };
+    let client = cluster.client(Duration::from_secs(30)).await;
+    let dir = card.path().join("home").to_str().unwrap().to_owned();
+    let backup =
+        |args: &[&str], code| run(&cluster, &card.enter(), &[&["backup", &dir], args].concat(), code);
+    let disk = rustix::fs::statvfs(card.seen_from_outside()).unwrap();
+    let free_bytes = disk.f_bavail * disk.f_frsize;
+    // Replaces all pictures by new ones, which take this share of the disk.
+    let night = async |night: u64, percent: u64| {
+        for picture in 0..3 {
+            Noise::new(10 * night + picture, free_bytes * percent / 300)
+                .store(&client, &format!("cams/{picture}"))
+                .await;
+        }
+    };
+    for number in 1..=3 {
+        night(number, 28).await;
+        backup(&[], 0);
+    }
+    night(4, 28).await;
+    let said = backup(&[], 7);
+    assert!(said.contains("--keep N") && !said.contains("deleted"), "seven are wanted: {said}");
+    assert!(backup(&["--keep", "3"], 0).contains("deleted backup 1 from"));
+    night(5, 28).await;
+    assert!(backup(&[], 0).contains("deleted backup 2 from"), "the next night needs no help");
+
+    // This would only fit without the last complete backup.
+    night(6, 90).await;
+    backup(&["--keep", "1"], 7);
+    assert!(backup(&["--verify"], 0).contains("the newest, 5,"));
+
+    night(7, 9).await;
+    Noise::new(99, CARD_BYTES).store(&client, "video").await;
+    assert!(backup(&[], 7).contains("video is not saved"));
+    let said = backup(&["--verify"], 0);
+    assert!(said.contains("backup 6 is incomplete") && said.contains("6 images"), "{said}");
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn verify_reads_the_disk() {
+    let cluster = Cluster::new("cached", 1, Way::Alone).formed().await;
+    let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
+        Ok(card) => card,
+        Err(reason) => return skip(&reason),
+    };
+    let client = cluster.client(Duration::from_secs(30)).await;
+    let picture = [&b"the picture"[..], &[7; 100_000]].concat();
+    let file = cluster.path().join("picture");
+    fs::write(&file, picture).unwrap();
+    cluster.told(&["upload", "cams/a", file.to_str().unwrap()], 0);
+    client.set(b"small", "the value", None).await.unwrap();
+    let dir = card.path().join("home").to_str().unwrap().to_owned();
+    run(&cluster, &card.enter(), &["backup", &dir], 0);
+    run(&cluster, &card.enter(), &["backup", "--verify", &dir], 0);
+
+    // The bytes change on the device, and the file system's cache does not notice.
+    let device = cluster.path().join("usb.img");
+    let bytes = fs::read(&device).unwrap();
+    for (text, named) in [("the picture", "cams/a"), ("the value", "home/keys/")] {
+        let at = bytes.windows(text.len()).position(|window| window == text.as_bytes()).unwrap();
+        fs::File::options().write(true).open(&device).unwrap().write_all_at(b"T", at as u64).unwrap();
+        assert!(run(&cluster, &card.enter(), &["backup", "--verify", &dir], 6).contains(named));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn unmounted_disk_is_refused() {
+    let cluster = Cluster::new("unmounted", 1, Way::Alone).formed().await;
+    let (usb, fstab) = (cluster.path().join("usb"), cluster.path().join("fstab"));
+    fs::create_dir(&usb).unwrap();
+    fs::write(&fstab, format!("LABEL=backup {} ext4 nofail 0 2\n", usb.display())).unwrap();
+    // Only the command sees these mounts.
+    let after = |mounts: &str| {
+        let script = format!("mount --bind '{}' /etc/fstab && {mounts} && exec \"$@\"", fstab.display());
+        ["unshare", "--mount", "sh", "-c", &script, "sh"].map(String::from)
+    };
+    let probe = Command::new("unshare").args(&after("true")[1..]).arg("true").output();
+    if !probe.is_ok_and(|probe| probe.status.success()) {
+        return skip("a private /etc/fstab needs root");
+    }
+    let dir = usb.join("home").to_str().unwrap().to_owned();
+    for command in ["backup", "restore"] {
+        assert!(run(&cluster, &after("true"), &[command, &dir], 7).contains("is not mounted"));
+    }
+    assert_eq!(fs::read_dir(&usb).unwrap().count(), 0);
+    run(&cluster, &after(&format!("mount -t tmpfs usb '{}'", usb.display())), &["backup", &dir], 0);
+}

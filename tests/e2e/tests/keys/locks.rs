@@ -1,0 +1,320 @@
+//! Commands that run on one machine at a time.
+//!
+//! Each command writes the number of its lock into one file, again and again. The numbers never go back
+//! unless two commands run at the same time.
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use e2e::web::{Program, Running, Said};
+use e2e::{Cluster, Way, binary, eventually, on_lan, skip, token_in, within};
+use rustix::process::{Pid, Signal, test_kill_process};
+use tokio::task::{JoinSet, spawn_blocking};
+
+use super::{NO_PYTHON, python};
+
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/lock.py");
+/// Writes for half a second.
+const SECTION: &str = "for i in 1 2 3 4 5 6 7 8 9 10; do echo $RUSTY_KV_FENCE >> sections; sleep 0.05; done";
+/// Writes until it is ended.
+const ENDLESS: &str = "while :; do echo $RUSTY_KV_FENCE >> sections; sleep 0.05; done";
+const LEASE: Duration = Duration::from_secs(5);
+const MACHINES: usize = 4;
+/// Longer than a lease.
+const FROZEN: Duration = Duration::from_secs(7);
+
+/// The command line on machines that know all nodes. All have the same home.
+fn machine(cluster: &Cluster) -> Program {
+    cluster.command_line(cluster.path())
+}
+
+async fn alone(test: &str) -> Cluster {
+    Cluster::new(test, 1, Way::Alone).formed().await
+}
+
+/// The numbers in the order in which they were written. Panics if two commands ran at the same time.
+fn fences(home: &Path) -> Vec<u64> {
+    let text = fs::read_to_string(home.join("sections")).unwrap_or_default();
+    // The last line may be half written.
+    let whole = &text[..text.rfind('\n').unwrap_or(0)];
+    let mut fences: Vec<u64> = whole.lines().map(|line| line.parse().expect("a number")).collect();
+    assert!(fences.is_sorted(), "two commands ran at the same time: {fences:?}");
+    fences.dedup();
+    fences
+}
+
+/// Waits until so many commands have begun.
+async fn begun(cluster: &Cluster, count: usize) {
+    let taken = async || fences(cluster.path()).len();
+    eventually(30, "commands run", taken, |taken| *taken >= count).await;
+}
+
+async fn end_of(running: Running) -> Said {
+    within(60, "the program ends", spawn_blocking(|| running.end())).await.expect("it was waited for")
+}
+
+/// Machines that take the same lock again and again.
+struct Crowd {
+    is_over: Arc<AtomicBool>,
+    machines: JoinSet<()>,
+}
+
+impl Crowd {
+    fn start(cluster: &Cluster) -> Crowd {
+        let (is_over, mut machines) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
+        for _ in 0..MACHINES {
+            let (machine, is_over) = (machine(cluster), is_over.clone());
+            machines.spawn_blocking(move || {
+                while !is_over.load(Ordering::Relaxed) {
+                    let args =
+                        ["--timeout", "60s", "lock", "shared", "--ttl", "5s", "--", "sh", "-c", SECTION];
+                    let said = machine.run(&args);
+                    // A leader that is away for longer than the lease may cost the lock.
+                    assert!(matches!(said.status.code(), Some(0 | 124)), "{said:?}");
+                }
+            });
+        }
+        Crowd { is_over, machines }
+    }
+
+    async fn end(mut self) {
+        self.is_over.store(true, Ordering::Relaxed);
+        while let Some(ended) = self.machines.join_next().await {
+            ended.expect("every command ended well");
+        }
+    }
+}
+
+impl Drop for Crowd {
+    fn drop(&mut self) {
+        self.is_over.store(true, Ordering::Relaxed);
+    }
+}
+
+async fn goes_on(cluster: &Cluster) {
+    begun(cluster, fences(cluster.path()).len() + 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn commands_never_overlap_though_leaders_are_killed_and_frozen() {
+    let mut cluster = Cluster::of_three("locks").await;
+    let crowd = Crowd::start(&cluster);
+    for _ in 0..2 {
+        goes_on(&cluster).await;
+        let leader = cluster.settled().await;
+        cluster.nodes[leader].kill();
+        goes_on(&cluster).await;
+        cluster.nodes[leader].start();
+
+        let leader = cluster.settled().await;
+        cluster.nodes[leader].signal(Signal::STOP);
+        tokio::time::sleep(FROZEN).await;
+        cluster.nodes[leader].signal(Signal::CONT);
+    }
+    goes_on(&cluster).await;
+    within(60, "all machines are done", crowd.end()).await;
+    println!("{} commands ran", fences(cluster.path()).len());
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+#[test]
+#[ignore = "run by the stage `keys`"]
+fn a_holder_that_is_cut_off_ends_its_command_before_another_one_begins() {
+    on_lan(5, async |lan| {
+        let mut cluster = Cluster::open_on_lan("locks-lan", &lan.boards[..3]);
+        cluster.start();
+        cluster.settled().await;
+        let lock = |board: usize, script: &str| {
+            let args = ["lock", "shared", "--ttl", "8s", "--", "sh", "-c", script];
+            lan.boards[board].network.run(|| machine(&cluster).start(&args))
+        };
+        // It does not end when it is asked to.
+        let first = lock(3, &format!("trap '' TERM; {ENDLESS}"));
+        begun(&cluster, 1).await;
+        let second = lock(4, SECTION);
+        for node in 0..3 {
+            lan.cut(3, node);
+            lan.cut(node, 3);
+        }
+        let start = Instant::now();
+        let first = end_of(first).await;
+        assert_eq!(first.status.code(), Some(124), "{first:?}");
+        assert_eq!(fences(cluster.path()).len(), 1, "nobody else has begun");
+        println!("ended after {:?}", start.elapsed());
+        end_of(second).await.went_well();
+        println!("the other one was done after {:?}", start.elapsed());
+        assert_eq!(fences(cluster.path()).len(), 2);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn the_lock_of_a_killed_holder_is_free_after_its_lease() {
+    let cluster = alone("locks-killed").await;
+    let sleeper = "echo $$ > pid; echo $RUSTY_KV_FENCE >> sections; exec sleep 1000";
+    let holder = machine(&cluster).start(&["lock", "shared", "--ttl", "5s", "--", "sh", "-c", sleeper]);
+    begun(&cluster, 1).await;
+    holder.signal(Signal::KILL);
+    let killed = Instant::now();
+    end_of(holder).await;
+    let command = fs::read_to_string(cluster.path().join("pid")).expect("the command has written it");
+    let command = Pid::from_raw(command.trim().parse().expect("a number")).expect("a process");
+    let is_gone = async || test_kill_process(command).is_err();
+    eventually(5, "its command ends with it", is_gone, |gone| *gone).await;
+    end_of(machine(&cluster).start(&["lock", "shared", "--", "sh", "-c", SECTION])).await.went_well();
+    // The last renewal was up to a sixth of the lease before.
+    assert!(killed.elapsed() > LEASE * 4 / 5, "{:?}", killed.elapsed());
+    println!("free and used again after {:?}", killed.elapsed());
+    assert_eq!(fences(cluster.path()).len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn a_lock_passes_on_signals_and_exit_codes_and_says_why_a_command_never_ran() {
+    let cluster = alone("locks-codes").await;
+    let machine = machine(&cluster);
+    let said = machine.run(&["lock", "a", "--", "sh", "-c", "echo out; echo err >&2; exit 7"]);
+    assert_eq!((said.status.code(), &said.out[..], &said.err[..]), (Some(7), "out\n", "err\n"));
+    let killed = machine.run(&["lock", "a", "--", "sh", "-c", "kill -9 $$"]);
+    assert_eq!(killed.status.code(), Some(128 + 9));
+    let missing = machine.run(&["lock", "a", "--", "./missing"]);
+    assert_eq!(missing.status.code(), Some(125), "{missing:?}");
+
+    let holder = machine.start(&["lock", "a", "--", "sh", "-c", &format!("trap 'exit 9' TERM; {ENDLESS}")]);
+    begun(&cluster, 1).await;
+    let late = machine.run(&["--timeout", "1s", "lock", "a", "--", "true"]);
+    assert_eq!(late.status.code(), Some(125), "{late:?}");
+    late.failed_with("a is held by");
+    holder.signal(Signal::TERM);
+    assert_eq!(end_of(holder).await.status.code(), Some(9));
+    machine.run(&["--timeout", "1s", "lock", "a", "--", "true"]).went_well();
+}
+
+/// Starts a job whose child runs `child` and then waits for the file `go`. Returns once that child runs.
+async fn job_with_child(cluster: &Cluster, verb: &str, child: &str, job: &str) -> (Running, String) {
+    let home = cluster.path();
+    let script = format!("{child}\necho $$ > pid\nuntil [ -e go ] || [ ! -e child ]; do sleep 0.05; done");
+    fs::write(home.join("child"), script).unwrap();
+    for stale in ["pid", "go"] {
+        let _absent = fs::remove_file(home.join(stale));
+    }
+    let running = machine(cluster).start(&[verb, "job", "--ttl", "5s", "--", "sh", "-c", job]);
+    let pid = async || fs::read_to_string(home.join("pid")).unwrap_or_default();
+    (running, eventually(30, "the child runs", pid, |pid| pid.ends_with('\n')).await.trim().into())
+}
+
+/// Waits for the lock, and returns whether the process still ran when it got it.
+fn next_holder_meets(cluster: &Cluster, pid: &str) -> bool {
+    let look = format!("grep -qs '^State:.[^Z]' /proc/{pid}/status");
+    let said = machine(cluster).run(&["--timeout", "60s", "lock", "job", "--", "sh", "-c", &look]);
+    assert!(matches!(said.status.code(), Some(0..=2)), "{said:?}");
+    said.status.success()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn children_end_before_the_next_holder_begins() {
+    let cluster = alone("locks-children").await;
+    for (verb, job, signal) in [
+        ("lock", "sh child; true", Signal::TERM),
+        ("lock", "setsid sh child & wait", Signal::TERM),
+        ("lock", "sh child & exit", Signal::TERM),
+        ("lock", "sh child; true", Signal::KILL),
+        ("lock", "(sh child &); sleep 1000", Signal::KILL),
+        ("elect", "sh child; true", Signal::TERM),
+    ] {
+        let (holder, pid) = job_with_child(&cluster, verb, "", job).await;
+        holder.signal(signal);
+        assert!(!next_holder_meets(&cluster, &pid), "{verb} {job} {signal:?}");
+        end_of(holder).await;
+    }
+    // The remains of a service that has crashed do not keep it from moving.
+    let crash = "[ -e pid ] && exit; sh child & until [ -e pid ]; do sleep 0.05; done";
+    let (holder, pid) = job_with_child(&cluster, "elect", "trap '' TERM", crash).await;
+    assert!(!next_holder_meets(&cluster, &pid));
+    holder.signal(Signal::TERM);
+    end_of(holder).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn the_lock_is_held_for_children_but_not_for_daemons() {
+    let cluster = alone("locks-leftovers").await;
+    let go = || fs::write(cluster.path().join("go"), "").unwrap();
+    for (job, signal, code) in [("sh child & exit 3", None, 3), ("sh child; true", Some(Signal::TERM), 143)] {
+        let (holder, _) = job_with_child(&cluster, "lock", "trap '' TERM", job).await;
+        signal.into_iter().for_each(|signal| holder.signal(signal));
+        let stderr = async || holder.printed().concat();
+        eventually(30, "it says why it waits", stderr, |text| text.contains("job stays locked")).await;
+        machine(&cluster)
+            .run(&["--timeout", "1s", "lock", "job", "--", "true"])
+            .failed_with("job is held by");
+        go();
+        assert_eq!(end_of(holder).await.status.code(), Some(code));
+    }
+    let (holder, pid) = job_with_child(&cluster, "lock", "", "setsid sh child >/dev/null 2>&1 &").await;
+    end_of(holder).await.went_well();
+    assert!(next_holder_meets(&cluster, &pid));
+    go();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn a_service_runs_once_and_moves_when_it_ends() {
+    let cluster = alone("locks-elect").await;
+    let elect = |script| machine(&cluster).start(&["elect", "service", "--", "sh", "-c", script]);
+    let first = elect(ENDLESS);
+    begun(&cluster, 1).await;
+    let second = elect(SECTION);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(fences(cluster.path()).len(), 1, "one of them waits");
+    first.signal(Signal::TERM);
+    end_of(first).await.went_well();
+    // The second command ends by itself, and is started again.
+    begun(&cluster, 3).await;
+    second.signal(Signal::TERM);
+    end_of(second).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn the_example_in_python_and_the_command_line_exclude_each_other() {
+    let cluster = Cluster::new("locks-python", 3, Way::Peers);
+    let Some(python) = python(cluster.path()) else { return skip(NO_PYTHON) };
+    let mut cluster = cluster.formed().await;
+    let script = "for i in $(seq 150); do echo $RUSTY_KV_FENCE >> sections; sleep 0.1; done; exit 3";
+    let example = python.start(&[EXAMPLE, &cluster.addresses(), "shared", "sh", "-c", script]);
+    begun(&cluster, 1).await;
+    let late = machine(&cluster).run(&["--timeout", "1s", "lock", "shared", "--", "true"]);
+    assert_eq!(late.status.code(), Some(125), "{late:?}");
+    let leader = cluster.settled().await;
+    cluster.nodes[leader].kill();
+    let next = machine(&cluster).start(&["lock", "shared", "--", "sh", "-c", SECTION]);
+    let example = end_of(example).await;
+    assert_eq!(example.status.code(), Some(3), "{example:?}");
+    end_of(next).await.went_well();
+    assert_eq!(fences(cluster.path()).len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn a_login_takes_only_locks_that_begin_with_its_prefix() {
+    let cluster = Cluster::new("locks-closed", 1, Way::Mdns).closed().await;
+    let home = cluster.path().join("camera");
+    fs::create_dir(&home).expect("the scratch directory is writable");
+    let camera = Program::at(binary("client"), &home);
+    for (role, code) in [("read", 125), ("write", 0)] {
+        let new = ["token", "new", "--client", "--role", role, "--prefix", "cams/"];
+        let token = token_in(&cluster.told(&new, 0));
+        camera.run(&["login", &token]).went_well();
+        let said = camera.run(&["lock", "cams/front", "--", "true"]);
+        assert_eq!(said.status.code(), Some(code), "{said:?}");
+        let other = camera.run(&["lock", "door", "--", "true"]);
+        assert_eq!(other.status.code(), Some(125), "{other:?}");
+    }
+}

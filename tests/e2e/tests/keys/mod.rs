@@ -1,0 +1,57 @@
+//! What people do with keys besides reading and writing one: they watch and lock them, change several at
+//! once, let them expire, and bring them back from a backup. In most tests a node dies meanwhile.
+
+use std::path::Path;
+use std::time::Duration;
+
+use client::{Client, Transaction};
+use e2e::web::Program;
+use e2e::{Cluster, eventually};
+
+mod authority;
+mod backup;
+mod backup_disk;
+mod damage;
+mod expiry;
+mod locks;
+mod scrub;
+mod small_values;
+mod transactions;
+mod watch;
+
+/// How long a client tries, which is longer than an election takes.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const LIMIT_S: u64 = 120;
+const KILLS: usize = 6;
+const KILL_PERIOD: Duration = Duration::from_millis(2_500);
+const NO_PYTHON: &str = "the gRPC library for Python could not be fetched";
+
+/// Waits until all members understand what belongs to watches and transactions.
+async fn learnt(cluster: &Cluster) -> Client {
+    let client = cluster.client(TIMEOUT).await;
+    let first = || async { client.transact(&Transaction::new().set(b"first", "1")).await };
+    eventually(LIMIT_S, "all members understand it", first, Result::is_ok).await.expect("just seen");
+    client
+}
+
+/// Kills the leader, and starts its node again at once.
+async fn restart_leader(cluster: &mut Cluster) {
+    let leader = cluster.settled().await;
+    cluster.nodes[leader].kill();
+    cluster.nodes[leader].start();
+}
+
+/// Restarts one leader after the other, and returns when the cluster has recovered from the last time.
+async fn restart_leaders(cluster: &mut Cluster) {
+    for _ in 0..KILLS {
+        tokio::time::sleep(KILL_PERIOD).await;
+        restart_leader(cluster).await;
+    }
+    cluster.settled().await;
+}
+
+/// The Python that can run the examples of the manual; `None` if it could not be fetched.
+fn python(home: &Path) -> Option<Program> {
+    let has_grpc = |python: &Program| python.run(&["-c", "import grpc_reflection"]).status.success();
+    Program::find("python", home).filter(has_grpc)
+}

@@ -1,0 +1,233 @@
+//! The Debian packages as a user handles them: installed by apt from a signed repository, upgraded, removed,
+//! purged, and installed again.
+//!
+//! A new version consists of the same programs in packages with another version number.
+
+mod backup;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use e2e::boards::{Board, Debian, GIVEN, Shelf};
+use e2e::{Scratch, eventually, packages, skip, token_in};
+
+const UNIT: &str = "rusty-kv";
+const INSTALL: &[&str] = &["apt-get", "install", "--yes", "rusty-kv"];
+/// The longest acceptable installation time. The goal is less than 10 s, but a machine that does other work
+/// may need several times as long.
+const INSTALL_LIMIT_S: u64 = 30;
+/// Enough for the cluster to recover on a slow machine.
+const LIMIT_S: u64 = 90;
+const BOARDS: usize = 3;
+const OWN_SETTINGS: &[u8] = b"[limits]\nmax_uploads = 3\n";
+
+#[test]
+#[ignore = "looks at packages"]
+fn no_shipped_program_knows_a_planted_fault() {
+    let scratch = Scratch::new("shipped");
+    let programs = unpack_programs(scratch.path());
+    assert!(programs.len() >= 2, "{programs:?}");
+    let found = |words: &[String]| {
+        let mut grep = Command::new("grep");
+        grep.args(["--text", "--fixed-strings", "--only-matching", "--regexp", &words.join("\n")])
+            .args(&programs);
+        String::from_utf8_lossy(&grep.output().unwrap().stdout).into_owned()
+    };
+    assert!(!found(&["RUSTY_KV_ADDR".into()]).is_empty(), "the programs are searched");
+    assert_eq!(found(&names_of_faults()), "");
+}
+
+fn unpack_programs(to: &Path) -> Vec<PathBuf> {
+    for package in packages() {
+        let unpacked = Command::new("dpkg-deb").arg("--extract").arg(package).arg(to).status();
+        assert!(unpacked.unwrap().success());
+    }
+    fs::read_dir(to.join("usr/bin")).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
+/// The enum variants in the lists of faults, and the words that select them.
+fn names_of_faults() -> Vec<String> {
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates");
+    let is_name = |word: &&str| word.chars().all(|c| c.is_alphanumeric() || c == '-');
+    let names_in = |list: &str| -> Vec<String> {
+        let text = fs::read_to_string(crates.join(list)).unwrap();
+        let variants =
+            text.lines().filter_map(|line| line.strip_prefix("    ")?.strip_suffix(',')).filter(is_name);
+        let words = text.split('"').filter(|word| word.contains('-')).filter(is_name);
+        variants.chain(words).map(String::from).collect()
+    };
+    let names = ["raft/src/planted.rs", "node/src/planted.rs"].map(names_in).concat();
+    for known in ["VoteBeforeSync", "Canary", "LocalReads", "local-reads"] {
+        assert!(names.iter().any(|name| name == known), "{known} is missed among {names:?}");
+    }
+    names
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs boards"]
+async fn debian_13_installs_it() {
+    let shelf = match Shelf::set_up("package-13", Debian::Trixie) {
+        Ok(shelf) => shelf,
+        Err(reason) => return skip(&reason),
+    };
+    shelf.publish();
+    let board = shelf.board("pi1");
+    board.booted().await;
+    install(&board);
+}
+
+/// Installs the package on a board that has never had it.
+fn install(board: &Board<'_>) {
+    board.told(&["cp", &format!("{GIVEN}/apt/rusty-kv.sources"), "/etc/apt/sources.list.d"], 0);
+    board.told(&["apt-get", "update"], 0);
+    let start = Instant::now();
+    board.told(INSTALL, 0);
+    println!("installed in {:.1?}", start.elapsed());
+    assert!(start.elapsed() < Duration::from_secs(INSTALL_LIMIT_S));
+
+    assert_eq!(board.property(UNIT, "ActiveState"), "active");
+    let status = board.told(&["systemctl", "status", "--no-pager", "--lines=0", UNIT], 0);
+    assert!(status.contains("sudo rusty-kv cluster create"), "{status}");
+    let listeners = board.told(&["ss", "--listening", "--tcp", "--numeric", "--processes"], 0);
+    let own: Vec<&str> = listeners.lines().filter(|line| line.contains("rusty-kvd")).collect();
+    // The port for HTTP serves nobody before there is an access key.
+    let is_closed = |line: &&str| line.contains(" 127.0.0.1:") || line.contains(" 0.0.0.0:50080 ");
+    assert!(!own.is_empty() && own.iter().all(is_closed), "{listeners}");
+    assert_eq!(board.told(&["stat", "--format=%U %a", "/var/lib/rusty-kv"], 0), "rusty-kv 700\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs boards"]
+async fn an_upgrade_waits_until_the_cluster_can_spare_the_board_and_a_purge_makes_a_new_one_of_it() {
+    let shelf = match Shelf::set_up("package", Debian::Bookworm) {
+        Ok(shelf) => shelf,
+        Err(reason) => return skip(&reason),
+    };
+    shelf.publish();
+    let boards = ["pi1", "pi2", "pi3"].map(|name| shelf.board(name));
+    for board in &boards {
+        board.booted().await;
+        install(board);
+    }
+    let [pi1, pi2, pi3] = &boards;
+    shelf.publish_as("0.2.1");
+    let before = process(pi1);
+    upgrade(pi1);
+    assert_ne!(process(pi1), before, "nobody relies on a board without a cluster");
+
+    form(&boards).await;
+    pi1.told(&["rusty-kv", "set", "door", "open"], 0);
+
+    leaders_upgrade(&shelf, pi1).await;
+    upgrade_with_a_board_down(&shelf, pi2, pi3).await;
+    purge(pi3, pi1).await;
+}
+
+async fn form(boards: &[Board<'_>; BOARDS]) {
+    let [first, others @ ..] = boards;
+    let token = token_in(&first.told(&["rusty-kv", "cluster", "create"], 0));
+    for board in others {
+        board.told(&["rusty-kv", "cluster", "join", &token], 0);
+    }
+    whole(first).await;
+}
+
+/// Leadership is transferred, and the user's settings and the data are kept.
+async fn leaders_upgrade(shelf: &Shelf, leader: &Board<'_>) {
+    leader.told(&["rusty-kv", "leader", "transfer", &leader.name], 0);
+    leader.write("/etc/rusty-kv/conf.d/own.toml", OWN_SETTINGS);
+    let (before, id) = (process(leader), node_id(leader));
+    shelf.publish_as("0.2.2");
+    upgrade(leader);
+    assert_ne!(process(leader), before);
+    let journal = leader.told(&["journalctl", "--no-pager", "--unit", UNIT], 0);
+    assert!(!journal.contains("no other node took over in time"), "{journal}");
+    whole(leader).await;
+    assert_eq!(node_id(leader), id);
+    assert_eq!(leader.run(&["rusty-kv", "get", "door"]).stdout, b"open");
+    assert_eq!(leader.run(&["cat", "/etc/rusty-kv/conf.d/own.toml"]).stdout, OWN_SETTINGS);
+}
+
+/// The other two nodes are both needed then. The old process continues, whether apt or needrestart asks for a
+/// restart, and the message says how to complete the upgrade.
+async fn upgrade_with_a_board_down(shelf: &Shelf, needed: &Board<'_>, down: &Board<'_>) {
+    down.cut_power();
+    let before = process(needed);
+    shelf.publish_as("0.2.3");
+    let by_apt = upgrade(needed);
+    let by_needrestart = needed.told(&["needrestart", "-r", "a"], 0);
+    for said in [by_apt, by_needrestart] {
+        assert!(
+            said.contains(&format!("{} does not answer", down.name))
+                && said.contains("systemctl restart rusty-kv"),
+            "{said}"
+        );
+    }
+    assert_eq!(process(needed), before);
+    assert_eq!(needed.run(&["rusty-kv", "get", "door"]).stdout, b"open");
+
+    down.restore_power();
+    down.booted().await;
+    whole(needed).await;
+    needed.told(&["sh", "-c", "sudo rusty-kv can-stop && sudo systemctl restart rusty-kv"], 0);
+    assert_ne!(process(needed), before);
+    whole(needed).await;
+}
+
+/// If the package is removed and installed again, the board is the same member as before. After a purge it is
+/// a new node, and the command that the purge has printed removes the old one.
+async fn purge(board: &Board<'_>, other: &Board<'_>) {
+    let id = node_id(board);
+    board.told(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
+    assert_eq!(board.property(UNIT, "ActiveState"), "inactive");
+    board.told(&["apt-get", "update"], 0);
+    board.told(INSTALL, 0);
+    whole(board).await;
+    assert_eq!(node_id(board), id);
+
+    // The purge may happen any time after the removal.
+    board.told(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
+    let said = board.told(&["apt-get", "purge", "--yes", "rusty-kv"], 0);
+    let line =
+        said.lines().find_map(|line| line.trim().strip_prefix("sudo ")).unwrap_or_else(|| panic!("{said}"));
+    assert_eq!(line, format!("rusty-kv member remove {id}"));
+    for place in ["/var/lib/rusty-kv", "/etc/rusty-kv"] {
+        board.told(&["test", "-e", place], 1);
+    }
+    other.told(&["sh", "-c", &format!("{line} --yes")], 0);
+
+    board.told(INSTALL, 0);
+    let token = token_in(&other.told(&["rusty-kv", "token", "new"], 0));
+    board.told(&["rusty-kv", "cluster", "join", &token], 0);
+    whole(board).await;
+    assert_ne!(node_id(board), id);
+    assert_eq!(board.run(&["rusty-kv", "get", "door"]).stdout, b"open");
+}
+
+/// Returns the output of apt.
+fn upgrade(board: &Board<'_>) -> String {
+    board.told(&["apt-get", "update"], 0);
+    board.told(&["apt-get", "upgrade", "--yes"], 0)
+}
+
+fn process(board: &Board<'_>) -> String {
+    board.property(UNIT, "MainPID")
+}
+
+/// The node id as 16 hexadecimal digits.
+fn node_id(board: &Board<'_>) -> String {
+    let told: serde_json::Value =
+        serde_json::from_slice(&board.run(&["rusty-kv", "-o", "json", "can-stop"]).stdout).unwrap();
+    told["node_id"].as_str().unwrap().to_owned()
+}
+
+/// Waits until all boards are voters and healthy.
+async fn whole(board: &Board<'_>) {
+    let members = async || board.told(&["rusty-kv", "member", "list"], 0);
+    let settled =
+        |list: &String| list.matches("  voter").count() == BOARDS && !list.contains("change under way");
+    eventually(LIMIT_S, "all are voters", members, settled).await;
+    board.told(&["rusty-kv", "--timeout", &format!("{LIMIT_S}s"), "wait", "--healthy"], 0);
+}

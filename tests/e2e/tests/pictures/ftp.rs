@@ -1,0 +1,127 @@
+//! Cameras that speak only FTP, as Python's ftplib and curl speak it, with an access key for one folder.
+
+use std::fs;
+use std::time::Duration;
+
+use e2e::web::{AccessKey, Door, Program};
+use e2e::{Cluster, Noise, Way, client_ok, skip};
+use rustix::process::Signal;
+
+use crate::http::loss::outlives_the_leader;
+
+const CAMERA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/ftp_camera.py");
+/// The camera has begun to store pictures by then.
+const BEGINNING: Duration = Duration::from_secs(2);
+/// Time for a node to store what it should not.
+const A_WHILE: Duration = Duration::from_secs(2);
+
+/// Something that begins and ends as a JPEG does, and has no marker in between.
+fn picture(seed: u64, bytes: u64) -> Vec<u8> {
+    let noise = Noise::new(seed, bytes).into_bytes();
+    let scan: Vec<u8> = noise.iter().map(|byte| byte & 0x7f).collect();
+    [&[0xff, 0xd8, 0xff, 0xda][..], &scan, &[0xff, 0xd9]].concat()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn a_camera_stores_whole_pictures_by_ftp_though_the_leader_dies() {
+    let cluster = Cluster::new("pictures-ftp", 3, Way::Peers).serving_http().serving_ftp();
+    let home = cluster.path().join("camera");
+    fs::create_dir(&home).unwrap();
+    let Some(python) = Program::find("python", &home) else { return skip("Python could not be fetched") };
+    let mut cluster = cluster.formed().await;
+    let (doors, key) = prepared(&cluster).await;
+    let camera = python.with("CAMERA_ID", &key.id).with("CAMERA_SECRET", &key.secret);
+    let content = picture(1, 400_000);
+    fs::write(home.join("picture.jpg"), &content).unwrap();
+
+    let leader = cluster.settled().await;
+    let beside = cluster.followers(leader)[0];
+    let port = cluster.nodes[beside].ftp.expect("it serves FTP").to_string();
+    let act = |mode: &'static str| [CAMERA, mode, "127.0.0.1", port.as_str(), "picture.jpg"];
+    camera.does(&act("once"));
+    for door in &doors {
+        let stored = door.get("cams/front/2026-12-20/101112.jpg").await.unwrap().expect("200");
+        assert!(stored.body == content, "other bytes were stored");
+    }
+
+    camera.does(&act("break"));
+    tokio::time::sleep(A_WHILE).await;
+    assert_eq!(doors[0].list("cams", "").await.unwrap(), ["front/2026-12-20/101112.jpg"], "half a picture");
+
+    let steady = camera.start(&act("steady"));
+    tokio::time::sleep(BEGINNING).await;
+    let said = outlives_the_leader(&mut cluster, leader, steady).await;
+    let names: Vec<&str> = said.out.lines().collect();
+    println!("{} pictures were stored, one after the other", names.len());
+    assert!(!names.is_empty());
+    cluster.settled().await;
+    for name in names {
+        let stored = doors[beside].get(&format!("cams/front/{name}")).await.unwrap().expect("200");
+        assert!(stored.body == content, "{name} has other bytes");
+    }
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn curl_stores_lists_renames_and_fetches_by_ftp() {
+    let cluster = Cluster::new("pictures-curl", 3, Way::Peers).serving_http().serving_ftp();
+    let home = cluster.path().join("user");
+    fs::create_dir(&home).unwrap();
+    let Some(curl) = Program::find("curl", &home) else { return skip("curl is not installed") };
+    let cluster = cluster.formed().await;
+    let (doors, camera) = prepared(&cluster).await;
+    let user = cluster.access_key("user", &["--prefix", "cams/front/"]).await;
+    let content = picture(2, 3_000_000);
+    fs::write(home.join("picture.jpg"), &content).unwrap();
+    let port = cluster.nodes[1].ftp.expect("it serves FTP");
+    let at = |key: &AccessKey, path: &str| format!("ftp://{}:{}@127.0.0.1:{port}/{path}", key.id, key.secret);
+    let quiet = ["--silent", "--show-error"];
+    let run = |args: &[&str]| curl.run(&[&quiet, args].concat());
+
+    // Old cameras know only the first way to connect for a file.
+    run(&["--disable-epsv", "-T", "picture.jpg", &at(&camera, "old/1.jpg"), "--ftp-create-dirs"]).went_well();
+    run(&["-T", "picture.jpg", &at(&camera, "new/1.jpg"), "--ftp-create-dirs"]).went_well();
+    assert_eq!(doors[2].list("cams", "").await.unwrap(), ["front/new/1.jpg", "front/old/1.jpg"]);
+    // With the role add, nothing is replaced or read.
+    assert!(!run(&["-T", "picture.jpg", &at(&camera, "old/1.jpg")]).status.success(), "it was replaced");
+    assert!(!run(&["-o", "stolen.jpg", &at(&camera, "old/1.jpg")]).status.success(), "it was read");
+
+    let (from, to) = ("-RNFR new/1.jpg", "-RNTO new/2.jpg");
+    run(&["--quote", from, "--quote", to, "--list-only", &at(&user, "")]).went_well();
+    let listed = run(&["--list-only", &at(&user, "new/")]).went_well().out;
+    assert_eq!(listed.lines().collect::<Vec<_>>(), ["2.jpg"]);
+    run(&["-o", "back.jpg", &at(&user, "new/2.jpg")]).went_well();
+    assert!(fs::read(home.join("back.jpg")).unwrap() == content, "other bytes came back");
+    let other = at(&AccessKey { secret: "guessed".into(), ..user.clone() }, "");
+    run(&[&other]).failed_with("Access denied");
+
+    // Keys of other programs lie in no bucket, and no client of FTP reaches them.
+    let everywhere = cluster.access_key("everywhere", &[]).await;
+    client_ok(&home, &["--addr", &cluster.nodes[0].address(), "set", "app/password", "secret"]);
+    assert!(!run(&["-o", "stolen.txt", &at(&everywhere, "app/password")]).status.success(), "it was read");
+    let delete = run(&["--quote", "DELE app/password", "--list-only", &at(&everywhere, "")]);
+    assert!(!delete.status.success(), "it was deleted");
+    client_ok(&home, &["--addr", &cluster.nodes[0].address(), "get", "app/password"]);
+
+    // A camera that loses its power while it sends.
+    let slowly = ["--limit-rate", "500K", "-T", "picture.jpg"];
+    let sending = curl.start(&[&quiet, &slowly[..], &[&at(&camera, "lost.jpg")]].concat());
+    tokio::time::sleep(A_WHILE).await;
+    sending.signal(Signal::KILL);
+    assert!(!sending.end().status.success(), "it was to be interrupted");
+    tokio::time::sleep(A_WHILE).await;
+    doors[0].get("cams/front/lost.jpg").await.unwrap().expect("404 NoSuchKey");
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+/// A door for each node that sees everything, and the access key of a camera.
+async fn prepared(cluster: &Cluster) -> (Vec<Door>, AccessKey) {
+    let owner = cluster.access_key("owner", &[]).await;
+    cluster.bucket("cams").await;
+    let camera = cluster.access_key("front", &["--role", "add", "--prefix", "cams/front/"]).await;
+    (cluster.doors(&owner), camera)
+}

@@ -1,0 +1,188 @@
+//! The page for people in a real browser, at the size of a phone and of a desk, while boards die. Pictures of
+//! what it shows are left in the target directory, in `pictures/page`, for people to look at.
+
+use std::time::Duration;
+
+use client::Source;
+use e2e::browser::{DESKTOP, PHONE, keys};
+use e2e::web::AccessKey;
+use e2e::{Cluster, Way, skip};
+use serde_json::json;
+
+use super::drawn::view;
+use super::visit::{ALL_SHOWN, COUNTS, DAYS, Visit, fill};
+
+pub const NO_BROWSER: &str =
+    "there is no browser that tests can drive: apt-get install chromium chromium-driver";
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+const ABSENCE: Duration = Duration::from_secs(1);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn the_page_goes_on_though_boards_die_on_a_phone_and_at_a_desk() {
+    let mut cluster = Cluster::new("pictures-page", 3, Way::Peers).serving_http().formed().await;
+    let key = prepared(&cluster).await;
+    fill(&cluster.doors(&key)[0]).await;
+
+    // The phone asks a node that does not lead, and the leader dies.
+    let leader = cluster.settled().await;
+    let asked = cluster.followers(leader)[0];
+    let Some(mut phone) = Visit::begin(&cluster, PHONE, asked, &key).await else { return skip(NO_BROWSER) };
+    phone.logs_in_by_key().await;
+    phone.sees_the_cameras().await;
+    cluster.nodes[leader].kill();
+    phone.looks_at_a_day(DAYS[1]).await;
+    phone.steps_by_keys(DAYS[1]).await;
+    phone.browser.shows("2 of 3 boards up").await;
+    cluster.nodes[leader].start();
+    phone.keeps_downloads_and_deletes(DAYS[1], 12).await;
+    phone.browser.shows("All 3 boards up").await;
+    phone.sees_a_new_picture().await;
+    phone.ends().await;
+
+    // At the desk, another board dies: neither the leader nor the one that is asked.
+    let leader = cluster.settled().await;
+    let [asked, idle] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
+    let mut desk = Visit::begin(&cluster, DESKTOP, asked, &key).await.expect("the phone had a browser");
+    desk.logs_in_by_link(&cluster, asked).await;
+    desk.browser.darken(true).await;
+    desk.sees_the_cameras().await;
+    cluster.nodes[idle].kill();
+    desk.looks_at_a_day(DAYS[2]).await;
+    desk.steps_by_keys(DAYS[2]).await;
+    desk.keeps_downloads_and_deletes(DAYS[2], 13).await;
+    desk.browser.shows("2 of 3 boards up").await;
+    cluster.nodes[idle].start();
+    desk.ends().await;
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn the_page_comes_back_by_itself_when_its_own_board_does() {
+    let mut cluster = Cluster::new("pictures-outage", 3, Way::Peers).serving_http().formed().await;
+    let key = prepared(&cluster).await;
+    fill(&cluster.doors(&key)[0]).await;
+    let asked = cluster.settled().await;
+    let Some(mut visit) = Visit::begin(&cluster, PHONE, asked, &key).await else { return skip(NO_BROWSER) };
+    visit.logs_in_by_key().await;
+    visit.looks_at_a_day(DAYS[0]).await;
+    cluster.nodes[asked].kill();
+    visit.browser.click("[data-key] a", "12:00:00").await;
+    visit.browser.shows("does not answer").await;
+    visit.photograph("no-answer").await;
+    tokio::time::sleep(ABSENCE).await;
+    cluster.nodes[asked].start();
+    visit.browser.comes_to("the picture is shown", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
+    visit.browser.shows("All 3 boards up").await;
+    assert!(!visit.browser.shown().await.contains("does not answer"));
+    cluster.assert_no_panics();
+}
+
+/// From the oldest to the newest, which has the time of its writing. Only its first bytes tell what it is.
+const NAMES: [&str; 4] =
+    ["20210718_120000.png", "IMG_20210719_120000.png", "2021-07-20T12-00-00.000Z.png", "beach"];
+const KEYS: &str = "return [...document.querySelectorAll('[data-key]')].map(({ dataset }) => dataset.key);";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn pictures_with_names_of_all_kinds_are_in_the_order_of_time() {
+    let cluster = Cluster::new("pictures-names", 3, Way::Peers).serving_http().formed().await;
+    let key = prepared(&cluster).await;
+    let client = cluster.client(CALL_TIMEOUT).await;
+    for (hour, name) in (9..).zip(NAMES) {
+        let picture = Source::Bytes(view(hour, 0).into());
+        client.put(format!("cams/holiday/{name}").as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
+    }
+    let Some(mut visit) = Visit::begin(&cluster, PHONE, 1, &key).await else { return skip(NO_BROWSER) };
+    visit.logs_in_by_key().await;
+    visit.browser.click("h2 a", "cams/holiday").await;
+    visit.browser.comes_to("all are shown", ALL_SHOWN, &[json!("[data-key] img"), json!(NAMES.len())]).await;
+    let newest_first: Vec<String> = NAMES.iter().rev().map(|name| format!("cams/holiday/{name}")).collect();
+    assert_eq!(visit.browser.run(KEYS, &[]).await, json!(newest_first));
+    visit.photograph("names").await;
+    visit.browser.click("[data-key] a", "beach").await;
+    visit.browser.has("h1", "beach").await;
+    visit.browser.comes_to("it is shown large", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
+    visit.browser.press(keys::LEFT).await;
+    visit.browser.has("h1", "20 July 2021").await;
+    visit.browser.press(keys::ESCAPE).await;
+    visit.browser.has("h1", "cams/holiday").await;
+    visit.ends().await;
+    cluster.assert_no_panics();
+}
+
+/// Parts of keys that would act as something else wherever they are taken for more than text. `struck` tells.
+const TRICKS: [&str; 7] = [
+    "<img src=x onerror=window.struck=1>.png",
+    "\" onload=\"window.struck=2\" '.png",
+    "javascript:window.struck=3;.png",
+    "two\nlines\tand a tab.png",
+    "\u{202e}gnp.exe.png",
+    "50%2e%2e%2f &amp; + #top ?a=b.png",
+    "שלום <b>עולם.png",
+];
+const TRICKY_CAMERA: &str = "cams/<script>window.struck=4</script>/";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn what_people_type_is_shown_as_text_and_a_revoked_key_ends_the_session() {
+    let cluster = Cluster::new("pictures-text", 3, Way::Peers).serving_http().formed().await;
+    let key = prepared(&cluster).await;
+    let client = cluster.client(CALL_TIMEOUT).await;
+    let tricky = TRICKS.map(|name| format!("cams/tricks/{name}"));
+    for (hour, name) in (6..).zip(tricky.iter().cloned().chain([format!("{TRICKY_CAMERA}1.png")])) {
+        let picture = Source::Bytes(view(hour, 0).into());
+        client.put(name.as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
+    }
+    let door = cluster.doors(&key).swap_remove(1);
+    let script = "<title>calm</title><script>document.title = 'struck'</script>";
+    let stored =
+        door.request("PUT", "cams/tricks/page.html").header("content-type", "text/html").body(script);
+    door.ask(stored).await.unwrap().expect("200");
+
+    let Some(mut visit) = Visit::begin(&cluster, DESKTOP, 1, &key).await else { return skip(NO_BROWSER) };
+    visit.logs_in_by_key().await;
+    visit.names(TRICKY_CAMERA.trim_end_matches('/')).await;
+    visit.photograph("tricky-cameras").await;
+    let address = format!("http://{}", door.address);
+    visit.browser.go(&format!("{address}/?folder=cams/tricks/&order=up")).await;
+    for name in TRICKS {
+        visit.names(name).await;
+    }
+    visit.photograph("tricky-names").await;
+    for (key, name) in tricky.iter().zip(TRICKS) {
+        let link =
+            format!("[data-key={}] a", json!(key).to_string().replace("\\n", "\\a ").replace("\\t", "\\9 "));
+        visit.browser.click(&link, "").await;
+        visit
+            .browser
+            .comes_to(&format!("{name:?} is shown"), ALL_SHOWN, &[json!("figure img"), json!(1)])
+            .await;
+        visit.names(name).await;
+        visit.was_not_struck().await;
+        visit.browser.press(keys::ESCAPE).await;
+        visit.browser.comes_to("the list is back", COUNTS, &[json!("figure"), json!(0)]).await;
+        visit.browser.go(&format!("{address}/?folder=cams/tricks/&order=up")).await;
+    }
+    // A stored page is shown, and its script does not run.
+    visit.browser.go(&format!("{address}/cams/tricks/page.html")).await;
+    assert_eq!(visit.browser.run("return document.title", &[]).await, "calm");
+
+    visit.browser.go(&address).await;
+    visit.names(TRICKY_CAMERA.trim_end_matches('/')).await;
+    cluster.told(&["key", "revoke", &key.id], 0);
+    visit.browser.has("h1", "Log in").await;
+    visit.photograph("revoked").await;
+    visit.browser.reload().await;
+    visit.browser.has("h1", "Log in").await;
+    assert!(!visit.browser.shown().await.contains("struck"), "it shows what a key had opened");
+    cluster.assert_no_panics();
+}
+
+async fn prepared(cluster: &Cluster) -> AccessKey {
+    let key = cluster.access_key("phone", &[]).await;
+    cluster.bucket("cams").await;
+    key
+}

@@ -1,0 +1,115 @@
+//! Buckets that keep their pictures for a limited time: what is old goes, and nothing else does, whatever
+//! happens to the boards meanwhile.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use e2e::web::Program;
+use e2e::{Cluster, Noise, Way, skip};
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::http::aws::STORY;
+
+/// Short, but times for which pictures are kept are counted in steps of a minute.
+const KEEP: Duration = Duration::from_secs(60);
+/// By then, the first pictures must be gone. What passes while there is no leader does not count.
+const GONE_BY: Duration = Duration::from_secs(480);
+/// So many of the first pictures go before the test ends.
+const OLD: usize = 10;
+const PAUSE: Duration = Duration::from_secs(3);
+/// Times after the start.
+const LEADER_DIES: Duration = Duration::from_secs(40);
+const ALL_STOP: Duration = Duration::from_secs(70);
+const DAY_S: u64 = 86_400;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn old_pictures_go_and_nothing_else_does_though_boards_die_and_restart() {
+    let mut cluster = Cluster::new("pictures-keep", 3, Way::Peers).serving_http().formed().await;
+    let key = cluster.access_key("camera", &[]).await;
+    cluster.bucket("cams").await;
+    cluster.bucket("papers").await;
+    let doors = cluster.doors(&key);
+    doors[0].put("papers/1", "stays").await.unwrap().expect("200");
+    cluster.told(&["set", "camshaft", "stays too"], 0);
+    cluster.told(&["bucket", "set", "cams", "--keep", "60s"], 0);
+
+    let start = Instant::now();
+    let (mut stored, mut number) = (BTreeMap::<String, Instant>::new(), 0);
+    let (mut leader_died, mut all_stopped) = (false, false);
+    let mut gone = Vec::new();
+    while gone.len() < OLD {
+        assert!(start.elapsed() < GONE_BY, "{} pictures are gone after {:?}: {gone:?}", gone.len(), GONE_BY);
+        // Every second one is small enough for the log.
+        let (name, bytes) = (format!("{number:04}.jpg"), if number % 2 == 0 { 90_000 } else { 20_000 });
+        // The earliest time at which it can have been written.
+        stored.insert(name.clone(), Instant::now());
+        let picture = Noise::new(number, bytes).into_bytes();
+        doors[1].put(&format!("cams/{name}"), picture).await.unwrap().expect("200");
+        number += 1;
+
+        let leader = cluster.settled().await;
+        if !leader_died && start.elapsed() >= LEADER_DIES {
+            leader_died = true;
+            cluster.nodes[leader].kill();
+            cluster.settled().await;
+            cluster.nodes[leader].start();
+            cluster.settled().await;
+        } else if !all_stopped && start.elapsed() >= ALL_STOP {
+            all_stopped = true;
+            for node in &mut cluster.nodes {
+                assert!(node.stop(Signal::TERM).status.success(), "{} did not end well", node.name);
+            }
+            cluster.start();
+            cluster.settled().await;
+        }
+        let listed = doors[2].list("cams", "").await.unwrap();
+        let missing: Vec<String> = stored.keys().filter(|name| !listed.contains(name)).cloned().collect();
+        for name in missing {
+            let age = stored.remove(&name).expect("just seen").elapsed();
+            assert!(age >= KEEP, "{name} went after {age:?}");
+            gone.push((name, age));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    println!("after {:.0?}: {gone:.0?}", start.elapsed());
+    assert!(leader_died && all_stopped, "nothing has happened to the boards");
+    // They went in the order in which they came.
+    assert!(gone.iter().map(|(name, _)| name).is_sorted(), "{gone:?}");
+    let bucket = bucket(&cluster, "cams");
+    assert!(bucket["deleted_objects"].as_u64() >= Some(OLD as u64), "{bucket}");
+    assert_eq!(doors[0].get("papers/1").await.unwrap().expect("200").text(), "stays");
+    assert_eq!(cluster.command(&["get", "camshaft"]).stdout, b"stays too");
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn programs_for_s3_see_and_set_for_how_long_a_bucket_keeps_its_pictures() {
+    let cluster = Cluster::new("pictures-rules", 3, Way::Peers).serving_http();
+    let Some(python) = Program::find("python", cluster.path()) else {
+        return skip("boto3 could not be fetched");
+    };
+    let cluster = cluster.formed().await;
+    let key = cluster.access_key("laptop", &[]).await;
+    cluster.bucket("cams").await;
+    cluster.told(&["bucket", "set", "cams", "--keep", "30d", "--max", "20GiB"], 0);
+    let url = format!("http://{}", cluster.nodes[0].http_address());
+    python.with_key(&key).does(&[STORY, "rules", &url, "cams"]);
+    let bucket = bucket(&cluster, "cams");
+    assert_eq!(bucket["keep_s"].as_u64(), Some(90 * DAY_S), "{bucket}");
+    assert_eq!(bucket["max_bytes"].as_u64(), Some(20 << 30), "another rule was changed: {bucket}");
+    cluster.assert_no_panics();
+}
+
+/// What the command line tells of a bucket.
+fn bucket(cluster: &Cluster, name: &str) -> Value {
+    let listed = cluster.command(&["bucket", "list", "-o", "json"]);
+    assert!(listed.status.success(), "{listed:?}");
+    let listed = String::from_utf8(listed.stdout).expect("JSON is UTF-8");
+    let mut buckets =
+        listed.lines().map(|line| serde_json::from_str::<Value>(line).expect("a line is an object"));
+    buckets.find(|bucket| bucket["name"] == name).expect("it was made")
+}

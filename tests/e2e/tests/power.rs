@@ -1,0 +1,576 @@
+//! Power cuts under load: acknowledged writes are kept, even if they were still in the page cache of one
+//! node.
+//!
+//! Each node has its own card, and a power cut removes all data that the node has not synced. Then the file
+//! system replays its journal, as after any power failure, and the node starts. Values of 64 KiB are written
+//! in volleys, so that single syncs contain more than 1 MiB, and images are uploaded all the time. The cuts
+//! affect the leader and followers, one node or all nodes. They happen during normal operation, during a
+//! start, an election or the formation of the cluster, and shortly after a kill and restart, when a node may
+//! mistake data in the page cache for durable data.
+//!
+//! At the same time, the membership changes and leadership is transferred: a fourth node is added and
+//! replaces a voter, and the replaced board returns as a new node. Logs are compacted so soon that snapshots
+//! are transferred, too. A card that keeps all synced data never makes its node suspect.
+//!
+//! Cards that confirm a flush and then lose the data are not simulated.
+
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use e2e::power::{Images, Loss, Mains};
+use e2e::{Load, MemberChurn, Noise, Plan, client_command, control_server, is_changing, skip};
+use linearizability::{STEPS_MAX, Verdict, check};
+use proto::v1::push_blob_request::{Header, Part};
+use proto::v1::{HaveQuestion, PullBlobRequest, PushBlobRequest};
+use rustix::process::{Pid, Signal, kill_process};
+
+const CUTS_OF_ONE: usize = 100;
+const CUTS_OF_ALL: usize = 50;
+/// The number of keys in a range. Each range is used for the given number of cuts.
+const KEYS: u64 = 48;
+const CUTS_PER_RANGE: usize = 10;
+/// Writes 2 MiB at once.
+const VOLLEY_WRITES: u64 = 32;
+/// A cut happens at a pseudorandom time within this many milliseconds after the start of a volley, a node or
+/// an election.
+const VOLLEY_MS: u64 = 60;
+const START_MS: u64 = 80;
+const FIRST_ANSWERS_MS: u64 = 150;
+const ELECTION_MS: u64 = 600;
+const FORMING_MS: u64 = 400;
+/// The number of writes that must be acknowledged between two cuts, so that the cluster is fully working
+/// again.
+const WARM_WRITES: u64 = 25;
+const WARM_LIMIT: Duration = Duration::from_secs(60);
+
+fn plan() -> Plan {
+    Plan {
+        writers: 12,
+        readers_per_node: 1,
+        keys: KEYS,
+        pause: Duration::from_millis(2),
+        timeout: Duration::from_secs(20),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn one_node_after_the_other_loses_power() {
+    let cuts = cuts("RUSTY_KV_POWER_CUTS_OF_ONE", CUTS_OF_ONE);
+    let mut drill = match Drill::begin("power-one").await {
+        Ok(drill) => drill,
+        Err(reason) => return skip(&reason),
+    };
+    honest(drill.cut_one_by_one(cuts).await);
+    honest(drill.end().await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn all_nodes_lose_power_at_once() {
+    let cuts = cuts("RUSTY_KV_POWER_CUTS_OF_ALL", CUTS_OF_ALL);
+    let mut drill = match Drill::begin("power-all").await {
+        Ok(drill) => drill,
+        Err(reason) => return skip(&reason),
+    };
+    honest(drill.cut_all_at_once(cuts).await);
+    honest(drill.end().await);
+}
+
+/// The number of cuts. The default is the number with which the guarantee is tested.
+fn cuts(variable: &str, default: usize) -> usize {
+    let cuts = std::env::var(variable).ok().map_or(default, |text| text.parse().expect("a number of cuts"));
+    println!("{cuts} cuts ({variable})");
+    cuts
+}
+
+#[track_caller]
+fn honest(ended: Result<(), Loss>) {
+    if let Err(loss) = ended {
+        panic!("{loss}");
+    }
+}
+
+/// A cluster under load that suffers power cuts.
+struct Drill {
+    mains: Mains,
+    load: Load,
+    images: Images,
+    churn: MemberChurn,
+    count: Count,
+    /// The number of writes that were acknowledged before the last cut.
+    acknowledged: u64,
+    /// The number of images whose complete contents were checked on the cards.
+    seen_closely: usize,
+    start: Instant,
+}
+
+/// The number of cuts, and the situations in which they happened.
+#[derive(Debug, Default)]
+struct Count {
+    cuts: usize,
+    /// Writes or uploads were in progress.
+    in_flight: usize,
+    /// Some files were shorter or missing afterwards.
+    files_suffered: usize,
+    of_leader: usize,
+    right_after_restart: usize,
+    in_election: usize,
+    in_start: usize,
+    /// The set of voters was changing or about to change.
+    in_change: usize,
+    /// The number of boards that returned as new nodes.
+    renewed: usize,
+}
+
+impl Drill {
+    async fn begin(test: &str) -> Result<Drill, String> {
+        let start = Instant::now();
+        let mains = Mains::with_spare(test).await?;
+        let load = Load::start(&mains.cluster, plan()).await;
+        let images = Images::start(&mains.cluster).await;
+        let churn = MemberChurn::of(&mains.cluster).await;
+        Ok(Drill {
+            mains,
+            load,
+            images,
+            churn,
+            count: Count::default(),
+            acknowledged: 0,
+            seen_closely: 0,
+            start,
+        })
+    }
+
+    async fn cut_one_by_one(&mut self, cuts: usize) -> Result<(), Loss> {
+        let mut victim = [0];
+        for number in 0..cuts {
+            if number % 5 == 4 {
+                // The power has just returned and is cut again.
+                self.wait_up_to(START_MS).await;
+                self.count.in_start += 1;
+            } else {
+                let leader = self.mains.leader().await?;
+                self.warm_up().await?;
+                self.propose().await?;
+                // Every second time the victim is the leader, otherwise one of the followers in turn.
+                let followers = self.mains.cluster.followers(leader);
+                victim = [if number % 2 == 0 { leader } else { followers[number / 2 % followers.len()] }];
+                self.count.of_leader += usize::from(victim[0] == leader);
+                self.load.volley(VOLLEY_WRITES);
+                self.wait_up_to(VOLLEY_MS).await;
+            }
+            if number % 5 > 1 && number % 5 < 4 {
+                self.restart(&victim, FIRST_ANSWERS_MS).await?;
+            }
+            self.cut(&victim);
+            self.mains.start(&victim)?;
+        }
+        Ok(())
+    }
+
+    async fn cut_all_at_once(&mut self, cuts: usize) -> Result<(), Loss> {
+        let all = self.mains.all();
+        for number in 0..cuts {
+            match number % 4 {
+                2 => {
+                    self.wait_up_to(START_MS).await;
+                    self.count.in_start += 1;
+                }
+                3 => {
+                    self.mains.awake(&all).await?;
+                    self.wait_up_to(ELECTION_MS).await;
+                    self.count.in_election += 1;
+                }
+                _ => {
+                    self.mains.leader().await?;
+                    self.warm_up().await?;
+                    self.propose().await?;
+                    self.load.volley(VOLLEY_WRITES);
+                    self.wait_up_to(VOLLEY_MS).await;
+                    self.count.of_leader += 1;
+                }
+            }
+            if number % 4 == 1 {
+                self.restart(&all, ELECTION_MS).await?;
+            }
+            self.cut(&all);
+            self.look_for_images()?;
+            self.mains.start(&all)?;
+        }
+        Ok(())
+    }
+
+    /// Requests a membership change if none is in progress, without waiting for its completion.
+    async fn propose(&mut self) -> Result<(), Loss> {
+        self.count.renewed += self.mains.renew().await?;
+        let statuses = self.mains.cluster.statuses().await;
+        if let Some(leader) =
+            self.mains.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref())
+        {
+            self.churn.propose(&self.mains.cluster, &statuses, leader);
+            self.count.in_change += usize::from(is_changing(leader));
+        }
+        Ok(())
+    }
+
+    /// Waits until no change is in progress and every node is a member.
+    async fn end_changes(&mut self) -> Result<(), Loss> {
+        self.churn.settle().await;
+        let start = Instant::now();
+        loop {
+            self.mains.leader().await?;
+            self.count.renewed += self.mains.renew().await?;
+            let statuses = self.mains.cluster.statuses().await;
+            let Some(leader) =
+                self.mains.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref())
+            else {
+                continue;
+            };
+            if !is_changing(leader) {
+                if leader.members.len() == statuses.len() {
+                    return Ok(());
+                }
+                self.churn.take_in(&self.mains.cluster, &statuses);
+                self.churn.settle().await;
+            }
+            if start.elapsed() > WARM_LIMIT {
+                let (refused, told) =
+                    (self.churn.last_refusal(), statuses.iter().flatten().collect::<Vec<_>>());
+                return Err(format!(
+                    "with all nodes up, a change does not end within {WARM_LIMIT:?}; last refused: \
+                     {refused}; {told:?}"
+                ));
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
+    /// Waits until clients are served again.
+    async fn warm_up(&mut self) -> Result<(), Loss> {
+        let start = Instant::now();
+        while self.load.acknowledged() < self.acknowledged + WARM_WRITES {
+            if start.elapsed() > WARM_LIMIT {
+                return Err(format!("with all nodes up, clients are not served for {WARM_LIMIT:?}"));
+            }
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        Ok(())
+    }
+
+    async fn restart(&mut self, victims: &[usize], within_ms: u64) -> Result<(), Loss> {
+        self.mains.restart(victims)?;
+        self.mains.awake(victims).await?;
+        self.wait_up_to(within_ms).await;
+        self.count.right_after_restart += 1;
+        Ok(())
+    }
+
+    fn cut(&mut self, victims: &[usize]) {
+        self.count.in_flight += usize::from(self.load.in_flight() + self.images.in_flight() > 0);
+        self.count.files_suffered += usize::from(self.mains.cut(victims) > 0);
+        self.acknowledged = self.load.acknowledged();
+        self.count.cuts += 1;
+        if self.count.cuts.is_multiple_of(CUTS_PER_RANGE) {
+            self.load.next_range();
+        }
+    }
+
+    /// While all nodes are down, none can fetch a lost image from a peer. So a majority of the cards must
+    /// hold every acknowledged image.
+    fn look_for_images(&mut self) -> Result<(), Loss> {
+        let images = self.images.acknowledged();
+        for (number, image) in images.iter().enumerate() {
+            self.mains.holds(image, number >= self.seen_closely)?;
+        }
+        self.seen_closely = images.len();
+        Ok(())
+    }
+
+    async fn end(mut self) -> Result<(), Loss> {
+        self.mains.leader().await?;
+        // Panics here instead of returning the error, so that the nodes and their logs still exist for an
+        // examination.
+        honest(self.end_changes().await);
+        let taken = self.churn.settle().await;
+        let (count, under_cuts) = (&self.count, self.start.elapsed());
+        println!("{count:?} in {under_cuts:.0?}");
+        println!(
+            "{} of {} cuts had writes or uploads in flight; after {} of them files were shorter or missing",
+            count.in_flight, count.cuts, count.files_suffered
+        );
+        let (writes, unknown, reads) = (self.load.acknowledged(), self.load.unknown(), self.load.reads());
+        println!("{writes} writes acknowledged, {unknown} of unknown outcome, {reads} reads");
+        println!(
+            "{} images acknowledged; read back on the way {} times",
+            self.images.acknowledged().len(),
+            self.images.read_back()
+        );
+        honest(self.images.finish(&self.mains.cluster).await);
+        let history = self.load.try_finish(&self.mains.cluster).await?;
+        let verdict = check(&history, STEPS_MAX);
+        println!("{} operations checked: {verdict:?}", history.operations().len());
+        self.mains.leader().await?;
+        self.mains.cluster.equal().await;
+        self.mains.cluster.assert_no_panics();
+        let witness = self.mains.witness();
+        println!(
+            "{} terms had a leader; {} syncs of at least 1 MiB, the largest of {} bytes",
+            witness.terms_with_leader(),
+            witness.large_syncs,
+            witness.largest_sync_bytes
+        );
+        let snapshots: usize =
+            self.mains.cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum();
+        println!("{taken:?} and told so; {snapshots} snapshots came into force");
+        println!("{:.0?} in all", self.start.elapsed());
+        self.mains.nobody_is_suspect()?;
+        assert!(snapshots > 0, "no log was cut under anybody who needed it");
+        assert!(
+            count.in_change > 0 && count.renewed > 0,
+            "no cut met a change of the membership, or none ended"
+        );
+        assert!(taken.handed_over > 0, "nobody handed over");
+        assert!(
+            count.in_flight > 0 && count.files_suffered > 0,
+            "no cut had anything in flight: nothing could be lost"
+        );
+        assert!(count.of_leader > 0 && witness.terms_with_leader() > 1, "the leader never changed");
+        assert!(witness.large_syncs > 0, "no sync carried a MiB");
+        assert!(witness.hard_states > 0, "the nodes do not tell of their terms and votes");
+        match verdict {
+            Verdict::Ok => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    }
+
+    async fn wait_up_to(&self, ms: u64) {
+        tokio::time::sleep(drawn_up_to(ms, self.count.cuts)).await;
+    }
+}
+
+/// A part of this time that depends only on `draw`.
+fn drawn_up_to(ms: u64, draw: usize) -> Duration {
+    let drawn = (draw as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
+    Duration::from_millis(drawn % (ms + 1))
+}
+
+/// New nodes form their cluster while their power is cut repeatedly. Each keeps its identity, and in the end
+/// there is one cluster.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_cluster_forms_under_power_cuts() {
+    const CLUSTERS: usize = 4;
+    const CUTS: usize = 5;
+    for number in 0..CLUSTERS {
+        let mut mains = match Mains::blank("power-form", None, &[]) {
+            Ok(mains) => mains,
+            Err(reason) => return skip(&reason),
+        };
+        let all = mains.all();
+        for cut in 0..CUTS {
+            honest(mains.start(&all));
+            tokio::time::sleep(drawn_up_to(FORMING_MS, number * CUTS + cut)).await;
+            mains.cut(&all);
+        }
+        honest(mains.start(&all));
+        honest(mains.formed().await);
+        mains.cluster.equal().await;
+    }
+}
+
+const SWALLOWER: &str = "libeatmydata.so";
+
+/// The control experiment for the rig: it must detect nodes that sync nothing.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn nodes_whose_syncs_are_swallowed_are_found_out_within_five_cuts() {
+    let Some(library) = swallower() else {
+        return skip(&format!("{SWALLOWER} is missing: apt-get install libeatmydata1"));
+    };
+    let env = [("LD_PRELOAD".to_owned(), library.to_string_lossy().into_owned())];
+    let mut mains = match Mains::of_three("power-swallow", None, &env).await {
+        Ok(mains) => mains,
+        Err(reason) => return skip(&reason),
+    };
+    // The formed cluster is kept. Only writes that are acknowledged from now on can be lost.
+    mains.sync_cards();
+    for cut in 1..=5 {
+        if let Err(loss) = lose_power_under_load(&mut mains).await {
+            return println!("found out at cut {cut}: {loss}");
+        }
+    }
+    panic!("five cuts took nothing from nodes that sync nothing: this rig cannot see a loss");
+}
+
+async fn lose_power_under_load(mains: &mut Mains) -> Result<(), Loss> {
+    let all = mains.all();
+    mains.leader().await?;
+    let load = Load::start(&mains.cluster, plan()).await;
+    let start = Instant::now();
+    while load.acknowledged() < WARM_WRITES && start.elapsed() < WARM_LIMIT {
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+    assert!(load.acknowledged() >= WARM_WRITES, "nothing was acknowledged, so nothing could be lost");
+    mains.cut(&all);
+    mains.start(&all)?;
+    mains.leader().await?;
+    match check(&load.try_finish(&mains.cluster).await?, STEPS_MAX) {
+        Verdict::Ok => Ok(()),
+        other => Err(format!("{other:?}")),
+    }
+}
+
+fn swallower() -> Option<PathBuf> {
+    let dirs = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
+    dirs.chain(["/usr/lib".into()]).map(|dir| dir.join(SWALLOWER)).find(|path| path.is_file())
+}
+
+/// The power test that users run themselves: the command line writes values and records those that are
+/// acknowledged, the power is cut, and all of them are still there. Values that are then removed by hand are
+/// reported.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn the_owners_own_power_test_finds_every_write_and_names_those_taken_away() {
+    let mut mains = match Mains::of_three("power-owner", None, &[]).await {
+        Ok(mains) => mains,
+        Err(reason) => return skip(&reason),
+    };
+    let writer = begin_to_note(&mains);
+    noted(&mains, WARM_WRITES).await;
+    mains.cluster.told(&["download", &a_key(&mains, "image-0"), "older"], 0);
+    for round in 0..3 {
+        let leader = honest_leader(&mut mains).await;
+        let victims = if round == 1 { mains.all() } else { vec![leader] };
+        noted(&mains, WARM_WRITES).await;
+        mains.cut(&victims);
+        honest(mains.start(&victims));
+    }
+    honest_leader(&mut mains).await;
+    noted(&mains, WARM_WRITES).await;
+    println!("{}", end_to_note(writer));
+    println!("{}", mains.cluster.told(&["powertest", "verify", "ledger"], 0));
+
+    let (gone, set_back) = (a_key(&mains, "value-07"), a_key(&mains, "image-0"));
+    mains.cluster.told(&["delete", &gone], 0);
+    mains.cluster.told(&["upload", &set_back, "older"], 0);
+    let told = mains.cluster.told(&["powertest", "verify", "ledger"], 6);
+    assert!(told.contains(" 2 of ") && told.contains(&gone) && told.contains(&set_back), "{told}");
+}
+
+fn begin_to_note(mains: &Mains) -> Child {
+    let args = [
+        "--addr",
+        &mains.cluster.addresses(),
+        "powertest",
+        "run",
+        "--ledger",
+        "ledger",
+        "--rate",
+        "400",
+        "--here-anyway",
+    ];
+    client_command(mains.cluster.path(), &args).stderr(Stdio::piped()).spawn().expect("the binary starts")
+}
+
+/// Returns the output of the writer.
+fn end_to_note(writer: Child) -> String {
+    kill_process(Pid::from_child(&writer), Signal::TERM).expect("a signal can be sent");
+    let output = writer.wait_with_output().expect("it can be waited for");
+    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{}: {said}", output.status);
+    said
+}
+
+/// Waits until the ledger has this many additional lines.
+async fn noted(mains: &Mains, writes: u64) {
+    let lines = || {
+        std::fs::read_to_string(mains.cluster.path().join("ledger"))
+            .map_or(0, |ledger| ledger.lines().count() as u64)
+    };
+    let (start, before) = (Instant::now(), lines());
+    while lines() < before + writes {
+        assert!(start.elapsed() < WARM_LIMIT, "with all nodes up, nothing is noted for {WARM_LIMIT:?}");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// The full name of one of the power test's keys.
+fn a_key(mains: &Mains, name: &str) -> String {
+    let keys = mains.cluster.told(&["list", "powertest/"], 0);
+    keys.lines().find(|key| key.ends_with(name)).unwrap_or_else(|| panic!("no {name} among {keys}")).into()
+}
+
+async fn honest_leader(mains: &mut Mains) -> usize {
+    mains.leader().await.unwrap_or_else(|loss| panic!("{loss}"))
+}
+
+/// If a node confirms that it has a blob, it still has it after a power cut in the next moment. A build that
+/// omits the sync of the directory loses the blob in the same test. This shows that the cut happens between
+/// the confirmation and the next sync.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn a_blob_that_a_node_says_it_has_outlives_a_cut_and_one_whose_name_was_not_synced_is_missed() {
+    const TRIALS: u64 = 3;
+    for (fault, is_honest) in [("", true), ("no-directory-sync", false)] {
+        let env = [("RUSTY_KV_PLANTED".to_owned(), fault.to_owned())];
+        let mut mains = match Mains::of_three("power-have", Some(control_server()), &env).await {
+            Ok(mains) => mains,
+            Err(reason) => return skip(&reason),
+        };
+        let mut kept = 0;
+        for trial in 0..TRIALS {
+            kept += u64::from(honest_word(&mut mains, trial).await.unwrap_or_else(|loss| panic!("{loss}")));
+        }
+        println!(
+            "planted: \"{fault}\": of {TRIALS} blobs that a node said it had, {kept} were there after the cut"
+        );
+        assert!((kept == TRIALS) == is_honest, "with the fault \"{fault}\", {kept} of {TRIALS} were kept");
+    }
+}
+
+/// Sends a blob to a follower as its leader would, cuts the follower's power as soon as it has confirmed the
+/// blob, and then requests the blob. Nothing else may be written in the meantime, because any other sync on
+/// that card would also make the file name durable.
+async fn honest_word(mains: &mut Mains, trial: u64) -> Result<bool, Loss> {
+    let leader = mains.leader().await?;
+    let follower = mains.cluster.followers(leader)[trial as usize % 2];
+    let status = mains.cluster.kv(leader).status().await.map_err(|status| status.to_string())?;
+    let to = mains.cluster.kv(follower).status().await.map_err(|status| status.to_string())?.node_id;
+    let content = Noise::new(trial, 60_000).chunk(60_000).expect("it is not empty");
+    let hash = Bytes::copy_from_slice(blake3::hash(&content).as_bytes());
+    let header = Header { cluster_id: status.cluster_id.clone(), from: status.node_id, to };
+    let question = HaveQuestion {
+        cluster_id: status.cluster_id.clone(),
+        from: status.node_id,
+        term: status.term,
+        collect: 0,
+        hash: hash.clone(),
+        size: content.len() as u64,
+    };
+    let parts = [Part::Header(header), Part::Chunk(content), Part::End(question)]
+        .map(|part| PushBlobRequest { part: Some(part) });
+    let mut raft = mains.cluster.kv(follower).raft();
+    mains.idle(follower).await;
+    let have =
+        raft.push_blob(tokio_stream::iter(parts)).await.map_err(|status| status.to_string())?.into_inner();
+    mains.cut(&[follower]);
+    assert_eq!((have.node_id, &have.hash), (to, &hash), "the answer is of this node and about this blob");
+    mains.start(&[follower])?;
+    mains.leader().await?;
+    let request = PullBlobRequest {
+        cluster_id: status.cluster_id,
+        from: status.node_id,
+        hash: hash.clone(),
+        offset: 0,
+        length: 0,
+    };
+    let Ok(answer) = mains.cluster.kv(follower).raft().pull_blob(request).await else { return Ok(false) };
+    let (mut stream, mut hasher) = (answer.into_inner(), blake3::Hasher::new());
+    while let Ok(Some(part)) = stream.message().await {
+        hasher.update(&part.chunk);
+    }
+    Ok(hasher.finalize().as_bytes()[..] == hash[..])
+}
