@@ -96,7 +96,7 @@ mod tests {
 
     fn file(key: &str, about: Option<About>) -> Option<File> {
         let value = Value::Inline(vec![0; 3]);
-        of(key.as_bytes(), Record { created: 1, modified: 7, expires: None, value, about, place: 0 })
+        of(key.as_bytes(), Record { created: 1, modified: 7, expires: None, value, about, ordinal: 0 })
     }
 
     /// For a viewer whose clock is an hour ahead of UTC.
@@ -190,7 +190,7 @@ mod tests {
             expires: None,
             value: Value::Inline(Vec::new()),
             about: None,
-            place: 0,
+            ordinal: 0,
         }
     }
 }

@@ -199,7 +199,7 @@ mod tests {
                 headers: headers.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),
                 ..About::written(WallTime { ms: 1_797_759_492_345, is_certain: true })
             }),
-            place: 0,
+            ordinal: 0,
         };
         let copy = about(&record(&[("content-type", "image/jpeg")]));
         assert_eq!(copy.header(MODIFIED), Some("1797759492"));

@@ -217,7 +217,7 @@ mod tests {
 
     fn record(value: Value, etag: Option<Etag>) -> Record {
         let about = etag.map(|etag| About { etag, ..About::default() });
-        Record { created: 1, modified: 1, expires: None, value, about, place: 0 }
+        Record { created: 1, modified: 1, expires: None, value, about, ordinal: 0 }
     }
 
     fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {

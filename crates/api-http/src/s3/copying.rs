@@ -122,7 +122,7 @@ mod tests {
         let known = About { headers, etag: Etag::Md5([1; 16]), ..About::default() };
         let value = Value::Blob { hash: [2; 32], size: 3 };
         let source =
-            Record { created: 1, modified: 1, expires: None, value, about: Some(known.clone()), place: 0 };
+            Record { created: 1, modified: 1, expires: None, value, about: Some(known.clone()), ordinal: 0 };
         assert_eq!(about(&source, None).headers, known.headers);
         let new = vec![pair("x-amz-meta-mtime", "1.5")];
         let copy = about(&source, Some(&new));

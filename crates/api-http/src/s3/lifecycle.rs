@@ -282,7 +282,7 @@ mod tests {
             expires: None,
             value: Value::Inline(Vec::new()),
             about: Some(About::written(WallTime { ms: 1_797_768_000_500, is_certain })),
-            place: 0,
+            ordinal: 0,
         };
         let told = "expiry-date=\"Tue, 22 Dec 2026 12:00:00 GMT\", rule-id=\"keep\"";
         assert_eq!(expiration(&rules, &record(true)).as_deref(), Some(told));

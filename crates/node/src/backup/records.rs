@@ -129,7 +129,7 @@ mod tests {
         let headers = vec![("content-type".into(), "image/jpeg".into())];
         let written = WallTime { ms: 1_798_761_599_000, is_certain: true };
         let about = Some(About { written, etag, headers });
-        Record { created: 3, modified: 5, expires: Some(500), value, about, place: 0 }
+        Record { created: 3, modified: 5, expires: Some(500), value, about, ordinal: 0 }
     }
 
     #[test]

@@ -128,7 +128,7 @@ impl Run<'_> {
     }
 
     /// Adds a value that is written now.
-    pub(super) fn list_by_age(&mut self, key: &[u8], meta: Meta, place: u16) -> Result<(), Error> {
+    pub(super) fn list_by_age(&mut self, key: &[u8], meta: Meta, ordinal: u16) -> Result<(), Error> {
         if self.listing(key)?.is_none() {
             return Ok(());
         }
@@ -137,12 +137,12 @@ impl Run<'_> {
             None => *self.expiry_time.insert(features::expiry_time(self.store)?),
         };
         let at = i64::try_from(at).unwrap_or(i64::MAX);
-        self.add_to_list(Aged { revision: meta.modified, key: key.to_vec(), size: meta.size, at }, place)
+        self.add_to_list(Aged { revision: meta.modified, key: key.to_vec(), size: meta.size, at }, ordinal)
     }
 
     /// Removes a value that is replaced or deleted.
     pub(super) fn forget_age(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
-        let Held { meta, place, .. } = held;
+        let Held { meta, ordinal, .. } = held;
         let Some(listing) = self.listing(key)?.filter(|listing| listing.has(key, meta.modified)) else {
             return Ok(());
         };
@@ -152,7 +152,7 @@ impl Run<'_> {
         listing.usage.shrink(meta.size)?;
         let usage = encode(&listing.usage);
         let bucket = buckets::bucket_of(key).expect("it has a list");
-        self.writes.push(Write::Delete(aged_key(bucket, meta.modified, place)));
+        self.writes.push(Write::Delete(aged_key(bucket, meta.modified, ordinal)));
         self.writes.push(Write::Put(usage_key(bucket), usage));
         Ok(())
     }
@@ -168,11 +168,11 @@ impl Run<'_> {
         let end = end_of_prefix(&prefix);
         let page = self.store.scan(&Scan { start, end, max_items: STEP_ITEMS, max_bytes: STEP_BYTES })?;
         for (key, record) in &page {
-            let (key, Head { meta, about, place, .. }) = (&key[1..], Head::decode(record)?);
+            let (key, Head { meta, about, ordinal, .. }) = (&key[1..], Head::decode(record)?);
             if meta.modified <= ruled.since {
                 let at = ruled.expiry_time_of(about.map(|about| about.written));
                 let aged = Aged { revision: meta.modified, key: key.to_vec(), size: meta.size, at };
-                self.add_to_list(aged, place)?;
+                self.add_to_list(aged, ordinal)?;
             }
         }
         ruled.listed = page.last().map(|(key, _)| key[1..].to_vec());
@@ -221,12 +221,12 @@ impl Run<'_> {
         Ok(found.into_iter().map(|(_, aged)| aged).collect())
     }
 
-    fn add_to_list(&mut self, aged: Aged, place: u16) -> Result<(), Error> {
+    fn add_to_list(&mut self, aged: Aged, ordinal: u16) -> Result<(), Error> {
         let Some(listing) = self.listing(&aged.key)? else { return Ok(()) };
         listing.usage.grow(aged.size)?;
         let usage = encode(&listing.usage);
         let bucket = buckets::bucket_of(&aged.key).expect("it has a list");
-        self.writes.push(Write::Put(aged_key(bucket, aged.revision, place), encode(&aged)));
+        self.writes.push(Write::Put(aged_key(bucket, aged.revision, ordinal), encode(&aged)));
         self.writes.push(Write::Put(usage_key(bucket), usage));
         Ok(())
     }
@@ -279,8 +279,8 @@ pub(super) fn usage_key(bucket: &[u8]) -> Vec<u8> {
     [&[AGES], bucket].concat()
 }
 
-/// `place`: see [`Record::place`].
-fn aged_key(bucket: &[u8], revision: Index, place: u16) -> Vec<u8> {
+/// `ordinal`: see [`Record::ordinal`].
+fn aged_key(bucket: &[u8], revision: Index, ordinal: u16) -> Vec<u8> {
     let alone = [&usage_key(bucket)[..], b"/", &revision.to_be_bytes()].concat();
-    if place == 0 { alone } else { [&alone[..], &place.to_be_bytes()].concat() }
+    if ordinal == 0 { alone } else { [&alone[..], &ordinal.to_be_bytes()].concat() }
 }

@@ -5,7 +5,7 @@
 //! The key's record begins with an [`Apart`] instead, and has an empty value.
 //!
 //! Invariants:
-//! - a value is stored under the revision and the place of its write. It never changes, and it goes in the entry
+//! - a value is stored under the revision and the ordinal of its write. It never changes, and it goes in the entry
 //!   that replaces or deletes it;
 //! - a value that was written before level 4 stays with its key.
 
@@ -60,14 +60,14 @@ pub(super) fn rest(record: &[u8]) -> Option<Vec<u8>> {
     Record::held(record).ok()?.apart().map(|(key, _)| key)
 }
 
-/// `place`: see [`Record::place`].
-pub(super) fn value_key(revision: Index, place: u16) -> Vec<u8> {
-    [&[VALUES], &revision.to_be_bytes()[..], &place.to_be_bytes()].concat()
+/// `ordinal`: see [`Record::ordinal`].
+pub(super) fn value_key(revision: Index, ordinal: u16) -> Vec<u8> {
+    [&[VALUES], &revision.to_be_bytes()[..], &ordinal.to_be_bytes()].concat()
 }
 
 impl Held {
     /// The key and the size of the value, if it lies apart.
     pub(super) fn apart(&self) -> Option<(Vec<u8>, u64)> {
-        self.is_apart.then(|| (value_key(self.meta.modified, self.place), self.meta.size))
+        self.is_apart.then(|| (value_key(self.meta.modified, self.ordinal), self.meta.size))
     }
 }

@@ -29,14 +29,14 @@
 //!
 //! Since feature level 3 there are also:
 //! - `k` key                  -> records of format 3, whose values were written by transactions;
-//! - `o` bucket "/" revision, place -> such a value of a bucket with rules;
+//! - `o` bucket "/" revision, ordinal -> such a value of a bucket with rules;
 //! - `e` expiry time, key     -> a key that is deleted at that time;
 //! - `l` name                 -> a lock that somebody holds;
 //! - `m` "locks"              -> how many there are;
 //! - `m` "backup"             -> the last complete backup.
 //!
 //! Since feature level 4 there are also:
-//! - `v` revision, place      -> a value that lies apart from the record of its key;
+//! - `v` revision, ordinal    -> a value that lies apart from the record of its key;
 //! - `k` key                  -> records of format 4, whose values do.
 //!
 //! Since feature level 5 there are also:
@@ -359,8 +359,8 @@ struct New<B> {
     value: Value<B>,
     expires: Option<u64>,
     about: Option<About>,
-    /// See [`Record::place`].
-    place: u16,
+    /// See [`Record::ordinal`].
+    ordinal: u16,
 }
 
 impl<'a> Run<'a> {
@@ -463,7 +463,7 @@ impl<'a> Run<'a> {
     fn execute(&mut self, id: LogId, operation: Operation<&'a [u8]>) -> Result<Outcome, Error> {
         match operation {
             Operation::Put { key, value, condition, expires } => {
-                let new = New { index: id.index, value, expires, about: None, place: 0 };
+                let new = New { index: id.index, value, expires, about: None, ordinal: 0 };
                 self.put(key.borrowed(), condition, new)
             }
             Operation::Store { key, in_bucket: true, .. }
@@ -472,12 +472,16 @@ impl<'a> Run<'a> {
                 Ok(Outcome::Object(ObjectOutcome::NoBucket))
             }
             Operation::Store { key, value, condition, about, .. } => {
-                let new = New { index: id.index, value, expires: None, about: Some(about), place: 0 };
+                let new = New { index: id.index, value, expires: None, about: Some(about), ordinal: 0 };
                 self.put(key.borrowed(), condition, new)
             }
             Operation::StoreUntil { key, value, condition, about, expires } => {
                 let (expires, about) = (Some(expires), Some(about));
-                self.put(key.borrowed(), condition, New { index: id.index, value, expires, about, place: 0 })
+                self.put(
+                    key.borrowed(),
+                    condition,
+                    New { index: id.index, value, expires, about, ordinal: 0 },
+                )
             }
             Operation::Delete { key, condition } => self.delete(id.index, key.borrowed(), condition),
             Operation::Copy { from, revision, key, condition, about } => {
@@ -563,7 +567,7 @@ impl<'a> Run<'a> {
             }
             value => value,
         };
-        let new = New { index, value, expires: source.expires, about: Some(about), place: 0 };
+        let new = New { index, value, expires: source.expires, about: Some(about), ordinal: 0 };
         let meta = self.replace(key, old, new)?.meta;
         if is_planted(Bug::CopyWithoutReference) {
             self.writes.retain(|write| !matches!(write, Write::Put(key, _) if key[0] == REFERENCES));
@@ -573,7 +577,7 @@ impl<'a> Run<'a> {
 
     /// Gives the key a new value. The parts of a value that has them are in their list already.
     fn replace<B: AsRef<[u8]>>(&mut self, key: &[u8], old: Option<Held>, new: New<B>) -> Result<Held, Error> {
-        let New { index, value, expires, about, place } = new;
+        let New { index, value, expires, about, ordinal } = new;
         if let Some(held) = old {
             self.release(key, held)?;
         }
@@ -582,10 +586,10 @@ impl<'a> Run<'a> {
             self.blobs.push(BlobRef { hash, size });
         }
         let created = old.map_or(index, |held| held.meta.created);
-        let record = Record { created, modified: index, expires, value, about, place };
+        let record = Record { created, modified: index, expires, value, about, ordinal };
         let is_apart = self.store_record(key, &record)?;
         let held = record.as_held(is_apart);
-        self.list_by_age(key, held.meta, place)?;
+        self.list_by_age(key, held.meta, ordinal)?;
         self.list_by_expiry(key, expires)?;
         let kept_bytes =
             key.len() + if let Value::Inline(value) = &record.value { value.as_ref().len() } else { 0 };
@@ -602,7 +606,7 @@ impl<'a> Run<'a> {
             && level(self.store)? >= 4
         {
             self.writes.push(Write::Put(record_key(key), record.encode_apart(value)));
-            self.writes.push(Write::Put(value_key(record.modified, record.place), value.to_vec()));
+            self.writes.push(Write::Put(value_key(record.modified, record.ordinal), value.to_vec()));
             return Ok(true);
         }
         self.writes.push(Write::Put(record_key(key), record.encode()));

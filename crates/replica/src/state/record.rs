@@ -13,7 +13,7 @@ use crate::{About, Error, Key, Malformed, Value};
 const RECORD_FORMAT: u8 = 1;
 /// As format 1, followed by what is known about the value.
 const OBJECT_FORMAT: u8 = 2;
-/// As format 2, followed by the value's place in its transaction.
+/// As format 2, followed by the value's ordinal in its transaction.
 const TRANSACTION_FORMAT: u8 = 3;
 
 /// A key's value as stored.
@@ -33,7 +33,7 @@ pub struct Record<B = Vec<u8>> {
     /// Tells the values apart that one transaction wrote, because all of them have its revision. It begins at 1,
     /// and is 0 for any other value.
     #[serde(skip)]
-    pub place: u16,
+    pub ordinal: u16,
 }
 
 /// The metadata of a record, without the bytes of its value.
@@ -51,8 +51,8 @@ pub struct Head {
     pub meta: Meta,
     pub about: Option<About>,
     pub value: HeadValue,
-    /// See [`Record::place`].
-    pub place: u16,
+    /// See [`Record::ordinal`].
+    pub ordinal: u16,
 }
 
 /// What the [`Head`] of a key has of its value.
@@ -167,7 +167,7 @@ impl<B: AsRef<[u8]>> Record<B> {
 
     pub(super) fn as_held(&self, is_apart: bool) -> Held {
         let list = if let Value::Parts { list, .. } = self.value { Some(list) } else { None };
-        Held { meta: self.meta(), list, expires: self.expires, place: self.place, is_apart }
+        Held { meta: self.meta(), list, expires: self.expires, ordinal: self.ordinal, is_apart }
     }
 
     /// The record of a key whose value lies apart.
@@ -178,7 +178,7 @@ impl<B: AsRef<[u8]>> Record<B> {
             expires: self.expires,
             value: Value::Inline([]),
             about: self.about.clone(),
-            place: self.place,
+            ordinal: self.ordinal,
         };
         Apart::of(value).before(&record.encode())
     }
@@ -187,7 +187,7 @@ impl<B: AsRef<[u8]>> Record<B> {
         const ALL_BUT_VALUE_BYTES: usize = 64;
         let value_bytes = if let Value::Inline(bytes) = &self.value { bytes.as_ref().len() } else { 0 };
         let mut bytes = Vec::with_capacity(ALL_BUT_VALUE_BYTES + value_bytes);
-        bytes.push(match (&self.about, self.place) {
+        bytes.push(match (&self.about, self.ordinal) {
             (None, _) => RECORD_FORMAT,
             (Some(_), 0) => OBJECT_FORMAT,
             (Some(_), _) => TRANSACTION_FORMAT,
@@ -195,8 +195,8 @@ impl<B: AsRef<[u8]>> Record<B> {
         let mut bytes = postcard::to_extend(self, bytes).expect("a record always has a form");
         if let Some(about) = &self.about {
             bytes = postcard::to_extend(about, bytes).expect("a record always has a form");
-            if self.place > 0 {
-                bytes.extend(self.place.to_be_bytes());
+            if self.ordinal > 0 {
+                bytes.extend(self.ordinal.to_be_bytes());
             }
         }
         bytes
@@ -238,11 +238,11 @@ impl<'a> Record<&'a [u8]> {
             }),
             Some((&OBJECT_FORMAT, body)) => read(body),
             Some((&TRANSACTION_FORMAT, body)) => {
-                let (body, place) = body.split_last_chunk().ok_or(Malformed("record"))?;
+                let (body, ordinal) = body.split_last_chunk().ok_or(Malformed("record"))?;
                 let (record, rest) = read(body)?;
-                match u16::from_be_bytes(*place) {
+                match u16::from_be_bytes(*ordinal) {
                     0 => Err(Malformed("record")),
-                    place => Ok((Record { place, ..record }, rest)),
+                    ordinal => Ok((Record { ordinal, ..record }, rest)),
                 }
             }
             _ => Err(Malformed("record of an unknown format")),
@@ -270,7 +270,7 @@ impl<'a> Record<&'a [u8]> {
             expires: self.expires,
             value: self.value.owned(),
             about: self.about.clone(),
-            place: self.place,
+            ordinal: self.ordinal,
         }
     }
 }
@@ -282,14 +282,14 @@ impl Head {
         let Some(apart) = apart else { return Ok(Record::decode(record)?.owned().into()) };
         let meta = Record::held(bytes)?.meta;
         let record = Record::without_apart(record)?;
-        Ok(Head { meta, about: record.about, value: HeadValue::Hash(apart.hash), place: record.place })
+        Ok(Head { meta, about: record.about, value: HeadValue::Hash(apart.hash), ordinal: record.ordinal })
     }
 }
 
 impl From<Record> for Head {
     fn from(record: Record) -> Head {
-        let (meta, place) = (record.meta(), record.place);
-        Head { meta, about: record.about, value: HeadValue::Whole(record.value), place }
+        let (meta, ordinal) = (record.meta(), record.ordinal);
+        Head { meta, about: record.about, value: HeadValue::Whole(record.value), ordinal }
     }
 }
 
@@ -300,7 +300,7 @@ pub(super) struct Held {
     /// The list of the parts that the value consists of.
     pub list: Option<u64>,
     pub expires: Option<u64>,
-    pub place: u16,
+    pub ordinal: u16,
     /// Whether the value lies apart.
     pub is_apart: bool,
 }

@@ -150,9 +150,9 @@ impl Transaction {
 
 impl Run<'_> {
     pub(super) fn transact(&mut self, index: Index, transaction: Transaction) -> Result<Outcome, Error> {
-        for (place, (key, check)) in (0..).zip(&transaction.conditions) {
+        for (condition, (key, check)) in (0..).zip(&transaction.conditions) {
             if !self.is_true(key, check)? {
-                return Ok(Outcome::Untrue { condition: place });
+                return Ok(Outcome::Untrue { condition });
             }
         }
         // Values with one revision are deleted together, so they must fit together.
@@ -167,12 +167,12 @@ impl Run<'_> {
             }
         }
         let before = (self.writes.len(), self.changes.keys.len(), self.dereferenced);
-        for (place, (key, write)) in (1..).zip(transaction.writes) {
+        for (ordinal, (key, write)) in (1..).zip(transaction.writes) {
             let old = self.held(key.as_bytes())?;
             match write {
                 TransactionWrite::Put { value, expires } => {
                     let (value, about) = (Value::Inline(value), Some(transaction.about.clone()));
-                    self.replace(key.as_bytes(), old, New { index, value, expires, about, place })?;
+                    self.replace(key.as_bytes(), old, New { index, value, expires, about, ordinal })?;
                 }
                 TransactionWrite::Delete => {
                     if let Some(held) = old {

@@ -245,7 +245,7 @@ fn audit_apart(store: &MemState) {
     let records = pairs.iter().filter(|(key, record)| key[0] == b'k' && record[0] == 4);
     let place_of = |(key, _): &Pair| {
         let record = state::get(store, &Key::new(&key[1..]).unwrap()).unwrap().unwrap();
-        [b"v", &record.modified.to_be_bytes()[..], &record.place.to_be_bytes()].concat()
+        [b"v", &record.modified.to_be_bytes()[..], &record.ordinal.to_be_bytes()].concat()
     };
     let mut expected: Vec<_> = records.map(place_of).collect();
     expected.sort();
@@ -277,7 +277,7 @@ fn audit_ages(store: &MemState) {
         if bucket.usage.is_some() {
             let prefix = format!("{}/", bucket.name);
             expected = state::records(store, prefix.as_bytes(), b"", usize::MAX, usize::MAX).unwrap();
-            expected.sort_by_key(|(_, record)| (record.modified, record.place));
+            expected.sort_by_key(|(_, record)| (record.modified, record.ordinal));
         }
         if !bucket.is_being_listed {
             let found = listed.iter().map(|aged| (&aged.key, aged.revision, aged.size));

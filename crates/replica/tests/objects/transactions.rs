@@ -83,9 +83,9 @@ fn all_that_it_writes_has_its_revision_and_changes_once() {
     audit(&shelf);
 
     let record = state::get(&shelf, &key("cams/c")).unwrap().unwrap();
-    assert_eq!((record.about, record.place), (Some(about(8)), 4));
+    assert_eq!((record.about, record.ordinal), (Some(about(8)), 4));
     run(&shelf, copy(&shelf, "cams/c", "cams/d"));
-    assert_eq!(state::get(&shelf, &key("cams/d")).unwrap().unwrap().place, 0, "a copy is written alone");
+    assert_eq!(state::get(&shelf, &key("cams/d")).unwrap().unwrap().ordinal, 0, "a copy is written alone");
 }
 
 #[test]

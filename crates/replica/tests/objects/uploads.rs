@@ -41,7 +41,7 @@ fn the_chosen_parts_become_the_value_and_the_others_are_forgotten() {
         ..about(3)
     };
     let value = Value::Parts { hash: WHOLE.hash, size: WHOLE.size, list: id };
-    let record = Record { created: 8, modified: 8, expires: None, value, about: Some(about), place: 0 };
+    let record = Record { created: 8, modified: 8, expires: None, value, about: Some(about), ordinal: 0 };
     assert_eq!(state::get(&shelf, &key("cams/film")).unwrap(), Some(record));
     assert_eq!(parts_of(&shelf, "cams/film"), [2, 1, 3].map(blob_of));
     assert_eq!(state::uploads(&shelf).unwrap(), []);

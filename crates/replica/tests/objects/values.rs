@@ -45,7 +45,7 @@ fn what_is_known_about_a_value_comes_back_whole() {
                 expires: None,
                 value,
                 about: Some(about.clone()),
-                place: 0,
+                ordinal: 0,
             };
             assert_eq!(record(&shelf, "cams/a"), expected);
             assert_eq!(meta, expected.meta());
@@ -115,7 +115,7 @@ fn a_copy_has_the_value_of_its_source_and_what_is_known_about_itself() {
         assert!(matches!(run(&shelf, copy(&shelf, "a", name)), Outcome::Done(Some(_))));
         let modified = shelf.applied().unwrap().index;
         let copied =
-            Record { created, modified, expires: Some(9), value: blob(1), about: Some(about(2)), place: 0 };
+            Record { created, modified, expires: Some(9), value: blob(1), about: Some(about(2)), ordinal: 0 };
         assert_eq!(record(&shelf, name), copied);
     }
     assert_eq!(state::blobs(&shelf, None, 9).unwrap(), [blob_of(1)], "the replaced value is let go");

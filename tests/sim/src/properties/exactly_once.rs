@@ -256,7 +256,7 @@ impl ExactlyOnce {
             expires,
             value,
             about,
-            place: 0,
+            ordinal: 0,
         });
         if new.is_none() && old.is_none() {
             return Outcome::Absent;
@@ -282,11 +282,11 @@ impl ExactlyOnce {
             return Outcome::Untrue { condition: condition as u16 };
         }
         let mut then = self.now.clone();
-        for ((key, write), place) in transaction.writes().iter().zip(1..) {
+        for ((key, write), ordinal) in transaction.writes().iter().zip(1..) {
             let created = then.remove(key.as_bytes()).map_or(index, |old| old.created);
             if let TransactionWrite::Put { value, expires } = write {
                 let (value, about) = (Value::Inline(value.clone()), Some(transaction.about().clone()));
-                let record = Record { created, modified: index, expires: *expires, value, about, place };
+                let record = Record { created, modified: index, expires: *expires, value, about, ordinal };
                 then.insert(key.as_bytes().to_vec(), record);
             }
         }

@@ -90,7 +90,7 @@ mod tests {
 
     fn head(value: Value, written: Option<WallTime>) -> Head {
         let about = written.map(About::written);
-        Record { created: 3, modified: 5, expires: None, value, about, place: 0 }.into()
+        Record { created: 3, modified: 5, expires: None, value, about, ordinal: 0 }.into()
     }
 
     #[test]
