@@ -18,7 +18,7 @@ mod line;
 mod patience;
 mod refusals;
 
-use std::{io, net::IpAddr, node::convert::Infallible, sync::Arc, time::Duration};
+use std::{convert::Infallible, io, net::IpAddr, sync::Arc, time::Duration};
 
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};

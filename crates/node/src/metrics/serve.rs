@@ -3,7 +3,7 @@
 //! Each connection serves one request, and everything is limited: a client that keeps a connection open
 //! occupies one place for a moment and never costs the node more.
 
-use std::{crate::convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
+use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
 
 use hyper::{
     Method, Request, Response, StatusCode,
