@@ -1,6 +1,6 @@
 # What the owner of a cluster has to act on. Each alert says what to do next.
 #
-# Name this file under rule_files in prometheus.yml. docs/watching.md in the repository explains the rest and what each figure means.
+# Name this file under rule_files in prometheus.yml. docs/monitoring.md in the repository explains the rest and what each figure means.
 # Figures of a peer are told by whoever leads: `max by` keeps an alert going when that changes.
 groups:
   - name: rusty-kv

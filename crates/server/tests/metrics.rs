@@ -13,7 +13,7 @@ const TABLE_HEAD: &str = "| name | type | labels | what |\n|---|---|---|---|\n";
 
 #[test]
 fn the_page_has_the_table_of_all_metrics() {
-    let path = packaging().join("../docs/watching.md");
+    let path = packaging().join("../docs/monitoring.md");
     let page = fs::read_to_string(&path).unwrap();
     let (prose, table) = page.split_once(TABLE_HEAD).expect("the page ends with the table");
     let made: String = FAMILIES.iter().map(row).collect();

@@ -272,7 +272,7 @@ fn lint(figures: &str) {
 
 /// The names of the metrics in the documentation's table.
 fn page_names() -> impl Iterator<Item = String> {
-    let page = fs::read_to_string(root().join("docs/watching.md")).expect("the page is there");
+    let page = fs::read_to_string(root().join("docs/monitoring.md")).expect("the page is there");
     let names: Vec<String> = page
         .lines()
         .filter_map(|line| {
