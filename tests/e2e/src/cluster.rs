@@ -15,9 +15,9 @@ use crate::deadline::eventually;
 use crate::kv::Kv;
 use crate::lan::Board;
 use crate::node::Node;
-use crate::pass::Pass;
 use crate::ports::free_port;
 use crate::scratch::Scratch;
+use crate::tls::Pass;
 use crate::web::Program;
 
 /// Long enough for several elections and the recovery of a database.

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Request, Status};
 
-use crate::pass::Pass;
+use crate::tls::Pass;
 
 const DIAL_TIMEOUT_MS: u64 = 1_000;
 const CALL_TIMEOUT_MS: u64 = 20_000;

@@ -24,7 +24,7 @@ pub mod frames;
 pub mod power;
 pub mod web;
 
-mod applicant;
+mod admission;
 mod binaries;
 mod card;
 mod churn;
@@ -38,15 +38,15 @@ mod load;
 mod memory;
 mod node;
 mod noise;
-mod pass;
 mod ports;
 mod raw;
 mod scratch;
 mod service_manager;
 mod shim;
 mod small_disk;
+mod tls;
 
-pub use applicant::{application, connect_with, invented_board};
+pub use admission::{application, connect_with, invented_board};
 pub use binaries::{binary, board_binary, control_server, packages, promtool, target_dir};
 pub use card::Card;
 pub use churn::{MemberChurn, Taken, is_changing};
@@ -60,13 +60,13 @@ pub use load::{Load, Plan};
 pub use memory::Memory;
 pub use node::{Node, Stop, blob_file};
 pub use noise::Noise;
-pub use pass::Pass;
 pub use ports::{free_ports, network_reserving, with_fixed_ports};
 pub use raw::call_raw;
 pub use scratch::Scratch;
 pub use service_manager::ServiceManager;
 pub use shim::SlowSync;
 pub use small_disk::SmallDisk;
+pub use tls::Pass;
 
 /// Reports that this test cannot run on this machine, and why. The caller must return afterwards.
 pub fn skip(reason: &str) {

@@ -15,7 +15,7 @@ use crate::binaries::binary;
 use crate::kv::Kv;
 use crate::lan::Namespace;
 use crate::memory::Memory;
-use crate::pass::Pass;
+use crate::tls::Pass;
 
 /// The documented limit is five seconds. The additional time distinguishes a slow stop from a hang.
 const STOP_LIMIT_S: u64 = 30;

@@ -14,7 +14,7 @@ const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
-async fn blank_boards_become_a_cluster_and_take_changes_while_somebody_writes() {
+async fn install_configure_and_upgrade() {
     let shelf = match Shelf::set_up("ansible", Debian::Bookworm) {
         Ok(shelf) => shelf,
         Err(reason) => return skip(&reason),

@@ -31,7 +31,7 @@ const PULLING: &str = "power_time=20s";
 
 #[test]
 #[ignore = "run by the stage `ansible`"]
-fn what_roles_say_of_their_variables_is_so() {
+fn argument_specs_match_defaults() {
     let roles = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ansible/roles");
     let mut looked_at = 0;
     for role in fs::read_dir(roles).unwrap().map(|entry| entry.unwrap().path()) {
@@ -62,7 +62,7 @@ fn yaml(path: &Path) -> Json {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
-async fn boards_come_and_go_while_somebody_writes() {
+async fn add_replace_and_remove_boards() {
     let shelf = match Shelf::set_up("ansible-boards", Debian::Bookworm) {
         Ok(shelf) => shelf,
         Err(reason) => return skip(&reason),

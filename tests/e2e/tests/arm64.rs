@@ -20,7 +20,7 @@ const PAGE_BYTES: u64 = 64 * 1024;
 
 #[test]
 #[ignore = "needs the programs for the boards"]
-fn they_ask_for_nothing_that_debian_12_lacks() {
+fn requires_only_debian_12() {
     for program in PROGRAMS {
         let header = tool("readelf", &["-h"], program);
         assert!(header.contains("ELF64") && header.contains("AArch64"), "{program}: {header}");
@@ -102,7 +102,7 @@ const CALLED_WHERE_KNOWN: [(&str, &str); 11] = [
 
 #[test]
 #[ignore = "needs the programs for the boards"]
-fn they_use_what_a_processor_may_lack_only_after_asking_it() {
+fn optional_instructions_are_gated() {
     for program in PROGRAMS {
         let listing = tool("objdump", &["--disassemble", "--no-show-raw-insn"], program);
         let mut function = "";
@@ -145,7 +145,7 @@ fn extension_of(instruction: &str) -> Option<&'static str> {
 
 #[test]
 #[ignore = "needs the programs for the boards"]
-fn they_hold_neither_planted_faults_nor_another_allocator() {
+fn no_planted_faults_or_custom_allocator() {
     for program in PROGRAMS {
         let content = fs::read(board_binary(program)).unwrap();
         let holds = |text: &str| content.windows(text.len()).any(|window| window == text.as_bytes());
@@ -185,28 +185,28 @@ const KEY: &str = "photos/astronaut";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn three_boards_find_each_other_and_keep_a_picture() {
+async fn cluster_forms_by_mdns() {
     match Emulator::with_multicast() {
-        Ok(emulator) => a_picture_outlives_a_board("arm64-mdns", Way::Mdns, &emulator).await,
+        Ok(emulator) => upload_and_fail_over("arm64-mdns", Way::Mdns, &emulator).await,
         Err(reason) => skip(&reason),
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn three_boards_with_large_pages_keep_a_picture() {
+async fn works_with_16k_pages() {
     match Emulator::with_large_pages() {
         Ok(emulator) => {
             let page =
                 emulator.command(&libraries().join("usr/bin/getconf")).arg("PAGESIZE").output().unwrap();
             assert_eq!(String::from_utf8_lossy(&page.stdout).trim(), "16384", "{page:?}");
-            a_picture_outlives_a_board("arm64-pages", Way::Peers, &emulator).await;
+            upload_and_fail_over("arm64-pages", Way::Peers, &emulator).await;
         }
         Err(reason) => skip(&reason),
     }
 }
 
-async fn a_picture_outlives_a_board(test: &str, way: Way, emulator: &Emulator) {
+async fn upload_and_fail_over(test: &str, way: Way, emulator: &Emulator) {
     let mut cluster = Cluster::new(test, 3, way);
     for node in &mut cluster.nodes {
         (node.program, node.launcher) = (board_binary("rusty-kvd"), emulator.launcher.clone());

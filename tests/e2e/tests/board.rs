@@ -17,7 +17,7 @@ const WATCHDOG_LIMIT_S: u64 = 120;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
-async fn three_flashed_boards_become_a_cluster_that_outlives_what_happens_at_home() {
+async fn cluster_survives_board_failures() {
     let shelf = match Shelf::set_up("board", Debian::Bookworm) {
         Ok(shelf) => shelf,
         Err(reason) => return skip(&reason),

@@ -25,7 +25,7 @@ const OWN_SETTINGS: &[u8] = b"[limits]\nmax_uploads = 3\n";
 
 #[test]
 #[ignore = "looks at packages"]
-fn no_shipped_program_knows_a_planted_fault() {
+fn no_planted_faults() {
     let scratch = Scratch::new("shipped");
     let programs = unpack_programs(scratch.path());
     assert!(programs.len() >= 2, "{programs:?}");
@@ -67,7 +67,7 @@ fn names_of_faults() -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
-async fn debian_13_installs_it() {
+async fn installs_on_debian_13() {
     let shelf = match Shelf::set_up("package-13", Debian::Trixie) {
         Ok(shelf) => shelf,
         Err(reason) => return skip(&reason),
@@ -100,7 +100,7 @@ fn install(board: &Board<'_>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
-async fn an_upgrade_waits_until_the_cluster_can_spare_the_board_and_a_purge_makes_a_new_one_of_it() {
+async fn upgrade_remove_and_purge() {
     let shelf = match Shelf::set_up("package", Debian::Bookworm) {
         Ok(shelf) => shelf,
         Err(reason) => return skip(&reason),

@@ -57,7 +57,7 @@ fn plan() -> Plan {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn one_node_after_the_other_loses_power() {
+async fn single_node_power_cuts() {
     let cuts = cuts("RUSTY_KV_POWER_CUTS_OF_ONE", CUTS_OF_ONE);
     let mut drill = match Drill::begin("power-one").await {
         Ok(drill) => drill,
@@ -69,7 +69,7 @@ async fn one_node_after_the_other_loses_power() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn all_nodes_lose_power_at_once() {
+async fn whole_cluster_power_cuts() {
     let cuts = cuts("RUSTY_KV_POWER_CUTS_OF_ALL", CUTS_OF_ALL);
     let mut drill = match Drill::begin("power-all").await {
         Ok(drill) => drill,
@@ -361,7 +361,7 @@ fn drawn_up_to(ms: u64, draw: usize) -> Duration {
 /// there is one cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_cluster_forms_under_power_cuts() {
+async fn formation_under_power_cuts() {
     const CLUSTERS: usize = 4;
     const CUTS: usize = 5;
     for number in 0..CLUSTERS {
@@ -386,7 +386,7 @@ const SWALLOWER: &str = "libeatmydata.so";
 /// The control experiment for the rig: it must detect nodes that sync nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn nodes_whose_syncs_are_swallowed_are_found_out_within_five_cuts() {
+async fn missing_syncs_are_detected() {
     let Some(library) = swallower() else {
         return skip(&format!("{SWALLOWER} is missing: apt-get install libeatmydata1"));
     };
@@ -433,7 +433,7 @@ fn swallower() -> Option<PathBuf> {
 /// reported.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn the_owners_own_power_test_finds_every_write_and_names_those_taken_away() {
+async fn powertest_reports_lost_writes() {
     let mut mains = match Mains::of_three("power-owner", None, &[]).await {
         Ok(mains) => mains,
         Err(reason) => return skip(&reason),
@@ -512,7 +512,7 @@ async fn honest_leader(mains: &mut Mains) -> usize {
 /// the confirmation and the next sync.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_blob_that_a_node_says_it_has_outlives_a_cut_and_one_whose_name_was_not_synced_is_missed() {
+async fn acknowledged_blob_is_durable() {
     const TRIALS: u64 = 3;
     for (fault, is_honest) in [("", true), ("no-directory-sync", false)] {
         let env = [("RUSTY_KV_PLANTED".to_owned(), fault.to_owned())];

@@ -13,13 +13,13 @@ const LOAD_TIME: Duration = Duration::from_secs(6);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_follower_that_lags_reads_no_old_value() {
+async fn lagging_follower_reads_are_fresh() {
     assert_eq!(reads_beside_a_slow_follower("fresh-reads", None).await, Verdict::Ok);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_build_that_reads_old_values_is_found_out() {
+async fn planted_stale_reads_are_detected() {
     match reads_beside_a_slow_follower("stale-reads", Some("local-reads")).await {
         Verdict::Violation(explanation) => println!("found out, as it should be: {explanation}"),
         other => panic!("local reads of a follower passed for linearizable: {other:?}"),

@@ -5,7 +5,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use super::wire::{self, Wire};
-use crate::pass::Pass;
+use crate::tls::Pass;
 
 /// Frames sent in one write.
 const BATCH: u32 = 64;

@@ -6,22 +6,22 @@
 //! - An attack only acts and reports the result. The test decides whether the result is acceptable.
 //! - Every attack is limited in time, connections and bytes.
 
-mod crowd;
-mod door;
+mod connections;
 mod flood;
 mod forger;
-mod liar;
-mod outpost;
+mod host;
+mod probe;
 mod relay;
-mod siege;
+mod spoofer;
+mod target;
 mod wire;
 
-pub use crowd::{Crowd, Manner};
-pub use door::{Door, knock_as_node, knock_as_user};
+pub use connections::{Crowd, Manner};
 pub use flood::{Flood, Toll};
 pub use forger::Forger;
-pub use liar::Liar;
-pub use outpost::Outpost;
+pub use host::Outpost;
+pub use probe::{Door, knock_as_node, knock_as_user};
 pub use relay::Relay;
-pub use siege::Siege;
+pub use spoofer::Liar;
+pub use target::Siege;
 pub use wire::Wire;

@@ -13,7 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use trust::{Credentials, UnixSecs};
 
 use super::Outpost;
-use crate::pass::Pass;
+use crate::tls::Pass;
 
 /// Stops when dropped.
 pub struct Relay {

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
 use crate::frames::string;
-use crate::pass::Pass;
+use crate::tls::Pass;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

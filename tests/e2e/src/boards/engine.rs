@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use super::janitor::Janitor;
+use super::cleanup::Janitor;
 use crate::binaries::target_dir;
 
 /// Long, because an earlier engine may take some time to end.

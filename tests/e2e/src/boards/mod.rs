@@ -14,9 +14,9 @@
 //! processes, but nothing that they had written; cards that lose unsynced data are simulated elsewhere.
 
 mod board;
+mod cleanup;
 mod engine;
 mod image;
-mod janitor;
 mod release;
 
 use std::fs;

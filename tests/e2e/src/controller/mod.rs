@@ -4,8 +4,8 @@
 //! `cargo xtask test ansible` has installed Ansible and the collection in the target directory, and has put
 //! the packages into `dist` there. The user's own settings of SSH and Ansible are neither read nor changed.
 
+mod recorder;
 mod run;
-mod scribe;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -20,8 +20,8 @@ use crate::binaries::target_dir;
 use crate::boards::{Board, GIVEN, Shelf};
 use crate::scratch::Scratch;
 
+pub use recorder::Scribe;
 pub use run::Run;
-pub use scribe::Scribe;
 
 /// The boards are in the group `rusty_kv`, the laptop is in `rusty_kv_clients`. After changing either, call
 /// [`write_down`](Controller::write_down).

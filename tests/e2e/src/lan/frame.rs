@@ -54,13 +54,13 @@ mod tests {
     }
 
     #[test]
-    fn the_sender_is_read() {
+    fn parses_source() {
         assert_eq!(source(&frame(TYPE_ARP, &[])), [2, 0, 0, 0, 0, 7]);
         assert_eq!(source(b"short"), [0; 6]);
     }
 
     #[test]
-    fn an_address_is_named_by_packets_questions_and_announcements() {
+    fn detects_mentioned_address() {
         let octets = ADDRESS.octets();
         let question = [&[0; 24][..], &octets].concat();
         for named in [

@@ -10,10 +10,10 @@
 //! A violation is returned as an error and does not cause a panic, because it is the expected result for a
 //! node with a planted fault.
 
-mod images;
-mod mains;
-mod witness;
+mod cluster;
+mod log_checker;
+mod uploads;
 
-pub use images::{Image, Images};
-pub use mains::{Loss, Mains};
-pub use witness::Witness;
+pub use cluster::{Loss, Mains};
+pub use log_checker::Witness;
+pub use uploads::{Image, Images};

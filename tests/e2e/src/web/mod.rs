@@ -2,14 +2,14 @@
 //! can be wrong in any way.
 
 mod access;
-mod answer;
 mod program;
 mod request;
+mod response;
 mod signature;
 mod utc;
 
 pub use access::{AccessKey, Door};
-pub use answer::Answer;
 pub use program::{Program, Running, Said};
 pub use request::Request;
+pub use response::Answer;
 pub use utc::utc;

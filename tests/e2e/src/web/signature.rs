@@ -74,7 +74,7 @@ mod tests {
 
     /// The expected signature comes from botocore, the library under boto3.
     #[test]
-    fn a_request_is_signed_as_other_programs_do() {
+    fn signature_matches_botocore() {
         let key = AccessKey { id: "RKVEXAMPLE".into(), secret: "0123456789abcdefghijABCDEFGHIJ+/".into() };
         let request = Request::new("127.0.0.1:50080", "PUT", "cams/front door/1+1=2.jpg")
             .query("partNumber", "2")

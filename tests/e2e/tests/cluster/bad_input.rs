@@ -27,7 +27,7 @@ const MIB: u64 = 1024 * 1024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn requests_that_make_no_sense() {
+async fn invalid_requests() {
     let cluster = Cluster::of_three("bad-requests").await;
     let leader = cluster.settled().await;
     let kv = cluster.kv(leader);
@@ -104,7 +104,7 @@ async fn requests_that_make_no_sense() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn calls_that_make_no_sense() {
+async fn invalid_batched_calls() {
     let cluster = Cluster::of_three("bad-calls").await;
     let leader = cluster.settled().await;
     let kv = cluster.kv(leader);
@@ -177,7 +177,7 @@ async fn calls_that_make_no_sense() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn clients_that_never_read_their_answers() {
+async fn clients_that_never_read() {
     const STREAMS: u64 = 32;
     /// An upper limit for the calls that a node accepts from one stream, plus those that flow control holds
     /// in transit.
@@ -238,7 +238,7 @@ async fn clients_that_never_read_their_answers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn calls_that_nobody_can_confirm() {
+async fn calls_without_quorum() {
     let cluster = Cluster::of_three("bad-confirm").await;
     let leader = cluster.settled().await;
     let kv = cluster.kv(leader);
@@ -296,7 +296,7 @@ async fn halt(pid: Pid) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn peers_that_do_not_belong() {
+async fn invalid_peers() {
     let cluster = Cluster::of_three("bad-peers").await;
     let leader = cluster.settled().await;
     let kv = cluster.kv(leader);
@@ -364,7 +364,7 @@ async fn peers_that_do_not_belong() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn callers_that_say_nothing_keep_no_place() {
+async fn silent_connections_are_closed() {
     const CONNECTIONS_MAX: usize = 16;
     let mut cluster = Cluster::new("bad-callers", 3, Way::Peers);
     for node in &mut cluster.nodes {
@@ -401,7 +401,7 @@ async fn callers_that_say_nothing_keep_no_place() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_broken_invariant_ends_the_process() {
+async fn broken_invariant_exits() {
     let mut cluster = Cluster::of_three("bad-leader").await;
     let leader = cluster.settled().await;
     cluster.kv(leader).set(b"key", "value").await.unwrap();
@@ -448,7 +448,7 @@ async fn a_broken_invariant_ends_the_process() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn data_directories_that_do_not_belong() {
+async fn invalid_data_directories() {
     let mut cluster = Cluster::of_three("bad-directories").await;
     cluster.kv(cluster.settled().await).set(b"key", "value").await.unwrap();
     cluster.equal().await;
@@ -492,7 +492,7 @@ async fn data_directories_that_do_not_belong() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn disks_that_are_full() {
+async fn full_disks() {
     let mut cluster = Cluster::new("bad-disk", 3, Way::Peers);
     let mut disks = Vec::new();
     for index in 0..cluster.nodes.len() {

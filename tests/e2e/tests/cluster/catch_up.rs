@@ -17,7 +17,7 @@ const VALUE_BYTES: usize = 2_500;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_follower_that_missed_ten_thousand_writes_is_sent_each_of_them_once() {
+async fn missed_entries_are_sent_once() {
     let mut cluster = Cluster::new("catch-up", 3, Way::Peers).patient();
     cluster.start();
     let leader = cluster.settled().await;

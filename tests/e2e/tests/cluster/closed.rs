@@ -108,7 +108,7 @@ fn told(output: &Output, code: i32) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn one_token_makes_a_cluster_of_boards_that_speak_to_nobody_else() {
+async fn tokens_and_logins_control_access() {
     let mut boards = Boards::up::<3>("closed");
     within(90, "the boards come together", boards.close()).await;
 
@@ -219,7 +219,7 @@ async fn one_token_makes_a_cluster_of_boards_that_speak_to_nobody_else() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn the_authority_is_exchanged_while_nobody_who_takes_part_is_locked_out() {
+async fn ca_rotation() {
     let mut boards = Boards::up::<3>("rotation");
     within(90, "the boards come together", boards.close()).await;
     told(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
@@ -306,7 +306,7 @@ async fn the_authority_is_exchanged_while_nobody_who_takes_part_is_locked_out() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_board_with_an_empty_card_takes_its_old_place_and_no_place_is_kept_for_one_that_never_came() {
+async fn wiped_board_rejoins_as_voter() {
     let mut boards = Boards::up::<4>("empty");
     within(90, "the boards come together", boards.close()).await;
     told(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
@@ -343,7 +343,7 @@ async fn a_board_with_an_empty_card_takes_its_old_place_and_no_place_is_kept_for
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn root_on_a_board_is_told_how_things_are_when_no_other_board_is_up() {
+async fn local_status_without_quorum() {
     let mut boards = Boards::up::<3>("alone");
     within(90, "the boards come together", boards.close()).await;
     let token = token_in(&told(&boards.by_root(&["token", "new"]), 0));
@@ -388,7 +388,7 @@ async fn root_on_a_board_is_told_how_things_are_when_no_other_board_is_up() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_board_that_is_out_is_told_so_and_nothing_is_recovered_that_is_not_lost() {
+async fn removed_board_must_be_wiped() {
     let mut boards = Boards::up::<3>("out");
     within(90, "the boards come together", boards.close()).await;
     let noted =
@@ -456,7 +456,7 @@ async fn a_board_that_is_out_is_told_so_and_nothing_is_recovered_that_is_not_los
 /// cluster, all other boards are removed members.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_quorum_does_not_believe_a_board_that_was_recovered_behind_its_back() {
+async fn quorum_ignores_recovered_board() {
     let mut boards = Boards::up::<3>("behind");
     within(90, "the boards come together", boards.close()).await;
     boards.nodes.iter_mut().for_each(Node::kill);
@@ -489,7 +489,7 @@ async fn a_quorum_does_not_believe_a_board_that_was_recovered_behind_its_back() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_cluster_has_the_name_that_is_meant_or_is_not_made() {
+async fn cluster_name_must_match() {
     let mut boards = Boards::up::<3>("name");
     let socket = boards.nodes[0].socket();
     let up = async || UnixStream::connect(&socket).is_ok();

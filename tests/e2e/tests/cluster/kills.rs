@@ -23,7 +23,7 @@ fn plan() -> Plan {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_random_node_is_killed_every_second() {
+async fn random_node_kills() {
     let mut cluster = Cluster::of_three("kills-one").await;
     let load = Load::start(&cluster, plan()).await;
     let start = Instant::now();
@@ -49,7 +49,7 @@ async fn a_random_node_is_killed_every_second() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn all_nodes_are_killed_at_once() {
+async fn all_nodes_killed_at_once() {
     let mut cluster = Cluster::of_three("kills-all").await;
     let load = Load::start(&cluster, plan()).await;
     for _ in 0..4 {

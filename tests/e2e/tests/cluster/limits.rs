@@ -106,7 +106,7 @@ async fn answer(frames: &mut Frames, stream: u32) -> Frame {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn what_http_carries_is_bounded() {
+async fn http2_limits() {
     let cluster = up(small("limits-http", STREAMS)).await;
     let address = cluster.nodes[0].address();
 
@@ -213,7 +213,7 @@ async fn what_http_carries_is_bounded() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn messages_and_connections_are_bounded() {
+async fn message_and_connection_limits() {
     let mut cluster = small("limits-messages", STREAMS);
     let slow = SlowSync::new(cluster.path(), SYNC_MS);
     cluster.nodes[0].env.extend(slow.env());
@@ -288,7 +288,7 @@ async fn messages_and_connections_are_bounded() {
 /// Nodes of a closed cluster have reserved connections that no user can take, but only a limited number.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn connections_and_handshakes_of_nodes_are_bounded() {
+async fn peer_connection_limits() {
     let cluster = Cluster::closed_of_three("limits-nodes").await;
     let address = cluster.nodes[0].address();
 
@@ -342,7 +342,7 @@ fn unknown_field(bytes: usize) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn whoever_takes_too_long_loses_its_place_and_whoever_is_slow_does_not() {
+async fn stalled_clients_time_out() {
     let cluster = up(small("limits-slow", 2 * LISTS)).await;
     let address = cluster.nodes[0].address();
     let kv = cluster.kv(0);

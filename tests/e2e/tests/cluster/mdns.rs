@@ -16,7 +16,7 @@ const WATCH_TIME: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn two_clusters_form_beside_each_other_and_stay_apart() {
+async fn two_clusters_stay_apart() {
     let mut first = Cluster::new("mdns-first", 3, Way::Mdns);
     let mut second = Cluster::new("mdns-second", 3, Way::Mdns);
     let start = Instant::now();
@@ -47,7 +47,7 @@ async fn two_clusters_form_beside_each_other_and_stay_apart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_wiped_board_and_a_fourth_one_wait_outside() {
+async fn extra_nodes_stay_pending() {
     let mut cluster = Cluster::new("mdns-outside", 3, Way::Mdns);
     cluster.start();
     let leader = cluster.settled().await;
@@ -91,7 +91,7 @@ async fn a_wiped_board_and_a_fourth_one_wait_outside() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn all_addresses_change_and_the_cluster_serves_again() {
+async fn survives_port_changes() {
     let mut cluster = Cluster::new("mdns-move", 3, Way::Mdns);
     cluster.start();
     cluster.settled().await;

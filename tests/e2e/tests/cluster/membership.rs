@@ -28,7 +28,7 @@ const REFUSED_LIMIT: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_node_alone_becomes_five_and_one_again() {
+async fn grow_and_shrink() {
     let mut cluster = Cluster::new("grow", MOST, Way::Alone);
     cluster.nodes[0].start();
     cluster.settled().await;
@@ -86,7 +86,7 @@ async fn a_node_alone_becomes_five_and_one_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn those_who_are_removed_at_the_same_moment_leave_a_quorum() {
+async fn concurrent_removals_keep_quorum() {
     let mut cluster = Cluster::new("removed-at-once", MOST, Way::Peers);
     cluster.start();
     let leader = cluster.settled().await;
@@ -117,7 +117,7 @@ async fn those_who_are_removed_at_the_same_moment_leave_a_quorum() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_wiped_board_takes_the_place_of_the_one_that_it_was() {
+async fn replace_wiped_node() {
     let mut cluster = Cluster::new("wiped", 3, Way::Peers).patient();
     cluster.start();
     cluster.settled().await;
@@ -182,7 +182,7 @@ async fn a_wiped_board_takes_the_place_of_the_one_that_it_was() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn the_lead_is_handed_over_ten_times_under_load() {
+async fn leader_transfer_under_load() {
     let mut cluster = Cluster::of_three("hand-over").await;
     let load = Load::start(&cluster, PLAN).await;
     load.goes_on(BETWEEN).await;
@@ -220,7 +220,7 @@ async fn the_lead_is_handed_over_ten_times_under_load() {
 /// A removed node's id is never accepted again, but its name is.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_board_that_was_removed_comes_back_under_its_name_once_it_is_wiped() {
+async fn removed_name_can_be_reused() {
     let mut cluster = Cluster::new("ghost", 3, Way::Alone);
     cluster.nodes[0].start();
     cluster.settled().await;
@@ -257,7 +257,7 @@ async fn a_board_that_was_removed_comes_back_under_its_name_once_it_is_wiped() {
 /// The commands that scripts use before they stop a board, and their results.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn scripts_are_told_what_the_cluster_can_lose() {
+async fn health_check_exit_codes() {
     let mut cluster = Cluster::of_three("scripts").await;
     let leader = cluster.settled().await;
     let [first, second] = [cluster.followers(leader)[0], cluster.followers(leader)[1]];

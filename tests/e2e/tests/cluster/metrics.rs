@@ -90,7 +90,7 @@ impl Watched {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn figures_follow_what_happens() {
+async fn metrics_track_events() {
     let mut cluster = Cluster::new("metrics", 3, Way::Mdns);
     let name = cluster.name().to_owned();
     let ports = free_ports::<3>();
@@ -187,7 +187,7 @@ async fn figures_follow_what_happens() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs a node"]
-async fn whoever_watches_costs_little() {
+async fn metrics_listener_limits() {
     let mut cluster = Cluster::new("metrics-limits", 1, Way::Mdns);
     let node = Watched::new(&mut cluster.nodes[0], free_ports::<1>()[0]);
     // The node belongs to no cluster, and reports that.
@@ -222,7 +222,7 @@ async fn whoever_watches_costs_little() {
 
 #[test]
 #[ignore = "needs promtool, which the stage fetches"]
-fn alerts_come_when_they_should() {
+fn alert_rules() {
     let Some(promtool) = promtool() else { return skip(PROMTOOL_MISSING) };
     let scratch = Scratch::new("alerts");
     let run = |args: &[&str], file: &Path| {

@@ -1,26 +1,26 @@
 //! Tests with real nodes on this machine. Each test has its own cluster.
 
+mod auto_replace;
 mod bad_input;
+mod blob_gc;
+mod blob_repair;
 mod catch_up;
 mod closed;
-mod collection;
-mod damage;
-mod foreign_clients;
-mod hanging_disks;
+mod compatibility;
+mod data_loss;
+mod grpc_errors;
+mod hung_disks;
 mod kills;
 mod limits;
 mod mdns;
 mod membership;
 mod metrics;
 mod ports;
+mod quick_start;
 mod reads;
 mod recovery;
-mod released;
-mod returning;
+mod shutdown;
 mod slow_sync;
 mod snapshots;
-mod stopping;
-mod supervision;
-mod suspects;
+mod systemd;
 mod uploads;
-mod verbatim;

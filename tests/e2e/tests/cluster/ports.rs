@@ -38,7 +38,7 @@ impl Drop for Held {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_node_waits_for_its_ports_and_asks_the_service_manager_for_time() {
+async fn node_waits_for_busy_ports() {
     let mut cluster = Cluster::new("ports", 1, Way::Alone);
     let [metrics] = free_ports();
     cluster.nodes[0].env.push(("RUSTY_KV_NETWORK_METRICS".into(), format!("127.0.0.1:{metrics}")));
@@ -66,7 +66,7 @@ async fn a_node_waits_for_its_ports_and_asks_the_service_manager_for_time() {
 /// The stories whose nodes cannot choose their ports rely on this.
 #[test]
 #[ignore = "needs root"]
-fn no_connection_takes_a_reserved_port() {
+fn reserved_ports_stay_free() {
     // Nearly all ports that Linux gives to outgoing connections.
     let reserved = 32_768..=60_000;
     let network = match network_reserving(reserved.clone()) {

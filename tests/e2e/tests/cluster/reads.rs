@@ -12,7 +12,7 @@ const READS_AFTER_EACH: u32 = 2;
 /// A follower has not applied a write yet when the leader acknowledges it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_single_reader_at_a_follower_sees_each_write_at_once() {
+async fn follower_read_sees_latest_write() {
     let cluster = Cluster::of_three("single-reader").await;
     let leader = cluster.settled().await;
     let writer = cluster.client_beside(leader, Duration::from_secs(15)).await;

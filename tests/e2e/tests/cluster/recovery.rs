@@ -17,7 +17,7 @@ const NOBODY: u32 = 65_534;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_survivor_goes_on_with_all_it_holds_and_the_old_members_stay_outside() {
+async fn recover_from_one_survivor() {
     let mut cluster = Cluster::new("recovery", 3, Way::Mdns);
     cluster.start();
     cluster.settled().await;
@@ -122,7 +122,7 @@ async fn a_survivor_goes_on_with_all_it_holds_and_the_old_members_stay_outside()
 /// As on a board where the service runs under its own user.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn root_repairs_a_directory_and_leaves_it_to_its_owner() {
+async fn recovery_keeps_file_owner() {
     if !geteuid().is_root() {
         return skip("only root can give a directory to another user");
     }

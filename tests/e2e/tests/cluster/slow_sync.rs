@@ -11,7 +11,7 @@ const WATCH_TIME: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn syncs_longer_than_an_election_do_not_unseat_the_leader() {
+async fn slow_syncs_keep_the_leader() {
     let mut cluster = Cluster::new("slow-sync", 3, Way::Peers);
     let slow = SlowSync::new(cluster.path(), SYNC_MS);
     for node in &mut cluster.nodes {

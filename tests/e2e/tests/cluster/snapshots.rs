@@ -32,7 +32,7 @@ const TRIES_END_TIME: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_follower_that_missed_a_cut_log_comes_back_by_a_snapshot_though_the_leader_dies_on_the_way() {
+async fn snapshot_survives_leader_kill() {
     let mut cluster = Cluster::new("snapshots", 3, Way::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "1000");
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
@@ -124,7 +124,7 @@ async fn a_follower_that_missed_a_cut_log_comes_back_by_a_snapshot_though_the_le
 /// The node lags. It neither ends nor wears out its card by trying again and again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_snapshot_that_does_not_fit_waits_for_room() {
+async fn snapshot_waits_for_free_space() {
     let mut cluster = Cluster::new("snapshot-too-large", 3, Way::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "1000");
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
@@ -159,7 +159,7 @@ async fn a_snapshot_that_does_not_fit_waits_for_room() {
 /// An operator who needs free space can compact the logs at once, without any effect on clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn logs_are_cut_on_request_and_a_new_node_gets_what_they_held() {
+async fn new_node_joins_after_compaction() {
     let mut cluster = Cluster::new("compact", 2, Way::Alone);
     cluster.nodes[0].start();
     cluster.settled().await;

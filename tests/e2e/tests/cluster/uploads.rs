@@ -14,7 +14,7 @@ const CHUNK_BYTES: usize = 64 * 1024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_gibibyte_passes_through_little_memory() {
+async fn large_upload_uses_little_memory() {
     let cluster = Cluster::of_three("uploads-large").await;
     let noise = Noise::new(1, 1024 * MIB);
     let hash = noise.clone().hash();
@@ -36,7 +36,7 @@ async fn a_gibibyte_passes_through_little_memory() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn the_leader_dies_in_the_middle_of_an_upload() {
+async fn upload_survives_leader_kill() {
     let mut cluster = Cluster::of_three("uploads-kill").await;
     let leader = cluster.settled().await;
     let noise = Noise::new(2, 64 * MIB);
@@ -74,7 +74,7 @@ async fn the_leader_dies_in_the_middle_of_an_upload() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_client_that_vanishes_leaves_nothing_to_be_seen() {
+async fn aborted_upload_stores_nothing() {
     let cluster = Cluster::of_three("uploads-vanish").await;
     let leader = cluster.settled().await;
     cluster.kv(leader).set(b"photo", "old").await.unwrap();
@@ -110,7 +110,7 @@ async fn a_client_that_vanishes_leaves_nothing_to_be_seen() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
-async fn a_follower_that_was_down_fetches_what_it_missed() {
+async fn follower_fetches_missed_blobs() {
     let mut cluster = Cluster::of_three("uploads-absent").await;
     let leader = cluster.settled().await;
     let absent = cluster.followers(leader)[0];

@@ -7,16 +7,16 @@ use std::time::Duration;
 use e2e::web::{AccessKey, Program, Request};
 use e2e::{Cluster, Way, skip};
 
+use super::failover::{beside, outlives_the_leader};
 use super::files::{assert_same, export_authority, write};
-use super::loss::{beside, outlives_the_leader};
 
-pub const STORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/boto3_story.py");
+pub const STORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/boto3_client.py");
 /// Python has started by then, and has begun to write.
 const BEGINNING: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
-async fn boto3_works_over_http_and_https_though_the_leader_dies() {
+async fn boto3() {
     let cluster = Cluster::new("http-boto3", 3, Way::Mdns).serving_http();
     let home = home(&cluster);
     let Some(python) = Program::find("python", &home) else { return skip("boto3 could not be fetched") };
@@ -39,7 +39,7 @@ async fn boto3_works_over_http_and_https_though_the_leader_dies() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
-async fn aws_copies_syncs_lists_and_removes() {
+async fn aws_cli() {
     let cluster = Cluster::new("http-aws", 3, Way::Peers).serving_http();
     let home = home(&cluster);
     let Some(aws) = Program::find("aws", &home) else { return skip("aws could not be fetched") };
@@ -90,7 +90,7 @@ async fn aws_copies_syncs_lists_and_removes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
-async fn s3cmd_puts_gets_lists_and_syncs() {
+async fn s3cmd() {
     let cluster = Cluster::new("http-s3cmd", 3, Way::Peers).serving_http();
     let home = home(&cluster);
     let Some(s3cmd) = Program::find("s3cmd", &home) else { return skip("s3cmd could not be fetched") };

@@ -35,7 +35,7 @@ impl Curl {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
-async fn curl_stores_fetches_resumes_and_posts() {
+async fn put_get_resume_and_post() {
     let cluster = Cluster::new("http-curl", 3, Way::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();

@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(1_200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
-async fn ten_gibibytes_at_once_pass_through_little_memory() {
+async fn parallel_uploads_use_little_memory() {
     let cluster = Cluster::new("http-memory", 3, Way::Peers).serving_http();
     let mib = room_mib(&cluster).min(FILE_MAX_MIB);
     if mib < FILE_MIN_MIB {

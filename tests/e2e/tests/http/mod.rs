@@ -1,19 +1,19 @@
 //! The nodes' HTTP listener, as the programs of its users see it, and a client that sends what they would
 //! not. In most tests a node is killed meanwhile.
 
+mod authentication;
 pub mod aws;
-mod backups;
-mod copies;
+mod conditional_writes;
+mod cross_protocol;
 mod curl;
-mod doors;
-mod everyday;
+mod errors;
+pub mod failover;
 pub mod files;
 mod hung_leader;
-mod intruders;
-pub mod loss;
+mod invalid_requests;
+mod key_examples;
 mod memory;
-mod mistakes;
-mod odd_requests;
-mod recipes;
+mod rclone;
+mod restic;
 mod roles;
-mod writers;
+mod smoke;

@@ -7,7 +7,7 @@ const DENIED: &str = "403 AccessDenied";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
-async fn a_key_opens_its_own_part_and_no_other() {
+async fn role_and_prefix_are_enforced() {
     let cluster = Cluster::new("http-roles", 3, Way::Peers).serving_http().formed().await;
     let owner = cluster.access_key("owner", &[]).await;
     let viewer = cluster.access_key("viewer", &["--role", "read", "--prefix", "cams/front/"]).await;

@@ -64,7 +64,7 @@ fn file_in(dir: &Path) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn one_moment_under_load_comes_back_whole_on_new_boards_though_the_leader_dies() {
+async fn backup_under_load_is_consistent() {
     let mut old = Cluster::of_three("backup").await;
     let client = old.client(Duration::from_secs(30)).await;
     old.told(&["bucket", "create", "cams", "--keep", "30d"], 0);
@@ -147,7 +147,7 @@ async fn one_moment_under_load_comes_back_whole_on_new_boards_though_the_leader_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_disk_that_is_pulled_in_the_middle_still_has_the_earlier_backup() {
+async fn unplugged_disk_keeps_earlier_backup() {
     let cluster = Cluster::of_three("pulled").await;
     let mut card = match Card::insert(cluster.path(), "usb", 96 << 20) {
         Ok(card) => card,
@@ -209,7 +209,7 @@ async fn a_disk_that_is_pulled_in_the_middle_still_has_the_earlier_backup() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn images_that_are_deleted_during_a_backup_stay_until_it_ends() {
+async fn backup_pins_deleted_blobs() {
     let mut cluster = Cluster::new("moment", 3, Way::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     cluster.start();
@@ -238,7 +238,7 @@ async fn images_that_are_deleted_during_a_backup_stay_until_it_ends() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_moment_ends_when_the_disk_needs_the_room_of_its_images() {
+async fn low_disk_ends_backup_snapshot() {
     let mut cluster = Cluster::new("short", 3, Way::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     let disk = rustix::fs::statvfs(cluster.path()).unwrap();
@@ -265,7 +265,7 @@ async fn a_moment_ends_when_the_disk_needs_the_room_of_its_images() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn an_image_that_all_boards_have_lost_comes_back_and_a_damaged_file_of_the_backup_is_named() {
+async fn restore_repairs_lost_blob() {
     let cluster = Cluster::of_three("lost").await;
     let client = cluster.client(Duration::from_secs(30)).await;
     for seed in 0..4 {

@@ -52,7 +52,7 @@ async fn is_there(client: &Client, key: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn keys_end_at_the_same_revision_for_all_nodes_and_never_early_though_boards_die_and_restart() {
+async fn keys_never_expire_early() {
     const KEYS: usize = 24;
     let mut cluster = Cluster::of_three("expiry").await;
     let client = learnt(&cluster).await;
@@ -135,7 +135,7 @@ async fn keys_end_at_the_same_revision_for_all_nodes_and_never_early_though_boar
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn the_command_line_stores_small_values_for_a_time_and_copies_take_it_with_them() {
+async fn cli_sets_and_copies_ttl() {
     let cluster = Cluster::new("expiry-commands", 1, Way::Alone).formed().await;
     let client = learnt(&cluster).await;
     cluster.told(&["bucket", "create", "cams"], 0);

@@ -100,7 +100,7 @@ async fn goes_on(cluster: &Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn commands_never_overlap_though_leaders_are_killed_and_frozen() {
+async fn mutual_exclusion_under_failover() {
     let mut cluster = Cluster::of_three("locks").await;
     let crowd = Crowd::start(&cluster);
     for _ in 0..2 {
@@ -124,7 +124,7 @@ async fn commands_never_overlap_though_leaders_are_killed_and_frozen() {
 
 #[test]
 #[ignore = "run by the stage `keys`"]
-fn a_holder_that_is_cut_off_ends_its_command_before_another_one_begins() {
+fn partitioned_holder_stops_first() {
     on_lan(5, async |lan| {
         let mut cluster = Cluster::open_on_lan("locks-lan", &lan.boards[..3]);
         cluster.start();
@@ -154,7 +154,7 @@ fn a_holder_that_is_cut_off_ends_its_command_before_another_one_begins() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn the_lock_of_a_killed_holder_is_free_after_its_lease() {
+async fn killed_holder_loses_lease() {
     let cluster = alone("locks-killed").await;
     let sleeper = "echo $$ > pid; echo $RUSTY_KV_FENCE >> sections; exec sleep 1000";
     let holder = machine(&cluster).start(&["lock", "shared", "--ttl", "5s", "--", "sh", "-c", sleeper]);
@@ -175,7 +175,7 @@ async fn the_lock_of_a_killed_holder_is_free_after_its_lease() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_lock_passes_on_signals_and_exit_codes_and_says_why_a_command_never_ran() {
+async fn signals_and_exit_codes() {
     let cluster = alone("locks-codes").await;
     let machine = machine(&cluster);
     let said = machine.run(&["lock", "a", "--", "sh", "-c", "echo out; echo err >&2; exit 7"]);
@@ -218,7 +218,7 @@ fn next_holder_meets(cluster: &Cluster, pid: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn children_end_before_the_next_holder_begins() {
+async fn children_exit_before_next_holder() {
     let cluster = alone("locks-children").await;
     for (verb, job, signal) in [
         ("lock", "sh child; true", Signal::TERM),
@@ -243,7 +243,7 @@ async fn children_end_before_the_next_holder_begins() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn the_lock_is_held_for_children_but_not_for_daemons() {
+async fn waits_for_children_not_daemons() {
     let cluster = alone("locks-leftovers").await;
     let go = || fs::write(cluster.path().join("go"), "").unwrap();
     for (job, signal, code) in [("sh child & exit 3", None, 3), ("sh child; true", Some(Signal::TERM), 143)] {
@@ -265,7 +265,7 @@ async fn the_lock_is_held_for_children_but_not_for_daemons() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_service_runs_once_and_moves_when_it_ends() {
+async fn elected_service_fails_over() {
     let cluster = alone("locks-elect").await;
     let elect = |script| machine(&cluster).start(&["elect", "service", "--", "sh", "-c", script]);
     let first = elect(ENDLESS);
@@ -283,7 +283,7 @@ async fn a_service_runs_once_and_moves_when_it_ends() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn the_example_in_python_and_the_command_line_exclude_each_other() {
+async fn python_example() {
     let cluster = Cluster::new("locks-python", 3, Way::Peers);
     let Some(python) = python(cluster.path()) else { return skip(NO_PYTHON) };
     let mut cluster = cluster.formed().await;
@@ -303,7 +303,7 @@ async fn the_example_in_python_and_the_command_line_exclude_each_other() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_login_takes_only_locks_that_begin_with_its_prefix() {
+async fn login_prefix_is_enforced() {
     let cluster = Cluster::new("locks-closed", 1, Way::Mdns).closed().await;
     let home = cluster.path().join("camera");
     fs::create_dir(&home).expect("the scratch directory is writable");

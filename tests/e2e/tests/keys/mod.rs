@@ -8,15 +8,15 @@ use client::{Client, Transaction};
 use e2e::web::Program;
 use e2e::{Cluster, eventually};
 
-mod authority;
 mod backup;
+mod backup_ca;
 mod backup_disk;
-mod damage;
 mod expiry;
 mod locks;
 mod scrub;
-mod small_values;
+mod state_repair;
 mod transactions;
+mod value_repair;
 mod watch;
 
 /// How long a client tries, which is longer than an election takes.

@@ -15,7 +15,7 @@ const IMAGE_BYTES: u64 = 700_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn images_that_two_cards_have_damaged_are_found_and_replaced_while_clients_read() {
+async fn repairs_damaged_blobs() {
     let cluster = Cluster::of_three("scrub").await;
     put_images(&cluster).await;
     // Readers would find the damage as well, so they ask the board whose card is good.
@@ -57,7 +57,7 @@ async fn images_that_two_cards_have_damaged_are_found_and_replaced_while_clients
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn an_image_that_all_cards_have_damaged_is_named_and_what_is_left_of_it_stays() {
+async fn reports_and_keeps_lost_blob() {
     let mut cluster = Cluster::of_three("scrub-lost").await;
     put_images(&cluster).await;
     (0..3).for_each(|node| flip(&cluster, node, 3));

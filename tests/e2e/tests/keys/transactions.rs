@@ -107,7 +107,7 @@ async fn auditor(client: Client, begin: u64) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn money_that_moves_between_accounts_is_never_lost_nor_doubled_though_leaders_are_killed() {
+async fn transfers_survive_leader_kills() {
     let mut cluster = Cluster::of_three("transactions").await;
     let client = learnt(&cluster).await;
     let open = (0..ACCOUNTS).fold(Transaction::new(), |open, number| put(open, &account(number), EACH));
@@ -154,7 +154,7 @@ async fn money_that_moves_between_accounts_is_never_lost_nor_doubled_though_lead
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn the_command_line_changes_all_keys_or_none_and_says_which_line_was_in_the_way() {
+async fn cli_txn_is_atomic() {
     let cluster = Cluster::new("transactions-commands", 1, Way::Alone).formed().await;
     let client = learnt(&cluster).await;
     cluster.told(&["set", "anna", "10"], 0);
@@ -174,7 +174,7 @@ async fn the_command_line_changes_all_keys_or_none_and_says_which_line_was_in_th
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_login_neither_writes_nor_compares_keys_that_it_may_not() {
+async fn login_prefix_is_enforced() {
     let cluster = Cluster::new("transactions-closed", 1, Way::Alone).closed().await;
     learnt(&cluster).await;
     let token = ["token", "new", "--client", "--role", "write", "--prefix", "anna/"];

@@ -98,7 +98,7 @@ async fn watched(client: Client, from: Option<u64>) -> Vec<Seen> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn each_watcher_sees_every_change_once_and_in_order_though_the_leader_is_killed_again_and_again() {
+async fn changes_arrive_once_and_in_order() {
     let mut cluster = Cluster::of_three("watch-kills").await;
     let client = learnt(&cluster).await;
     let begin = match client.set(b"w/begin", "1", None).await.unwrap() {
@@ -156,7 +156,7 @@ async fn each_watcher_sees_every_change_once_and_in_order_though_the_leader_is_k
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_watch_that_begins_with_all_keys_misses_none_that_changes_meanwhile() {
+async fn initial_listing_misses_no_change() {
     const KEYS: usize = 4_000;
     const WATCHERS: usize = 12;
     let mut cluster = Cluster::of_three("watch-all").await;
@@ -218,7 +218,7 @@ async fn prints(program: &Running, what: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn the_command_line_waits_for_the_cluster_runs_commands_and_says_when_it_is_too_late() {
+async fn cli_reconnects_and_runs_commands() {
     let mut cluster = Cluster::new("watch-commands", 1, Way::Alone).formed().await;
     learnt(&cluster).await;
     cluster.told(&["set", "cams/a", "12"], 0);
@@ -264,7 +264,7 @@ async fn the_command_line_waits_for_the_cluster_runs_commands_and_says_when_it_i
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn the_example_in_python_goes_on_after_its_node_was_killed() {
+async fn python_example() {
     let mut cluster = Cluster::of_three("watch-python").await;
     let home = cluster.path().join("python");
     std::fs::create_dir_all(&home).unwrap();
@@ -295,7 +295,7 @@ async fn the_example_in_python_goes_on_after_its_node_was_killed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_client_that_does_not_read_holds_up_nobody_and_is_told_where_to_go_on() {
+async fn slow_watcher_gets_too_old() {
     // More than a node keeps.
     const WRITES: usize = 600;
     let cluster = Cluster::new("watch-slow", 1, Way::Alone).formed().await;
@@ -357,7 +357,7 @@ async fn time_of_a_write(client: &Client) -> [Duration; 2] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
-async fn a_write_takes_no_longer_when_a_thousand_watch_other_keys() {
+async fn idle_watchers_do_not_slow_writes() {
     let cluster = Cluster::of_three("watch-crowd").await;
     let client = learnt(&cluster).await;
     let leader = cluster.settled().await;

@@ -14,7 +14,7 @@ const CLIENT_NUMBER: u8 = 100;
 
 #[test]
 #[ignore = "runs the cluster"]
-fn every_address_changes_and_the_cluster_serves_again() {
+fn survives_address_changes() {
     on_lan(3, async |mut lan| {
         let mut cluster = Cluster::on_lan("lan-dhcp", &lan.boards);
         cluster.close(3).await;

@@ -21,7 +21,7 @@ const LOOKS: usize = 2;
 
 #[test]
 #[ignore = "runs the cluster"]
-fn avahi_beside_a_node_disturbs_nothing() {
+fn coexists_with_avahi() {
     if let Some(reason) = Avahi::missing() {
         return skip(&reason);
     }

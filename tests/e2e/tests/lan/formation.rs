@@ -21,7 +21,7 @@ const WATCH_TIME: Duration = Duration::from_secs(8);
 
 #[test]
 #[ignore = "runs the cluster"]
-fn three_boards_form_a_cluster_that_the_command_line_finds() {
+fn cluster_forms_and_is_discovered() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::open_on_lan("lan-forms", &lan.boards);
         let start = Instant::now();
@@ -47,7 +47,7 @@ fn three_boards_form_a_cluster_that_the_command_line_finds() {
 
 #[test]
 #[ignore = "runs the cluster"]
-fn a_second_cluster_on_the_same_boards_stays_apart() {
+fn two_clusters_stay_apart() {
     on_lan(3, async |lan| {
         let mut first = Cluster::open_on_lan("lan-attic", &lan.boards);
         let mut second = Cluster::open_on_lan("lan-barn", &lan.boards);
@@ -93,7 +93,7 @@ fn a_second_cluster_on_the_same_boards_stays_apart() {
 /// board to itself or to an unrelated container.
 #[test]
 #[ignore = "runs the cluster"]
-fn the_address_of_a_container_bridge_is_neither_told_nor_dialled() {
+fn container_bridge_is_ignored() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::open_on_lan("lan-docker", &lan.boards);
         for (index, node) in cluster.nodes.iter_mut().enumerate() {

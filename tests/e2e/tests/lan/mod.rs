@@ -2,11 +2,11 @@
 //! computer. There is one file for each group of tests.
 
 mod addresses;
-mod attacker_floods;
-mod attacker_names;
-mod attacker_papers;
 mod avahi;
-mod changes;
+mod credentials;
+mod floods;
 mod formation;
+mod mdns_spoofing;
+mod membership;
 mod partitions;
-mod slow_cards;
+mod slow_disks;

@@ -36,7 +36,7 @@ pub enum Cut {
 
 #[test]
 #[ignore = "runs the cluster"]
-fn whoever_is_cut_off_serves_nobody_and_the_others_go_on() {
+fn minority_serves_nothing() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-cut", &lan.boards);
         cluster.close(3).await;
@@ -55,7 +55,7 @@ fn whoever_is_cut_off_serves_nobody_and_the_others_go_on() {
 /// is cut off, and the same check detects that.
 #[test]
 #[ignore = "runs the cluster"]
-fn a_build_that_serves_reads_when_it_is_cut_off_is_found_out() {
+fn planted_stale_reads_are_detected() {
     on_lan(3, async |lan| {
         let mut cluster = Cluster::on_lan("lan-cut-stale", &lan.boards);
         cluster.plant("local-reads");

@@ -23,7 +23,7 @@ const IMPATIENT: &[u8] = b"[Service]\nExecStart=\nExecStart=/usr/bin/rusty-kv --
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
-async fn the_nightly_backup_comes_by_itself_says_why_it_fails_and_ends_with_the_package() {
+async fn nightly_backup() {
     let shelf = match Shelf::set_up("package-backup", Debian::Bookworm) {
         Ok(shelf) => shelf,
         Err(reason) => return skip(&reason),

@@ -7,7 +7,7 @@ use e2e::web::{AccessKey, Door, Program};
 use e2e::{Cluster, Noise, Way, client_ok, skip};
 use rustix::process::Signal;
 
-use crate::http::loss::outlives_the_leader;
+use crate::http::failover::outlives_the_leader;
 
 const CAMERA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/ftp_camera.py");
 /// The camera has begun to store pictures by then.
@@ -24,7 +24,7 @@ fn picture(seed: u64, bytes: u64) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn a_camera_stores_whole_pictures_by_ftp_though_the_leader_dies() {
+async fn camera_uploads_survive_leader_kill() {
     let cluster = Cluster::new("pictures-ftp", 3, Way::Peers).serving_http().serving_ftp();
     let home = cluster.path().join("camera");
     fs::create_dir(&home).unwrap();
@@ -66,7 +66,7 @@ async fn a_camera_stores_whole_pictures_by_ftp_though_the_leader_dies() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn curl_stores_lists_renames_and_fetches_by_ftp() {
+async fn curl_upload_list_rename_download() {
     let cluster = Cluster::new("pictures-curl", 3, Way::Peers).serving_http().serving_ftp();
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();

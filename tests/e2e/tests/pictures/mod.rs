@@ -1,16 +1,16 @@
 //! What people do with their cameras and pictures, as they do it: in a browser, with the command line, and
 //! with cameras that know no better than FTP. In most tests a board dies meanwhile.
 
-mod cards;
-mod drawn;
+mod cli;
 mod eviction;
+mod folders;
 mod ftp;
-mod ftp_dialogues;
-mod lan;
-mod many;
+mod ftp_protocol;
+mod full_disks;
 mod page;
-mod real;
+mod page_https;
+mod page_session;
+mod png;
 mod retention;
-mod user;
-mod visit;
-mod watch;
+mod sync_watch;
+mod thumbnails;

@@ -9,8 +9,8 @@ use e2e::web::AccessKey;
 use e2e::{Cluster, Way, skip};
 use serde_json::json;
 
-use super::drawn::view;
-use super::visit::{ALL_SHOWN, COUNTS, DAYS, Visit, fill};
+use super::page_session::{ALL_SHOWN, COUNTS, DAYS, Visit, fill};
+use super::png::view;
 
 pub const NO_BROWSER: &str =
     "there is no browser that tests can drive: apt-get install chromium chromium-driver";
@@ -19,7 +19,7 @@ const ABSENCE: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn the_page_goes_on_though_boards_die_on_a_phone_and_at_a_desk() {
+async fn survives_node_failures() {
     let mut cluster = Cluster::new("pictures-page", 3, Way::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
     fill(&cluster.doors(&key)[0]).await;
@@ -60,7 +60,7 @@ async fn the_page_goes_on_though_boards_die_on_a_phone_and_at_a_desk() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn the_page_comes_back_by_itself_when_its_own_board_does() {
+async fn reconnects_after_restart() {
     let mut cluster = Cluster::new("pictures-outage", 3, Way::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
     fill(&cluster.doors(&key)[0]).await;
@@ -87,7 +87,7 @@ const KEYS: &str = "return [...document.querySelectorAll('[data-key]')].map(({ d
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn pictures_with_names_of_all_kinds_are_in_the_order_of_time() {
+async fn pictures_are_sorted_by_time() {
     let cluster = Cluster::new("pictures-names", 3, Way::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
     let client = cluster.client(CALL_TIMEOUT).await;
@@ -127,7 +127,7 @@ const TRICKY_CAMERA: &str = "cams/<script>window.struck=4</script>/";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn what_people_type_is_shown_as_text_and_a_revoked_key_ends_the_session() {
+async fn escapes_names_and_honours_revocation() {
     let cluster = Cluster::new("pictures-text", 3, Way::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
     let client = cluster.client(CALL_TIMEOUT).await;

@@ -25,7 +25,7 @@ const DAY_S: u64 = 86_400;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn old_pictures_go_and_nothing_else_does_though_boards_die_and_restart() {
+async fn only_expired_pictures_are_deleted() {
     let mut cluster = Cluster::new("pictures-keep", 3, Way::Peers).serving_http().formed().await;
     let key = cluster.access_key("camera", &[]).await;
     cluster.bucket("cams").await;
@@ -87,7 +87,7 @@ async fn old_pictures_go_and_nothing_else_does_though_boards_die_and_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
-async fn programs_for_s3_see_and_set_for_how_long_a_bucket_keeps_its_pictures() {
+async fn s3_lifecycle_sets_retention() {
     let cluster = Cluster::new("pictures-rules", 3, Way::Peers).serving_http();
     let Some(python) = Program::find("python", cluster.path()) else {
         return skip("boto3 could not be fetched");

@@ -1,0 +1,365 @@
+//! Nodes that each have their own card, and the switch that cuts their power: three that form a cluster, and
+//! optionally a spare one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use proto::v1::StatusResponse;
+
+use super::log_checker::{LOG_FILTER, Witness};
+use super::uploads::Image;
+use crate::card::Card;
+use crate::cluster::{Cluster, Way};
+use crate::node::{Node, blob_file};
+use crate::ports::free_ports;
+
+const VOTERS: usize = 3;
+/// A subdirectory of the card, so that the node has to create its data directory.
+const DATA: &str = "data";
+const SHORT_LOG: [(&str, &str); 2] =
+    [("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "100"), ("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1")];
+/// The image file is sparse. A run writes only a fraction of it.
+const CARD_BYTES: u64 = 4 << 30;
+/// The time limit for a start and for an election, on a machine that does other work as well.
+const UP_LIMIT_S: u64 = 60;
+const POLL_MS: u64 = 10;
+const LOG_LINES_SHOWN: usize = 12;
+/// A card that was not used for this long is idle.
+const IDLE_MS: u64 = 1_200;
+
+/// A description of data that was lost although a power cut must not lose it.
+pub type Loss = String;
+
+/// Removes the cards after its nodes have ended and before their directory is removed.
+#[derive(Debug)]
+pub struct Mains {
+    cards: Vec<Card>,
+    pub cluster: Cluster,
+    witness: Witness,
+    /// Node id and cluster id of each node that is known to belong to the cluster.
+    identities: BTreeMap<usize, (u64, Vec<u8>)>,
+    /// Nodes that are not known to belong to the cluster. They open no log before they are added.
+    outside: BTreeSet<usize>,
+    /// For each node: how many times it had opened its log before its last start, and the term that it had on
+    /// its disk at that time.
+    before: Vec<(u64, u64)>,
+}
+
+impl Mains {
+    /// Starts three nodes, which form a cluster. The error is the reason why this machine cannot do it.
+    pub async fn of_three(
+        test: &str,
+        program: Option<PathBuf>,
+        env: &[(String, String)],
+    ) -> Result<Mains, String> {
+        let mut mains = Mains::blank(test, program, env)?;
+        mains.cluster.start();
+        mains.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
+        Ok(mains)
+    }
+
+    /// Prepares three nodes on blank cards without starting them. The error is the reason why this machine
+    /// cannot do it.
+    pub fn blank(test: &str, program: Option<PathBuf>, env: &[(String, String)]) -> Result<Mains, String> {
+        Mains::plug_in(Cluster::new(test, VOTERS, Way::Peers), program, env)
+    }
+
+    /// Starts a cluster of three nodes, and a fourth node that runs outside it. Logs are truncated so soon
+    /// that a node that was away for a moment needs a snapshot. The error is the reason why this machine
+    /// cannot do it.
+    pub async fn with_spare(test: &str) -> Result<Mains, String> {
+        let mut cluster = Cluster::new(test, VOTERS, Way::Peers);
+        let mut spare = Node::new(cluster.path(), "spare", free_ports::<1>()[0]);
+        spare.args = vec!["--cluster".into(), cluster.name().into(), "--peers".into(), cluster.addresses()];
+        cluster.nodes.push(spare);
+        let mut mains = Mains::plug_in(
+            cluster,
+            None,
+            &SHORT_LOG.map(|(name, value)| (name.to_owned(), value.to_owned())),
+        )?;
+        mains.outside.insert(VOTERS);
+        mains.cluster.nodes[..VOTERS].iter_mut().for_each(Node::start);
+        mains.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
+        mains.cluster.nodes[VOTERS].start();
+        Ok(mains)
+    }
+
+    fn plug_in(
+        mut cluster: Cluster,
+        program: Option<PathBuf>,
+        env: &[(String, String)],
+    ) -> Result<Mains, String> {
+        let mut cards = Vec::new();
+        let dir = cluster.path().to_path_buf();
+        for node in &mut cluster.nodes {
+            let card = Card::insert(&dir, &format!("card-{}", node.name), CARD_BYTES)?;
+            node.set_data_dir(&card.path().join(DATA));
+            node.launcher = card.enter();
+            node.env.push((LOG_FILTER.0.into(), LOG_FILTER.1.into()));
+            node.env.extend_from_slice(env);
+            node.program = program.clone().unwrap_or(node.program.clone());
+            cards.push(card);
+        }
+        let witness = Witness::new(&cluster.nodes);
+        let before = vec![(0, 0); cluster.nodes.len()];
+        Ok(Mains { cards, cluster, witness, identities: BTreeMap::new(), outside: BTreeSet::new(), before })
+    }
+
+    /// Waits until the started nodes have formed their cluster. From then on, they must keep their node id
+    /// and cluster id.
+    pub async fn formed(&mut self) -> Result<(), Loss> {
+        self.leader().await?;
+        let statuses = self.cluster.statuses().await;
+        for (index, status) in statuses.iter().enumerate().filter(|(index, _)| !self.outside.contains(index))
+        {
+            self.identities.insert(index, identity(status.as_ref().expect("it has just answered")));
+        }
+        Ok(())
+    }
+
+    /// Wipes the boards of nodes that were removed from the membership and starts them as new nodes. Returns
+    /// how many there were.
+    pub async fn renew(&mut self) -> Result<usize, Loss> {
+        let removed = self.cluster.removed().await;
+        for index in &removed {
+            self.cluster.nodes[*index].end();
+            self.witness.hear_logs()?;
+            fs::remove_dir_all(self.cards[*index].seen_from_outside().join(DATA))
+                .map_err(|error| error.to_string())?;
+            self.cards[*index].sync();
+            self.witness.forget(*index);
+            self.identities.remove(index);
+            self.outside.insert(*index);
+            self.start(&[*index])?;
+        }
+        Ok(removed.len())
+    }
+
+    /// A disk that keeps all synced data must never make a node suspect.
+    pub fn nobody_is_suspect(&self) -> Result<(), Loss> {
+        for (node, card) in self.cluster.nodes.iter().zip(&self.cards) {
+            let aside = card.files().into_keys().find(|path| {
+                path.components().any(|part| part.as_os_str().to_string_lossy().starts_with("aside."))
+            });
+            let log = node.log_text();
+            let told = log.lines().find(|line| line.contains("has forgotten") || line.contains("suspect"));
+            if aside.is_some() || told.is_some() {
+                return Err(format!(
+                    "{} lost nothing that was synced, and is suspect: {told:?} {aside:?}",
+                    node.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn all(&self) -> Vec<usize> {
+        (0..self.cluster.nodes.len()).collect()
+    }
+
+    /// Cuts the power of these nodes at the same time and restores it, without starting the nodes. Returns
+    /// how many of their files are shorter afterwards or missing.
+    pub fn cut(&mut self, victims: &[usize]) -> usize {
+        let nodes = &self.cluster.nodes;
+        let affected =
+            self.cards.iter_mut().zip(nodes).enumerate().filter(|(index, _)| victims.contains(index));
+        std::thread::scope(|scope| {
+            for (_, (card, node)) in affected {
+                scope.spawn(move || {
+                    // The process has to die before its card loses power. Otherwise it could see an fsync
+                    // succeed that was in progress when the file system was shut down, although the data is
+                    // lost. That cannot happen when a plug is pulled.
+                    node.strike();
+                    card.cut();
+                });
+            }
+        });
+        for victim in victims {
+            self.cluster.nodes[*victim].end();
+        }
+        let affected = self.cards.iter_mut().enumerate().filter(|(index, _)| victims.contains(index));
+        std::thread::scope(|scope| {
+            let restored: Vec<_> = affected.map(|(_, card)| scope.spawn(|| restore(card))).collect();
+            restored.into_iter().map(|thread| thread.join().expect("the card comes back")).sum()
+        })
+    }
+
+    /// Kills the nodes with SIGKILL and starts them again at once. Unsynced data is still in the page cache.
+    pub fn restart(&mut self, victims: &[usize]) -> Result<(), Loss> {
+        for victim in victims {
+            self.cluster.nodes[*victim].end();
+        }
+        self.start(victims)
+    }
+
+    pub fn start(&mut self, victims: &[usize]) -> Result<(), Loss> {
+        self.witness.hear_logs()?;
+        for victim in victims {
+            self.before[*victim] = (self.witness.openings_of(*victim), self.witness.term_of(*victim));
+            self.cluster.nodes[*victim].start();
+        }
+        Ok(())
+    }
+
+    /// Waits until these nodes have opened their logs. From then on they vote and acknowledge entries.
+    pub async fn awake(&mut self, victims: &[usize]) -> Result<(), Loss> {
+        let end = deadline();
+        loop {
+            self.witness.hear_logs()?;
+            let is_awake = |victim: &usize| {
+                self.outside.contains(victim) || self.witness.openings_of(*victim) > self.before[*victim].0
+            };
+            if victims.iter().all(is_awake) {
+                return Ok(());
+            }
+            self.still_run(victims, end)?;
+            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+        }
+    }
+
+    /// Waits until these nodes answer, and checks that they have the same identity as before.
+    pub async fn up(&mut self, victims: &[usize]) -> Result<(), Loss> {
+        self.awake(victims).await?;
+        let end = deadline();
+        for victim in victims {
+            let kv = self.cluster.kv(*victim);
+            // One that has a term on its disk has joined since, perhaps a moment before its power was cut.
+            let is_outside = self.outside.contains(victim) && self.before[*victim].1 == 0;
+            let status = loop {
+                match kv.status().await {
+                    Ok(status) if !status.cluster_id.is_empty() || is_outside => break status,
+                    _ => self.still_run(victims, end)?,
+                }
+                tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+            };
+            let name = &self.cluster.nodes[*victim].name;
+            if self.identities.get(victim).is_some_and(|before| *before != identity(&status)) {
+                return Err(format!("{name} has come back as another node: {status:?}"));
+            }
+            let before = self.before[*victim].1;
+            if status.term < before {
+                return Err(format!(
+                    "{name} has come back in term {}, and had term {before} on its disk",
+                    status.term
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until all members follow one leader. Returns its index.
+    pub async fn leader(&mut self) -> Result<usize, Loss> {
+        let running: Vec<usize> =
+            self.all().into_iter().filter(|index| self.cluster.nodes[*index].is_running()).collect();
+        self.up(&running).await?;
+        let end = deadline();
+        loop {
+            self.witness.hear_logs()?;
+            let statuses = self.cluster.statuses().await;
+            for status in statuses.iter().flatten() {
+                self.witness.hear(status)?;
+            }
+            if let Some(leader) = self.cluster.leader_of_members(&statuses) {
+                self.note_newcomers(&statuses);
+                return Ok(leader);
+            }
+            self.still_run(&running, end)?;
+            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
+        }
+    }
+
+    /// Checks that a majority of the cards holds the complete image. With `closely`, compares the content and
+    /// not only the size. The nodes must not be running.
+    pub fn holds(&self, image: &Image, closely: bool) -> Result<(), Loss> {
+        let is_whole = |card: &&Card| {
+            let path = blob_file(&card.seen_from_outside().join(DATA).join("blobs"), &image.hash);
+            match closely {
+                true => fs::read(&path).is_ok_and(|bytes| *blake3::hash(&bytes).as_bytes() == image.hash),
+                false => fs::metadata(&path).is_ok_and(|meta| meta.len() == image.size),
+            }
+        };
+        match self.cards.iter().filter(is_whole).count() {
+            whole if whole > VOTERS / 2 => Ok(()),
+            whole => Err(format!("{} was acknowledged, and {whole} cards hold it", image.key)),
+        }
+    }
+
+    /// Syncs all cards, so that everything written so far is durable.
+    pub fn sync_cards(&self) {
+        self.cards.iter().for_each(Card::sync);
+    }
+
+    /// Waits until this card has not been used for a while.
+    pub async fn idle(&self, index: usize) {
+        let end = deadline();
+        let mut before = String::new();
+        loop {
+            let now = self.cards[index].activity();
+            if now == before {
+                return;
+            }
+            assert!(Instant::now() < end, "the card of an idle node is used over and over: {now}");
+            before = now;
+            tokio::time::sleep(Duration::from_millis(IDLE_MS)).await;
+        }
+    }
+
+    pub fn witness(&self) -> &Witness {
+        &self.witness
+    }
+
+    fn note_newcomers(&mut self, statuses: &[Option<StatusResponse>]) {
+        for (index, status) in statuses.iter().enumerate() {
+            let Some(status) = status.as_ref().filter(|status| !status.cluster_id.is_empty()) else {
+                continue;
+            };
+            if self.outside.remove(&index) {
+                self.identities.insert(index, identity(status));
+            }
+        }
+    }
+
+    fn still_run(&mut self, victims: &[usize], end: Instant) -> Result<(), Loss> {
+        for victim in victims {
+            let node = &mut self.cluster.nodes[*victim];
+            let ended = node.ended().map(|status| format!("has ended by itself, {status}"));
+            let late = (Instant::now() >= end).then(|| format!("does not serve within {UP_LIMIT_S} s"));
+            if let Some(what) = ended.or(late) {
+                let log = node.log_text();
+                let lines: Vec<&str> = log.lines().filter(|line| !line.contains(" DEBUG ")).collect();
+                return Err(format!(
+                    "{} {what}:\n{}",
+                    node.name,
+                    lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n")
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Mains {
+    fn drop(&mut self) {
+        for node in &mut self.cluster.nodes {
+            node.end();
+        }
+    }
+}
+
+fn identity(status: &StatusResponse) -> (u64, Vec<u8>) {
+    (status.node_id, status.cluster_id.to_vec())
+}
+
+/// Restores the card's power and returns the number of files that have lost data.
+fn restore(card: &mut Card) -> usize {
+    let before = card.files();
+    card.restore();
+    let after = card.files();
+    before.iter().filter(|(path, length)| after.get(*path).is_none_or(|now| now < *length)).count()
+}
+
+fn deadline() -> Instant {
+    Instant::now() + Duration::from_secs(UP_LIMIT_S)
+}

@@ -1,0 +1,177 @@
+//! The answer to a request.
+
+use std::fmt;
+use std::io::{self, ErrorKind};
+
+use bytes::Bytes;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
+
+/// How much of a body is shown when a test fails.
+const SHOWN_MAX_BYTES: usize = 2_000;
+
+#[derive(Clone, Debug)]
+pub struct Answer {
+    pub status: u16,
+    /// With their names in lower case.
+    pub headers: Vec<(String, String)>,
+    pub body: Bytes,
+}
+
+impl Answer {
+    /// Reads up to the end of the body. An answer that is cut off is an error.
+    pub(super) async fn read(mut from: impl AsyncBufRead + Unpin, method: &str) -> io::Result<Answer> {
+        loop {
+            let mut answer = head(&mut from).await?;
+            // The node may announce that it is ready for the body.
+            if answer.status >= 200 {
+                if method != "HEAD" && !matches!(answer.status, 204 | 304) {
+                    answer.body = answer.read_body(&mut from).await?.into();
+                }
+                return Ok(answer);
+            }
+        }
+    }
+
+    async fn read_body(&self, from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Vec<u8>> {
+        let mut body = Vec::new();
+        if self.header("transfer-encoding").is_some_and(|encoding| encoding == "chunked") {
+            loop {
+                let bytes =
+                    usize::from_str_radix(line(from).await?.split(';').next().unwrap_or("").trim(), 16)
+                        .map_err(|_| malformed("a chunk without its length"))?;
+                if bytes == 0 {
+                    while !line(from).await?.is_empty() {}
+                    return Ok(body);
+                }
+                append(&mut body, bytes as u64, from).await?;
+                line(from).await?;
+            }
+        }
+        match self.header("content-length") {
+            Some(length) => {
+                let bytes = length.parse().map_err(|_| malformed("a length that is no number"))?;
+                append(&mut body, bytes, from).await?;
+            }
+            None => drop(from.read_to_end(&mut body).await?),
+        }
+        Ok(body)
+    }
+
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+    }
+
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+
+    /// What stands in each element of this name in a body of XML.
+    pub fn elements(&self, name: &str) -> Vec<String> {
+        let (start, end) = (format!("<{name}>"), format!("</{name}>"));
+        let text = self.text();
+        let behind = text.split(start.as_str()).skip(1);
+        behind.map(|rest| rest.split(end.as_str()).next().unwrap_or_default().to_owned()).collect()
+    }
+
+    /// The status and, behind it, the code of an error of S3: `404 NoSuchKey`.
+    pub fn verdict(&self) -> String {
+        let code = self.elements("Code").pop().filter(|_| self.status >= 300);
+        [self.status.to_string()].into_iter().chain(code).collect::<Vec<_>>().join(" ")
+    }
+
+    #[track_caller]
+    pub fn expect(self, verdict: &str) -> Answer {
+        assert_eq!(self.verdict(), verdict, "{self}");
+        self
+    }
+
+    /// Like [`expect`](Answer::expect), where more than one answer is right. A status alone means any reason.
+    #[track_caller]
+    pub fn expect_one_of(self, verdicts: &[&str]) -> Answer {
+        let told = self.verdict();
+        let is_right = |verdict: &&str| told == *verdict || told.split(' ').next() == Some(*verdict);
+        assert!(verdicts.iter().any(is_right), "instead of {verdicts:?} came {self}");
+        self
+    }
+}
+
+impl fmt::Display for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}", self.status)?;
+        for (name, value) in &self.headers {
+            writeln!(f, "{name}: {value}")?;
+        }
+        let shown = &self.body[..self.body.len().min(SHOWN_MAX_BYTES)];
+        write!(f, "\n{} ({} bytes)", String::from_utf8_lossy(shown), self.body.len())
+    }
+}
+
+async fn head(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Answer> {
+    let first = line(from).await?;
+    let status = first.split(' ').nth(1).and_then(|status| status.parse().ok());
+    let status = status.ok_or_else(|| malformed(&format!("no answer of HTTP: {first}")))?;
+    let mut headers = Vec::new();
+    loop {
+        let line = line(from).await?;
+        if line.is_empty() {
+            return Ok(Answer { status, headers, body: Bytes::new() });
+        }
+        let (name, value) = line.split_once(':').ok_or_else(|| malformed("a header without a name"))?;
+        headers.push((name.to_lowercase(), value.trim().to_owned()));
+    }
+}
+
+async fn line(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
+    let mut line = String::new();
+    from.read_line(&mut line).await?;
+    let complete = line.strip_suffix("\r\n").map(str::to_owned);
+    complete.ok_or_else(cut_off)
+}
+
+/// Reads so many bytes to the end of `body`. The memory is not cleared first, as by `resize`: these tests are
+/// compiled with little optimization, and would take ten times as long for that as for the rest.
+async fn append(body: &mut Vec<u8>, bytes: u64, from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<()> {
+    body.reserve(usize::try_from(bytes).map_err(|_| malformed("a length that fits into no memory"))?);
+    match from.take(bytes).read_to_end(body).await? as u64 {
+        read if read == bytes => Ok(()),
+        _ => Err(cut_off()),
+    }
+}
+
+fn cut_off() -> io::Error {
+    io::Error::new(ErrorKind::UnexpectedEof, "the answer was cut off")
+}
+
+fn malformed(what: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, what)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn read(text: &str) -> io::Result<Answer> {
+        Answer::read(text.as_bytes(), "GET").await
+    }
+
+    #[tokio::test]
+    async fn reads_exactly_one_response() {
+        let answer =
+            read("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabcd").await;
+        assert_eq!(answer.unwrap().text(), "abc");
+        let chunked =
+            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n1;x\r\nd\r\n0\r\n\r\n";
+        assert_eq!(read(chunked).await.unwrap().text(), "abcd");
+        assert!(read(&chunked[..chunked.len() - 9]).await.is_err());
+        assert!(read("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nab").await.is_err());
+        assert!(read("").await.is_err());
+    }
+
+    #[tokio::test]
+    async fn parses_s3_error_code() {
+        let body = "<Error><Code>NoSuchKey</Code><Key>a</Key></Error>";
+        let text = format!("HTTP/1.1 404 Not Found\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        let answer = read(&text).await.unwrap();
+        assert_eq!((answer.verdict().as_str(), answer.elements("Key")), ("404 NoSuchKey", vec!["a".into()]));
+    }
+}

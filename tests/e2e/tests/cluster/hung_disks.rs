@@ -1,0 +1,81 @@
+//! Disks that hang while their nodes still answer, because a card has died or a hub has lost power. The
+//! commands report the problem, the cluster does not rely on these nodes, and writes continue once the disks
+//! work again.
+
+use std::time::{Duration, Instant};
+
+use e2e::{Cluster, SmallDisk, Way, eventually, skip};
+
+const DISK_BYTES: u64 = 320 << 20;
+/// `doctor` ends within this time, whatever the disk does.
+const DOCTOR_LIMIT: Duration = Duration::from_secs(30);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn hung_disk_is_reported_and_not_counted() {
+    let mut cluster = Cluster::new("hanging-disks", 3, Way::Peers);
+    let mut disks = Vec::new();
+    for index in 0..cluster.nodes.len() {
+        match SmallDisk::mount(cluster.path(), &format!("disk{index}"), DISK_BYTES) {
+            Ok(disk) => disks.push(disk),
+            Err(reason) => return skip(&reason),
+        }
+        cluster.nodes[index].set_data_dir(&disks[index].path().join("data"));
+    }
+    cluster.start();
+    let leader = cluster.settled().await;
+    cluster.told(&["set", "before", "x"], 0);
+    cluster.told(&["wait", "--healthy"], 0);
+    let [one, other] = cluster.followers(leader)[..] else { panic!("three nodes have two followers") };
+
+    // One disk hangs. The cluster continues, but must not come to depend on that node.
+    let frozen = disks[one].freeze();
+    let refused = cluster.told(&["member", "remove", &cluster.nodes[other].name, "--yes"], 5);
+    assert!(refused.contains(&cluster.nodes[one].name), "{refused}");
+    cluster.told(&["set", "with one", "x"], 0);
+    let told = eventually(
+        30,
+        "it is told of",
+        || async { cluster.command(&["status", "--check"]) },
+        |said| said.status.code() == Some(10),
+    )
+    .await;
+    let told = String::from_utf8_lossy(&told.stdout).into_owned();
+    assert!(told.contains(&format!("the disk of {} has not finished", cluster.nodes[one].name)), "{told}");
+    cluster.told(&["can-stop", &cluster.nodes[other].name], 10);
+
+    // On the board itself, the examination ends in time and reports the problem, too.
+    let start = Instant::now();
+    let examined =
+        String::from_utf8_lossy(&cluster.nodes[one].told_on_board(&["doctor"]).stdout).into_owned();
+    println!("the examination of a board whose disk hangs took {:.1?}", start.elapsed());
+    assert!(
+        start.elapsed() < DOCTOR_LIMIT && examined.contains("a small write did not end"),
+        "{:?}: {examined}",
+        start.elapsed()
+    );
+
+    // Two disks hang, so nothing can be written.
+    let frozen_too = disks[other].freeze();
+    cluster.told(&["--timeout", "2s", "set", "with two", "x"], 4);
+    eventually(
+        30,
+        "it is told of",
+        || async { cluster.command(&["status", "--check"]).status.code() },
+        |code| *code == Some(11),
+    )
+    .await;
+    // If the request were accepted now, it would be executed later, once the disks work again.
+    let refused = cluster.told(&["member", "remove", &cluster.nodes[other].name, "--yes"], 5);
+    assert!(refused.contains("fewer than a quorum"), "{refused}");
+    drop((frozen, frozen_too));
+    cluster.settled().await;
+    cluster.told(&["wait", "--healthy"], 0);
+    assert_eq!(
+        cluster.told(&["get", "with two"], 0),
+        "x",
+        "its outcome was unknown; it is in the log of the leader, and nobody took it back"
+    );
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}

@@ -1,0 +1,54 @@
+//! The lines that `rusty-kv key new` prints work as they are pasted.
+
+use std::fs;
+
+use e2e::web::Program;
+use e2e::{Cluster, Way, skip};
+
+use super::files::{assert_same, export_authority, write};
+
+/// Programs that the lines call.
+const PROGRAMS: [&str; 4] = ["curl", "rclone", "restic", "aws"];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `http`"]
+async fn printed_commands_work() {
+    let cluster = Cluster::new("http-recipes", 3, Way::Peers).serving_http().formed().await;
+    let home = cluster.path().join("user");
+    write(&home.join("picture.jpg"), 1, 300_000);
+    write(&home.join("photos/2.jpg"), 2, 300_000);
+    let mut folders = Vec::new();
+    for name in PROGRAMS {
+        let Some(program) = Program::find(name, &home) else { return skip(&format!("{name} is missing")) };
+        folders.push(program.folder());
+    }
+    cluster.bucket("photos").await;
+    let output = cluster.command(&["key", "new", "laptop"]);
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let lines: Vec<&str> = printed.lines().skip_while(|line| !line.starts_with("curl ")).collect();
+    println!("{}", lines.join("\n"));
+    for name in PROGRAMS {
+        let is_there = lines.iter().any(|line| line.starts_with(&format!("{name} ")));
+        assert!(is_there, "no line for {name}: {printed}{}", String::from_utf8_lossy(&output.stderr));
+    }
+    // Without an access key, some programs would look for one elsewhere in the network.
+    let export = lines.iter().position(|line| line.starts_with("export AWS_ACCESS_KEY_ID="));
+    let first = lines.iter().position(|line| line.starts_with("restic ") || line.starts_with("aws "));
+    assert!(export.is_some() && export < first, "nothing tells restic and aws the access key: {printed}");
+
+    export_authority(&cluster, &home.join("rusty-kv-ca.pem"));
+    let path = std::env::var("PATH").unwrap_or_default();
+    let shell = Program::at("sh", &home)
+        .with("PATH", &format!("{}:{path}", folders.join(":")))
+        .with("RESTIC_PASSWORD", "garden");
+    shell.does(&["-ec", &lines.join("\n")]);
+
+    for (key, file) in [("photos/picture.jpg", "picture.jpg"), ("photos/2.jpg", "photos/2.jpg")] {
+        let back = home.join("back.jpg");
+        fs::remove_file(&back).unwrap_or_default();
+        cluster.told(&["download", key, &back.to_string_lossy()], 0);
+        assert_same(&back, &home.join(file));
+    }
+    cluster.told(&["get", "photos/restic/config"], 0);
+    cluster.assert_no_panics();
+}

@@ -1,0 +1,94 @@
+//! rclone keeps a folder in the cluster up to date, with the times of its files.
+
+use std::fs;
+use std::time::Duration;
+
+use e2e::web::{AccessKey, Program};
+use e2e::{Cluster, Way, skip};
+
+use super::failover::{beside, outlives_the_leader};
+use super::files::{assert_same, date, dates, write};
+
+const SMALL_FILES: u64 = 60;
+/// rclone copies by then.
+const BEGINNING: Duration = Duration::from_secs(1);
+/// rclone uploads a larger file in parts, and compares the hash that it has left with them.
+const IN_PARTS: [&str; 2] = ["--s3-upload-cutoff=5M", "--s3-chunk-size=5M"];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `http`"]
+async fn sync_survives_leader_kill() {
+    let mut cluster = Cluster::new("http-rclone", 3, Way::Peers).serving_http().formed().await;
+    let home = cluster.path().join("user");
+    let source = home.join("photos");
+    for seed in 0..SMALL_FILES {
+        write(&source.join(name(seed)), seed, 1 + seed * 2_003);
+        date(&source.join(name(seed)), seed);
+    }
+    write(&source.join("film.mp4"), 1_000, 20_000_000);
+    date(&source.join("film.mp4"), 1_000);
+    let Some(rclone) = Program::find("rclone", &home) else { return skip("rclone could not be fetched") };
+    let key = cluster.access_key("laptop", &[]).await;
+    cluster.bucket("photos").await;
+
+    // They differ in how they list and in what they take the server to know.
+    for (turn, provider) in (1..).zip(["Other", "Minio"]) {
+        let leader = cluster.settled().await;
+        let rclone = configured(&rclone, provider, &beside(&cluster, leader), &key);
+        let there = format!("there:photos/{provider}");
+        let run = |verb: &str, from: &str, to: &str| {
+            let said = rclone.run(&[&[verb, from, to], &IN_PARTS[..]].concat()).went_well();
+            assert!(
+                !said.err.contains("ERROR"),
+                "{provider}: {verb} worked only when it was repeated: {}",
+                said.err
+            );
+        };
+        let is_equal = || {
+            run("check", "photos", &there);
+            let dry = rclone.run(&["sync", "photos", &there, "--dry-run"]).went_well();
+            assert!(!dry.err.contains("--dry-run"), "{provider}: something is left to do: {}", dry.err);
+        };
+
+        let slowly = ["copy", "photos", &there, "--bwlimit=5M"];
+        let copying = rclone.start(&[&slowly[..], &IN_PARTS].concat());
+        tokio::time::sleep(BEGINNING).await;
+        outlives_the_leader(&mut cluster, leader, copying).await;
+        is_equal();
+
+        // Two files get other bytes, one gets another time only, and one goes.
+        write(&source.join("film.mp4"), 1_000 + turn, 20_000_000);
+        write(&source.join(name(10 + turn)), 1_000, 2_000);
+        date(&source.join(name(20 + turn)), 1_000);
+        fs::remove_file(source.join(name(30 + turn))).unwrap();
+        run("sync", "photos", &there);
+        is_equal();
+
+        let back = format!("back from {provider}");
+        run("copy", &there, &back);
+        assert_same(&source, &home.join(&back));
+        assert_eq!(dates(&home.join(&back)), dates(&source), "{provider}");
+        rclone.does(&["purge", &there]);
+        assert_eq!(rclone.does(&["lsf", "there:photos"]), "", "{provider}");
+    }
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+/// Names that have to be encoded in more than one way.
+fn name(seed: u64) -> String {
+    format!("Köln & more/{}/picture {seed} +1.jpg", seed % 7)
+}
+
+fn configured(rclone: &Program, provider: &str, door: &str, key: &AccessKey) -> Program {
+    let settings = [
+        ("TYPE", "s3"),
+        ("PROVIDER", provider),
+        ("ENDPOINT", &format!("http://{door}")),
+        ("ACCESS_KEY_ID", &key.id),
+        ("SECRET_ACCESS_KEY", &key.secret),
+    ];
+    settings.iter().fold(rclone.clone(), |rclone, (name, value)| {
+        rclone.with(&format!("RCLONE_CONFIG_THERE_{name}"), value)
+    })
+}

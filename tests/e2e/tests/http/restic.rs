@@ -1,0 +1,66 @@
+//! restic keeps its backups in the cluster, though the leader dies.
+
+use std::fs;
+use std::path::Path;
+
+use e2e::web::Program;
+use e2e::{Cluster, Way, eventually, skip};
+
+use super::failover::{beside, outlives_the_leader};
+use super::files::{assert_same, write};
+
+/// Besides some that are large.
+const SMALL_FILES: u64 = 3_000;
+/// So a backup of 60 MB takes at least six seconds, in which the leader dies.
+const UPLOAD_KIB_PER_S: &str = "10000";
+/// Small, so that there are many of them to store while the leader dies.
+const PACK_MIB: &str = "4";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `http`"]
+async fn backup_survives_leader_kill() {
+    let mut cluster = Cluster::new("http-restic", 3, Way::Peers).serving_http().formed().await;
+    let home = cluster.path().join("user");
+    let source = home.join("photos");
+    let Some(restic) = Program::find("restic", &home) else { return skip("restic could not be fetched") };
+    for seed in 0..SMALL_FILES {
+        write(&source.join(format!("{}/{seed}.txt", seed / 100)), seed, 1 + seed * 13 % 12_000);
+    }
+    for seed in 1..=5 {
+        write(&source.join(format!("film {seed}.mp4")), SMALL_FILES + seed, 8_400_000);
+    }
+    let key = cluster.access_key("backup", &["--prefix", "backup"]).await;
+    cluster.bucket("backup").await;
+
+    let leader = cluster.settled().await;
+    let restic = restic
+        .with_key(&key)
+        .with("RESTIC_REPOSITORY", &format!("s3:http://{}/backup/pi", beside(&cluster, leader)))
+        .with("RESTIC_PASSWORD", "garden");
+    restic.does(&["init"]);
+    let before = cluster.nodes[leader].blobs().len();
+    let limits = ["--limit-upload", UPLOAD_KIB_PER_S, "--pack-size", PACK_MIB];
+    let backup = restic.start(&[&["backup", "photos"], &limits[..]].concat());
+    let stored = async || cluster.nodes[leader].blobs().len().saturating_sub(before);
+    eventually(60, "the first files of the backup are stored", stored, |stored| *stored > 1).await;
+    let said = outlives_the_leader(&mut cluster, leader, backup).await;
+    println!("{}restic repeated {} calls", said.out, said.err.matches("retrying").count());
+    restic.does(&["check", "--read-data"]);
+    restore(&restic, &home, "first");
+
+    // The second backup sends only what is new; what only the first one had is removed.
+    fs::remove_file(source.join("film 1.mp4")).unwrap();
+    write(&source.join("film 2.mp4"), 1, 8_400_000);
+    restic.does(&["backup", "photos"]);
+    restic.does(&["forget", "--keep-last", "1", "--prune", "--max-unused", "0"]);
+    restic.does(&["check", "--read-data"]);
+    restore(&restic, &home, "second");
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+#[track_caller]
+fn restore(restic: &Program, home: &Path, folder: &str) {
+    restic.does(&["restore", "latest", "--target", folder]);
+    assert_same(&home.join("photos"), &home.join(folder).join("photos"));
+}

@@ -1,0 +1,73 @@
+//! A closed cluster comes back on new boards with its authorities: nobody has to log in again.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use e2e::{Cluster, client, eventually, token_in};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn logins_survive_restore() {
+    let mut old = Cluster::closed_of_three("authority").await;
+    old.told(&["set", "greeting", "hello"], 0);
+    let https = old.told(&["ca", "export"], 0);
+    let dir = old.path().join("disk");
+    let dir = dir.to_str().unwrap();
+
+    let told = |output: std::process::Output, code: i32| {
+        let said = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        assert_eq!(output.status.code(), Some(code), "{said:?}");
+        said.concat()
+    };
+    // Without the option, no private key is in the backup, and a login alone never gets one.
+    told(old.nodes[0].told_on_board(&["backup", dir]), 0);
+    assert!(!old.path().join("disk/authorities").exists());
+    assert_ne!(
+        client(old.path(), &["--addr", &old.addresses(), "backup", "--authority", dir]).status.code(),
+        Some(0)
+    );
+    told(old.nodes[0].told_on_board(&["backup", "--authority", dir]), 0);
+    let file = fs::read_dir(old.path().join("disk/authorities")).unwrap().next().unwrap().unwrap().path();
+    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+    let file = file.to_str().unwrap();
+
+    // All boards are destroyed.
+    old.nodes.iter_mut().for_each(e2e::Node::kill);
+    let mut boards = ["new1", "new2"].map(|name| old.outsider(name));
+    for board in &mut boards {
+        board.args = ["--cluster", old.name(), "--interface", "lo"].map(String::from).into();
+        board.start();
+        let board = &*board;
+        let is_up = async || std::os::unix::net::UnixStream::connect(board.socket()).is_ok();
+        eventually(60, "a new board is up", is_up, |up| *up).await;
+    }
+    let create = ["cluster", "create", "--authority", file];
+    let made = told(boards[0].told_on_board(&create), 0);
+    assert!(told(boards[0].told_on_board(&create), 0).contains("already"));
+    // Whoever repeats it on the next board gets no second cluster with the same logins.
+    assert!(told(boards[1].told_on_board(&create), 5).contains("cluster join"));
+    let join = ["--addr", &boards[0].address(), "cluster", "join", &token_in(&made)];
+    told(boards[1].told_on_board(&join), 0);
+
+    // An old board that comes back has a valid certificate, and stays outside.
+    old.nodes[0].start();
+    let is_up = async || std::os::unix::net::UnixStream::connect(old.nodes[0].socket()).is_ok();
+    eventually(60, "the old board is up", is_up, |up| *up).await;
+    assert!(told(old.nodes[0].told_on_board(&join), 5).contains("goes on without this board"));
+
+    // The administrator has the login of the old cluster, and no other.
+    let address = boards[1].address();
+    let ask = |args: &[&str], code| told(client(old.path(), &[&["--addr", &address], args].concat()), code);
+    ask(&["restore", dir], 0);
+    assert!(ask(&["get", "greeting"], 0).contains("hello"));
+    assert_eq!(ask(&["ca", "export"], 0), https);
+    let status: serde_json::Value = serde_json::from_str(&ask(&["-o", "json", "status"], 0)).unwrap();
+    assert_eq!(status["members"].as_array().unwrap().len(), 2, "{status}");
+    // It is another cluster all the same: its backups do not replace those of the old one.
+    assert!(ask(&["backup", "--keep", "1", dir], 0).contains("of another cluster"));
+
+    ask(&["backup", "--verify", dir], 0);
+    let text = fs::read_to_string(file).unwrap().replace("\"time_s\": 1", "\"time_s\": 2");
+    fs::write(file, text).unwrap();
+    assert!(ask(&["backup", "--verify", dir], 6).contains(file));
+}

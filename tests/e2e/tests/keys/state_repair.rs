@@ -1,0 +1,237 @@
+//! A disk has damaged the tables of the keys, and the log beside them is sound. The board fetches its state
+//! anew by itself and keeps its place in the cluster, while the others go on. If all boards are damaged, all
+//! keep what they have.
+
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use e2e::{Cluster, Load, Noise, Plan, ServiceManager, Way, eventually};
+use rustix::process::Signal;
+
+const PLAN: Plan = Plan {
+    writers: 3,
+    readers_per_node: 0,
+    keys: 24,
+    pause: Duration::from_millis(10),
+    timeout: Duration::from_secs(20),
+};
+const VALUES: u64 = 600;
+/// Small enough to be in the tables. Larger values are repaired one by one (`small_values`).
+const VALUE_BYTES: u64 = 3_500;
+/// The log is cut early, so that it cannot replace the state.
+const LOG_KEEP_MIB: &str = "1";
+const WATCHDOG: Duration = Duration::from_secs(30);
+/// The first blocks of a table. They hold what a start reads.
+const FIRST_BLOCKS: u64 = 128 << 10;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn damaged_tables_are_fetched_again() {
+    let mut cluster = Cluster::new("damage-start", 3, Way::Peers);
+    cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
+    let mut cluster = cluster.formed().await;
+    fill(&cluster).await;
+    let leader = cluster.settled().await;
+    let victim = cluster.followers(leader)[0];
+    let id = cluster.kv(victim).status().await.unwrap().node_id;
+    let load = Load::start(&cluster, PLAN).await;
+    assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
+    damage(cluster.nodes[victim].data_dir(), 0);
+    cluster.nodes[victim].start();
+    load.goes_on(100).await;
+    comes_back(&cluster, victim, id, 1).await;
+    load.verify(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn unreadable_tables_are_fetched_again() {
+    let mut cluster = Cluster::new("damage-reads", 3, Way::Peers);
+    cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
+    let mut cluster = cluster.formed().await;
+    fill(&cluster).await;
+    let leader = cluster.settled().await;
+    let victim = cluster.followers(leader)[0];
+    let id = cluster.kv(victim).status().await.unwrap().node_id;
+    assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
+    let state = tables(cluster.nodes[victim].data_dir())[0].parent().unwrap().to_owned();
+    let failing = reads_fail_below(&state, cluster.path());
+    cluster.nodes[victim].env.extend(failing);
+    cluster.nodes[victim].start();
+    comes_back(&cluster, victim, id, 1).await;
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn runtime_damage_is_repaired_on_restart() {
+    let mut cluster = Cluster::new("damage-run", 3, Way::Mdns);
+    cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
+    let mut cluster = cluster.closed().await;
+    fill(&cluster).await;
+    let leader = cluster.settled().await;
+    let id = cluster.kv(leader).status().await.unwrap().node_id;
+    let load = Load::start(&cluster, PLAN).await;
+    assert!(cluster.nodes[leader].stop(Signal::TERM).status.success());
+    damage(cluster.nodes[leader].data_dir(), FIRST_BLOCKS);
+    cluster.nodes[leader].start();
+
+    // A compaction or a client is the first to read it. A client gets an error, and never wrong bytes.
+    let (kv, deadline) = (cluster.kv(leader), Instant::now() + Duration::from_secs(120));
+    let mut numbers = (0..VALUES).cycle();
+    let ended = loop {
+        if let Some(ended) = cluster.nodes[leader].ended() {
+            break ended;
+        }
+        assert!(Instant::now() < deadline, "nothing was damaged");
+        let number = numbers.next().expect("it never ends");
+        if let Ok(found) = kv.get(key(number).as_bytes()).await {
+            assert!(found.is_some_and(|found| found == value(number)), "{}", key(number));
+        }
+    };
+    assert_eq!(ended.code(), Some(1));
+    assert_eq!(cluster.nodes[leader].count_logged(FETCHED), 0, "the start had not read the damaged part");
+    // The service manager does this on a board.
+    cluster.nodes[leader].start();
+    comes_back(&cluster, leader, id, 1).await;
+    load.verify(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn scrub_reports_damaged_tables() {
+    let mut cluster = Cluster::new("damage-scrub", 1, Way::Alone).formed().await;
+    fill(&cluster).await;
+    assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
+    cluster.start();
+    cluster.settled().await;
+    assert!(cluster.told(&["scrub"], 0).contains("all well"));
+    // The node has all blocks in its cache by now.
+    damage(cluster.nodes[0].data_dir(), FIRST_BLOCKS);
+    assert!(cluster.told(&["scrub"], 6).contains("the database is damaged"));
+    let status = String::from_utf8(cluster.command(&["status"]).stdout).unwrap();
+    assert!(status.contains("degraded") && status.contains("is damaged"), "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn damage_everywhere_deletes_nothing() {
+    let mut cluster = Cluster::of_three("damage-all").await;
+    fill(&cluster).await;
+    let id = cluster.kv(2).status().await.unwrap().node_id;
+    let mut whole = Vec::new();
+    for node in &mut cluster.nodes {
+        assert!(node.stop(Signal::TERM).status.success());
+        let tables: Vec<_> =
+            tables(node.data_dir()).into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect();
+        damage(node.data_dir(), 0);
+        whole.push(tables);
+    }
+    let damaged: Vec<_> = cluster.nodes.iter().map(|node| contents(node.data_dir())).collect();
+    let (manager, begun) = (ServiceManager::of(&mut cluster.nodes[2], WATCHDOG), Instant::now());
+    cluster.start();
+    for node in &cluster.nodes {
+        node.logged("no leader with a majority gives the state yet; waiting. Nothing is deleted", 30).await;
+    }
+    manager.hears(begun, "STATUS=the database is damaged; waiting for a leader", 30).await;
+    manager.hears(begun, "EXTEND_TIMEOUT_USEC=", 30).await;
+    for (node, damaged) in cluster.nodes.iter().zip(damaged) {
+        assert_eq!(node.set_aside(), 0);
+        assert!(contents(node.data_dir()) == damaged, "{} has changed its tables", node.name);
+    }
+
+    // Two cards can be read again after all. Their nodes have noted the damage and ask for the state, too,
+    // but do not wait for ever: the third board needs somebody to ask.
+    for (node, tables) in cluster.nodes.iter_mut().zip(whole).take(2) {
+        assert!(node.stop(Signal::TERM).status.success());
+        for (bytes, path) in tables {
+            fs::write(path, bytes).unwrap();
+        }
+        node.start();
+    }
+    comes_back(&cluster, 2, id, 1).await;
+    cluster.assert_no_panics();
+}
+
+const FETCHED: &str = "fetched the state anew";
+
+/// Stores more than the logs keep.
+async fn fill(cluster: &Cluster) {
+    let leader = cluster.settled().await;
+    for number in 0..VALUES {
+        cluster.kv(leader).set(key(number).as_bytes(), value(number)).await.unwrap();
+    }
+    cluster.equal().await;
+}
+
+/// Waits until the node has fetched its state, and checks that it is the same node and serves everything.
+async fn comes_back(cluster: &Cluster, index: usize, id: u64, fetched: usize) {
+    let node = &cluster.nodes[index];
+    node.logged(FETCHED, 120).await;
+    let serves = async || cluster.kv(index).get(key(0).as_bytes()).await.is_ok();
+    eventually(60, "it serves", serves, |serves| *serves).await;
+    for number in 0..VALUES {
+        let found = cluster.kv(index).get(key(number).as_bytes()).await.unwrap();
+        assert!(found.is_some_and(|found| found == value(number)), "{}", key(number));
+    }
+    assert_eq!(cluster.kv(index).status().await.unwrap().node_id, id, "it keeps its id");
+    assert_eq!((node.count_logged(FETCHED), node.set_aside()), (fetched, 0));
+}
+
+fn key(number: u64) -> String {
+    format!("value/{number:04}")
+}
+
+fn value(number: u64) -> Bytes {
+    Noise::new(number, VALUE_BYTES).into_bytes()
+}
+
+/// The environment of a node that cannot read the tables in the directory `state`. `scratch`: where to put the
+/// library that sees to it.
+fn reads_fail_below(state: &Path, scratch: &Path) -> [(String, String); 2] {
+    let library = scratch.join("failing_reads.so");
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the rigs");
+    let source = Path::new(&own).join("shim/failing_reads.c");
+    let mut compiler = Command::new("cc");
+    compiler
+        .args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"])
+        .arg(&library)
+        .arg(source)
+        .arg("-ldl");
+    assert!(compiler.status().unwrap().success());
+    let text = |path: &Path| path.to_str().unwrap().to_owned();
+    [("LD_PRELOAD".into(), text(&library)), ("FAILING_READS".into(), text(state))]
+}
+
+/// The files of the database that hold keys and values.
+fn tables(data: &Path) -> Vec<PathBuf> {
+    let dirs = fs::read_dir(data).unwrap().flatten().map(|item| item.path());
+    let states = dirs.filter(|dir| dir.file_name().unwrap().to_string_lossy().starts_with("state."));
+    let files = states.flat_map(|state| fs::read_dir(state).unwrap().flatten().map(|item| item.path()));
+    let mut tables: Vec<PathBuf> =
+        files.filter(|path| path.extension().is_some_and(|kind| kind == "sst" || kind == "blob")).collect();
+    tables.sort();
+    tables
+}
+
+fn contents(data: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    tables(data).into_iter().map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+}
+
+/// Overwrites most of each table from this byte on. The end stays, so that the database can be opened.
+fn damage(data: &Path, from: u64) {
+    let tables = tables(data);
+    assert!(!tables.is_empty(), "there is something to damage");
+    for path in tables {
+        let file = File::options().write(true).open(&path).unwrap();
+        let until = file.metadata().unwrap().len() * 3 / 4;
+        if until > from {
+            file.write_all_at(&vec![0xa5; (until - from) as usize], from).unwrap();
+        }
+    }
+}

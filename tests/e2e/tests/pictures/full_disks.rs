@@ -1,0 +1,171 @@
+//! Small cards that cameras fill several times over, at full speed, into a bucket that may delete its oldest
+//! pictures: none is refused, and only the oldest go.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use e2e::bench::written_bytes_at_rest;
+use e2e::web::Door;
+use e2e::{Cluster, Noise, SmallDisk, Way, eventually, skip};
+use tokio::task::JoinSet;
+
+const MIB: u64 = 1 << 20;
+/// Files of another bucket, which must all stay.
+const PAPERS: u64 = 60;
+/// Every second one is small enough for the log.
+const PAPER_BYTES: [u64; 2] = [MIB, 5_000];
+/// The newest pictures are read again, each at another node.
+const READ: u64 = 60;
+/// Beside the pictures there are the marks for free space, the log and the database. More must not be lost.
+const USED_MIN_PERCENT: u64 = 20;
+const PAYLOAD_RATIO_MAX: f64 = 1.1;
+const ROOM_LIMIT_S: u64 = 60;
+
+struct Plan {
+    card_bytes: u64,
+    /// Of all pictures together.
+    total_bytes: u64,
+    /// Least and most of one picture.
+    picture_bytes: (u64, u64),
+    /// Each stores one picture after the other, at a node of its own.
+    cameras: u64,
+    /// Whether the pictures are files on the cards, so that each byte is to be written only once.
+    are_files: bool,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn large_pictures_evict_oldest() {
+    let picture_bytes = (300_000, 900_000);
+    let plan = Plan { card_bytes: 2 << 30, total_bytes: 8 << 30, picture_bytes, cameras: 3, are_files: true };
+    fill("pictures-card", &plan).await;
+}
+
+/// Such pictures are values in the database, which gives room back only as it merges its tables.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn small_pictures_evict_oldest() {
+    let picture_bytes = (25_000, 35_000);
+    let plan =
+        Plan { card_bytes: 1 << 30, total_bytes: 3 << 30, picture_bytes, cameras: 12, are_files: false };
+    fill("pictures-small", &plan).await;
+}
+
+async fn fill(test: &str, plan: &Plan) {
+    let mut cluster = Cluster::new(test, 3, Way::Peers).patient().with_usual_marks().serving_http();
+    let mut cards = Vec::new();
+    for index in 0..cluster.nodes.len() {
+        match SmallDisk::mount(cluster.path(), &format!("card{index}"), plan.card_bytes) {
+            Ok(card) => cards.push(card),
+            Err(reason) => return skip(&reason),
+        }
+        cluster.nodes[index].set_data_dir(&cards[index].path().join("data"));
+    }
+    let cluster = cluster.formed().await;
+    let key = cluster.access_key("cameras", &[]).await;
+    cluster.bucket("cams").await;
+    cluster.bucket("papers").await;
+    cluster.told(&["bucket", "set", "cams", "--when-full", "delete-oldest"], 0);
+    let doors = cluster.doors(&key);
+    for number in 0..PAPERS {
+        doors[0].put(&format!("papers/{number}"), paper(number)).await.unwrap().expect("200");
+    }
+
+    let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
+    let before = written_bytes_at_rest(&pids).await;
+    let start = Instant::now();
+    let pictures = plan.total_bytes / ((plan.picture_bytes.0 + plan.picture_bytes.1) / 2);
+    let mut cameras = JoinSet::new();
+    let numbers = Arc::new(Mutex::new(0..pictures));
+    for camera in 0..plan.cameras {
+        let door = doors[camera as usize % doors.len()].clone();
+        cameras.spawn(record(door, numbers.clone(), plan.picture_bytes));
+    }
+    let (mut stored, mut slowest) = (0, Duration::ZERO);
+    while let Some(camera) = cameras.join_next().await {
+        let (bytes, longest) = camera.expect("no picture is refused");
+        (stored, slowest) = (stored + bytes, slowest.max(longest));
+    }
+    let seconds = start.elapsed().as_secs_f64();
+    println!(
+        "{pictures} pictures, {} MB in {seconds:.0} s: {:.1} MB/s, the slowest took {slowest:.1?}",
+        stored / 1_000_000,
+        stored as f64 / 1e6 / seconds
+    );
+    let written = (written_bytes_at_rest(&pids).await - before) as f64 / stored as f64 / pids.len() as f64;
+    println!("{written:.2} bytes written per picture byte and node");
+    assert!(!plan.are_files || written <= PAYLOAD_RATIO_MAX, "{written:.2} bytes written per picture byte");
+
+    // What is left are the newest, without a gap.
+    let left = left(&cluster);
+    let first = *left.first().expect("some are left");
+    println!("the last {} pictures are left", left.len());
+    // Pictures that were under way at the same time may have been written in any order.
+    let missing = (first + 2 * plan.cameras..pictures).filter(|number| !left.contains(number)).count();
+    assert_eq!(missing, 0, "of the pictures since {first}");
+    let kept_bytes: u64 = left.iter().map(|number| size(*number, plan.picture_bytes)).sum();
+    let percent = 100 * kept_bytes / plan.card_bytes;
+    assert!(percent >= USED_MIN_PERCENT, "only {percent} % of the card has pictures");
+    for number in pictures - READ..pictures {
+        let answer = doors[number as usize % doors.len()].get(&name(number)).await.unwrap().expect("200");
+        assert!(answer.body == picture(number, plan.picture_bytes), "{} has other bytes", name(number));
+    }
+    for number in 0..PAPERS {
+        let answer = doors[1].get(&format!("papers/{number}")).await.unwrap().expect("200");
+        assert!(answer.body == paper(number), "paper {number} has other bytes");
+    }
+
+    // Whoever wants room gets it.
+    cluster.told(&["bucket", "set", "cams", "--max", "50MB", "--yes"], 0);
+    let start = Instant::now();
+    let free = async || cards.iter().map(SmallDisk::free_bytes).min().expect("there are three");
+    let wanted = plan.card_bytes / 2;
+    let freed = eventually(ROOM_LIMIT_S, "the cards have room again", free, |free| *free >= wanted).await;
+    println!("{} MiB are free after {:.0} s", freed / MIB, start.elapsed().as_secs_f64());
+    assert_eq!(self::left(&cluster).last(), Some(&(pictures - 1)), "the newest is gone");
+    cluster.equal().await;
+    cluster.assert_no_panics();
+}
+
+/// Stores the next of these pictures, until there are none. Each must be taken when it is first sent. Returns
+/// the bytes stored, and how long the slowest took.
+async fn record(door: Door, numbers: Arc<Mutex<Range<u64>>>, picture_bytes: (u64, u64)) -> (u64, Duration) {
+    let (mut stored, mut longest) = (0, Duration::ZERO);
+    loop {
+        let Some(number) = numbers.lock().unwrap().next() else { return (stored, longest) };
+        let picture = picture(number, picture_bytes);
+        stored += picture.len() as u64;
+        let request = door.request("PUT", &name(number)).body(picture).with_password(&door.key);
+        let start = Instant::now();
+        let answer = request.send().await.unwrap_or_else(|error| panic!("picture {number}: {error}"));
+        answer.expect_one_of(&["200", "201"]);
+        longest = longest.max(start.elapsed());
+    }
+}
+
+fn name(number: u64) -> String {
+    format!("cams/front/{number:08}.jpg")
+}
+
+fn size(number: u64, (least, most): (u64, u64)) -> u64 {
+    least + number * 7_919 % (most - least)
+}
+
+fn picture(number: u64, picture_bytes: (u64, u64)) -> bytes::Bytes {
+    Noise::new(number, size(number, picture_bytes)).into_bytes()
+}
+
+fn paper(number: u64) -> bytes::Bytes {
+    Noise::new(number, PAPER_BYTES[number as usize % PAPER_BYTES.len()]).into_bytes()
+}
+
+/// The numbers of the pictures that are there.
+fn left(cluster: &Cluster) -> BTreeSet<u64> {
+    let listed = cluster.command(&["list", "cams/"]);
+    assert!(listed.status.success(), "{listed:?}");
+    let listed = String::from_utf8(listed.stdout).expect("the names are ASCII");
+    let number = |name: &str| name.strip_prefix("cams/front/")?.strip_suffix(".jpg")?.parse().ok();
+    listed.lines().map(|name| number(name).unwrap_or_else(|| panic!("{name} is no picture"))).collect()
+}

@@ -1,0 +1,58 @@
+//! The page from another computer in the network: others must not read a password there, and the board that
+//! somebody looks at may be the one that dies.
+
+use std::time::Duration;
+
+use client::Source;
+use e2e::browser::{Browser, PHONE, keys};
+use e2e::{Cluster, Lan, on_lan, skip};
+use serde_json::json;
+
+use super::page::NO_BROWSER;
+use super::page_session::{ALL_SHOWN, photographs};
+use super::png::view;
+
+/// As in the packaged configuration.
+const HTTP_PORT: u16 = 50_080;
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+const NEWEST: &str = "ul[aria-label=Cameras] img";
+
+#[test]
+#[ignore = "run by the stage `pictures`"]
+fn redirects_to_https_and_live_board() {
+    on_lan(3, async |lan: Lan| {
+        let mut cluster = Cluster::open_on_lan("pictures-lan", &lan.boards);
+        cluster.start();
+        cluster.settled().await;
+        let key = cluster.access_key("phone", &[]).await;
+        cluster.bucket("cams").await;
+        let picture = Source::Bytes(view(9, 0).into());
+        let client = cluster.client(CALL_TIMEOUT).await;
+        client.put(b"cams/front/20261220_090000.png", picture, None, &mut |_, _| {}).await.unwrap();
+        let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+
+        // A board says nothing before the connection is private.
+        browser.go(&format!("http://{}:{HTTP_PORT}/", lan.boards[0].address)).await;
+        browser.has("h1", "Go on over https").await;
+        browser.photograph(&photographs().join("phone-lan-https.png")).await;
+        browser.click("a", "Open the encrypted page").await;
+        browser.has("h1", "Log in").await;
+        assert!(browser.address().await.starts_with("https://"), "{}", browser.address().await);
+        browser.fill("input[name=id]", &key.id).await;
+        browser.fill("input[name=secret]", &key.secret).await;
+        browser.press(keys::ENTER).await;
+        browser.comes_to("the picture is shown", ALL_SHOWN, &[json!(NEWEST), json!(1)]).await;
+        browser.shows("All 3 boards up").await;
+
+        cluster.nodes[0].kill();
+        browser.shows("does not answer").await;
+        browser.photograph(&photographs().join("phone-lan-dead-board.png")).await;
+        browser.click("a.elsewhere", "Open").await;
+        browser.comes_to("the next board shows it at once", ALL_SHOWN, &[json!(NEWEST), json!(1)]).await;
+        let address = browser.address().await;
+        let others = lan.boards[1..].iter().map(|board| format!("https://{}:{HTTP_PORT}/", board.address));
+        assert!(others.into_iter().any(|other| address == other), "{address} is none of the others");
+        browser.shows("2 of 3 boards up").await;
+        cluster.assert_no_panics();
+    });
+}
