@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use client::{Client, Error, Logins, Memory, Targets, admission, find, is_meant};
+use client::{AddressCache, Client, Error, Logins, Targets, admission, find, matches_cluster};
 use proto::v1::Reason;
 
 use crate::{settings::Settings, this_board::socket};
@@ -15,8 +15,8 @@ pub async fn connect(settings: &Settings) -> Result<Client, Error> {
     let mut client = reach(settings).await?;
     let left = client.options.timeout;
     if settings.peers.is_some() {
-        client.meet(left / 2).await;
-        client.several().map_or(Ok(()), Err)?;
+        client.identify_nodes(left / 2).await;
+        client.ambiguity().map_or(Ok(()), Err)?;
     }
     client.options.timeout = settings
         .options()
@@ -29,8 +29,11 @@ pub async fn connect(settings: &Settings) -> Result<Client, Error> {
 /// The name of the cluster with this id, if it was used before. After a recovery, a cluster has the same name
 /// as its logins but another id.
 fn remembered_name(id: &str) -> Option<String> {
-    let known = Memory::of_user()?.load();
-    known.into_iter().find(|cluster| is_meant(Some(id), "", Some(cluster.id))).map(|cluster| cluster.name)
+    let known = AddressCache::of_user()?.load();
+    known
+        .into_iter()
+        .find(|cluster| matches_cluster(Some(id), "", Some(cluster.id)))
+        .map(|cluster| cluster.name)
 }
 
 /// The same, but given addresses are not asked yet which cluster they belong to.
@@ -43,18 +46,23 @@ pub async fn reach(settings: &Settings) -> Result<Client, Error> {
     let is_node_named = peers.is_none() && settings.cluster.is_none() && socket::is_named();
     options.login = match (&settings.login, Logins::of_user()) {
         (None, Some(logins)) if !is_node_named => {
-            let mut meant = logins.meant(settings.cluster.as_deref())?;
+            let mut meant = logins.matching(settings.cluster.as_deref())?;
             if meant.is_empty()
                 && let Some(name) = settings.cluster.as_deref().and_then(remembered_name)
             {
-                meant = logins.meant(Some(&name))?;
+                meant = logins.matching(Some(&name))?;
             }
             match meant.len() {
                 0 | 1 => meant.pop(),
                 _ => {
                     away = meant.last().cloned();
-                    find::in_reach(meant, peers.as_deref(), Memory::of_user().as_ref(), options.timeout / 2)
-                        .await?
+                    find::reachable_login(
+                        meant,
+                        peers.as_deref(),
+                        AddressCache::of_user().as_ref(),
+                        options.timeout / 2,
+                    )
+                    .await?
                 }
             }
         }
@@ -67,7 +75,11 @@ pub async fn reach(settings: &Settings) -> Result<Client, Error> {
         match admission::log_in_locally(&socket, options.timeout / 2).await {
             // A user who may read a node's files needs no token on its board.
             Ok(login)
-                if is_meant(settings.cluster.as_deref(), &login.cluster_name, Some(login.cluster_id)) =>
+                if matches_cluster(
+                    settings.cluster.as_deref(),
+                    &login.cluster_name,
+                    Some(login.cluster_id),
+                ) =>
             {
                 peers = Some(login.peers.clone());
                 options.login = Some(login);

@@ -11,7 +11,7 @@ use proto::v1::{self, Reason, WriteResult};
 
 use crate::cluster::find;
 use crate::cluster::id::ClusterId;
-use crate::cluster::remembered::Memory;
+use crate::cluster::remembered::AddressCache;
 use crate::cluster::survey::Survey;
 use crate::connection::fault::{Effect, Fault};
 use crate::connection::pool::Pool;
@@ -79,7 +79,7 @@ impl Written {
 impl Client {
     /// Finds the cluster. With given addresses nothing is sent before the first call.
     pub async fn connect(targets: Targets, options: Options) -> Result<Client, Error> {
-        let memory = Memory::of_user();
+        let memory = AddressCache::of_user();
         let keep = memory.clone().filter(|_| options.remember);
         let pool = match targets {
             Targets::Given(peers) => {
@@ -100,10 +100,10 @@ impl Client {
         Ok(Client { pool: Arc::new(pool), options })
     }
 
-    /// Asks the given addresses to identify themselves, so that [`Client::several`] has an answer. Ends
+    /// Asks the given addresses to identify themselves, so that [`Client::ambiguity`] has an answer. Ends
     /// within `time`, and soon after the first node has answered.
-    pub async fn meet(&self, time: Duration) {
-        self.pool.meet(time).await;
+    pub async fn identify_nodes(&self, time: Duration) {
+        self.pool.identify_nodes(time).await;
     }
 
     /// The id of this cluster; `None` before one of its nodes has answered.
@@ -128,9 +128,9 @@ impl Client {
 
     /// An error if nodes of more than one matching cluster have answered so far. Asking the user is better
     /// than writing to the wrong cluster.
-    pub fn several(&self) -> Option<Error> {
+    pub fn ambiguity(&self) -> Option<Error> {
         let met = self.pool.met();
-        (met.len() > 1).then(|| find::several(&met))
+        (met.len() > 1).then(|| find::ambiguous_cluster(&met))
     }
 
     /// Stores a value of at most 64 KiB; [`Client::put`] takes any size.

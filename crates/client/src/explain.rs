@@ -10,7 +10,7 @@ use proto::v1::{Outcome, Reason};
 use crate::cluster::survey::Survey;
 use crate::cluster::view::{ClusterView, quorum};
 use crate::connection::fault::Fault;
-use crate::connection::pool::Miss;
+use crate::connection::pool::NodeError;
 use crate::error::{Error, Kind};
 
 /// Most addresses named in one message.
@@ -27,14 +27,14 @@ const OPEN_CLUSTER: &str = "add --cluster NAME to use an open cluster; to use th
 
 /// What a request was about, which determines the wording of its error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Errand {
+pub enum RequestKind {
     Data,
     /// The membership or the leadership.
     Operation,
 }
 
 /// The error of a request that no node executed in `elapsed`.
-pub fn gave_up(misses: &BTreeMap<Peer, Miss>, survey: &Survey, elapsed: Duration) -> Error {
+pub fn gave_up(misses: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: Duration) -> Error {
     let view = ClusterView::of(survey);
     let seconds = format!("{:.1} s", elapsed.as_secs_f32());
     if survey.answers.is_empty() {
@@ -46,7 +46,7 @@ pub fn gave_up(misses: &BTreeMap<Peer, Miss>, survey: &Survey, elapsed: Duration
             .because(trouble.reason);
     }
     let refusal = misses.iter().find_map(|(peer, miss)| match miss {
-        Miss::Refused(reason, text) if *reason != Reason::NotLeader => Some((peer, *reason, text)),
+        NodeError::Refused(reason, text) if *reason != Reason::NotLeader => Some((peer, *reason, text)),
         _ => None,
     });
     match refusal {
@@ -63,10 +63,10 @@ pub fn gave_up(misses: &BTreeMap<Peer, Miss>, survey: &Survey, elapsed: Duration
 }
 
 /// The error of a request that was sent to `peer` and may have been executed.
-pub fn unknown(errand: Errand, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
-    let (what, read_first) = match errand {
-        Errand::Data => ("write", next_step(Kind::Unknown, fault.reason)),
-        Errand::Operation => {
+pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &Survey) -> Error {
+    let (what, read_first) = match request_kind {
+        RequestKind::Data => ("write", next_step(Kind::Unknown, fault.reason)),
+        RequestKind::Operation => {
             ("request", "look at `rusty-kv member list`; asking for the same once more does no harm")
         }
     };
@@ -134,7 +134,7 @@ fn trouble(view: &ClusterView) -> Option<Trouble> {
 /// The error of a request that only a leader can answer, if none was found in `elapsed`.
 pub fn no_leader(survey: &Survey, elapsed: Duration) -> Error {
     if survey.answers.is_empty() {
-        return nobody_at(survey);
+        return no_answer(survey);
     }
     let (found, next, reason) = match trouble(&ClusterView::of(survey)) {
         Some(trouble) => (trouble.found, trouble.next, trouble.reason),
@@ -149,26 +149,27 @@ pub fn no_leader(survey: &Survey, elapsed: Duration) -> Error {
 }
 
 /// The error if no node answered at all in the first round.
-pub fn nobody_at(survey: &Survey) -> Error {
-    let misses: BTreeMap<Peer, Miss> = survey.silent.iter().cloned().collect();
-    hopeless(&misses).unwrap_or_else(|| nobody(&misses, ""))
+pub fn no_answer(survey: &Survey) -> Error {
+    let misses: BTreeMap<Peer, NodeError> = survey.silent.iter().cloned().collect();
+    permanent_failure(&misses).unwrap_or_else(|| nobody(&misses, ""))
 }
 
 /// The error if nodes of a closed cluster do not admit this user and no other node serves the request. Silent
 /// nodes would not admit the user either.
-pub fn locked_out(misses: &BTreeMap<Peer, Miss>) -> Option<Error> {
-    let any = misses.values().any(|miss| matches!(miss, Miss::LockedOut(_)));
-    let alone = misses.values().all(|miss| !matches!(miss, Miss::Refused(..)));
+pub fn locked_out(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
+    let any = misses.values().any(|miss| matches!(miss, NodeError::LockedOut(_)));
+    let alone = misses.values().all(|miss| !matches!(miss, NodeError::Refused(..)));
     (any && alone).then(|| Error::new(Kind::Rejected, list(misses), LOG_IN).because(Reason::Permission))
 }
 
 /// The error if waiting cannot help: this user is not admitted, or only nodes that cannot be used answer.
-pub fn hopeless(misses: &BTreeMap<Peer, Miss>) -> Option<Error> {
+pub fn permanent_failure(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     locked_out(misses).or_else(|| all_foreign(misses))
 }
 
-fn all_foreign(misses: &BTreeMap<Peer, Miss>) -> Option<Error> {
-    let reason = |miss: &Miss| if let Miss::Foreign(reason, _) = miss { Some(*reason) } else { None };
+fn all_foreign(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
+    let reason =
+        |miss: &NodeError| if let NodeError::Foreign(reason, _) = miss { Some(*reason) } else { None };
     let reasons: Option<Vec<Reason>> = misses.values().map(reason).collect();
     let reason = *reasons?.first()?;
     let next = match reason {
@@ -219,7 +220,7 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
     }
 }
 
-fn nobody(misses: &BTreeMap<Peer, Miss>, after: &str) -> Error {
+fn nobody(misses: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
     let next =
         "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with --addr";
     Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", list(misses)), next)
@@ -227,9 +228,9 @@ fn nobody(misses: &BTreeMap<Peer, Miss>, after: &str) -> Error {
 
 /// `pi1:50051, pi2:50051: no answer; pi3:50051: Connection refused`. What nodes said comes first, because it
 /// helps more than the silence of others.
-fn list(misses: &BTreeMap<Peer, Miss>) -> String {
-    let mut sorted: Vec<(&Peer, &Miss)> = misses.iter().collect();
-    sorted.sort_by_key(|(_, miss)| matches!(miss, Miss::Unreachable(_)));
+fn list(misses: &BTreeMap<Peer, NodeError>) -> String {
+    let mut sorted: Vec<(&Peer, &NodeError)> = misses.iter().collect();
+    sorted.sort_by_key(|(_, miss)| matches!(miss, NodeError::Unreachable(_)));
     let mut alike: Vec<(String, Vec<String>)> = Vec::new();
     for (peer, miss) in sorted.into_iter().take(NAMED) {
         match alike.iter_mut().find(|(text, _)| *text == miss.to_string()) {
@@ -249,14 +250,28 @@ fn plural(n: usize) -> &'static str {
     if n == 1 { "" } else { "s" }
 }
 
-impl fmt::Display for Miss {
+impl fmt::Display for NodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Miss::Unreachable(text)
-        | Miss::Foreign(_, text)
-        | Miss::LockedOut(text)
-        | Miss::Refused(_, text)) = self;
+        let (NodeError::Unreachable(text)
+        | NodeError::Foreign(_, text)
+        | NodeError::LockedOut(text)
+        | NodeError::Refused(_, text)) = self;
         f.write_str(text)
     }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `RequestKind`")]
+pub use RequestKind as Errand;
+
+#[deprecated(note = "renamed to `no_answer`")]
+pub fn nobody_at(survey: &Survey) -> Error {
+    no_answer(survey)
+}
+
+#[deprecated(note = "renamed to `permanent_failure`")]
+pub fn hopeless(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
+    permanent_failure(misses)
 }
 
 #[cfg(test)]
@@ -265,12 +280,12 @@ mod tests {
 
     use super::*;
 
-    fn misses(list: &[(&str, Miss)]) -> BTreeMap<Peer, Miss> {
+    fn misses(list: &[(&str, NodeError)]) -> BTreeMap<Peer, NodeError> {
         list.iter().map(|(peer, miss)| (peer.parse().unwrap(), miss.clone())).collect()
     }
 
-    fn refused() -> Miss {
-        Miss::Unreachable("Connection refused".into())
+    fn refused() -> NodeError {
+        NodeError::Unreachable("Connection refused".into())
     }
 
     fn answer(n: u64, leader: u64) -> (Peer, StatusResponse) {
@@ -308,7 +323,7 @@ mod tests {
     fn an_unknown_outcome_tells_why_and_to_read_first() {
         let survey = Survey { answers: vec![answer(1, 0)], silent: vec![] };
         let error = unknown(
-            Errand::Data,
+            RequestKind::Data,
             &"pi1".parse().unwrap(),
             &Fault::timed_out(crate::connection::fault::Effect::Possible),
             &survey,
@@ -331,8 +346,11 @@ mod tests {
     #[test]
     fn all_answer_but_no_leader_is_elected() {
         let survey = Survey { answers: vec![answer(1, 0), answer(2, 0), answer(3, 0)], silent: vec![] };
-        let error =
-            gave_up(&misses(&[("pi2", Miss::Refused(Reason::NoLeader, "election".into()))]), &survey, TEN);
+        let error = gave_up(
+            &misses(&[("pi2", NodeError::Refused(Reason::NoLeader, "election".into()))]),
+            &survey,
+            TEN,
+        );
         assert_eq!(error.message, "found 3 nodes, 3 answer, but no leader is elected (tried for 10.0 s)");
     }
 
@@ -340,7 +358,7 @@ mod tests {
     fn a_serving_cluster_that_refuses_is_quoted() {
         let survey = Survey { answers: vec![answer(1, 2), answer(2, 2), answer(3, 2)], silent: vec![] };
         let error = gave_up(
-            &misses(&[("pi2", Miss::Refused(Reason::Overloaded, "512 requests wait".into()))]),
+            &misses(&[("pi2", NodeError::Refused(Reason::Overloaded, "512 requests wait".into()))]),
             &survey,
             TEN,
         );
@@ -350,24 +368,25 @@ mod tests {
 
     #[test]
     fn strangers_are_told_at_once_only_if_nobody_else_may_come() {
-        let other = || Miss::Foreign(Reason::OtherCluster, "belongs to cluster \"b\"".into());
-        assert_eq!(hopeless(&misses(&[("pi2", other())])).unwrap().kind, Kind::Rejected);
-        assert_eq!(hopeless(&misses(&[("pi2", other()), ("pi3", refused())])), None);
-        assert_eq!(hopeless(&misses(&[])), None);
+        let other = || NodeError::Foreign(Reason::OtherCluster, "belongs to cluster \"b\"".into());
+        assert_eq!(permanent_failure(&misses(&[("pi2", other())])).unwrap().kind, Kind::Rejected);
+        assert_eq!(permanent_failure(&misses(&[("pi2", other()), ("pi3", refused())])), None);
+        assert_eq!(permanent_failure(&misses(&[])), None);
     }
 
     #[test]
     fn whoever_is_locked_out_is_told_at_once_also_if_a_board_is_down() {
-        let out = || Miss::LockedOut("it does not accept this login".into());
-        let error = hopeless(&misses(&[("pi1", refused()), ("pi2", out()), ("pi4", out())])).unwrap();
+        let out = || NodeError::LockedOut("it does not accept this login".into());
+        let error =
+            permanent_failure(&misses(&[("pi1", refused()), ("pi2", out()), ("pi4", out())])).unwrap();
         assert!(error.kind == Kind::Rejected && error.next.contains("rusty-kv login"), "{error:?}");
         assert_eq!(
             error.message,
             "pi2:50051, pi4:50051: it does not accept this login; pi1:50051: Connection refused"
         );
-        let speaks = Miss::Refused(Reason::NoLeader, "election".into());
+        let speaks = NodeError::Refused(Reason::NoLeader, "election".into());
         assert_eq!(
-            hopeless(&misses(&[("pi2", out()), ("pi3", speaks)])),
+            permanent_failure(&misses(&[("pi2", out()), ("pi3", speaks)])),
             None,
             "another one lets this user in"
         );

@@ -34,6 +34,7 @@ mod backup;
 mod client;
 mod cluster;
 mod connection;
+mod deprecated;
 mod error;
 pub mod explain;
 mod list;
@@ -45,18 +46,19 @@ mod transact;
 mod transfer;
 pub mod watch;
 
-pub use backup::{Lapse, Moment};
+pub use backup::{Snapshot, SnapshotError};
 pub use client::{Client, Deleted, Targets, Value, Written};
 pub use cluster::{
     find::{self, Seen, discover},
-    id::{ClusterId, is_meant},
+    id::{ClusterId, matches_cluster},
     members::{Change, Changed, Compacted, Stage},
     objects::NewAccessKey,
-    remembered::Memory,
+    remembered::AddressCache,
     survey::Survey,
-    view,
+    view::{self, ClusterView, Intent, LostView, MemberView, PendingView, Standing, Verdict},
 };
-pub use connection::{fault::Effect, pool::Miss};
+pub use connection::{fault::Effect, pool::NodeError};
+pub use deprecated::*;
 pub use discovery::{Peer, parse_peers};
 pub use error::{Error, Kind};
 pub use list::{Item, Listing};

@@ -3,7 +3,7 @@
 //! Invariants:
 //! - A [`Lock`] renews itself. Its lease counts from the moment when its last successful renewal was sent. The
 //!   cluster counts from a later one, so nobody else gets the lock before the lease is over.
-//! - [`Lock::endangered`] returns before the end of the lease, and [`Lock::over`] a little before it, so that
+//! - [`Lock::expiring`] returns before the end of the lease, and [`Lock::expired`] a little before it, so that
 //!   whatever the lock protects can be ended in time.
 //! - Time is counted also while this machine sleeps.
 //!
@@ -89,12 +89,12 @@ struct Times {
 
 impl Times {
     /// After this time without a renewal, whatever the lock protects should end.
-    fn endangered(self) -> Duration {
+    fn expiring(self) -> Duration {
         self.lease * 3 / 4
     }
 
     /// After this time it must have ended. The rest of the lease allows for clocks that run differently.
-    fn over(self) -> Duration {
+    fn expired(self) -> Duration {
         self.lease * 9 / 10
     }
 }
@@ -138,7 +138,7 @@ impl Client {
 impl LockQueue {
     /// Waits for the lock, at most for about `patience`, and not longer than a minute. Call it again to wait
     /// on; the place in the queue is kept for some seconds.
-    pub async fn ask(&mut self, patience: Duration) -> Result<Answer, Error> {
+    pub async fn acquire(&mut self, patience: Duration) -> Result<Answer, Error> {
         let (client, started) = (&self.client, Instant::now());
         let mut tries = Tries::new(&client.pool, patience + client.options.timeout);
         loop {
@@ -188,13 +188,13 @@ impl Lock {
     }
 
     /// Returns when the lock could not be renewed for so long that whatever it protects should end.
-    pub async fn endangered(&self) {
-        self.runs_out(self.times.endangered()).await;
+    pub async fn expiring(&self) {
+        self.runs_out(self.times.expiring()).await;
     }
 
     /// Returns when whatever the lock protects must have ended, because others may get the lock soon.
-    pub async fn over(&self) {
-        self.runs_out(self.times.over()).await;
+    pub async fn expired(&self) {
+        self.runs_out(self.times.expired()).await;
     }
 
     async fn runs_out(&self, part: Duration) {
@@ -212,7 +212,7 @@ impl Lock {
     }
 
     /// Gives the lock back. After an error it stays until the end of its lease.
-    pub async fn free(self) -> Result<(), Error> {
+    pub async fn release(self) -> Result<(), Error> {
         self.renewing.abort();
         let request = FreeLockRequest { name: self.name.clone(), fence: self.fence };
         let tries = Tries::new(&self.client.pool, self.client.options.timeout);
@@ -289,10 +289,10 @@ mod tests {
         let s = Duration::from_secs;
         let times = Times { lease: s(40) };
         let held = Held::Renewed(s(100));
-        assert_eq!(held.left(times.endangered(), s(110)), s(20));
-        assert_eq!(held.left(times.endangered(), s(130)), s(0));
-        assert_eq!(held.left(times.over(), s(130)), s(6));
-        assert_eq!(held.left(times.over(), s(500)), s(0), "the machine slept");
-        assert_eq!(Held::Lost.left(times.over(), s(100)), s(0));
+        assert_eq!(held.left(times.expiring(), s(110)), s(20));
+        assert_eq!(held.left(times.expiring(), s(130)), s(0));
+        assert_eq!(held.left(times.expired(), s(130)), s(6));
+        assert_eq!(held.left(times.expired(), s(500)), s(0), "the machine slept");
+        assert_eq!(Held::Lost.left(times.expired(), s(100)), s(0));
     }
 }

@@ -185,7 +185,7 @@ impl Cluster {
         let admin = token_in(&self.on_board(0, &["token", "new", "--client", "--role", "admin"]));
         self.told(&["login", &admin], 0);
         let login = Logins::at(self.path().join(".config/rusty-kv/logins"))
-            .meant(Some(&self.name))
+            .matching(Some(&self.name))
             .expect("its file is in order")
             .pop()
             .expect("it has just logged in");

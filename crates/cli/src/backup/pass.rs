@@ -21,7 +21,7 @@ use super::{
     store::{Kept, Store, is_full},
 };
 use crate::terminal::{escape::escape, files_bar::FilesBar};
-use client::{Error, Lapse};
+use client::{Error, SnapshotError};
 
 /// Images that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
 const IMAGES_MAX: usize = 8;
@@ -62,12 +62,12 @@ enum Fetched {
 impl Pass {
     /// `too_large`: values that an earlier pass could not save.
     pub async fn run(
-        frozen: Arc<client::Moment>,
+        frozen: Arc<client::Snapshot>,
         store: &Arc<Store>,
         prefix: &[u8],
         too_large: &HashSet<blake3::Hash>,
         bar: &FilesBar,
-    ) -> Result<Pass, Lapse> {
+    ) -> Result<Pass, SnapshotError> {
         let cluster_id = frozen.cluster().map(|id| id.to_string()).unwrap_or_default();
         let mut pass = Pass {
             moment: Moment::begin(&frozen.head, cluster_id, prefix),
@@ -85,7 +85,7 @@ impl Pass {
             let writing = store.clone();
             let added = spawn_blocking(move || pass.add(&writing, page).map(|lacking| (pass, lacking))).await;
             let lacking;
-            (pass, lacking) = added.expect("writing files does not panic").map_err(Lapse::Final)?;
+            (pass, lacking) = added.expect("writing files does not panic").map_err(SnapshotError::Final)?;
             for (hash, record) in lacking {
                 while tasks.len() >= IMAGES_MAX {
                     pass.finish_one(&mut tasks).await?;
@@ -155,8 +155,8 @@ impl Pass {
 
     async fn finish_one(
         &mut self,
-        tasks: &mut JoinSet<(blake3::Hash, BackupRecord, Result<Fetched, Lapse>)>,
-    ) -> Result<(), Lapse> {
+        tasks: &mut JoinSet<(blake3::Hash, BackupRecord, Result<Fetched, SnapshotError>)>,
+    ) -> Result<(), SnapshotError> {
         let Some(ended) = tasks.join_next().await else { return Ok(()) };
         let (hash, record, fetched) = ended.expect("fetching an image does not panic");
         match fetched? {
@@ -178,16 +178,16 @@ impl Pass {
 }
 
 async fn fetch(
-    frozen: &client::Moment,
+    frozen: &client::Snapshot,
     store: Arc<Store>,
     hash: blake3::Hash,
     record: &BackupRecord,
     bar: &FilesBar,
-) -> Result<Fetched, Lapse> {
+) -> Result<Fetched, SnapshotError> {
     let failed = |error: Error, is_full: bool| {
         let error =
             Error { message: format!("cannot save {}: {}", escape(&record.key), error.message), ..error };
-        if is_full { Ok(Fetched::Full(error)) } else { Err(Lapse::Final(error)) }
+        if is_full { Ok(Fetched::Full(error)) } else { Err(SnapshotError::Final(error)) }
     };
     let mut share = bar.begin(record.size);
     let mut sink = match store.image(&hash).await {
@@ -197,12 +197,12 @@ async fn fetch(
     let downloaded = frozen.download(record, &mut sink, &mut |moved, _| share.moved(moved)).await;
     match (downloaded, sink.failure()) {
         (Ok(()), _) => share.end(),
-        (Err(Lapse::Missing(error)), _) => {
+        (Err(SnapshotError::Missing(error)), _) => {
             log::debug!(key:% = escape(&record.key), error:% = error; "an image is not found");
             return Ok(Fetched::Not(Cause::Lost));
         }
         (Err(_), Some(ErrorKind::FileTooLarge)) => return Ok(Fetched::Not(Cause::TooLarge)),
-        (Err(Lapse::Final(error)), Some(kind)) => {
+        (Err(SnapshotError::Final(error)), Some(kind)) => {
             return failed(error, matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded));
         }
         (Err(lapse), _) => return Err(lapse),
@@ -216,6 +216,6 @@ async fn fetch(
     match kept {
         Ok(()) => Ok(Fetched::Saved),
         Err(error) if is_full(&error) => Ok(Fetched::Full(error)),
-        Err(error) => Err(Lapse::Final(error)),
+        Err(error) => Err(SnapshotError::Final(error)),
     }
 }

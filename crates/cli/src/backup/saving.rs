@@ -23,7 +23,7 @@ use crate::terminal::{
     patience,
     text::{counted, size},
 };
-use client::{Client, Error, Kind, Lapse};
+use client::{Client, Error, Kind, SnapshotError};
 
 /// Attempts in a row without progress: one for each of up to 7 nodes.
 const FRUITLESS_MAX: u32 = 7;
@@ -99,8 +99,8 @@ impl Saving<'_> {
                     attempts.too_large.extend(too_large.map(|gap| gap.hash));
                     return Ok(pass);
                 }
-                Err(Lapse::Final(error)) => return Err(error),
-                Err(Lapse::Over(error) | Lapse::Missing(error)) => {
+                Err(SnapshotError::Final(error)) => return Err(error),
+                Err(SnapshotError::Over(error) | SnapshotError::Missing(error)) => {
                     attempts.fail(node, self.store.written() != before, &error)?;
                     self.pause(&error.message).await;
                 }

@@ -34,7 +34,7 @@ pub async fn can_stop(args: CanStop, settings: &Settings, console: &Console) -> 
 
 /// Judges the node of this board, which is asked through its own socket.
 async fn own(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let own = admission::own_word(&socket::path(None)?, settings.options().timeout).await?;
+    let own = admission::local_status(&socket::path(None)?, settings.options().timeout).await?;
     if own.cluster_id.is_empty() {
         return tell(
             &[],

@@ -18,7 +18,7 @@ use crate::{
     terminal::{console::Console, text::moment},
     this_board::socket,
 };
-use client::{ClusterId, Error, Kind, admission, is_meant};
+use client::{ClusterId, Error, Kind, admission, matches_cluster};
 
 /// Time to find a member, and for an election or a membership change that is under way.
 const JOIN_TIMEOUT_S: u64 = 60;
@@ -105,9 +105,9 @@ async fn own_node(named: Option<&Path>, settings: &Settings) -> Result<TrustClie
     let Some(wanted) = settings.cluster.as_deref() else {
         return Ok(TrustClient::new(admission::local(&path).await?));
     };
-    let own = admission::own_word(&path, settings.options().timeout).await?;
+    let own = admission::local_status(&path, settings.options().timeout).await?;
     let (name, id) = (&own.cluster_name, ClusterId::from_wire(&own.cluster_id));
-    if is_meant(Some(wanted), name, id) {
+    if matches_cluster(Some(wanted), name, id) {
         return Ok(TrustClient::new(admission::local(&path).await?));
     }
     let next = match id {

@@ -182,7 +182,7 @@ async fn wait(
     let mut patience = FIRST_WAIT;
     loop {
         let left = until.map_or(patience, |until| until.saturating_duration_since(Instant::now()));
-        match queue.ask(patience.min(left)).await {
+        match queue.acquire(patience.min(left)).await {
             Ok(Answer::Taken(lock)) => return Ok(*lock),
             Ok(Answer::Held(holder)) => {
                 let told = held(&args.name, holder);
@@ -238,7 +238,7 @@ async fn run(
             };
             let code = tokio::select! {
                 code = job => Some(code),
-                () = lock.endangered() => None,
+                () = lock.expiring() => None,
             };
             let Some(code) = code else {
                 console.warn(&format!(
@@ -246,7 +246,7 @@ async fn run(
                      ended",
                     shown(&args.command)
                 ));
-                if !program.end(lock.over()).await {
+                if !program.end(lock.expired()).await {
                     console
                         .warn("rusty-kv: a part of the command cannot be ended, and may run beside others");
                 }
@@ -256,7 +256,7 @@ async fn run(
             End::Ended { code, told }
         }
     };
-    if let Err(error) = lock.free().await {
+    if let Err(error) = lock.release().await {
         let lease = args.ttl.unwrap_or(LEASE_DEFAULT).as_secs();
         console.warn(&format!("rusty-kv: {name} stays locked for up to {lease} s: {}", error.message));
     }

@@ -15,7 +15,7 @@ pub async fn login(args: Args, settings: &Settings, console: &Console) -> Result
     })?;
     let peers = match &settings.peers {
         Some(peers) => peers.clone(),
-        None => find::everybody(settings.cluster.as_deref(), settings.options().timeout).await?,
+        None => find::all_addresses(settings.cluster.as_deref(), settings.options().timeout).await?,
     };
     let login = admission::log_in(&token, &user(), &peers, settings.options().timeout).await;
     let login = login.map_err(|error| match error.reason {

@@ -28,7 +28,7 @@ use crate::{
     this_board::own_node::OwnNode,
 };
 use client::{
-    Error, Kind, Miss, Survey, explain,
+    Error, Kind, NodeError, Survey, explain,
     view::{ClusterView, MemberView, Verdict, quorum, short_id},
 };
 use proto::v1::Reason;
@@ -43,7 +43,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     let can_ask = args.yes.is_some() || std::io::stdin().is_terminal();
     let own = OwnNode::look(program(), args.data_dir.clone()).await;
     let survey = look(settings, &own).await?;
-    if survey.silent.iter().any(|(_, miss)| matches!(miss, Miss::Foreign(Reason::Removed, _))) {
+    if survey.silent.iter().any(|(_, miss)| matches!(miss, NodeError::Foreign(Reason::Removed, _))) {
         let message = "the node of this machine was removed from its cluster, which goes on without it";
         return Err(Error::new(Kind::Rejected, message, explain::next_step(Kind::Rejected, Reason::Removed))
             .because(Reason::Removed));

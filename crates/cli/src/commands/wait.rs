@@ -33,7 +33,7 @@ pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<
     if args.healthy {
         healthy(&found, deadline, time).await?;
     } else {
-        let key = found.options.login.as_ref().map_or_else(|| PROBE.to_vec(), Login::some_key);
+        let key = found.options.login.as_ref().map_or_else(|| PROBE.to_vec(), Login::readable_key);
         drop(with_time(&found, deadline).get(&key).await?);
     }
     let told = if console.is_json() { console.object(&json!({"result": result})) } else { Ok(()) };
@@ -61,7 +61,7 @@ async fn of_this_board(settings: Settings) -> Settings {
     let is_said =
         settings.peers.is_some() || settings.cluster.is_some() || settings.login.is_some() || has_logged_in();
     let Some(socket) = socket::present().filter(|_| !is_said) else { return settings };
-    match admission::own_word(&socket, settings.options().timeout).await {
+    match admission::local_status(&socket, settings.options().timeout).await {
         Ok(own) if !own.closed && !own.cluster_id.is_empty() => to_own_cluster(&settings, &own),
         _ => settings,
     }
@@ -70,7 +70,7 @@ async fn of_this_board(settings: Settings) -> Settings {
 async fn healthy(client: &Client, deadline: Instant, time: Duration) -> Result<(), Error> {
     loop {
         let survey = client.survey(left(deadline).min(Duration::from_millis(LOOK_MS))).await;
-        let nobody = explain::nobody_at(&survey);
+        let nobody = explain::no_answer(&survey);
         if survey.answers.is_empty() && nobody.kind == Kind::Rejected {
             // Waiting does not help a user who is not admitted.
             return Err(nobody);

@@ -4,7 +4,7 @@
 //! nodes may be old.
 
 use crate::terminal::text::clean;
-use client::view::{ClusterView, Intent, MemberView, Standing, earlier_self, short_id};
+use client::view::{ClusterView, Intent, MemberView, Standing, predecessor, short_id};
 
 /// The intended membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ pub fn becomes(member: &MemberView, view: &ClusterView) -> Option<String> {
             Some(format!("takes the place of {} once it has caught up", clean(&view.label(old))))
         }
         Standing::Outgoing => Some("is no voter any more once the change is done".into()),
-        Standing::Learner(Intent::Stay) => earlier_self(&member.name, &view.members).map(|old| {
+        Standing::Learner(Intent::Stay) => predecessor(&member.name, &view.members).map(|old| {
             let (old, new) = (short_id(old.node_id), short_id(member.node_id));
             format!(
                 "takes the place of {old} by itself once that has been silent for ten minutes; at once: \

@@ -14,7 +14,9 @@ use crate::{
     terminal::console::Console,
     this_board::socket,
 };
-use client::{Client, ClusterId, Error, Kind, Survey, admission, explain, is_meant, view::ClusterView};
+use client::{
+    Client, ClusterId, Error, Kind, Survey, admission, explain, matches_cluster, view::ClusterView,
+};
 
 /// Time limit for asking all nodes once: at most half of it for the given addresses, the rest for those that
 /// they name.
@@ -24,7 +26,7 @@ pub const PAUSE_MS: u64 = 250;
 /// The answers of all nodes; an error if none answers.
 pub async fn everybody(client: &Client, time: Duration) -> Result<Survey, Error> {
     let survey = client.survey(time.min(Duration::from_millis(LOOK_MS))).await;
-    if survey.answers.is_empty() { Err(explain::nobody_at(&survey)) } else { Ok(survey) }
+    if survey.answers.is_empty() { Err(explain::no_answer(&survey)) } else { Ok(survey) }
 }
 
 /// The cluster as all its nodes report it; an error if none is formed.
@@ -74,22 +76,25 @@ pub struct Words {
 pub async fn everybody_or_own(settings: &Settings) -> Result<Words, Error> {
     let found = match reach(settings).await {
         Err(error) if error.kind == Kind::NotExecuted && settings.peers.is_none() => {
-            let survey = own_word(settings).await.ok_or_else(|| error.clone())?;
+            let survey = local_status(settings).await.ok_or_else(|| error.clone())?;
             return Ok(Words { survey, reservation: Some(Reservation::OwnWord(error)), client: None });
         }
         found => found?,
     };
     let survey = everybody(&found, settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS))).await?;
-    let reservation = found.several().filter(|_| settings.peers.is_some()).map(Reservation::Several);
+    let reservation = found.ambiguity().filter(|_| settings.peers.is_some()).map(Reservation::Several);
     Ok(Words { survey, reservation, client: Some(found) })
 }
 
-async fn own_word(settings: &Settings) -> Option<Survey> {
-    let status = admission::own_word(&socket::present()?, settings.options().timeout).await.ok()?;
-    let is_meant =
-        is_meant(settings.cluster.as_deref(), &status.cluster_name, ClusterId::from_wire(&status.cluster_id));
+async fn local_status(settings: &Settings) -> Option<Survey> {
+    let status = admission::local_status(&socket::present()?, settings.options().timeout).await.ok()?;
+    let matches = matches_cluster(
+        settings.cluster.as_deref(),
+        &status.cluster_name,
+        ClusterId::from_wire(&status.cluster_id),
+    );
     let own = Peer { host: "127.0.0.1".into(), port: u16::try_from(status.port).unwrap_or_default() };
-    is_meant.then(|| Survey { answers: vec![(own, status)], silent: Vec::new() })
+    matches.then(|| Survey { answers: vec![(own, status)], silent: Vec::new() })
 }
 
 /// The cluster as its leader reports it. Waits for a leader until the deadline, because other nodes may know

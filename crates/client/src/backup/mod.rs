@@ -1,6 +1,6 @@
 //! Reads frozen moments of the cluster, and writes back what a backup has.
 //!
-//! - A [`Moment`] belongs to the node that froze it, and is over when that node stops or needs the room. The
+//! - A [`Snapshot`] belongs to the node that froze it, and is over when that node stops or needs the room. The
 //!   caller then begins a newer one, and keeps what it has.
 //! - Everything that restores can be repeated: a key that has the same bytes already is left alone. So these
 //!   requests are sent again after any failure, and carry no session.
@@ -18,7 +18,7 @@ use crate::{
     error::Error,
 };
 
-pub use moment::{Lapse, Moment};
+pub use moment::{Snapshot, SnapshotError};
 
 impl Client {
     /// Sends a request that can be repeated until a node carries it out.

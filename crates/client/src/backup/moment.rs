@@ -28,7 +28,7 @@ const INTERRUPTIONS_MAX: u32 = 20;
 const PAUSE_MS: u64 = 500;
 
 /// Everything as it was at one moment. The node keeps it until this is dropped.
-pub struct Moment {
+pub struct Snapshot {
     client: Client,
     node: Arc<Node>,
     /// What the moment has besides keys.
@@ -39,7 +39,7 @@ pub struct Moment {
 
 /// Why something of a moment could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Lapse {
+pub enum SnapshotError {
     /// The moment is over, or its node does not answer. A newer one can be begun.
     Over(Error),
     /// No node that answers has the bytes of this value.
@@ -62,26 +62,26 @@ struct Course {
 
 impl Client {
     /// Freezes everything as it is now.
-    pub async fn freeze(&self) -> Result<Moment, Error> {
+    pub async fn freeze(&self) -> Result<Snapshot, Error> {
         let mut tries = Tries::new(&self.pool, self.options.stall);
         loop {
             let node = tries.next().await?;
             match begin(&node, tries.bound()).await {
-                Ok((head, _lasts)) => return Ok(Moment { client: self.clone(), node, head, _lasts }),
+                Ok((head, _lasts)) => return Ok(Snapshot { client: self.clone(), node, head, _lasts }),
                 Err(fault) => tries.failed(&node, fault).await?,
             }
         }
     }
 
     /// As [`Client::freeze`], but on a node that is not one of `avoided`, if such a node answers.
-    pub async fn freeze_avoiding(&self, avoided: &[u64]) -> Result<Moment, Error> {
+    pub async fn freeze_avoiding(&self, avoided: &[u64]) -> Result<Snapshot, Error> {
         let candidates = if avoided.is_empty() { Vec::new() } else { self.pool.candidates() };
         for peer in candidates {
             if let Ok(node) = self.pool.dial(&peer, self.pool.lane()).await
                 && !avoided.contains(&node.identity.node_id)
             {
                 match begin(&node, Instant::now() + self.options.stall).await {
-                    Ok((head, _lasts)) => return Ok(Moment { client: self.clone(), node, head, _lasts }),
+                    Ok((head, _lasts)) => return Ok(Snapshot { client: self.clone(), node, head, _lasts }),
                     Err(fault) if fault.broken => self.pool.forget(&node).await,
                     Err(_) => {}
                 }
@@ -110,7 +110,7 @@ async fn begin(
     }
 }
 
-impl Moment {
+impl Snapshot {
     /// The cluster that the moment is of.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.node.cluster()
@@ -122,7 +122,7 @@ impl Moment {
     }
 
     /// The next keys behind `after`, in byte order; none at the end.
-    pub async fn keys(&self, prefix: &[u8], after: &Bytes) -> Result<Vec<v1::BackupRecord>, Lapse> {
+    pub async fn keys(&self, prefix: &[u8], after: &Bytes) -> Result<Vec<v1::BackupRecord>, SnapshotError> {
         let request = v1::ReadKeysRequest {
             moment: self.head.moment,
             prefix: Bytes::copy_from_slice(prefix),
@@ -142,19 +142,19 @@ impl Moment {
         record: &v1::BackupRecord,
         sink: &mut Sink<'_>,
         progress: Progress<'_>,
-    ) -> Result<(), Lapse> {
+    ) -> Result<(), SnapshotError> {
         let mut course = Course { offset: 0, hasher: blake3::Hasher::new() };
         let mut interruptions = 0;
         loop {
             let fault = match self.stream(record, &mut course, sink, progress).await {
                 Ok(()) if course.hasher.finalize().as_bytes()[..] == record.hash => {
-                    return sink.commit().await.map_err(Lapse::Final);
+                    return sink.commit().await.map_err(SnapshotError::Final);
                 }
                 Ok(()) => Fault {
                     reason: Reason::HashMismatch,
                     ..Fault::silent(Effect::None, "the bytes received do not have their hash")
                 },
-                Err(Ended::Local(error)) => return Err(Lapse::Final(error)),
+                Err(Ended::Local(error)) => return Err(SnapshotError::Final(error)),
                 Err(Ended::Fault(fault)) => fault,
             };
             interruptions += 1;
@@ -165,7 +165,7 @@ impl Moment {
             // By now the node has noticed the damage, and sends another node's copy.
             if fault.reason == Reason::HashMismatch {
                 course = Course { offset: 0, hasher: blake3::Hasher::new() };
-                sink.rewind().await.map_err(Lapse::Final)?;
+                sink.rewind().await.map_err(SnapshotError::Final)?;
             }
             sleep(Duration::from_millis(PAUSE_MS)).await;
         }
@@ -202,15 +202,15 @@ impl Moment {
         Instant::now() + self.client.options.stall
     }
 
-    async fn lapse(&self, fault: Fault) -> Lapse {
+    async fn lapse(&self, fault: Fault) -> SnapshotError {
         if fault.broken {
             self.client.pool.forget(&self.node).await;
         }
         let error = explain::refusal(&self.node.peer, &fault);
         match fault.reason {
-            Reason::BlobMissing | Reason::HashMismatch => Lapse::Missing(error),
-            _ if error.kind == Kind::Rejected => Lapse::Final(error),
-            _ => Lapse::Over(error),
+            Reason::BlobMissing | Reason::HashMismatch => SnapshotError::Missing(error),
+            _ if error.kind == Kind::Rejected => SnapshotError::Final(error),
+            _ => SnapshotError::Over(error),
         }
     }
 }

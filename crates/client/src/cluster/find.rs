@@ -14,9 +14,9 @@ use discovery::{Discovery, Event, Peer, Scope, Sighting, State};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use crate::cluster::id::{ClusterId, is_meant};
-use crate::cluster::remembered::{Memory, Remembered};
-use crate::connection::pool::{Miss, Pool};
+use crate::cluster::id::{ClusterId, matches_cluster};
+use crate::cluster::remembered::{AddressCache, Remembered};
+use crate::connection::pool::{NodeError, Pool};
 use crate::error::{Error, Kind};
 use crate::explain;
 use crate::login::file::Login;
@@ -75,7 +75,7 @@ pub async fn discover(wanted: Option<&str>, time: Duration) -> Result<Vec<Seen>,
 
 /// The addresses of all matching nodes, for a caller that can recognise the right cluster by its proof. Other
 /// clusters in sight do not matter to such a caller.
-pub async fn everybody(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>, Error> {
+pub async fn all_addresses(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>, Error> {
     let time = Duration::from_millis(BROWSE_MS).min(time);
     let seen = browse(time, |_| Duration::from_millis(SETTLE_AMONG_STRANGERS_MS)).await?;
     Ok(meant(wanted, seen)?.into_iter().flat_map(|node| node.addresses).collect())
@@ -83,7 +83,7 @@ pub async fn everybody(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>
 
 fn meant(wanted: Option<&str>, seen: Vec<Seen>) -> Result<Vec<Seen>, Error> {
     let (meant, others): (Vec<Seen>, Vec<Seen>) =
-        seen.into_iter().partition(|node| is_meant(wanted, &node.cluster_name, node.cluster_id));
+        seen.into_iter().partition(|node| matches_cluster(wanted, &node.cluster_name, node.cluster_id));
     match meant.is_empty() {
         true => Err(not_in_sight(wanted, others.into_iter().map(|node| node.cluster_name).collect())),
         false => Ok(meant),
@@ -93,17 +93,19 @@ fn meant(wanted: Option<&str>, seen: Vec<Seen>) -> Result<Vec<Seen>, Error> {
 /// Finds the one cluster that is meant, within `time`.
 pub async fn find(
     wanted: Option<&str>,
-    memory: Option<&Memory>,
+    memory: Option<&AddressCache>,
     login: Option<&Login>,
     time: Duration,
 ) -> Result<Found, Error> {
     let until = Instant::now() + time;
-    let mut known = memory.map(Memory::load).unwrap_or_default();
+    let mut known = memory.map(AddressCache::load).unwrap_or_default();
     if let Some(login) = login {
         known = with_own(known, login.cluster_id, &login.cluster_name, &login.peers);
     }
-    let known: Vec<Remembered> =
-        known.into_iter().filter(|cluster| is_meant(wanted, &cluster.name, Some(cluster.id))).collect();
+    let known: Vec<Remembered> = known
+        .into_iter()
+        .filter(|cluster| matches_cluster(wanted, &cluster.name, Some(cluster.id)))
+        .collect();
     let browse_time = Duration::from_millis(BROWSE_MS).min(time);
     // If several clusters are remembered under one name, those that no longer exist prove nothing. With a
     // login, multicast is not used as long as nodes prove themselves at their known addresses, because
@@ -145,14 +147,14 @@ pub async fn find(
 /// Selects the login whose cluster is in reach: at the given addresses, or else where the cluster was before,
 /// or else where mDNS finds it. `None` if no such cluster is in reach, for example because it was wiped and
 /// formed anew, which makes it another cluster.
-pub async fn in_reach(
+pub async fn reachable_login(
     logins: Vec<Login>,
     given: Option<&[Peer]>,
-    memory: Option<&Memory>,
+    memory: Option<&AddressCache>,
     time: Duration,
 ) -> Result<Option<Login>, Error> {
     let time = Duration::from_millis(BROWSE_MS).min(time);
-    let known = memory.map(Memory::load).unwrap_or_default();
+    let known = memory.map(AddressCache::load).unwrap_or_default();
     let mut proving = JoinSet::new();
     for login in logins.iter().cloned() {
         let known = known.iter().filter(|cluster| cluster.id == login.cluster_id).cloned().collect();
@@ -179,7 +181,7 @@ pub async fn in_reach(
     if in_reach.len() > 1 {
         let cluster =
             |login: Login| Remembered { id: login.cluster_id, name: login.cluster_name, peers: login.peers };
-        return Err(several(&in_reach.into_iter().map(cluster).collect::<Vec<_>>()));
+        return Err(ambiguous_cluster(&in_reach.into_iter().map(cluster).collect::<Vec<_>>()));
     }
     Ok(in_reach.pop())
 }
@@ -214,7 +216,7 @@ fn choose(wanted: Option<&str>, proven: Vec<Remembered>, seen: Vec<Seen>) -> Res
     let mut unformed: Vec<Peer> = Vec::new();
     let mut others: Vec<String> = Vec::new();
     for node in seen {
-        if !is_meant(wanted, &node.cluster_name, node.cluster_id) {
+        if !matches_cluster(wanted, &node.cluster_name, node.cluster_id) {
             others.push(node.cluster_name);
             continue;
         }
@@ -241,12 +243,12 @@ fn choose(wanted: Option<&str>, proven: Vec<Remembered>, seen: Vec<Seen>) -> Res
             .pop()
             .map(|cluster| Found { peers: cluster.peers, cluster: Some(cluster.id) })
             .expect("there is one")),
-        _ => Err(several(&clusters)),
+        _ => Err(ambiguous_cluster(&clusters)),
     }
 }
 
 /// The error if it is not clear which of these clusters is meant.
-pub fn several(clusters: &[Remembered]) -> Error {
+pub fn ambiguous_cluster(clusters: &[Remembered]) -> Error {
     let shown: Vec<String> = clusters
         .iter()
         .map(|cluster| {
@@ -344,7 +346,7 @@ async fn prove_all(
     known: Vec<Remembered>,
     login: Option<&Login>,
     time: Duration,
-) -> (Vec<Remembered>, BTreeMap<Peer, Miss>) {
+) -> (Vec<Remembered>, BTreeMap<Peer, NodeError>) {
     let mut proving: JoinSet<_> =
         known.into_iter().map(|cluster| prove(cluster, login.cloned(), time)).collect();
     let (mut proven, mut misses) = (Vec::new(), BTreeMap::new());
@@ -362,7 +364,7 @@ async fn prove(
     cluster: Remembered,
     login: Option<Login>,
     time: Duration,
-) -> Result<Remembered, BTreeMap<Peer, Miss>> {
+) -> Result<Remembered, BTreeMap<Peer, NodeError>> {
     let is_its_own = login.as_ref().is_none_or(|login| login.cluster_id == cluster.id);
     let pool = Arc::new(Pool::new(Vec::new(), None, Some(cluster.id), None, 1).with_login(login));
     let mut dialling = JoinSet::new();
@@ -392,6 +394,26 @@ async fn prove(
     let mut peers = vec![first.clone()];
     peers.extend(cluster.peers.iter().filter(|peer| **peer != first).cloned());
     Ok(Remembered { peers, ..cluster })
+}
+
+#[deprecated(note = "renamed to `all_addresses`")]
+pub async fn everybody(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>, Error> {
+    all_addresses(wanted, time).await
+}
+
+#[deprecated(note = "renamed to `reachable_login`")]
+pub async fn in_reach(
+    logins: Vec<Login>,
+    given: Option<&[Peer]>,
+    cache: Option<&AddressCache>,
+    time: Duration,
+) -> Result<Option<Login>, Error> {
+    reachable_login(logins, given, cache, time).await
+}
+
+#[deprecated(note = "renamed to `ambiguous_cluster`")]
+pub fn several(clusters: &[Remembered]) -> Error {
+    ambiguous_cluster(clusters)
 }
 
 #[cfg(test)]

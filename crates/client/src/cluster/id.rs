@@ -34,7 +34,7 @@ impl fmt::Display for ClusterId {
 }
 
 /// Whether `wanted`, a name or the beginning of an id, matches the cluster with this name and id.
-pub fn is_meant(wanted: Option<&str>, name: &str, id: Option<ClusterId>) -> bool {
+pub fn matches_cluster(wanted: Option<&str>, name: &str, id: Option<ClusterId>) -> bool {
     let Some(wanted) = wanted else { return true };
     let by_id = wanted.len() >= PREFIX_DIGITS
         && id.is_some_and(|id| id.to_string().starts_with(&wanted.to_ascii_lowercase()));
@@ -59,11 +59,11 @@ mod tests {
     fn a_cluster_is_meant_by_name_or_by_the_beginning_of_its_id() {
         let id = Some(ClusterId([0xab; 16]));
         for wanted in [None, Some("home"), Some("abab"), Some("ABABab")] {
-            assert!(is_meant(wanted, "home", id), "{wanted:?}");
+            assert!(matches_cluster(wanted, "home", id), "{wanted:?}");
         }
         for wanted in [Some("hom"), Some(""), Some("aba"), Some("abac")] {
-            assert!(!is_meant(wanted, "home", id), "{wanted:?}");
+            assert!(!matches_cluster(wanted, "home", id), "{wanted:?}");
         }
-        assert!(!is_meant(Some("abab"), "home", None));
+        assert!(!matches_cluster(Some("abab"), "home", None));
     }
 }

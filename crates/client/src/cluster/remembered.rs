@@ -24,7 +24,7 @@ const FILE_BYTES: u64 = 16 * 1024;
 
 /// The directory with the files.
 #[derive(Clone, Debug)]
-pub struct Memory {
+pub struct AddressCache {
     dir: PathBuf,
 }
 
@@ -51,14 +51,14 @@ impl Remembered {
     }
 }
 
-impl Memory {
+impl AddressCache {
     /// The user's own directory; `None` without a home directory.
-    pub fn of_user() -> Option<Memory> {
-        Some(Memory::at(home::state()?.join("client")))
+    pub fn of_user() -> Option<AddressCache> {
+        Some(AddressCache::at(home::state()?.join("client")))
     }
 
-    pub fn at(dir: PathBuf) -> Memory {
-        Memory { dir }
+    pub fn at(dir: PathBuf) -> AddressCache {
+        AddressCache { dir }
     }
 
     /// All clusters, sorted by id. Files that are not ours are skipped.
@@ -140,10 +140,10 @@ mod tests {
         Remembered::new(ClusterId([n; 16]), "home", addresses.iter().map(ToString::to_string))
     }
 
-    fn empty(name: &str) -> Memory {
+    fn empty(name: &str) -> AddressCache {
         let dir = std::env::temp_dir().join(format!("rusty-kv-{name}-{}", std::process::id()));
         let _absent = fs::remove_dir_all(&dir);
-        Memory::at(dir)
+        AddressCache::at(dir)
     }
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_directory_that_cannot_be_made_is_no_error() {
-        let memory = Memory::at("/proc/nothing/here".into());
+        let memory = AddressCache::at("/proc/nothing/here".into());
         memory.store(&cluster(1, &["pi1:50051"]));
         assert_eq!(memory.load(), []);
     }

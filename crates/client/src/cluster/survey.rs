@@ -9,7 +9,7 @@ use proto::v1::StatusResponse;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::connection::pool::{Miss, Pool};
+use crate::connection::pool::{NodeError, Pool};
 
 /// A follower that has just started may know only where the leader is, and the leader knows where all are.
 const FURTHER_ROUNDS: usize = 2;
@@ -19,7 +19,7 @@ const FURTHER_ROUNDS: usize = 2;
 pub struct Survey {
     /// One answer per node, with the address that answered.
     pub answers: Vec<(Peer, StatusResponse)>,
-    pub silent: Vec<(Peer, Miss)>,
+    pub silent: Vec<(Peer, NodeError)>,
 }
 
 impl Survey {
@@ -53,7 +53,7 @@ impl Survey {
     }
 
     /// Why the node at one of these addresses has not answered.
-    pub fn why_silent(&self, addresses: &[String]) -> Option<&Miss> {
+    pub fn why_silent(&self, addresses: &[String]) -> Option<&NodeError> {
         let silent = |address: &String| {
             self.silent.iter().find(|(peer, _)| peer.to_string() == *address).map(|(_, miss)| miss)
         };
@@ -66,7 +66,7 @@ impl Survey {
             let pool = pool.clone();
             asking.spawn(async move {
                 let answer = tokio::time::timeout(time, status(&pool, &peer, time)).await;
-                (peer, answer.unwrap_or_else(|_| Err(Miss::Unreachable("no answer".into()))))
+                (peer, answer.unwrap_or_else(|_| Err(NodeError::Unreachable("no answer".into()))))
             });
         }
         while let Some(joined) = asking.join_next().await {
@@ -85,7 +85,7 @@ impl Survey {
     }
 }
 
-async fn status(pool: &Pool, peer: &Peer, bound: Duration) -> Result<StatusResponse, Miss> {
+async fn status(pool: &Pool, peer: &Peer, bound: Duration) -> Result<StatusResponse, NodeError> {
     let node = pool.dial(peer, 0).await?;
     let answer = match node.status(bound).await {
         // The node has been restarted since it was last asked.
@@ -99,7 +99,7 @@ async fn status(pool: &Pool, peer: &Peer, bound: Duration) -> Result<StatusRespo
         Ok(status) => Ok(status),
         Err(fault) => {
             pool.forget(&node).await;
-            Err(Miss::Unreachable(fault.message))
+            Err(NodeError::Unreachable(fault.message))
         }
     }
 }

@@ -36,7 +36,7 @@ impl LoginInUse {
     pub async fn keep_young(&self, channel: &Channel, status: &StatusResponse) {
         let Ok(_alone) = self.exchanging.try_lock() else { return };
         let old = self.current();
-        if !old.is_to_be_renewed(status) {
+        if !old.needs_renewal(status) {
             return;
         }
         let Ok(key) = KeyPair::make() else { return };

@@ -34,8 +34,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 use tonic::transport::Endpoint;
 
-use crate::cluster::id::{ClusterId, is_meant};
-use crate::cluster::remembered::{Memory, Remembered};
+use crate::cluster::id::{ClusterId, matches_cluster};
+use crate::cluster::remembered::{AddressCache, Remembered};
 use crate::connection::calls::{Calls, Lost};
 use crate::connection::fault::{Effect, Fault};
 use crate::connection::login_in_use::LoginInUse;
@@ -79,7 +79,7 @@ enum Line {
 
 /// Why a node cannot be used now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Miss {
+pub enum NodeError {
     /// Nothing answers there.
     Unreachable(String),
     /// What answers there is not a rusty-kv node, or is a node of another cluster.
@@ -93,7 +93,7 @@ pub enum Miss {
 pub struct Pool {
     given: Vec<Peer>,
     wanted: Option<String>,
-    memory: Option<Memory>,
+    memory: Option<AddressCache>,
     login: Option<LoginInUse>,
     /// Number of connections to each node.
     lanes: usize,
@@ -202,7 +202,7 @@ impl Pool {
         given: Vec<Peer>,
         wanted: Option<String>,
         cluster: Option<ClusterId>,
-        memory: Option<Memory>,
+        memory: Option<AddressCache>,
         lanes: usize,
     ) -> Pool {
         let state = State {
@@ -226,7 +226,7 @@ impl Pool {
 
     /// Whether this authority signed the login's certificate. Always true without a login.
     pub fn comes_by(&self, authority: &[u8]) -> bool {
-        self.login.as_ref().is_none_or(|login| login.current().is_of(authority))
+        self.login.as_ref().is_none_or(|login| login.current().is_signed_by(authority))
     }
 
     /// Connects as this user of a closed cluster.
@@ -237,7 +237,7 @@ impl Pool {
     /// Asks the given addresses at once to identify themselves. Once a node has answered, the addresses that
     /// it names as members' are no longer waited for: a board without power would cost its full timeout in
     /// each call.
-    pub async fn meet(self: &Arc<Pool>, time: Duration) {
+    pub async fn identify_nodes(self: &Arc<Pool>, time: Duration) {
         if self.given.len() < 2 {
             return;
         }
@@ -320,7 +320,7 @@ impl Pool {
     }
 
     /// The open connection to a node, or a new one.
-    pub async fn dial(&self, peer: &Peer, lane: usize) -> Result<Arc<Node>, Miss> {
+    pub async fn dial(&self, peer: &Peer, lane: usize) -> Result<Arc<Node>, NodeError> {
         let slot = {
             let mut state = self.state.lock().unwrap();
             let lanes = state
@@ -355,7 +355,7 @@ impl Pool {
         }
     }
 
-    async fn open(&self, peer: &Peer, lane: usize) -> Result<Arc<Node>, Miss> {
+    async fn open(&self, peer: &Peer, lane: usize) -> Result<Arc<Node>, NodeError> {
         let login = self.login.as_ref().map(LoginInUse::current);
         // With a login, a node must prove its identity, even on this machine: while the node is down, any
         // program may use its port.
@@ -368,11 +368,13 @@ impl Pool {
     }
 
     /// Refuses a node of another cluster, and learns addresses from one of the right cluster.
-    fn admit(&self, peer: &Peer, identity: &StatusResponse) -> Result<(), Miss> {
+    fn admit(&self, peer: &Peer, identity: &StatusResponse) -> Result<(), NodeError> {
         let id = ClusterId::from_wire(&identity.cluster_id);
         let fixed = {
             let mut state = self.state.lock().unwrap();
-            if let Some(id) = id.filter(|_| is_meant(self.wanted.as_deref(), &identity.cluster_name, id)) {
+            if let Some(id) =
+                id.filter(|_| matches_cluster(self.wanted.as_deref(), &identity.cluster_name, id))
+            {
                 state.cluster.get_or_insert(id);
                 if state.met.len() < CLUSTERS_MET && self.given.contains(peer) {
                     let fresh = || Remembered::new(id, &identity.cluster_name, [peer.to_string()]);
@@ -383,7 +385,7 @@ impl Pool {
         };
         if let Some(id) = id.filter(|_| id != fixed) {
             let text = format!("belongs to cluster \"{}\" ({}…)", identity.cluster_name, id.short());
-            return Err(Miss::Foreign(Reason::OtherCluster, text));
+            return Err(NodeError::Foreign(Reason::OtherCluster, text));
         }
         if id.is_some() {
             self.sessions.told(identity.applied_index);
@@ -404,22 +406,26 @@ impl Pool {
 }
 
 /// Opens a connection and asks the node there for its status.
-async fn identified(peer: &Peer, login: Option<&Login>) -> Result<(Channel, StatusResponse), Miss> {
+async fn identified(peer: &Peer, login: Option<&Login>) -> Result<(Channel, StatusResponse), NodeError> {
     let is_known = Arc::new(AtomicBool::new(false));
     let connecting =
         timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), connect(peer, login, is_known.clone())).await;
-    let channel = connecting.map_err(|_| Miss::Unreachable("no answer".into()))??;
+    let channel = connecting.map_err(|_| NodeError::Unreachable("no answer".into()))??;
     let mut admin = AdminClient::new(channel.clone());
     let asking = timeout(Duration::from_millis(IDENTIFY_TIMEOUT_MS), admin.status(StatusRequest {}));
-    let answer = asking.await.map_err(|_| Miss::Unreachable(Fault::timed_out(Effect::None).message))?;
+    let answer = asking.await.map_err(|_| NodeError::Unreachable(Fault::timed_out(Effect::None).message))?;
     let identity = answer.map_err(|status| miss(&status))?.into_inner();
     is_known.store(true, Ordering::Relaxed);
     Ok((channel, identity))
 }
 
-async fn connect(peer: &Peer, login: Option<&Login>, is_known: Arc<AtomicBool>) -> Result<Channel, Miss> {
-    let endpoint =
-        Endpoint::from_shared(format!("http://{peer}")).map_err(|why| Miss::Unreachable(why.to_string()))?;
+async fn connect(
+    peer: &Peer,
+    login: Option<&Login>,
+    is_known: Arc<AtomicBool>,
+) -> Result<Channel, NodeError> {
+    let endpoint = Endpoint::from_shared(format!("http://{peer}"))
+        .map_err(|why| NodeError::Unreachable(why.to_string()))?;
     let endpoint = endpoint
         .connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS))
         .http2_keep_alive_interval(Duration::from_millis(PING_INTERVAL_MS))
@@ -428,7 +434,7 @@ async fn connect(peer: &Peer, login: Option<&Login>, is_known: Arc<AtomicBool>) 
     let dialled = match login {
         None => dial::plain_until(endpoint, is_known).await,
         Some(login) => {
-            let config = login.tls().map_err(|error| Miss::Unreachable(error.to_string()))?;
+            let config = login.tls().map_err(|error| NodeError::Unreachable(error.to_string()))?;
             let name = trust::server_name(&login.cluster_id.0);
             dial::tls(endpoint, config, name).await.map(|(channel, _)| channel)
         }
@@ -440,11 +446,11 @@ async fn connect(peer: &Peer, login: Option<&Login>, is_known: Arc<AtomicBool>) 
 }
 
 /// Why a node does not identify itself.
-fn miss(status: &Status) -> Miss {
+fn miss(status: &Status) -> NodeError {
     let fault = Fault::of(status, Effect::None);
     match fault.reason {
-        Reason::Removed => Miss::Foreign(fault.reason, fault.message),
-        Reason::ProtocolVersion => Miss::Foreign(
+        Reason::Removed => NodeError::Foreign(fault.reason, fault.message),
+        Reason::ProtocolVersion => NodeError::Foreign(
             fault.reason,
             format!("is no rusty-kv node this version can talk to ({})", fault.message),
         ),
@@ -454,27 +460,27 @@ fn miss(status: &Status) -> Miss {
 
 /// A server may well answer there, but it is not of our cluster or does not accept this client. Waiting does
 /// not change that.
-fn unreachable(cause: &Cause, why: String) -> Miss {
+fn unreachable(cause: &Cause, why: String) -> NodeError {
     match cause {
         Cause::NotHttp2(_) => {
-            Miss::LockedOut("its cluster is closed, and there is no login for it here".into())
+            NodeError::LockedOut("its cluster is closed, and there is no login for it here".into())
         }
         Cause::NotTls => {
             let text = "it belongs to an open cluster, or to none yet, and not to the cluster of your login";
-            Miss::Foreign(Reason::Permission, text.into())
+            NodeError::Foreign(Reason::Permission, text.into())
         }
         // An unrelated server looks the same as a node whose cluster has replaced its authority since this
         // login was last used.
         Cause::Untrusted(_) => {
             let text = "it does not prove to be a node of the cluster of this login, or that cluster has \
                         exchanged its authority since";
-            Miss::LockedOut(text.into())
+            NodeError::LockedOut(text.into())
         }
         Cause::Refused(_) => {
             let text = "it does not accept this login, which may have ended or be of an authority that the \
                         cluster has given up";
-            Miss::LockedOut(text.into())
+            NodeError::LockedOut(text.into())
         }
-        Cause::NoAnswer | Cause::NoCertificate | Cause::Other(_) => Miss::Unreachable(why),
+        Cause::NoAnswer | Cause::NoCertificate | Cause::Other(_) => NodeError::Unreachable(why),
     }
 }

@@ -24,9 +24,9 @@ use tonic::{Response, Status, Streaming};
 use crate::cluster::survey::Survey;
 use crate::connection::backoff::{Backoff, random};
 use crate::connection::fault::{Effect, Fault};
-use crate::connection::pool::{Miss, Node, Pool};
+use crate::connection::pool::{Node, NodeError, Pool};
 use crate::error::Error;
-use crate::explain::{self, Errand};
+use crate::explain::{self, RequestKind};
 
 /// A repeatable request that one node leaves unanswered this long is sent to another node. A leader that is
 /// cut off from the other nodes does not know it yet.
@@ -51,9 +51,9 @@ pub struct Tries {
     queue: Option<VecDeque<Peer>>,
     tried: Vec<Peer>,
     /// The last failure of each address.
-    misses: BTreeMap<Peer, Miss>,
+    misses: BTreeMap<Peer, NodeError>,
     refused_since: Option<Instant>,
-    errand: Errand,
+    request_kind: RequestKind,
     /// Whether the request carries a session.
     repeatable: bool,
     /// The last attempt whose outcome is unknown.
@@ -78,7 +78,7 @@ impl Tries {
             tried: Vec::new(),
             misses: BTreeMap::new(),
             refused_since: None,
-            errand: Errand::Data,
+            request_kind: RequestKind::Data,
             repeatable: false,
             in_doubt: None,
             reopened: false,
@@ -95,7 +95,7 @@ impl Tries {
 
     /// For an operator's request to the cluster itself.
     pub fn of_operator(pool: &Arc<Pool>, time: Duration) -> Tries {
-        Tries { errand: Errand::Operation, ..Tries::new(pool, time) }
+        Tries { request_kind: RequestKind::Operation, ..Tries::new(pool, time) }
     }
 
     /// Progress was made, so the time starts again.
@@ -137,7 +137,7 @@ impl Tries {
                 Ok(Ok(node)) if node.cluster().is_some() => return Ok(node),
                 Ok(Ok(node)) => self.missed(peer, unformed(&node)),
                 Ok(Err(miss)) => self.missed(peer, miss),
-                Err(_) => self.missed(peer, Miss::Unreachable("no answer".into())),
+                Err(_) => self.missed(peer, NodeError::Unreachable("no answer".into())),
             }
         }
     }
@@ -233,7 +233,7 @@ impl Tries {
         if fault.expired.is_some() && !std::mem::replace(&mut self.reopened, true) {
             self.put_first(node.peer.clone());
         }
-        self.missed(node.peer.clone(), Miss::Refused(fault.reason, fault.message));
+        self.missed(node.peer.clone(), NodeError::Refused(fault.reason, fault.message));
         if let Some(leader) = fault.leader.and_then(|address| address.parse::<Peer>().ok()) {
             self.pool.prefer(&leader);
             // An address that was already tried waits for the next round, because two nodes may each take the
@@ -248,7 +248,7 @@ impl Tries {
     /// The error of the request. If the outcome of an attempt is unknown, the error says only that.
     pub async fn in_truth(&self, error: Error) -> Error {
         match &self.in_doubt {
-            Some((peer, fault)) => explain::unknown(self.errand, peer, fault, &self.diagnose().await),
+            Some((peer, fault)) => explain::unknown(self.request_kind, peer, fault, &self.diagnose().await),
             None => error,
         }
     }
@@ -268,14 +268,14 @@ impl Tries {
         }
     }
 
-    fn missed(&mut self, peer: Peer, miss: Miss) {
+    fn missed(&mut self, peer: Peer, miss: NodeError) {
         log::debug!(peer:% = peer, miss:? = miss; "next node");
         self.misses.insert(peer, miss);
     }
 
     async fn end_round(&mut self) -> Result<(), Error> {
         if self.in_doubt.is_none()
-            && let Some(error) = explain::hopeless(&self.misses)
+            && let Some(error) = explain::permanent_failure(&self.misses)
         {
             return Err(error);
         }
@@ -289,7 +289,7 @@ impl Tries {
     async fn give_up(&self) -> Error {
         let survey = self.diagnose().await;
         match &self.in_doubt {
-            Some((peer, fault)) => explain::unknown(self.errand, peer, fault, &survey),
+            Some((peer, fault)) => explain::unknown(self.request_kind, peer, fault, &survey),
             None => explain::gave_up(&self.misses, &survey, self.started.elapsed()),
         }
     }
@@ -322,12 +322,12 @@ pub async fn next_message<T>(bound: Instant, stream: &mut Streaming<T>) -> Resul
     }
 }
 
-fn unformed(node: &Node) -> Miss {
+fn unformed(node: &Node) -> NodeError {
     let waits = &node.identity.waits_for;
     let text = if waits.is_empty() {
         "belongs to no cluster yet".into()
     } else {
         format!("belongs to no cluster yet: {waits}")
     };
-    Miss::Refused(Reason::Unformed, text)
+    NodeError::Refused(Reason::Unformed, text)
 }

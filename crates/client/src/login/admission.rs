@@ -207,7 +207,7 @@ async fn admitted_locally(socket: &Path) -> Result<Login, Error> {
 }
 
 /// The status of the node on this board, which it reports without needing other nodes.
-pub async fn own_word(socket: &Path, time: Duration) -> Result<v1::StatusResponse, Error> {
+pub async fn local_status(socket: &Path, time: Duration) -> Result<v1::StatusResponse, Error> {
     let asking = async {
         let answer = AdminClient::new(local(socket).await?).status(v1::StatusRequest {}).await;
         answer.map(tonic::Response::into_inner).map_err(|status| refused(&status))
@@ -286,4 +286,9 @@ fn is_final(reason: Reason) -> bool {
 
 fn trouble(error: trust::Error) -> Error {
     Error::new(Kind::File, error.to_string(), "")
+}
+
+#[deprecated(note = "renamed to `local_status`")]
+pub async fn own_word(socket: &Path, time: Duration) -> Result<v1::StatusResponse, Error> {
+    local_status(socket, time).await
 }

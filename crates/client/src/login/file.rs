@@ -24,7 +24,7 @@ use proto::v1;
 use serde::{Deserialize, Serialize};
 use trust::{Clock, Credentials, KeyPair, Subject, UnixSecs, Who};
 
-use crate::cluster::id::{ClusterId, is_meant};
+use crate::cluster::id::{ClusterId, matches_cluster};
 use crate::connection::backoff::random;
 use crate::error::{Error, Kind};
 use crate::login::home;
@@ -140,7 +140,7 @@ impl Login {
     }
 
     /// A key that this user may read, whether or not it exists.
-    pub fn some_key(&self) -> Vec<u8> {
+    pub fn readable_key(&self) -> Vec<u8> {
         match self.credentials.subject() {
             Ok(Subject { who: Who::Client { grant, .. }, .. }) if !grant.prefix.is_empty() => grant.prefix,
             _ => b"any".into(),
@@ -167,15 +167,17 @@ impl Login {
 
     /// Whether the certificate should be renewed, judging by a node's status: two thirds of its lifetime are
     /// over, or the cluster is about to replace its authority.
-    pub fn is_to_be_renewed(&self, status: &v1::StatusResponse) -> bool {
+    pub fn needs_renewal(&self, status: &v1::StatusResponse) -> bool {
         let known = self.credentials.authorities.iter().map(|authority| trust::hash_of(authority).to_vec());
         let is_old = || self.credentials.renew_at().is_ok_and(|at| at <= UnixSecs(status.cluster_time_s));
         let Some(newest) = status.authorities.first() else { return false };
-        !self.is_of(newest) || !known.eq(status.authorities.iter().map(|hash| hash.to_vec())) || is_old()
+        !self.is_signed_by(newest)
+            || !known.eq(status.authorities.iter().map(|hash| hash.to_vec()))
+            || is_old()
     }
 
     /// Whether the authority with this hash has signed the certificate.
-    pub fn is_of(&self, authority: &[u8]) -> bool {
+    pub fn is_signed_by(&self, authority: &[u8]) -> bool {
         self.credentials.signer().is_ok_and(|signer| signer == authority)
     }
 
@@ -231,11 +233,13 @@ impl Logins {
 
     /// The logins for the wanted cluster; several if nothing tells them apart. The error names a file that
     /// may be the right one but cannot be used.
-    pub fn meant(&self, wanted: Option<&str>) -> Result<Vec<Login>, Error> {
+    pub fn matching(&self, wanted: Option<&str>) -> Result<Vec<Login>, Error> {
         let (mut meant, mut unusable) = (Vec::new(), Vec::new());
         for (cluster_id, login) in self.read_all() {
             match login {
-                Ok(login) if is_meant(wanted, &login.cluster_name, Some(cluster_id)) => meant.push(login),
+                Ok(login) if matches_cluster(wanted, &login.cluster_name, Some(cluster_id)) => {
+                    meant.push(login)
+                }
                 Ok(_) => {}
                 Err(error) => unusable.push((cluster_id, error)),
             }
@@ -244,7 +248,7 @@ impl Logins {
         // name, this file may be the right one.
         match unusable
             .into_iter()
-            .find(|(cluster_id, _)| meant.is_empty() || is_meant(wanted, "", Some(*cluster_id)))
+            .find(|(cluster_id, _)| meant.is_empty() || matches_cluster(wanted, "", Some(*cluster_id)))
         {
             Some((_, error)) => Err(error),
             None => Ok(meant),

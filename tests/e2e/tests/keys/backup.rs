@@ -258,7 +258,7 @@ async fn low_disk_ends_backup_snapshot() {
     let held = async || cluster.nodes.iter().map(|node| node.blobs().len()).collect::<Vec<_>>();
     eventually(40, "all nodes have deleted it", held, |held| held == &[1, 1, 1]).await;
     let over = moment.keys(b"", &Default::default()).await;
-    assert!(matches!(over, Err(client::Lapse::Over(_))), "{over:?}");
+    assert!(matches!(over, Err(client::SnapshotError::Over(_))), "{over:?}");
     assert_eq!(client.freeze().await.unwrap().keys(b"", &Default::default()).await.unwrap().len(), 1);
     cluster.assert_no_panics();
 }

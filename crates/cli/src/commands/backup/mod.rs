@@ -195,7 +195,7 @@ fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
 /// What the node of this board says. It must be of the cluster that is saved.
 async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAuthority, Error> {
     let (socket, time) = (socket::path(None)?, settings.options().timeout);
-    let own = admission::own_word(&socket, time).await?;
+    let own = admission::local_status(&socket, time).await?;
     if ClusterId::from_wire(&own.cluster_id) != formed(client).await?.id {
         let message =
             "the node of this board is of another cluster, and only a board's own node gives its authority";

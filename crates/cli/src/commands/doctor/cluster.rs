@@ -22,7 +22,7 @@ const CLOCKS_MS: u64 = 2_000;
 pub async fn look(settings: &Settings, node: Option<&NodeHere>, time: Duration) -> Cluster {
     let was_named = settings.peers.is_some();
     let logins = Logins::of_user()
-        .and_then(|logins| logins.meant(settings.cluster.as_deref()).ok())
+        .and_then(|logins| logins.matching(settings.cluster.as_deref()).ok())
         .unwrap_or_default();
     let logins: Vec<String> =
         logins.iter().map(|login| format!("\"{}\", {}", login.cluster_name, login.grant())).collect();
@@ -74,7 +74,7 @@ async fn unsynchronized(client: &Client, survey: &Survey, time: Duration) -> Vec
 
 /// A node tells its time with each page of a listing, so a cluster without keys tells nothing.
 async fn is_synchronized(peer: Peer, options: Options) -> Option<bool> {
-    let own = options.login.as_ref().map(|login| login.some_key()).unwrap_or_default();
+    let own = options.login.as_ref().map(|login| login.readable_key()).unwrap_or_default();
     let client = Client::connect(Targets::Given(vec![peer]), options).await.ok()?;
     // Some users may read only a part of the keys.
     for prefix in [Vec::new(), own] {

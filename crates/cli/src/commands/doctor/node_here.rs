@@ -40,7 +40,7 @@ const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 pub async fn look() -> Option<NodeHere> {
     let word = async {
         let socket = socket::present()?;
-        Some(admission::own_word(&socket, Duration::from_millis(ANSWER_MS)).await)
+        Some(admission::local_status(&socket, Duration::from_millis(ANSWER_MS)).await)
     };
     let (word, service) = tokio::join!(word, spawn_blocking(service));
     let service = service.expect("asking systemd does not panic");

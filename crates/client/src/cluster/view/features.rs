@@ -31,9 +31,9 @@ pub fn waiting(members: &[MemberView]) -> Option<String> {
     }
     let is_older = |member: &MemberView| member.feature_level.is_some_and(|level| level < newest);
     let is_off = |member: &MemberView| member.is_silent() && !is_older(member);
-    let named = |what: &str, is_meant: &dyn Fn(&MemberView) -> bool| {
+    let named = |what: &str, includes: &dyn Fn(&MemberView) -> bool| {
         let labels: Vec<&str> =
-            members.iter().filter(|member| is_meant(member)).map(|member| member.label.as_str()).collect();
+            members.iter().filter(|member| includes(member)).map(|member| member.label.as_str()).collect();
         (!labels.is_empty()).then(|| format!("{what} {}", labels.join(", ")))
     };
     let steps: Vec<String> =

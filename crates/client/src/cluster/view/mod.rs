@@ -474,16 +474,21 @@ fn pending(survey: &Survey, members: &[MemberView]) -> Vec<PendingView> {
 
 /// The silent voter that a board with this name was before it was wiped: the board keeps its name and gets a
 /// new id. The nodes recognise a board by more than its name, so their answer counts first if there is one.
-pub fn earlier_self<'a>(name: &str, members: &'a [MemberView]) -> Option<&'a MemberView> {
+pub fn predecessor<'a>(name: &str, members: &'a [MemberView]) -> Option<&'a MemberView> {
     members.iter().find(|member| member.voter && member.name == name && member.is_silent())
 }
 
 /// The voter whose place a pending node should take, judging by its name. The user is shown the command for
 /// it, so there must be no doubt: no other member has the name, and the voter is not leaving already.
 fn namesake(name: &str, members: &[MemberView]) -> Option<u64> {
-    let old = earlier_self(name, members).filter(|old| old.standing == Standing::Voter)?;
+    let old = predecessor(name, members).filter(|old| old.standing == Standing::Voter)?;
     let is_sole = members.iter().filter(|member| member.name == name).count() == 1;
     (is_sole && !name.is_empty()).then_some(old.node_id)
+}
+
+#[deprecated(note = "renamed to `predecessor`")]
+pub fn earlier_self<'a>(name: &str, members: &'a [MemberView]) -> Option<&'a MemberView> {
+    predecessor(name, members)
 }
 
 #[cfg(test)]

@@ -276,7 +276,7 @@ mod tests {
     use crate::commands::doctor::finding::State;
     use crate::commands::doctor::judge::samples::{board, heard, pi4};
     use client::Error;
-    use client::Miss;
+    use client::NodeError;
 
     fn found(change: impl FnOnce(&mut Facts)) -> Vec<Finding> {
         let mut facts = board(pi4());
@@ -302,7 +302,7 @@ mod tests {
     fn silence(facts: &mut Facts, why: &str, contact_ms: Option<u64>) {
         let survey = survey(facts);
         survey.answers.pop();
-        survey.silent.push(("10.0.0.3".parse().unwrap(), Miss::Unreachable(why.into())));
+        survey.silent.push(("10.0.0.3".parse().unwrap(), NodeError::Unreachable(why.into())));
         for (_, status) in &mut survey.answers {
             status.members[2].last_contact_ms = contact_ms;
         }
