@@ -9,7 +9,7 @@
 //! - An error leaves with details in the form that the caller reads; see `details`.
 
 use std::{
-    crate::convert::Infallible,
+    convert::Infallible,
     pin::Pin,
     task::{Context, Poll},
 };

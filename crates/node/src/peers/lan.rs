@@ -2,7 +2,7 @@
 //! hints; each address is then asked for its identity.
 
 use std::{
-    crate::convert::Infallible,
+    convert::Infallible,
     net::{Ipv6Addr, SocketAddr},
     sync::Arc,
     time::Duration,
