@@ -109,7 +109,7 @@ impl Anchor {
         let sequence = self.sequence.wrapping_add(1);
         // Always write the other slot, so that a torn write cannot damage the newest record.
         let other = (self.slot + 1) % SLOTS;
-        self.latch.guard(|| {
+        self.latch.run(|| {
             let offset = (other * SLOT_BYTES) as u64;
             let written =
                 self.file.write_all_at(&slot(sequence, record), offset).and_then(|()| self.file.sync_data());
@@ -163,7 +163,7 @@ mod tests {
     use raft::Term;
 
     use super::*;
-    use crate::scratch::Scratch;
+    use crate::testing::Scratch;
 
     fn at(index: u64) -> AnchorRecord {
         AnchorRecord {
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn the_newest_record_is_read_back() {
-        let dir = Scratch::new();
+        let dir = Scratch::create();
         let path = dir.join("anchor");
         let mut anchor = Anchor::create(&path, AnchorRecord::blank(NodeId(3))).unwrap();
         assert_eq!(*Anchor::open(&path).unwrap().read(), AnchorRecord::blank(NodeId(3)));
@@ -198,7 +198,7 @@ mod tests {
     fn a_slot_with_the_last_number_has_a_successor() {
         for wicked in [u64::MAX, u64::MAX - 1, u64::MAX / 2] {
             for place in 0..SLOTS {
-                let dir = Scratch::new();
+                let dir = Scratch::create();
                 let path = dir.join("anchor");
                 drop(Anchor::create(&path, at(1)).unwrap());
                 let file = File::options().write(true).open(&path).unwrap();
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_torn_write_leaves_the_record_before_it() {
-        let dir = Scratch::new();
+        let dir = Scratch::create();
         let path = dir.join("anchor");
         let mut anchor = Anchor::create(&path, at(1)).unwrap();
         anchor.write(&at(2)).unwrap();
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_short_file_is_damaged() {
-        let dir = Scratch::new();
+        let dir = Scratch::create();
         let path = dir.join("anchor");
         std::fs::write(&path, [1; 100]).unwrap();
         assert!(matches!(Anchor::open(&path), Err(Error::Corrupt { .. })));
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "the anchor goes back")]
     fn the_position_never_goes_back() {
-        let dir = Scratch::new();
+        let dir = Scratch::create();
         let mut anchor = Anchor::create(&dir.join("anchor"), at(2)).unwrap();
         let _ = anchor.write(&at(1));
     }

@@ -624,7 +624,7 @@ impl FromStr for BlobHash {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scratch::{Scratch, copy_as_killed};
+    use crate::testing::{Scratch, copy_as_killed};
 
     fn content(len: usize) -> Vec<u8> {
         (0..len).map(|i| (i * i / 7) as u8).collect()
@@ -646,7 +646,7 @@ mod tests {
 
     #[test]
     fn a_blob_is_found_by_its_content_and_read_in_parts() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let bytes = content(9_000_001);
         let blobs = Blobs::open(&scratch).unwrap();
         assert_eq!(blobs.has(&hash_of(&bytes)).unwrap(), None);
@@ -666,7 +666,7 @@ mod tests {
 
     #[test]
     fn the_same_content_is_stored_once() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let (one, other) = (put(&blobs, &content(1000)), put(&blobs, b""));
         assert_eq!(put(&blobs, &content(1000)), one);
@@ -678,7 +678,7 @@ mod tests {
 
     #[test]
     fn a_pull_whose_sync_failed_is_begun_anew() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = hash_of(&content(1000));
         let mut pull = blobs.pull(&hash).unwrap().unwrap();
@@ -692,7 +692,7 @@ mod tests {
 
     #[test]
     fn a_shortened_blob_is_mended_by_writing_it_again() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, &content(1000));
         File::options().write(true).open(blobs.0.path_of(&hash)).unwrap().set_len(500).unwrap();
@@ -702,7 +702,7 @@ mod tests {
 
     #[test]
     fn a_rotten_blob_of_the_right_size_is_mended_by_writing_it_again() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, &content(1000));
         let rot = || {
@@ -731,7 +731,7 @@ mod tests {
 
     #[test]
     fn a_damaged_blob_stays_damaged_after_a_restart_until_it_is_written_again_or_collected() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let (mended, garbage) = (put(&blobs, &content(1000)), put(&blobs, b"garbage"));
         let doubt = |hash| blobs.doubt(&hash).unwrap();
@@ -751,7 +751,7 @@ mod tests {
 
     #[test]
     fn a_directory_in_the_place_of_a_blob_is_a_damaged_copy_that_a_whole_one_replaces() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let (mended, garbage) = (put(&blobs, &content(1000)), put(&blobs, b"garbage"));
         for hash in [mended, garbage] {
@@ -777,7 +777,7 @@ mod tests {
 
     #[test]
     fn an_upload_given_up_leaves_nothing() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let mut writer = blobs.create().unwrap();
         writer.write(b"half of it").unwrap();
@@ -789,7 +789,7 @@ mod tests {
 
     #[test]
     fn a_kill_leaves_finished_blobs_and_half_a_pull() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let (live, killed) = (scratch.join("live"), scratch.join("killed"));
         let blobs = Blobs::open(&live).unwrap();
         let whole = put(&blobs, b"whole");
@@ -806,7 +806,7 @@ mod tests {
 
     #[test]
     fn a_pull_goes_on_where_it_stopped() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let bytes = content(5_000_000);
         let hash = hash_of(&bytes);
         let blobs = Blobs::open(&scratch).unwrap();
@@ -825,7 +825,7 @@ mod tests {
 
     #[test]
     fn a_pull_of_other_bytes_starts_over() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let mut pull = blobs.pull(&hash_of(b"good")).unwrap().unwrap();
         pull.write(b"evil").unwrap();
@@ -838,7 +838,7 @@ mod tests {
 
     #[test]
     fn an_upload_promised_under_another_hash_is_refused() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let mut writer = blobs.create().unwrap();
         writer.write(b"truncated").unwrap();
@@ -848,7 +848,7 @@ mod tests {
 
     #[test]
     fn rotten_bytes_are_seen_by_verify() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, &content(300_000));
         let file = File::options().write(true).open(blobs.0.path_of(&hash)).unwrap();
@@ -858,7 +858,7 @@ mod tests {
 
     #[test]
     fn a_name_not_yet_durable_is_not_admitted_to() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, b"x");
         blobs.0.doubted().insert(hash);

@@ -152,6 +152,16 @@ pub(crate) fn unseal<R: Sealed>(path: &Path, bytes: &[u8]) -> Result<R, Error> {
     }
 }
 
+/// The applied position of a state, with format and checksum.
+pub fn encode_applied(applied: LogId) -> Vec<u8> {
+    seal(&applied)
+}
+
+/// `path` names the database in errors.
+pub fn decode_applied(path: &Path, bytes: &[u8]) -> Result<LogId, Error> {
+    unseal(path, bytes)
+}
+
 pub(crate) fn corrupt(path: &Path, what: &str, detail: &str) -> Error {
     Error::Corrupt { what: format!("the {what} in {}", path.display()), detail: detail.into() }
 }

@@ -52,8 +52,8 @@ use std::{
 use raft::{HardState, LogId, NodeId};
 
 use crate::{
-    Anchor, AnchorRecord, Error, Formation, RocksHome, RocksTuning, SegmentLog, StateHome as _, durable,
-    rocks::{is_state, state_path},
+    Anchor, AnchorRecord, Error, Formation, SegmentLog, StateHome, durable,
+    state_home::{is_state, state_path},
 };
 use set_aside::{CUT_SHORT, unfinished_aside};
 
@@ -116,8 +116,8 @@ impl DataDir {
 
     /// Gives the node a new id and withdraws its promise. Refused once other nodes may rely on this one: when
     /// its log holds an entry, when its state has applied one, or when its anchor says that either was once
-    /// the case.
-    pub fn forget_formation(path: &Path, new_node: NodeId, tuning: &RocksTuning) -> Result<(), Error> {
+    /// the case. `home` holds the states in `path`.
+    pub fn forget_formation(path: &Path, new_node: NodeId, home: &dyn StateHome) -> Result<(), Error> {
         // A mistyped or missing --data-dir must neither look like success nor create a directory.
         let uninhabited = || Error::Uninhabited { path: path.into() };
         if !path.exists() {
@@ -134,7 +134,7 @@ impl DataDir {
             true => Anchor::open(&anchor_path)?.read().reached,
             false => LogId::ZERO,
         };
-        let applied = RocksHome::new(path, tuning.clone()).open(log.generation())?.applied()?;
+        let applied = home.open(log.generation())?.applied()?;
         if log.last_index() > 0 || applied != LogId::ZERO || reached != LogId::ZERO {
             let detail = "this node belongs to a cluster, whose other members count on it; forget-formation \
                           is for nodes that never joined one";
@@ -196,8 +196,8 @@ impl DataDir {
     }
 
     /// Whether this name in a data directory is one of the parts that take space: log, state, blobs or reserve.
-    pub fn is_store(name: &std::ffi::OsStr) -> bool {
-        [RAFT, BLOBS, RESERVE].iter().any(|part| name == *part) || crate::rocks::is_state(name)
+    pub fn is_store(name: &OsStr) -> bool {
+        [RAFT, BLOBS, RESERVE].iter().any(|part| name == *part) || is_state(name)
     }
 
     pub fn reserve_path(&self) -> PathBuf {
@@ -320,7 +320,7 @@ mod tests {
     use raft::{Batch, Entry, Membership, Payload, Term};
 
     use super::*;
-    use crate::{LogStore as _, RocksState, Started, StateStore as _, Write, scratch::Scratch};
+    use crate::{LogStore as _, MemHome, Started, Write, testing::Scratch};
 
     pub(super) const ME: NodeId = NodeId(11);
     pub(super) const OTHER: NodeId = NodeId(12);
@@ -353,7 +353,7 @@ mod tests {
 
     #[test]
     fn a_node_keeps_its_id() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let path = scratch.join("deep/data");
         let first = open(&path, ME).unwrap();
         assert!(first.created);
@@ -367,7 +367,7 @@ mod tests {
 
     #[test]
     fn a_second_process_is_told_so() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let _first = open(&scratch, ME).unwrap();
         assert!(matches!(open(&scratch, ME).map(|_| ()), Err(Error::Locked { .. })));
     }
@@ -375,12 +375,12 @@ mod tests {
     #[test]
     fn a_birth_cut_short_anywhere_is_finished() {
         // Only the incomplete log exists.
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         fs::create_dir(scratch.join(RAFT_UNBORN)).unwrap();
         fs::write(scratch.join(RAFT_UNBORN).join("formation"), "half").unwrap();
         assert_eq!(open(&scratch, ME).unwrap().formation.node, ME);
         // The log exists, but not the anchor: the node keeps the id it already has.
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         drop(open(&scratch, ME).unwrap());
         fs::remove_file(scratch.join(ANCHOR)).unwrap();
         fs::write(scratch.join("anchor.new"), "half").unwrap();
@@ -391,7 +391,7 @@ mod tests {
 
     #[test]
     fn a_log_without_its_anchor_is_refused() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let opened = open(&scratch, ME).unwrap();
         opened.log.persist(&[one_entry()]).unwrap();
         drop(opened);
@@ -401,7 +401,7 @@ mod tests {
 
     #[test]
     fn parts_without_their_log_are_refused() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         drop(open(&scratch, ME).unwrap());
         fs::remove_dir_all(scratch.join(RAFT)).unwrap();
         assert_foreign(open(&scratch, ME), "mount it first");
@@ -412,7 +412,7 @@ mod tests {
 
     #[test]
     fn a_log_that_lost_its_files_is_refused_and_not_begun_anew() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         drop(open(&scratch, ME).unwrap());
         for part in ["formation", "log.00000000000000000000"] {
             fs::rename(scratch.join(RAFT).join(part), scratch.join("aside")).unwrap();
@@ -424,7 +424,7 @@ mod tests {
 
     #[test]
     fn two_nodes_parts_do_not_mix() {
-        let (mine, other) = (Scratch::new(), Scratch::new());
+        let (mine, other) = (Scratch::create(), Scratch::create());
         drop(open(&mine, ME).unwrap());
         drop(open(&other, OTHER).unwrap());
         fs::copy(other.join(ANCHOR), mine.join(ANCHOR)).unwrap();
@@ -433,7 +433,7 @@ mod tests {
 
     #[test]
     fn the_anchor_of_another_cluster_is_refused() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let mut opened = open(&scratch, ME).unwrap();
         let started = Started { cluster_id: [1; 16], membership: Membership::of_voters([ME]) };
         opened.log.save_formation(&Formation { started: Some(started), ..promise() }).unwrap();
@@ -445,12 +445,12 @@ mod tests {
 
     #[test]
     fn a_promise_is_forgotten_under_a_new_id() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let opened = open(&scratch, ME).unwrap();
         opened.log.save_formation(&promise()).unwrap();
         opened.log.persist(&[Batch { hard: one_entry().hard, ..Batch::default() }]).unwrap();
         drop(opened);
-        DataDir::forget_formation(&scratch, OTHER, &RocksTuning::default()).unwrap();
+        DataDir::forget_formation(&scratch, OTHER, &MemHome::new()).unwrap();
         let opened = open(&scratch, ME).unwrap();
         assert_eq!(opened.formation, Formation { node: OTHER, promised: None, ..promise() });
         assert_eq!(*opened.anchor.read(), AnchorRecord::blank(OTHER));
@@ -459,20 +459,20 @@ mod tests {
 
     #[test]
     fn forgetting_cut_short_is_finished_by_the_same_command() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let opened = open(&scratch, ME).unwrap();
         opened.log.save_formation(&promise()).unwrap();
         drop(opened);
         fs::remove_file(scratch.join(ANCHOR)).unwrap();
         assert_foreign(open(&scratch, ME), "--forget-formation");
-        DataDir::forget_formation(&scratch, OTHER, &RocksTuning::default()).unwrap();
+        DataDir::forget_formation(&scratch, OTHER, &MemHome::new()).unwrap();
         assert_eq!(open(&scratch, ME).unwrap().formation.node, OTHER);
     }
 
     #[test]
     fn where_no_node_lives_nothing_is_forgotten_or_made() {
-        let scratch = Scratch::new();
-        let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &RocksTuning::default());
+        let scratch = Scratch::create();
+        let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &MemHome::new());
         assert!(matches!(forget(&scratch), Err(Error::Uninhabited { .. })));
         let mistyped = scratch.join("mistyped");
         assert!(matches!(forget(&mistyped), Err(Error::Uninhabited { .. })));
@@ -481,17 +481,17 @@ mod tests {
 
     #[test]
     fn a_member_never_forgets() {
-        let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &RocksTuning::default());
-        let with_entry = Scratch::new();
+        let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &MemHome::new());
+        let with_entry = Scratch::create();
         open(&with_entry, ME).unwrap().log.persist(&[one_entry()]).unwrap();
         assert!(matches!(forget(&with_entry), Err(Error::HoldsData { .. })));
-        let applied = Scratch::new();
-        let opened = open(&applied, ME).unwrap();
-        let state = RocksState::open(&opened.dir.state_path(), &RocksTuning::default()).unwrap();
+        let applied = Scratch::create();
+        drop(open(&applied, ME).unwrap());
+        let home = MemHome::new();
+        let state = home.open(0).unwrap();
         state.write(vec![Write::Put(b"k".to_vec(), b"v".to_vec())], LogId::new(Term(1), 1)).unwrap();
-        drop((state, opened));
-        assert!(matches!(forget(&applied), Err(Error::HoldsData { .. })));
-        let lost_log = Scratch::new();
+        assert!(matches!(DataDir::forget_formation(&applied, OTHER, &home), Err(Error::HoldsData { .. })));
+        let lost_log = Scratch::create();
         let mut opened = open(&lost_log, ME).unwrap();
         opened
             .anchor

@@ -18,7 +18,7 @@ const DIR_MODE: u32 = 0o700;
 
 /// Makes the file names in `dir` durable. A failure is never [`Error::NoSpace`]: it leaves unknown which
 /// names are durable, and freeing space does not change that.
-pub(crate) fn sync_dir(dir: &Path) -> Result<(), Error> {
+pub fn sync_dir(dir: &Path) -> Result<(), Error> {
     let synced = File::open(dir).and_then(|dir| dir.sync_all());
     synced.map_err(|source| Error::Io { what: "cannot sync", path: dir.into(), source })
 }
@@ -34,7 +34,7 @@ pub(crate) fn read_anew(file: &File) -> io::Result<()> {
 }
 
 /// Creates `dir` and its missing parents, and makes their names durable.
-pub(crate) fn create_dirs(dir: &Path) -> Result<(), Error> {
+pub fn create_dirs(dir: &Path) -> Result<(), Error> {
     if dir.is_dir() {
         return Ok(());
     }
@@ -49,7 +49,7 @@ pub(crate) fn create_dirs(dir: &Path) -> Result<(), Error> {
 
 /// Writes a file with these bytes to `path`, replacing any other. After a crash, either the old file or the
 /// new one is there, complete.
-pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+pub fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let temp = path.with_extension("new");
     File::create(&temp)
         .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_data()))

@@ -78,7 +78,7 @@ impl Error {
 
     /// Converts the error of a failed call on `path`; `what` says what was tried ("cannot write"). A full
     /// disk gets its own variant.
-    pub(crate) fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+    pub fn io(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
         move |source| match source.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                 Error::NoSpace { what: "writing", path: path.into() }

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use crate::Error;
 
 #[derive(Debug, Default)]
-pub(crate) struct Latch(OnceLock<String>);
+pub struct Latch(OnceLock<String>);
 
 impl Latch {
     /// Returns an error if any write has failed.
@@ -23,7 +23,7 @@ impl Latch {
     }
 
     /// Runs a write unless an earlier one failed, and records its failure.
-    pub fn guard<T>(&self, write: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+    pub fn run<T>(&self, write: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
         self.check()?;
         write().inspect_err(|error| {
             let _ = self.0.set(error.to_string());

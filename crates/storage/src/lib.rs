@@ -17,15 +17,16 @@
 //! - [`DataDir`]: one node's directory, which holds all of the above. It is created atomically, locked while
 //!   in use, and refused when parts are missing.
 //!
+//! The state on a disk is implemented in `storage-rocks`, so that this crate needs no C++. [`contract`] tests
+//! every implementation.
+//!
 //! This crate does not know what the bytes mean (see `replica`), and it starts no threads: every call here
 //! may block for seconds, so the caller provides the thread.
 
 mod anchor;
 mod blobs;
 mod codec;
-#[cfg(test)]
-mod contract;
-#[cfg(feature = "rocksdb")]
+pub mod contract;
 mod data_dir;
 mod durable;
 mod error;
@@ -36,20 +37,16 @@ mod log_store;
 mod mem;
 mod mem_home;
 mod reserve;
-#[cfg(feature = "rocksdb")]
-mod rocks;
-#[cfg(test)]
-mod scratch;
 mod segment_log;
 mod space;
 mod state_home;
 mod state_store;
 mod suspicion;
+pub mod testing;
 
 pub use anchor::{Anchor, AnchorRecord};
 pub use blobs::{BlobHash, BlobReader, BlobWriter, Blobs, Hold, NotAHash, SYNC_STEP_BYTES};
 pub use codec::{MembershipRecord, entry_crc};
-#[cfg(feature = "rocksdb")]
 pub use data_dir::{DataDir, Opened};
 pub use error::Error;
 pub use fallback::{Fallback, Fetched};
@@ -57,10 +54,18 @@ pub use log_store::{Formation, LogImage, LogStore, Started};
 pub use mem::{MemLog, MemState};
 pub use mem_home::MemHome;
 pub use reserve::Reserve;
-#[cfg(feature = "rocksdb")]
-pub use rocks::{RocksHome, RocksState, RocksTuning};
 pub use segment_log::SegmentLog;
 pub use space::{SpaceMonitor, SpaceReport, SpaceState};
 pub use state_home::StateHome;
 pub use state_store::{Pair, Rest, Scan, StateStore, Write};
 pub use suspicion::{Suspicion, suspicion};
+
+/// Building blocks for implementing [`StateStore`] and [`StateHome`] on a disk.
+pub mod engine {
+    pub use crate::{
+        codec::{decode_applied, encode_applied},
+        durable::{create_dirs, replace_file, sync_dir},
+        latch::Latch,
+        state_home::{STATE_PREFIX, is_state, missing_generation, state_path},
+    };
+}

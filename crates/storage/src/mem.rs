@@ -5,7 +5,8 @@
 //! the same bytes again under a new member.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, btree_map::Range},
+    ops::Bound,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -63,7 +64,7 @@ struct Fault {
 
 impl Fault {
     fn strike(&self) -> Result<(), Error> {
-        self.latch.guard(|| match self.broken {
+        self.latch.run(|| match self.broken {
             true => Err(Error::Engine {
                 what: "cannot write",
                 message: "this disk in memory was told to fail".into(),
@@ -240,19 +241,16 @@ impl StateStore for MemState {
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
         let disk = self.disk();
-        let mut found = Vec::new();
-        let mut bytes = 0;
-        for (key, value) in disk.pairs.range(scan.start.clone()..) {
-            let beyond = scan.end.as_ref().is_some_and(|end| key >= end);
-            if beyond || found.len() >= scan.max_items || bytes > scan.max_bytes {
-                break;
-            }
+        scan.collect(in_range(&disk.pairs, scan).map(|(key, value)| {
             let more = rest(value).and_then(|key| disk.pairs.get(&key));
-            let value = [&value[..], more.map_or(&[], Vec::as_slice)].concat();
-            bytes += key.len() + value.len();
-            found.push((key.clone(), value));
-        }
-        Ok(found)
+            Ok((key.clone(), [&value[..], more.map_or(&[], Vec::as_slice)].concat()))
+        }))
+    }
+
+    fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
+        scan.collect(
+            in_range(&self.disk().pairs, scan).rev().map(|(key, value)| Ok((key.clone(), value.clone()))),
+        )
     }
 
     fn write(&self, writes: Vec<Write>, applied: LogId) -> Result<(), Error> {
@@ -281,6 +279,12 @@ impl StateStore for MemState {
     fn check(&self) -> Result<(), Error> {
         self.disk().fault.latch.check()
     }
+}
+
+fn in_range<'a>(pairs: &'a Pairs, scan: &Scan) -> Range<'a, Vec<u8>, Vec<u8>> {
+    // `range` panics if the end is before the start.
+    let end = scan.end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(&scan.start)));
+    pairs.range::<Vec<u8>, _>((Bound::Included(&scan.start), end))
 }
 
 /// Applies the writes in order and returns what each key held before.

@@ -112,5 +112,5 @@ impl StateHome for MemHome {
 }
 
 fn missing(generation: u64) -> Error {
-    state_home::missing(Path::new("memory"), generation)
+    state_home::missing_generation(Path::new("memory"), generation)
 }

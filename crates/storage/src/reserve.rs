@@ -71,11 +71,11 @@ impl Reserve {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scratch::Scratch;
+    use crate::testing::Scratch;
 
     #[test]
     fn the_reserve_takes_space_and_gives_it_back() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let reserve = Reserve::new(&scratch.join("reserve")).unwrap();
         assert!(!reserve.is_held());
         reserve.restore().unwrap();
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn half_a_reserve_is_none() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let path = scratch.join("reserve");
         let reserve = Reserve::new(&path).unwrap();
         File::create(&path).unwrap().set_len(reserve.bytes()).unwrap();

@@ -205,7 +205,6 @@ impl SegmentLog {
     /// Gives the node another identity: replaces the formation and then resets term and vote. The order
     /// matters: a leftover term and vote do no harm under a new id, but the old id without them could vote
     /// twice.
-    #[cfg(feature = "rocksdb")]
     pub(crate) fn reset_identity(&self, formation: &Formation) -> Result<(), Error> {
         self.save_formation(formation)?;
         self.persist(&[Batch { hard: Some(HardState::default()), ..Batch::default() }])
@@ -388,7 +387,7 @@ impl LogStore for SegmentLog {
         if group.changes_nothing(writer.meta, writer.terms.last()) {
             return self.latch.check();
         }
-        self.latch.guard(|| self.write(&mut writer, group))
+        self.latch.run(|| self.write(&mut writer, group))
     }
 
     fn prepare(&self) -> Result<(), Error> {
@@ -396,7 +395,7 @@ impl LogStore for SegmentLog {
         if writer.small_frames < SMALL_FRAMES || writer.offset >= self.segment_bytes {
             return Ok(());
         }
-        self.latch.guard(|| writer.segment.fill_ahead(writer.offset))
+        self.latch.run(|| writer.segment.fill_ahead(writer.offset))
     }
 
     fn entries(&self, first: Index, last: Index, max_bytes: usize) -> Result<Vec<Entry>, Error> {
@@ -426,7 +425,7 @@ impl LogStore for SegmentLog {
     }
 
     fn save_formation(&self, formation: &Formation) -> Result<(), Error> {
-        self.latch.guard(|| durable::replace_file(&self.dir.join(FORMATION), &codec::seal(formation)))
+        self.latch.run(|| durable::replace_file(&self.dir.join(FORMATION), &codec::seal(formation)))
     }
 
     fn size_bytes(&self) -> u64 {

@@ -91,7 +91,7 @@ pub(crate) fn disk_of(dir: &Path) -> Result<(u64, u64), Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scratch::Scratch;
+    use crate::testing::Scratch;
 
     const MIB: u64 = 1 << 20;
 
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn the_disk_is_asked() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let report = SpaceMonitor::new(&scratch, Some(u64::MAX)).read().unwrap();
         assert!(report.free_bytes > 0);
         assert_eq!(report.state, SpaceState::Floor);

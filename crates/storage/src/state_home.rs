@@ -10,7 +10,11 @@
 //! | [`open`](StateHome::open) opens it, [`remove`](StateHome::remove) deletes the old one | the member |
 //! | [`keep_only`](StateHome::keep_only) deletes every state that the log does not name | the next start |
 
-use std::sync::Arc;
+use std::{
+    ffi::OsStr,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use crate::{Error, Fallback, StateStore};
 
@@ -45,8 +49,21 @@ pub trait StateHome: Send + Sync + 'static {
     fn set_fallback(&self, _fallback: Arc<dyn Fallback>) {}
 }
 
+/// The prefix of every directory that holds a state.
+pub const STATE_PREFIX: &str = "state.";
+
+/// The directory of a generation in the data directory `dir`.
+pub fn state_path(dir: &Path, generation: u64) -> PathBuf {
+    dir.join(format!("{STATE_PREFIX}{generation}"))
+}
+
+/// Whether this name in a data directory belongs to a state, a checkpoint or a leftover of one.
+pub fn is_state(name: &OsStr) -> bool {
+    name.to_string_lossy().starts_with(STATE_PREFIX)
+}
+
 /// The error for a generation that the log refers to and the disk no longer has.
-pub(crate) fn missing(path: &std::path::Path, generation: u64) -> Error {
+pub fn missing_generation(path: &Path, generation: u64) -> Error {
     let detail = format!("the log refers to generation {generation} of the state, and it is missing");
     crate::codec::corrupt(path, "state", &detail)
 }

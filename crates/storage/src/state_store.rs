@@ -44,6 +44,9 @@ pub trait StateStore: Send + Sync + 'static {
     /// it, from the same view.
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error>;
 
+    /// Like [`scan`](StateStore::scan), in descending order: from the last key before `end` down to `start`.
+    fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error>;
+
     /// Applies all writes and sets `applied`, as one atomic batch.
     fn write(&self, writes: Vec<Write>, applied: LogId) -> Result<(), Error>;
 
@@ -135,4 +138,20 @@ pub struct Scan {
     pub max_items: usize,
     /// Stop once keys and values together exceed this; the item that crosses it is included.
     pub max_bytes: usize,
+}
+
+impl Scan {
+    /// Takes pairs until a limit is reached, and reads none beyond that.
+    pub fn collect(&self, mut pairs: impl Iterator<Item = Result<Pair, Error>>) -> Result<Vec<Pair>, Error> {
+        let mut found = Vec::new();
+        let mut bytes = 0;
+        while found.len() < self.max_items
+            && bytes <= self.max_bytes
+            && let Some((key, value)) = pairs.next().transpose()?
+        {
+            bytes += key.len() + value.len();
+            found.push((key, value));
+        }
+        Ok(found)
+    }
 }

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 const ARROWS: &[(&str, &[&str])] = &[
     ("raft", &[]),
     ("storage", &["raft"]),
+    ("storage-rocks", &["raft", "storage"]),
     ("replica", &["raft", "storage"]),
     ("proto", &[]),
     ("discovery", &[]),
@@ -42,7 +43,18 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("api-ftp", &["raft", "storage", "replica", "proto", "node", "api-http"]),
     (
         "rusty-kvd",
-        &["raft", "storage", "replica", "discovery", "config", "thumbnails", "node", "api-http", "api-ftp"],
+        &[
+            "raft",
+            "storage",
+            "storage-rocks",
+            "replica",
+            "discovery",
+            "config",
+            "thumbnails",
+            "node",
+            "api-http",
+            "api-ftp",
+        ],
     ),
     ("programs", &["rusty-kv", "rusty-kvd"]),
     ("xtask", &[]),

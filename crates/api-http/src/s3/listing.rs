@@ -292,6 +292,12 @@ mod tests {
             Ok(found)
         }
 
+        fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, storage::Error> {
+            let found = self.state.scan_reverse(scan)?;
+            self.read.fetch_add(found.len(), Ordering::Relaxed);
+            Ok(found)
+        }
+
         fn applied(&self) -> Result<LogId, storage::Error> {
             self.state.applied()
         }

@@ -101,6 +101,10 @@ impl StateStore for Stalling<MemState> {
         self.wait().scan_joined(scan, rest)
     }
 
+    fn scan_reverse(&self, scan: &Scan) -> Result<Vec<(Vec<u8>, Vec<u8>)>, Error> {
+        self.wait().scan_reverse(scan)
+    }
+
     fn write(&self, writes: Vec<Write>, applied: LogId) -> Result<(), Error> {
         self.wait().write(writes, applied)
     }

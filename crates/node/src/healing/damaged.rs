@@ -5,7 +5,7 @@ use std::time::Duration;
 use config::{Config, Formation};
 use proto::v1 as wire;
 use raft::LogId;
-use storage::{DataDir, LogImage, LogStore as _, RocksHome, SegmentLog, SpaceMonitor, StateHome as _};
+use storage::{DataDir, LogImage, LogStore as _, SegmentLog, SpaceMonitor, StateHome};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
@@ -48,7 +48,7 @@ pub struct Damaged {
     pub image: LogImage,
     /// The last entry that is known to have been committed and durable here.
     pub reached: LogId,
-    pub home: RocksHome,
+    pub home: std::sync::Arc<dyn StateHome>,
     /// What is damaged.
     pub detail: String,
     /// Whether the node can start with this state. It then goes on until it reads a damaged part.

@@ -47,6 +47,11 @@ impl StateStore for Counted {
         self.state.scan_joined(scan, rest)
     }
 
+    fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
+        self.scans.fetch_add(1, Ordering::Relaxed);
+        self.state.scan_reverse(scan)
+    }
+
     fn write(&self, writes: Vec<Write>, applied: LogId) -> Result<(), Error> {
         self.state.write(writes, applied)
     }

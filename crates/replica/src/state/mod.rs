@@ -103,7 +103,9 @@ pub use locks::{
 };
 pub use members::{is_removed, membership};
 pub use outcome::{ObjectOutcome, Outcome};
-pub use record::{Head, HeadValue, Meta, Record, get, head, heads, list, records, salvaged_records};
+pub use record::{
+    Head, HeadValue, Meta, Record, get, head, heads, heads_reverse, list, records, salvaged_records,
+};
 use record::{Held, record_key};
 pub use references::{blobs, keys_of_blob, refers_to, uploads_of_blob};
 pub use repair::{Owner, ValueRecord, copy_for_peer, owners, repair};

@@ -150,6 +150,20 @@ pub fn heads(
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Head::decode(&record)?))).collect()
 }
 
+/// The last keys that begin with `prefix` and come before `before` (`None`: no such bound), in descending order.
+pub fn heads_reverse(
+    store: &dyn StateStore,
+    prefix: &[u8],
+    before: Option<&[u8]>,
+    max_items: usize,
+    max_bytes: usize,
+) -> Result<Vec<(Vec<u8>, Head)>, Error> {
+    let mut scan = page(prefix, prefix, max_items, max_bytes);
+    scan.end = scan.end.into_iter().chain(before.map(record_key)).min();
+    let page = store.scan_reverse(&scan)?;
+    page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Head::decode(&record)?))).collect()
+}
+
 fn page(prefix: &[u8], from: &[u8], max_items: usize, max_bytes: usize) -> Scan {
     let first = record_key(prefix);
     let end = end_of_prefix(&first);

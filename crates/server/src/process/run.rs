@@ -10,9 +10,10 @@ use std::{io::IsTerminal as _, process::ExitCode, sync::Arc, time::Duration};
 use raft::{NodeId, RoleName};
 use sd_notify::NotifyState;
 use storage::{
-    Blobs, DataDir, LogImage, LogStore, Opened, Reserve, RocksHome, RocksTuning, SpaceMonitor, SpaceState,
-    StateHome as _, StateStore, Suspicion, suspicion,
+    Blobs, DataDir, LogImage, LogStore, Opened, Reserve, SpaceMonitor, SpaceState, StateHome as _,
+    StateStore, Suspicion, suspicion,
 };
+use storage_rocks::{RocksHome, RocksTuning};
 use tokio::{
     signal::unix::{SignalKind, signal},
     sync::mpsc::UnboundedReceiver,
@@ -84,7 +85,8 @@ pub fn run(config: Config, request: Request) -> ExitCode {
 pub fn forget_formation(config: Config) -> ExitCode {
     let node = random().map(NodeId);
     match node.and_then(|node| {
-        DataDir::forget_formation(&config.data_dir, node, &tuning(&config)).map_err(|error| error.to_string())
+        DataDir::forget_formation(&config.data_dir, node, &RocksHome::new(&config.data_dir, tuning(&config)))
+            .map_err(|error| error.to_string())
     }) {
         Ok(()) => {
             log::info!(data_dir:% = config.data_dir.display(); "formation forgotten; the node has a new id \
@@ -102,8 +104,13 @@ pub fn forget_formation(config: Config) -> ExitCode {
 pub fn recover(config: Config, cluster_name: &str) -> ExitCode {
     let id = || Ok::<_, String>((u128::from(random()?) << 64 | u128::from(random()?)).to_be_bytes());
     match id().and_then(|id| {
-        DataDir::recover(&config.data_dir, cluster_name, id, &tuning(&config))
-            .map_err(|error| error.to_string())
+        DataDir::recover(
+            &config.data_dir,
+            cluster_name,
+            id,
+            &RocksHome::new(&config.data_dir, tuning(&config)),
+        )
+        .map_err(|error| error.to_string())
     }) {
         Ok(last) => {
             log::info!(
@@ -375,7 +382,15 @@ fn try_open(config: &Config, node_if_new: NodeId, takes_damage: bool) -> Result<
         drop(state);
         let Opened { dir, log, anchor, .. } = opened;
         let reached = anchor.read().reached;
-        return Ok(Found::Damaged(Box::new(Damaged { dir, log, image, reached, home, detail, opens })));
+        return Ok(Found::Damaged(Box::new(Damaged {
+            dir,
+            log,
+            image,
+            reached,
+            home: Arc::new(home),
+            detail,
+            opens,
+        })));
     }
     let (applied, state) = state?;
     match suspicion(opened.anchor.read(), &image, applied) {

@@ -119,7 +119,7 @@ mod tests {
     use super::*;
     use crate::{
         blobs::tests::{hash_of, put},
-        scratch::Scratch,
+        testing::Scratch,
     };
 
     fn unreferenced() -> Result<bool, Error> {
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn what_nobody_refers_to_or_was_promised_is_collected() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let (garbage, live) = (put(&blobs, b"garbage"), put(&blobs, b"live"));
         let reader = blobs.open_blob(&garbage).unwrap().unwrap();
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn who_cannot_tell_whether_a_blob_is_referred_to_keeps_it() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, b"x");
         assert!(blobs.collect(&hash, 5, || Err(Error::NotInLog { index: 1 })).is_err());
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_promise_holds_against_collections_up_to_its_own() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, b"x");
         assert_eq!(blobs.promise(&hash, 7).unwrap(), Some(1));
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn promises_that_cannot_matter_any_more_are_forgotten_and_older_collections_find_nothing() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let (old, new) = (put(&blobs, b"old"), put(&blobs, b"new"));
         blobs.promise(&old, 3).unwrap();
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn nothing_is_promised_while_a_collection_looks_for_references() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, b"x");
         let (asked, answers) = std::sync::mpsc::channel();
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_blob_that_is_getting_its_name_is_not_collected() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, b"x");
         let (one, other) = (blobs.hold(&hash), blobs.hold(&hash));
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_held_blob_is_spared_even_if_it_came_after_the_hold_began() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hold = blobs.hold(&hash_of(b"wanted"));
         assert!(!blobs.collect(&hash_of(b"wanted"), 5, unreferenced).unwrap(), "it is not here yet");

@@ -5,19 +5,25 @@ use raft::{Index, LogId, Term};
 use super::HomeDisk;
 use crate::{Error, Scan, StateHome as _, StateStore, Write};
 
-run_on_every_engine! { MemHomeDisk, crate::rocks::tests::RocksHomeDisk:
-    the_first_generation_is_made_and_a_later_one_is_not
-    who_opens_a_generation_twice_gets_one_state
-    a_checkpoint_stays_as_it_was_while_the_original_goes_on
-    a_checkpoint_outlives_later_ones_and_the_generation_itself
-    a_checkpoint_is_never_written
-    a_staged_state_that_was_flushed_is_there_after_a_crash
-    a_staged_state_that_was_never_flushed_does_not_count
-    staging_again_begins_empty
-    a_removed_generation_is_gone
-    a_generation_that_is_open_is_not_removed
-    a_start_keeps_the_one_generation_that_counts
-    where_the_one_that_counts_is_missing_nothing_is_removed
+/// Generates the tests of this suite for a [`HomeDisk`].
+#[macro_export]
+macro_rules! home_contract {
+    ($disk:ty) => {
+        $crate::contract_tests! { home, $disk:
+            the_first_generation_is_made_and_a_later_one_is_not
+            who_opens_a_generation_twice_gets_one_state
+            a_checkpoint_stays_as_it_was_while_the_original_goes_on
+            a_checkpoint_outlives_later_ones_and_the_generation_itself
+            a_checkpoint_is_never_written
+            a_staged_state_that_was_flushed_is_there_after_a_crash
+            a_staged_state_that_was_never_flushed_does_not_count
+            staging_again_begins_empty
+            a_removed_generation_is_gone
+            a_generation_that_is_open_is_not_removed
+            a_start_keeps_the_one_generation_that_counts
+            where_the_one_that_counts_is_missing_nothing_is_removed
+        }
+    };
 }
 
 fn at(index: Index) -> LogId {
@@ -45,14 +51,14 @@ fn assert_missing<D: HomeDisk>(disk: &D, generation: u64) {
     assert!(matches!(&error, Error::Corrupt { detail, .. } if detail.contains("is missing")), "{error}");
 }
 
-fn the_first_generation_is_made_and_a_later_one_is_not<D: HomeDisk>() {
+pub fn the_first_generation_is_made_and_a_later_one_is_not<D: HomeDisk>() {
     let disk = D::create();
     assert_eq!(found(&*disk.home().open(0).unwrap()), (None, 0));
     assert_missing(&disk, 1);
     assert_missing(&disk, 1);
 }
 
-fn who_opens_a_generation_twice_gets_one_state<D: HomeDisk>() {
+pub fn who_opens_a_generation_twice_gets_one_state<D: HomeDisk>() {
     let disk = D::create();
     let (one, other) = (disk.home().open(0).unwrap(), disk.home().open(0).unwrap());
     put(&*one, b"x", 1);
@@ -61,7 +67,7 @@ fn who_opens_a_generation_twice_gets_one_state<D: HomeDisk>() {
     assert_eq!(found(&*disk.home().open(0).unwrap()), holds(b"x", 1), "given back, it is there again");
 }
 
-fn a_checkpoint_stays_as_it_was_while_the_original_goes_on<D: HomeDisk>() {
+pub fn a_checkpoint_stays_as_it_was_while_the_original_goes_on<D: HomeDisk>() {
     let disk = D::create();
     let state = disk.home().open(0).unwrap();
     put(&*state, b"flushed", 1);
@@ -74,7 +80,7 @@ fn a_checkpoint_stays_as_it_was_while_the_original_goes_on<D: HomeDisk>() {
     frozen.check().unwrap();
 }
 
-fn a_checkpoint_outlives_later_ones_and_the_generation_itself<D: HomeDisk>() {
+pub fn a_checkpoint_outlives_later_ones_and_the_generation_itself<D: HomeDisk>() {
     let disk = D::create();
     let state = disk.home().stage(1).unwrap();
     put(&*state, b"old", 1);
@@ -86,7 +92,7 @@ fn a_checkpoint_outlives_later_ones_and_the_generation_itself<D: HomeDisk>() {
     assert_eq!((found(&*first), found(&*second)), (holds(b"old", 1), holds(b"new", 2)));
 }
 
-fn a_checkpoint_is_never_written<D: HomeDisk>() {
+pub fn a_checkpoint_is_never_written<D: HomeDisk>() {
     let disk = D::create();
     put(&*disk.home().open(0).unwrap(), b"x", 1);
     let frozen = disk.home().checkpoint(0).unwrap();
@@ -95,7 +101,7 @@ fn a_checkpoint_is_never_written<D: HomeDisk>() {
     assert_eq!(found(&*disk.home().checkpoint(0).unwrap()), holds(b"x", 1));
 }
 
-fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: HomeDisk>() {
+pub fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: HomeDisk>() {
     let mut disk = D::create();
     put(&*disk.home().open(0).unwrap(), b"old", 1);
     let staged = disk.home().stage(1).unwrap();
@@ -119,7 +125,7 @@ fn a_staged_state_that_was_flushed_is_there_after_a_crash<D: HomeDisk>() {
     assert_eq!(found(&*disk.home().open(1).unwrap()), holds(b"next", 10));
 }
 
-fn a_staged_state_that_was_never_flushed_does_not_count<D: HomeDisk>() {
+pub fn a_staged_state_that_was_never_flushed_does_not_count<D: HomeDisk>() {
     let mut disk = D::create();
     let state = disk.home().open(0).unwrap();
     put(&*state, b"old", 1);
@@ -132,7 +138,7 @@ fn a_staged_state_that_was_never_flushed_does_not_count<D: HomeDisk>() {
     assert_eq!(found(&*disk.home().open(0).unwrap()), holds(b"old", 1));
 }
 
-fn staging_again_begins_empty<D: HomeDisk>() {
+pub fn staging_again_begins_empty<D: HomeDisk>() {
     let mut disk = D::create();
     for _ in 0..2 {
         let staged = disk.home().stage(1).unwrap();
@@ -145,7 +151,7 @@ fn staging_again_begins_empty<D: HomeDisk>() {
     assert_eq!(found(&*disk.home().stage(1).unwrap()), (None, 0));
 }
 
-fn a_removed_generation_is_gone<D: HomeDisk>() {
+pub fn a_removed_generation_is_gone<D: HomeDisk>() {
     let mut disk = D::create();
     let staged = disk.home().stage(1).unwrap();
     staged.flush().unwrap();
@@ -157,7 +163,7 @@ fn a_removed_generation_is_gone<D: HomeDisk>() {
     disk.home().remove(1).unwrap();
 }
 
-fn a_generation_that_is_open_is_not_removed<D: HomeDisk>() {
+pub fn a_generation_that_is_open_is_not_removed<D: HomeDisk>() {
     let disk = D::create();
     let _state = disk.home().stage(1).unwrap();
     for act in [|disk: &D| disk.home().remove(1), |disk: &D| disk.home().stage(1).map(|_| ())] {
@@ -165,7 +171,7 @@ fn a_generation_that_is_open_is_not_removed<D: HomeDisk>() {
     }
 }
 
-fn a_start_keeps_the_one_generation_that_counts<D: HomeDisk>() {
+pub fn a_start_keeps_the_one_generation_that_counts<D: HomeDisk>() {
     let mut disk = D::create();
     for generation in [1, 2, 3] {
         let staged = disk.home().stage(generation).unwrap();
@@ -182,7 +188,7 @@ fn a_start_keeps_the_one_generation_that_counts<D: HomeDisk>() {
     assert_eq!(found(&*checkpoint), holds(b"x", 2), "that of the dead process");
 }
 
-fn where_the_one_that_counts_is_missing_nothing_is_removed<D: HomeDisk>() {
+pub fn where_the_one_that_counts_is_missing_nothing_is_removed<D: HomeDisk>() {
     let disk = D::create();
     let staged = disk.home().stage(1).unwrap();
     put(&*staged, b"x", 1);

@@ -4,44 +4,79 @@ use std::sync::Arc;
 
 use raft::{Batch, Entry, HardState, Index, Install, Intent, LogId, Membership, NodeId, Payload, Term};
 
-use super::{LogDisk, command, formation, large, noop};
-use crate::{Error, Formation, LogImage, LogStore as _, Started, codec::FORMAT};
+use crate::{Error, Formation, LogImage, LogStore, Started, codec::FORMAT};
 
-run_on_every_engine! { MemLogDisk, crate::segment_log::tests::SegmentLogDisk:
-    a_new_log_knows_its_formation_and_nothing_else
-    everything_persisted_comes_back_after_a_crash
-    a_vote_without_entries_is_kept
-    its_size_grows_with_what_it_holds
-    a_rewritten_tail_replaces_the_old_one
-    entries_replaced_back_and_forth_in_one_group_end_as_the_last
-    a_truncation_alone_shortens_the_log
-    truncating_behind_the_end_changes_nothing
-    a_gap_is_our_bug
-    the_tail_is_bounded_and_never_empty
-    every_membership_behind_the_mark_is_found_and_a_truncated_one_forgotten
-    ranges_are_read_back_within_their_limits
-    an_index_outside_the_log_is_an_error
-    a_promise_and_a_start_are_kept
-    a_flipped_byte_is_seen
-    a_lost_entry_is_seen
-    a_newer_format_is_told_apart_from_damage
-    after_a_failed_write_every_later_one_is_refused
-    a_cut_forgets_what_is_before_it_and_keeps_what_is_behind
-    a_cut_at_the_end_leaves_an_empty_log_that_goes_on
-    cuts_go_on_over_many_entries
-    a_cut_that_came_late_changes_nothing
-    a_cut_at_an_entry_that_is_not_there_is_our_bug
-    behind_a_cut_the_log_is_truncated_and_rewritten_as_ever
-    before_the_mark_nothing_is_truncated
-    a_group_may_cut_what_it_appends
-    term_and_vote_outlive_every_cut
-    a_snapshot_takes_the_place_of_a_shorter_log
-    a_snapshot_keeps_what_follows_the_very_entry_at_its_mark
-    a_snapshot_of_another_history_leaves_nothing_of_the_old_one
-    a_snapshot_at_the_mark_itself_keeps_what_is_behind
-    a_snapshot_and_what_follows_it_are_one_write
-    a_group_may_cut_install_and_cut_again
-    a_snapshot_of_an_older_generation_is_our_bug
+/// Generates the tests of this suite for a [`LogDisk`].
+macro_rules! log_contract {
+    ($disk:ty) => {
+        $crate::contract_tests! { log, $disk:
+            a_new_log_knows_its_formation_and_nothing_else
+            everything_persisted_comes_back_after_a_crash
+            a_vote_without_entries_is_kept
+            its_size_grows_with_what_it_holds
+            a_rewritten_tail_replaces_the_old_one
+            entries_replaced_back_and_forth_in_one_group_end_as_the_last
+            a_truncation_alone_shortens_the_log
+            truncating_behind_the_end_changes_nothing
+            a_gap_is_our_bug
+            the_tail_is_bounded_and_never_empty
+            every_membership_behind_the_mark_is_found_and_a_truncated_one_forgotten
+            ranges_are_read_back_within_their_limits
+            an_index_outside_the_log_is_an_error
+            a_promise_and_a_start_are_kept
+            a_flipped_byte_is_seen
+            a_lost_entry_is_seen
+            a_newer_format_is_told_apart_from_damage
+            after_a_failed_write_every_later_one_is_refused
+            a_cut_forgets_what_is_before_it_and_keeps_what_is_behind
+            a_cut_at_the_end_leaves_an_empty_log_that_goes_on
+            cuts_go_on_over_many_entries
+            a_cut_that_came_late_changes_nothing
+            a_cut_at_an_entry_that_is_not_there_is_our_bug
+            behind_a_cut_the_log_is_truncated_and_rewritten_as_ever
+            before_the_mark_nothing_is_truncated
+            a_group_may_cut_what_it_appends
+            term_and_vote_outlive_every_cut
+            a_snapshot_takes_the_place_of_a_shorter_log
+            a_snapshot_keeps_what_follows_the_very_entry_at_its_mark
+            a_snapshot_of_another_history_leaves_nothing_of_the_old_one
+            a_snapshot_at_the_mark_itself_keeps_what_is_behind
+            a_snapshot_and_what_follows_it_are_one_write
+            a_group_may_cut_install_and_cut_again
+            a_snapshot_of_an_older_generation_is_our_bug
+        }
+    };
+}
+pub(crate) use log_contract;
+
+/// Storage whose log survives the death of its process.
+pub(crate) trait LogDisk: Sized {
+    type Log: LogStore;
+    fn create() -> Self;
+    fn log(&self) -> &Self::Log;
+    /// Kills the process that holds the log and starts another.
+    fn crash(&mut self);
+    /// From some later write on, all writes fail.
+    fn break_disk(&mut self);
+    fn tamper(&self, index: Index, change: impl FnOnce(&mut Vec<u8>));
+    fn lose(&self, index: Index);
+}
+
+pub(crate) fn noop(index: Index, term: u64) -> Entry {
+    Entry { id: LogId::new(Term(term), index), payload: Payload::Noop }
+}
+
+pub(crate) fn command(index: Index, term: u64) -> Entry {
+    let bytes = format!("{index:05}@{term:05}");
+    Entry { id: LogId::new(Term(term), index), payload: Payload::Command(Arc::from(bytes.as_bytes())) }
+}
+
+pub(crate) fn large(index: Index) -> Entry {
+    Entry { id: LogId::new(Term(1), index), payload: Payload::Command(Arc::from(vec![index as u8; 8 << 10])) }
+}
+
+pub(crate) fn formation() -> Formation {
+    Formation { node: NodeId(1), cluster_name: "home".into(), promised: None, started: None }
 }
 
 fn load(disk: &impl LogDisk) -> LogImage {
@@ -64,7 +99,7 @@ fn install(index: Index, term: u64, generation: u64) -> Batch {
     Batch { install: Some(Install { mark: LogId::new(Term(term), index), generation }), ..Batch::default() }
 }
 
-fn its_size_grows_with_what_it_holds<D: LogDisk>() {
+pub fn its_size_grows_with_what_it_holds<D: LogDisk>() {
     let mut disk: D = filled(1);
     let before = disk.log().size_bytes();
     disk.log().persist(&[append([large(2)])]).unwrap();
@@ -130,7 +165,7 @@ fn ids(entries: &[Entry]) -> Vec<LogId> {
     entries.iter().map(|entry| entry.id).collect()
 }
 
-fn a_new_log_knows_its_formation_and_nothing_else<D: LogDisk>() {
+pub fn a_new_log_knows_its_formation_and_nothing_else<D: LogDisk>() {
     let mut disk = D::create();
     for _ in 0..2 {
         let expected = LogImage {
@@ -148,7 +183,7 @@ fn a_new_log_knows_its_formation_and_nothing_else<D: LogDisk>() {
     }
 }
 
-fn everything_persisted_comes_back_after_a_crash<D: LogDisk>() {
+pub fn everything_persisted_comes_back_after_a_crash<D: LogDisk>() {
     let mut disk = D::create();
     let hard = HardState { term: Term(3), vote: Some(NodeId(2)) };
     let entries = vec![noop(1, 1), command(2, 1), command(3, 3)];
@@ -164,7 +199,7 @@ fn everything_persisted_comes_back_after_a_crash<D: LogDisk>() {
     assert_eq!(load(&disk).last, LogId::new(Term(3), 4), "a log goes on where it ended");
 }
 
-fn a_vote_without_entries_is_kept<D: LogDisk>() {
+pub fn a_vote_without_entries_is_kept<D: LogDisk>() {
     let mut disk = D::create();
     for term in 1..=3 {
         let hard = HardState { term: Term(term), vote: (term == 2).then_some(NodeId(9)) };
@@ -174,7 +209,7 @@ fn a_vote_without_entries_is_kept<D: LogDisk>() {
     }
 }
 
-fn a_rewritten_tail_replaces_the_old_one<D: LogDisk>() {
+pub fn a_rewritten_tail_replaces_the_old_one<D: LogDisk>() {
     let mut disk = D::create();
     disk.log().persist(&[append((1..=5).map(|index| command(index, 1)))]).unwrap();
     disk.log().persist(&[replace(3, [command(3, 2)])]).unwrap();
@@ -186,7 +221,7 @@ fn a_rewritten_tail_replaces_the_old_one<D: LogDisk>() {
     assert_eq!(load(&disk).last.index, 4);
 }
 
-fn entries_replaced_back_and_forth_in_one_group_end_as_the_last<D: LogDisk>() {
+pub fn entries_replaced_back_and_forth_in_one_group_end_as_the_last<D: LogDisk>() {
     let mut disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
     let a = |bytes: &[u8]| Entry { id: LogId::new(Term(1), 2), payload: Payload::Command(Arc::from(bytes)) };
@@ -205,7 +240,7 @@ fn entries_replaced_back_and_forth_in_one_group_end_as_the_last<D: LogDisk>() {
     assert_eq!(ids(&load(&disk).tail[2..]), [LogId::new(Term(4), 3), LogId::new(Term(4), 4)]);
 }
 
-fn a_truncation_alone_shortens_the_log<D: LogDisk>() {
+pub fn a_truncation_alone_shortens_the_log<D: LogDisk>() {
     let mut disk = D::create();
     disk.log().persist(&[append((1..=3).map(|index| command(index, 1)))]).unwrap();
     disk.log().persist(&[replace(1, [])]).unwrap();
@@ -213,7 +248,7 @@ fn a_truncation_alone_shortens_the_log<D: LogDisk>() {
     assert_eq!((load(&disk).last, load(&disk).tail), (LogId::ZERO, vec![]));
 }
 
-fn truncating_behind_the_end_changes_nothing<D: LogDisk>() {
+pub fn truncating_behind_the_end_changes_nothing<D: LogDisk>() {
     let disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
     disk.log().persist(&[replace(2, [command(2, 1)])]).unwrap();
@@ -221,11 +256,11 @@ fn truncating_behind_the_end_changes_nothing<D: LogDisk>() {
     assert_eq!(load(&disk).last.index, 2);
 }
 
-fn a_gap_is_our_bug<D: LogDisk>() {
+pub fn a_gap_is_our_bug<D: LogDisk>() {
     assert_bug("leaves a gap", || drop(D::create().log().persist(&[append([command(2, 1)])])));
 }
 
-fn the_tail_is_bounded_and_never_empty<D: LogDisk>() {
+pub fn the_tail_is_bounded_and_never_empty<D: LogDisk>() {
     let disk = D::create();
     let entries: Vec<Entry> = (1..=9).map(|index| command(index, index.div_ceil(3))).collect();
     disk.log().persist(&[append(entries.clone())]).unwrap();
@@ -236,7 +271,7 @@ fn the_tail_is_bounded_and_never_empty<D: LogDisk>() {
     assert_eq!(disk.log().load(0).unwrap().tail, entries[8..]);
 }
 
-fn every_membership_behind_the_mark_is_found_and_a_truncated_one_forgotten<D: LogDisk>() {
+pub fn every_membership_behind_the_mark_is_found_and_a_truncated_one_forgotten<D: LogDisk>() {
     let mut disk = D::create();
     let of = |index, voters: &[u64]| {
         let learners = [
@@ -277,7 +312,7 @@ fn every_membership_behind_the_mark_is_found_and_a_truncated_one_forgotten<D: Lo
     assert_eq!(found(&disk), [], "what the mark stands on is in the state");
 }
 
-fn ranges_are_read_back_within_their_limits<D: LogDisk>() {
+pub fn ranges_are_read_back_within_their_limits<D: LogDisk>() {
     let disk = D::create();
     let entries: Vec<Entry> = (1..=300).map(|index| command(index, 1)).collect();
     disk.log().persist(&[append(entries.clone())]).unwrap();
@@ -290,7 +325,7 @@ fn ranges_are_read_back_within_their_limits<D: LogDisk>() {
     assert_eq!(read(10, 20, 0), entries[9..10], "one entry always goes out, or a large one never would");
 }
 
-fn an_index_outside_the_log_is_an_error<D: LogDisk>() {
+pub fn an_index_outside_the_log_is_an_error<D: LogDisk>() {
     let disk = D::create();
     disk.log().persist(&[append([command(1, 1), command(2, 1)])]).unwrap();
     let read = |first, last| disk.log().entries(first, last, usize::MAX);
@@ -299,7 +334,7 @@ fn an_index_outside_the_log_is_an_error<D: LogDisk>() {
     assert!(matches!(read(7, 8), Err(Error::NotInLog { index: 7 })));
 }
 
-fn a_promise_and_a_start_are_kept<D: LogDisk>() {
+pub fn a_promise_and_a_start_are_kept<D: LogDisk>() {
     let mut disk = D::create();
     let promised = Formation { promised: Some(vec![NodeId(1), NodeId(2)]), ..formation() };
     let started = Started { cluster_id: [9; 16], membership: Membership::of_voters([NodeId(1), NodeId(2)]) };
@@ -310,7 +345,7 @@ fn a_promise_and_a_start_are_kept<D: LogDisk>() {
     }
 }
 
-fn a_flipped_byte_is_seen<D: LogDisk>() {
+pub fn a_flipped_byte_is_seen<D: LogDisk>() {
     let disk = D::create();
     disk.log().persist(&[append([command(1, 1), command(2, 1), command(3, 1)])]).unwrap();
     disk.tamper(2, |bytes| *bytes.last_mut().unwrap() ^= 1);
@@ -319,7 +354,7 @@ fn a_flipped_byte_is_seen<D: LogDisk>() {
     assert_eq!(disk.log().entries(3, 3, usize::MAX).unwrap(), [command(3, 1)]);
 }
 
-fn a_lost_entry_is_seen<D: LogDisk>() {
+pub fn a_lost_entry_is_seen<D: LogDisk>() {
     let disk = D::create();
     disk.log().persist(&[append([command(1, 1), command(2, 1), command(3, 1)])]).unwrap();
     disk.lose(2);
@@ -327,7 +362,7 @@ fn a_lost_entry_is_seen<D: LogDisk>() {
     assert!(matches!(disk.log().entries(1, 3, usize::MAX), Err(Error::Corrupt { .. })));
 }
 
-fn a_newer_format_is_told_apart_from_damage<D: LogDisk>() {
+pub fn a_newer_format_is_told_apart_from_damage<D: LogDisk>() {
     let disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
     disk.tamper(1, |bytes| bytes[0] = FORMAT + 1);
@@ -335,7 +370,7 @@ fn a_newer_format_is_told_apart_from_damage<D: LogDisk>() {
     assert!(matches!(error, Error::Newer { found, known: FORMAT, .. } if found == FORMAT + 1), "{error}");
 }
 
-fn after_a_failed_write_every_later_one_is_refused<D: LogDisk>() {
+pub fn after_a_failed_write_every_later_one_is_refused<D: LogDisk>() {
     let mut disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
     disk.break_disk();
@@ -351,7 +386,7 @@ fn after_a_failed_write_every_later_one_is_refused<D: LogDisk>() {
     }
 }
 
-fn a_cut_forgets_what_is_before_it_and_keeps_what_is_behind<D: LogDisk>() {
+pub fn a_cut_forgets_what_is_before_it_and_keeps_what_is_behind<D: LogDisk>() {
     let mut disk: D = filled(9);
     let kept: Vec<Entry> = (4..=9).map(|index| command(index, 1)).collect();
     disk.log().persist(&[cut(3, 1)]).unwrap();
@@ -360,7 +395,7 @@ fn a_cut_forgets_what_is_before_it_and_keeps_what_is_behind<D: LogDisk>() {
     assert_holds(&mut disk, LogId::new(Term(1), 9), &[command(10, 2)]);
 }
 
-fn a_cut_at_the_end_leaves_an_empty_log_that_goes_on<D: LogDisk>() {
+pub fn a_cut_at_the_end_leaves_an_empty_log_that_goes_on<D: LogDisk>() {
     let mut disk: D = filled(5);
     disk.log().persist(&[cut(5, 1)]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 5), &[]);
@@ -368,7 +403,7 @@ fn a_cut_at_the_end_leaves_an_empty_log_that_goes_on<D: LogDisk>() {
     assert_holds(&mut disk, LogId::new(Term(1), 5), &[command(6, 3)]);
 }
 
-fn cuts_go_on_over_many_entries<D: LogDisk>() {
+pub fn cuts_go_on_over_many_entries<D: LogDisk>() {
     let mut disk = D::create();
     for index in 1..=60 {
         disk.log().persist(&[append([large(index)])]).unwrap();
@@ -385,20 +420,20 @@ fn cuts_go_on_over_many_entries<D: LogDisk>() {
     assert_holds(&mut disk, LogId::new(Term(1), 59), &[large(60)]);
 }
 
-fn a_cut_that_came_late_changes_nothing<D: LogDisk>() {
+pub fn a_cut_that_came_late_changes_nothing<D: LogDisk>() {
     let mut disk: D = filled(5);
     disk.log().persist(&[cut(4, 1)]).unwrap();
     disk.log().persist(&[cut(4, 1), cut(2, 1)]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 4), &[command(5, 1)]);
 }
 
-fn a_cut_at_an_entry_that_is_not_there_is_our_bug<D: LogDisk>() {
+pub fn a_cut_at_an_entry_that_is_not_there_is_our_bug<D: LogDisk>() {
     for (index, term) in [(6, 1), (3, 2)] {
         assert_bug("does not hold", move || drop(filled::<D>(5).log().persist(&[cut(index, term)])));
     }
 }
 
-fn behind_a_cut_the_log_is_truncated_and_rewritten_as_ever<D: LogDisk>() {
+pub fn behind_a_cut_the_log_is_truncated_and_rewritten_as_ever<D: LogDisk>() {
     let mut disk: D = filled(9);
     disk.log().persist(&[cut(5, 1)]).unwrap();
     disk.log().persist(&[replace(8, [command(8, 2)])]).unwrap();
@@ -409,11 +444,11 @@ fn behind_a_cut_the_log_is_truncated_and_rewritten_as_ever<D: LogDisk>() {
     assert_holds(&mut disk, LogId::new(Term(1), 5), &[command(6, 4)]);
 }
 
-fn before_the_mark_nothing_is_truncated<D: LogDisk>() {
+pub fn before_the_mark_nothing_is_truncated<D: LogDisk>() {
     assert_bug("behind the log's mark", || drop(filled::<D>(5).log().persist(&[cut(3, 1), replace(3, [])])));
 }
 
-fn a_group_may_cut_what_it_appends<D: LogDisk>() {
+pub fn a_group_may_cut_what_it_appends<D: LogDisk>() {
     let mut disk: D = filled(5);
     disk.log()
         .persist(&[
@@ -428,7 +463,7 @@ fn a_group_may_cut_what_it_appends<D: LogDisk>() {
     assert_holds(&mut disk, LogId::new(Term(2), 6), &[]);
 }
 
-fn term_and_vote_outlive_every_cut<D: LogDisk>() {
+pub fn term_and_vote_outlive_every_cut<D: LogDisk>() {
     let mut disk: D = filled(3);
     let before = HardState { term: Term(4), vote: Some(NodeId(2)) };
     disk.log().persist(&[Batch { hard: Some(before), ..Batch::default() }]).unwrap();
@@ -441,7 +476,7 @@ fn term_and_vote_outlive_every_cut<D: LogDisk>() {
     assert_eq!(load(&disk).hard, with_it);
 }
 
-fn a_snapshot_takes_the_place_of_a_shorter_log<D: LogDisk>() {
+pub fn a_snapshot_takes_the_place_of_a_shorter_log<D: LogDisk>() {
     let mut disk: D = filled(5);
     disk.log().persist(&[install(100, 7, 1)]).unwrap();
     assert_eq!(load(&disk).generation, 1);
@@ -454,7 +489,7 @@ fn a_snapshot_takes_the_place_of_a_shorter_log<D: LogDisk>() {
     assert_eq!(load(&disk).generation, 1, "a cut leaves the generation as it was");
 }
 
-fn a_snapshot_keeps_what_follows_the_very_entry_at_its_mark<D: LogDisk>() {
+pub fn a_snapshot_keeps_what_follows_the_very_entry_at_its_mark<D: LogDisk>() {
     let mut disk: D = filled(9);
     disk.log().persist(&[install(6, 1, 1)]).unwrap();
     assert_holds(&mut disk, LogId::new(Term(1), 6), &[command(7, 1), command(8, 1), command(9, 1)]);
@@ -463,7 +498,7 @@ fn a_snapshot_keeps_what_follows_the_very_entry_at_its_mark<D: LogDisk>() {
     assert_holds(&mut disk, LogId::new(Term(2), 10), &[]);
 }
 
-fn a_snapshot_of_another_history_leaves_nothing_of_the_old_one<D: LogDisk>() {
+pub fn a_snapshot_of_another_history_leaves_nothing_of_the_old_one<D: LogDisk>() {
     for (index, last) in [(6, 9), (9, 9), (6, 60)] {
         let mut disk = D::create();
         (1..=last).for_each(|index| disk.log().persist(&[append([large(index)])]).unwrap());
@@ -475,7 +510,7 @@ fn a_snapshot_of_another_history_leaves_nothing_of_the_old_one<D: LogDisk>() {
     }
 }
 
-fn a_snapshot_at_the_mark_itself_keeps_what_is_behind<D: LogDisk>() {
+pub fn a_snapshot_at_the_mark_itself_keeps_what_is_behind<D: LogDisk>() {
     let mut disk: D = filled(5);
     disk.log().persist(&[cut(3, 1)]).unwrap();
     disk.log().persist(&[install(3, 1, 1)]).unwrap();
@@ -483,7 +518,7 @@ fn a_snapshot_at_the_mark_itself_keeps_what_is_behind<D: LogDisk>() {
     assert_holds(&mut disk, LogId::new(Term(1), 3), &[command(4, 1), command(5, 1)]);
 }
 
-fn a_snapshot_and_what_follows_it_are_one_write<D: LogDisk>() {
+pub fn a_snapshot_and_what_follows_it_are_one_write<D: LogDisk>() {
     for (term, kept) in [(1, true), (2, false)] {
         let mut disk: D = filled(9);
         let hard = HardState { term: Term(5), vote: Some(NodeId(3)) };
@@ -502,7 +537,7 @@ fn a_snapshot_and_what_follows_it_are_one_write<D: LogDisk>() {
     }
 }
 
-fn a_group_may_cut_install_and_cut_again<D: LogDisk>() {
+pub fn a_group_may_cut_install_and_cut_again<D: LogDisk>() {
     let mut disk: D = filled(9);
     let group = [
         cut(2, 1),
@@ -520,7 +555,7 @@ fn a_group_may_cut_install_and_cut_again<D: LogDisk>() {
     assert_eq!(load(&disk).generation, 3);
 }
 
-fn a_snapshot_of_an_older_generation_is_our_bug<D: LogDisk>() {
+pub fn a_snapshot_of_an_older_generation_is_our_bug<D: LogDisk>() {
     assert_bug("of generation 1 over 1", || {
         drop(filled::<D>(3).log().persist(&[install(5, 1, 1), install(6, 1, 1)]))
     });

@@ -7,17 +7,26 @@ use raft::{Index, LogId, Term};
 use super::StateDisk;
 use crate::{Scan, StateStore, Write};
 
-run_on_every_engine! { MemStateDisk, crate::rocks::tests::RocksStateDisk:
-    a_new_state_is_empty
-    writes_are_seen_at_once_and_in_order
-    the_last_write_of_each_key_counts_in_a_long_batch
-    a_crash_falls_back_to_the_flush_as_a_whole
-    what_is_durable_already_is_not_flushed_again
-    callers_keys_never_meet_ours
-    a_scan_keeps_to_its_bounds
-    a_scan_appends_what_a_value_names
-    a_value_and_what_it_names_are_of_one_moment
-    after_a_failed_flush_every_later_write_is_refused
+/// Generates the tests of this suite for a [`StateDisk`].
+#[macro_export]
+macro_rules! state_contract {
+    ($disk:ty) => {
+        $crate::contract_tests! { state, $disk:
+            a_new_state_is_empty
+            writes_are_seen_at_once_and_in_order
+            the_last_write_of_each_key_counts_in_a_long_batch
+            a_crash_falls_back_to_the_flush_as_a_whole
+            what_is_durable_already_is_not_flushed_again
+            callers_keys_never_meet_ours
+            a_scan_keeps_to_its_bounds
+            reverse_scan_respects_bounds
+            reverse_scan_respects_limits
+            reverse_scan_mirrors_forward_scan
+            a_scan_appends_what_a_value_names
+            a_value_and_what_it_names_are_of_one_moment
+            after_a_failed_flush_every_later_write_is_refused
+        }
+    };
 }
 
 fn at(index: Index) -> LogId {
@@ -36,7 +45,7 @@ fn keys(state: &impl StateStore, scan: Scan) -> Vec<Vec<u8>> {
     state.scan(&scan).unwrap().into_iter().map(|(key, _)| key).collect()
 }
 
-fn a_new_state_is_empty<D: StateDisk>() {
+pub fn a_new_state_is_empty<D: StateDisk>() {
     let disk = D::create();
     assert_eq!(disk.state().applied().unwrap(), LogId::ZERO);
     assert_eq!(disk.state().applied_durable().unwrap(), LogId::ZERO);
@@ -46,7 +55,7 @@ fn a_new_state_is_empty<D: StateDisk>() {
     disk.state().check().unwrap();
 }
 
-fn writes_are_seen_at_once_and_in_order<D: StateDisk>() {
+pub fn writes_are_seen_at_once_and_in_order<D: StateDisk>() {
     let disk = D::create();
     let state = disk.state();
     state
@@ -59,7 +68,7 @@ fn writes_are_seen_at_once_and_in_order<D: StateDisk>() {
     assert_eq!(state.applied().unwrap(), at(2), "a no-op moves the position too");
 }
 
-fn the_last_write_of_each_key_counts_in_a_long_batch<D: StateDisk>() {
+pub fn the_last_write_of_each_key_counts_in_a_long_batch<D: StateDisk>() {
     let disk = D::create();
     let (mut writes, mut expected) = (Vec::new(), BTreeMap::new());
     for number in 0..1_000_u32 {
@@ -76,7 +85,7 @@ fn the_last_write_of_each_key_counts_in_a_long_batch<D: StateDisk>() {
     assert_eq!(disk.state().scan(&everything()).unwrap(), Vec::from_iter(expected));
 }
 
-fn a_crash_falls_back_to_the_flush_as_a_whole<D: StateDisk>() {
+pub fn a_crash_falls_back_to_the_flush_as_a_whole<D: StateDisk>() {
     let mut disk = D::create();
     disk.state().write(vec![put(b"x", b"old"), put(b"y", b"old")], at(1)).unwrap();
     assert_eq!(disk.state().applied_durable().unwrap(), LogId::ZERO, "nothing is durable before a flush");
@@ -96,7 +105,7 @@ fn a_crash_falls_back_to_the_flush_as_a_whole<D: StateDisk>() {
     assert_eq!(disk.state().applied().unwrap(), at(2));
 }
 
-fn what_is_durable_already_is_not_flushed_again<D: StateDisk>() {
+pub fn what_is_durable_already_is_not_flushed_again<D: StateDisk>() {
     let mut disk = D::create();
     disk.state().write(vec![put(b"x", b"1")], at(1)).unwrap();
     disk.state().flush().unwrap();
@@ -108,7 +117,7 @@ fn what_is_durable_already_is_not_flushed_again<D: StateDisk>() {
     assert_eq!(disk.state().applied().unwrap(), at(2));
 }
 
-fn callers_keys_never_meet_ours<D: StateDisk>() {
+pub fn callers_keys_never_meet_ours<D: StateDisk>() {
     let disk = D::create();
     let all: Vec<Vec<u8>> = [vec![]].into_iter().chain((0..=255).map(|byte| vec![byte])).collect();
     let writes = all.iter().map(|key| put(key, b"mine")).collect();
@@ -119,7 +128,7 @@ fn callers_keys_never_meet_ours<D: StateDisk>() {
     assert_eq!(disk.state().applied().unwrap(), at(8));
 }
 
-fn a_scan_keeps_to_its_bounds<D: StateDisk>() {
+pub fn a_scan_keeps_to_its_bounds<D: StateDisk>() {
     let disk = D::create();
     let state = disk.state();
     state.write([b"a", b"b", b"c", b"d"].map(|key| put(key, b"12345")).to_vec(), at(1)).unwrap();
@@ -138,12 +147,67 @@ fn a_scan_keeps_to_its_bounds<D: StateDisk>() {
     assert_eq!(keys(state, Scan { start: b"bb".to_vec(), ..everything() }), [b"c", b"d"]);
 }
 
+fn reverse_keys(state: &impl StateStore, scan: Scan) -> Vec<String> {
+    state.scan_reverse(&scan).unwrap().into_iter().map(|(key, _)| String::from_utf8(key).unwrap()).collect()
+}
+
+pub fn reverse_scan_respects_bounds<D: StateDisk>() {
+    let disk = D::create();
+    let state = disk.state();
+    assert_eq!(state.scan_reverse(&everything()).unwrap(), []);
+    state.write(["", "a", "b", "b\0", "c"].map(|key| put(key.as_bytes(), b"v")).to_vec(), at(1)).unwrap();
+    let between = |start: &str, end: &str| {
+        reverse_keys(state, Scan { start: start.into(), end: Some(end.into()), ..everything() })
+    };
+    assert_eq!(reverse_keys(state, everything()), ["c", "b\0", "b", "a", ""]);
+    assert_eq!(between("a", "c"), ["b\0", "b", "a"], "the start is included, the end is not");
+    assert_eq!(between("aa", "bb"), ["b\0", "b"]);
+    assert_eq!(between("b", "b\0"), ["b"]);
+    for (start, end) in [("", ""), ("b", "b"), ("c", "a"), ("d", "e")] {
+        assert!(between(start, end).is_empty(), "{start:?}..{end:?}");
+    }
+}
+
+pub fn reverse_scan_respects_limits<D: StateDisk>() {
+    let disk = D::create();
+    let state = disk.state();
+    state.write([b"a", b"b", b"c", b"d"].map(|key| put(key, b"12345")).to_vec(), at(1)).unwrap();
+    assert_eq!(reverse_keys(state, Scan { max_items: 2, ..everything() }), ["d", "c"]);
+    assert!(reverse_keys(state, Scan { max_items: 0, ..everything() }).is_empty());
+    assert_eq!(reverse_keys(state, Scan { max_bytes: 6, ..everything() }), ["d", "c"]);
+    assert_eq!(reverse_keys(state, Scan { max_bytes: 5, ..everything() }), ["d"]);
+}
+
+/// With overwritten and deleted keys, flushed or not, and values large enough to be stored separately.
+pub fn reverse_scan_mirrors_forward_scan<D: StateDisk>() {
+    let disk = D::create();
+    let state = disk.state();
+    for round in 1..=3_u8 {
+        let write = |key: u8| match (key + round) % 4 {
+            0 => Write::Delete(vec![key]),
+            1 => put(&[key], &[key ^ round; 10_000]),
+            _ => put(&[key], &[round]),
+        };
+        state.write((0..30).step_by(round.into()).map(write).collect(), at(round.into())).unwrap();
+        if round < 3 {
+            state.flush().unwrap();
+        }
+    }
+    assert!(state.scan(&everything()).unwrap().iter().any(|(_, value)| value.len() == 10_000));
+    for (start, end) in (0..=30).flat_map(|start| (0..=30).map(move |end| (start, end))) {
+        let scan = Scan { start: vec![start], end: Some(vec![end]), ..everything() };
+        let mut expected = state.scan(&scan).unwrap();
+        expected.reverse();
+        assert!(state.scan_reverse(&scan).unwrap() == expected, "{start}..{end}");
+    }
+}
+
 /// In these tests a value names another one by its last byte, if that is a digit.
 fn named(value: &[u8]) -> Option<Vec<u8>> {
     value.last().filter(|byte| byte.is_ascii_digit()).map(|byte| vec![b'n', *byte])
 }
 
-fn a_scan_appends_what_a_value_names<D: StateDisk>() {
+pub fn a_scan_appends_what_a_value_names<D: StateDisk>() {
     let disk = D::create();
     let state = disk.state();
     let writes = [put(b"a", b"one "), put(b"b", b"two 2"), put(b"c", b"three 3"), put(b"n2", b" and more")];
@@ -156,7 +220,7 @@ fn a_scan_appends_what_a_value_names<D: StateDisk>() {
     assert_eq!(values(19), [&b"one "[..], b"two 2 and more"], "what is appended counts");
 }
 
-fn a_value_and_what_it_names_are_of_one_moment<D: StateDisk>() {
+pub fn a_value_and_what_it_names_are_of_one_moment<D: StateDisk>() {
     const WRITES: u64 = 2_000;
     let disk = D::create();
     let state = disk.state();
@@ -177,7 +241,7 @@ fn a_value_and_what_it_names_are_of_one_moment<D: StateDisk>() {
     });
 }
 
-fn after_a_failed_flush_every_later_write_is_refused<D: StateDisk>() {
+pub fn after_a_failed_flush_every_later_write_is_refused<D: StateDisk>() {
     let mut disk = D::create();
     disk.state().write(vec![put(b"x", b"1")], at(1)).unwrap();
     disk.break_disk();

@@ -23,20 +23,21 @@ use super::{
     set_aside::{CUT_SHORT, unfinished_aside},
 };
 use crate::{
-    Anchor, AnchorRecord, Error, LogStore as _, RocksHome, RocksTuning, SegmentLog, Started, StateHome as _,
-    durable, rocks::state_path,
+    Anchor, AnchorRecord, Error, LogStore as _, SegmentLog, Started, StateHome, durable,
+    state_home::state_path,
 };
 
 impl DataDir {
     /// Makes this member the only voter of a new cluster that keeps everything in its log, committed or not.
-    /// `cluster_name` must be the name of the old cluster. Returns the last entry kept.
+    /// `cluster_name` must be the name of the old cluster, and `home` holds the states in `path`. Returns the last
+    /// entry kept.
     ///
     /// Any later entries that only the lost majority had are lost, so a person must decide this.
     pub fn recover(
         path: &Path,
         cluster_name: &str,
         new_cluster_id: [u8; 16],
-        tuning: &RocksTuning,
+        home: &dyn StateHome,
     ) -> Result<LogId, Error> {
         if !path.exists() {
             return Err(Error::Uninhabited { path: path.into() });
@@ -76,14 +77,14 @@ impl DataDir {
             started.cluster_id
         };
         let image = log.load(0)?;
-        let (generation, applied) = state_left(path, log.generation(), tuning)?;
+        let (generation, applied) = state_left(path, log.generation(), home)?;
         let membership = Membership::of_voters([formation.node]);
         formation.started = Some(Started { cluster_id, membership: membership.clone() });
         log.save_formation(&formation)?;
         if applied.index < image.mark.index {
             log::warn!(after:% = applied, through:% = image.mark; "the disk has lost the entries between; \
                                                                    the new cluster goes on without them");
-            let state = RocksHome::new(path, tuning.clone()).open(generation)?;
+            let state = home.open(generation)?;
             state.write(Vec::new(), image.mark)?;
             state.flush()?;
         }
@@ -110,10 +111,10 @@ impl DataDir {
 
 /// The state's generation and applied position. The generation is the one in force, or the next one if an
 /// earlier call has already moved the state there.
-fn state_left(path: &Path, in_force: u64, tuning: &RocksTuning) -> Result<(u64, LogId), Error> {
+fn state_left(path: &Path, in_force: u64, home: &dyn StateHome) -> Result<(u64, LogId), Error> {
     let moved = !state_path(path, in_force).exists() && state_path(path, in_force + 1).exists();
     let generation = if moved { in_force + 1 } else { in_force };
-    Ok((generation, RocksHome::new(path, tuning.clone()).open(generation)?.applied()?))
+    Ok((generation, home.open(generation)?.applied()?))
 }
 
 /// Renames the state to the next generation, because a log accepts a snapshot only under a new generation.
@@ -132,144 +133,4 @@ fn make_next(path: &Path, generation: u64) -> Result<(), Error> {
 fn forgive(path: &Path) -> Result<(), Error> {
     let word = path.join(SUSPECT);
     if word.exists() { durable::unlink(&word) } else { Ok(()) }
-}
-
-#[cfg(test)]
-mod tests {
-    use raft::{NodeId, Term};
-
-    use super::*;
-    use crate::{
-        Formation, Write,
-        data_dir::{
-            Opened,
-            tests::{ME, OTHER, assert_foreign, one_entry, open, promise},
-        },
-        scratch::Scratch,
-    };
-
-    fn member(path: &Path) -> Opened {
-        let opened = open(path, ME).unwrap();
-        let started =
-            Started { cluster_id: [1; 16], membership: Membership::of_voters([ME, OTHER, NodeId(13)]) };
-        opened.log.save_formation(&Formation { started: Some(started), ..promise() }).unwrap();
-        opened.log.persist(&[one_entry()]).unwrap();
-        opened
-    }
-
-    #[test]
-    fn a_survivor_goes_on_alone_in_a_cluster_of_its_own() {
-        let scratch = Scratch::new();
-        let mut opened = member(&scratch);
-        opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
-        drop(opened);
-        let other_name = recover(&scratch, "garden", 2).unwrap_err();
-        assert!(matches!(other_name, Error::OtherName { name, .. } if name == "home"));
-        assert_eq!(recover(&scratch, "home", 2).unwrap(), LogId::new(Term(1), 1));
-        let opened = open(&scratch, OTHER).unwrap();
-        let started = opened.formation.started.unwrap();
-        assert_eq!((started.cluster_id, started.membership), ([2; 16], Membership::of_voters([ME])));
-        let image = opened.log.load(0).unwrap();
-        assert_eq!((image.hard.term, image.last), (Term(2), LogId::new(Term(2), 2)));
-        assert_eq!(image.memberships, [(image.last, Membership::of_voters([ME]))]);
-    }
-
-    fn recover(path: &Path, name: &str, id: u8) -> Result<LogId, Error> {
-        DataDir::recover(path, name, [id; 16], &RocksTuning::default())
-    }
-
-    /// The suspicion that a start would find.
-    fn suspicion_of(path: &Path) -> Option<crate::Suspicion> {
-        let opened = open(path, OTHER).unwrap();
-        let applied = RocksHome::new(path, RocksTuning::default())
-            .open(opened.dir.generation())
-            .unwrap()
-            .applied()
-            .unwrap();
-        crate::suspicion(opened.anchor.read(), &opened.log.load(0).unwrap(), applied)
-    }
-
-    #[test]
-    fn a_survivor_whose_disk_forgot_goes_on_with_what_is_left() {
-        type Harm = fn(&Path);
-        let harm: [(&str, Harm); 4] = [
-            ("the anchor tells of more", |_| {}),
-            ("the anchor is gone", |path| fs::remove_file(path.join(ANCHOR)).unwrap()),
-            ("the anchor is damaged", |path| fs::write(path.join(ANCHOR), "rot").unwrap()),
-            ("it was told that it is suspect", |path| DataDir::condemn(path, "it forgot").unwrap()),
-        ];
-        for (what, harm) in harm {
-            let scratch = Scratch::new();
-            let mut opened = member(&scratch);
-            let reached = LogId::new(Term(4), 130);
-            let hard = HardState { term: Term(4), vote: Some(OTHER) };
-            opened
-                .anchor
-                .write(&AnchorRecord { cluster_id: Some([1; 16]), hard, reached, ..AnchorRecord::blank(ME) })
-                .unwrap();
-            drop(opened);
-            harm(&scratch);
-            assert_eq!(recover(&scratch, "home", 2).unwrap(), LogId::new(Term(1), 1), "{what}");
-            assert!(suspicion_of(&scratch).is_none(), "{what}");
-            let term = open(&scratch, OTHER).unwrap().log.load(0).unwrap().hard.term;
-            assert!(
-                what.starts_with("the anchor is") || term > Term(4),
-                "{what}: no term that it was in comes again"
-            );
-        }
-    }
-
-    #[test]
-    fn a_state_that_outlived_its_log_is_where_the_new_cluster_begins() {
-        let scratch = Scratch::new();
-        let mut opened = member(&scratch);
-        opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
-        let state = RocksHome::new(&scratch, RocksTuning::default()).open(opened.dir.generation()).unwrap();
-        let applied = LogId::new(Term(3), 90);
-        state.write(vec![Write::Put(b"key".to_vec(), b"value".to_vec())], applied).unwrap();
-        state.flush().unwrap();
-        drop((opened, state));
-        assert_eq!(recover(&scratch, "home", 2).unwrap(), applied);
-        assert!(suspicion_of(&scratch).is_none());
-        let image = open(&scratch, OTHER).unwrap().log.load(0).unwrap();
-        assert_eq!((image.mark, image.last), (applied, LogId::new(Term(4), 91)));
-    }
-
-    #[test]
-    fn a_state_that_forgot_what_the_log_was_cut_by_goes_on_where_the_log_begins() {
-        let scratch = Scratch::new();
-        let mut opened = member(&scratch);
-        opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
-        let mark = LogId::new(Term(1), 1);
-        opened.log.persist(&[Batch { cut: Some(mark), ..Batch::default() }]).unwrap();
-        drop(opened);
-        assert!(matches!(suspicion_of(&scratch), Some(crate::Suspicion::StateTooOld { .. })));
-        assert_eq!(recover(&scratch, "home", 2).unwrap(), mark);
-        assert!(suspicion_of(&scratch).is_none());
-    }
-
-    #[test]
-    fn a_recovery_cut_short_is_no_cluster_yet_and_is_finished_by_the_same_command() {
-        let scratch = Scratch::new();
-        let mut opened = member(&scratch);
-        opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
-        let alone = Started { cluster_id: [2; 16], membership: Membership::of_voters([ME]) };
-        opened.log.save_formation(&Formation { started: Some(alone), ..promise() }).unwrap();
-        drop(opened);
-        assert_foreign(open(&scratch, ME), "run it again");
-        recover(&scratch, "home", 3).unwrap();
-        assert_eq!(
-            open(&scratch, ME).unwrap().formation.started.unwrap().cluster_id,
-            [2; 16],
-            "the id of the first call stays"
-        );
-    }
-
-    #[test]
-    fn who_never_was_a_member_recovers_nothing() {
-        let scratch = Scratch::new();
-        drop(open(&scratch, ME).unwrap());
-        assert_foreign(recover(&scratch, "home", 2).map(|_| unreachable!()), "nothing to recover");
-        assert!(matches!(recover(&scratch.join("mistyped"), "home", 2), Err(Error::Uninhabited { .. })));
-    }
 }

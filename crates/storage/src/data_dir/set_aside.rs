@@ -20,7 +20,7 @@ use std::{
 use raft::NodeId;
 
 use super::{ANCHOR, DataDir, RAFT, SUSPECT, UNVERIFIED, give_birth, is_blank, lock, names_in};
-use crate::{Anchor, AnchorRecord, Error, Formation, SegmentLog, codec, durable, rocks::is_state};
+use crate::{Anchor, AnchorRecord, Error, Formation, SegmentLog, codec, durable, state_home::is_state};
 
 const PEERS: &str = "peers.toml";
 const ASIDE_PREFIX: &str = "aside.";
@@ -128,26 +128,22 @@ mod tests {
 
     use super::*;
     use crate::{
-        LogStore as _, RocksHome, RocksTuning, StateHome as _,
+        LogStore as _, MemHome,
         data_dir::{
             BLOBS, RAFT_UNBORN, RESERVE,
             tests::{ME, OTHER, one_entry, open, promise},
         },
-        scratch::{Scratch, copy_as_killed},
+        testing::{Scratch, copy_as_killed},
     };
 
     const NEW: NodeId = NodeId(21);
 
     /// The directory of a stopped node that has every kind of file, including a blob.
     fn lived_in() -> Scratch {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let opened = open(&scratch, ME).unwrap();
         opened.log.persist(&[one_entry()]).unwrap();
-        drop(
-            RocksHome::new(opened.dir.state_dir(), RocksTuning::default())
-                .open(opened.dir.generation())
-                .unwrap(),
-        );
+        fs::create_dir(opened.dir.state_path()).unwrap();
         fs::create_dir(opened.dir.blobs_path()).unwrap();
         fs::write(opened.dir.blobs_path().join("x"), "blob").unwrap();
         fs::write(opened.dir.reserve_path(), "").unwrap();
@@ -186,7 +182,7 @@ mod tests {
             );
             assert!(error.is_amnesia());
         }
-        let forget = DataDir::forget_formation(&scratch, OTHER, &RocksTuning::default());
+        let forget = DataDir::forget_formation(&scratch, OTHER, &MemHome::new());
         assert!(matches!(forget, Err(Error::Suspect { .. })));
         let aside = DataDir::set_aside(&scratch, NEW).unwrap();
         assert_eq!(aside, scratch.join("aside.1"));
@@ -232,7 +228,7 @@ mod tests {
             &|path| give_birth(path, NEW, "home").unwrap(),
         ];
         for done in 0..=steps.len() {
-            let scratch = Scratch::new();
+            let scratch = Scratch::create();
             copy_as_killed(&start, &scratch);
             steps[..done].iter().for_each(|step| step(&scratch));
             let error = open(&scratch, ME).map(|_| ()).unwrap_err();
@@ -274,10 +270,10 @@ mod tests {
         fs::write(nameless.join(RAFT).join("formation"), "rot").unwrap();
         let error = DataDir::set_aside(&nameless, NEW).unwrap_err();
         assert!(error.to_string().contains("name is lost"), "{error}");
-        for nobody in [Scratch::new().join("mistyped"), Scratch::new().to_path_buf()] {
+        for nobody in [Scratch::create().join("mistyped"), Scratch::create().to_path_buf()] {
             assert!(matches!(DataDir::set_aside(&nobody, NEW), Err(Error::Uninhabited { .. })));
         }
-        let blank = Scratch::new();
+        let blank = Scratch::create();
         assert!(matches!(DataDir::set_aside(&blank, NEW), Err(Error::Uninhabited { .. })));
     }
 }

@@ -17,8 +17,8 @@ use super::{
 use crate::{
     Error, LogImage, LogStore as _,
     codec::{self, LogMeta},
-    contract::{LogDisk, command, formation, large},
-    scratch::{Killable, Scratch, copy_as_killed},
+    contract::log::{LogDisk, command, formation, large},
+    testing::{Killable, Scratch, copy_as_killed},
 };
 
 /// A log in a directory, with segments so small that a test fills several.
@@ -32,6 +32,10 @@ fn create(dir: &Path) -> SegmentLog {
 
 fn open(dir: &Path) -> SegmentLog {
     SegmentLog::open_with(dir, SEGMENT_BYTES).unwrap()
+}
+
+mod contract {
+    crate::contract::log::log_contract!(super::SegmentLogDisk);
 }
 
 impl LogDisk for SegmentLogDisk {
@@ -114,7 +118,7 @@ fn image(log: &SegmentLog) -> LogImage {
 
 #[test]
 fn a_log_that_is_not_there_is_not_made_up() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     assert!(SegmentLog::open(&scratch.join("raft")).is_err());
     assert!(!scratch.join("raft").exists());
     fs::create_dir(scratch.join("raft")).unwrap();
@@ -123,7 +127,7 @@ fn a_log_that_is_not_there_is_not_made_up() {
 
 #[test]
 fn a_last_write_torn_anywhere_is_dropped_and_the_rest_kept() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     log.persist(&[append([command(1, 1), command(2, 1)])]).unwrap();
@@ -165,7 +169,7 @@ fn a_last_write_torn_anywhere_is_dropped_and_the_rest_kept() {
 
 #[test]
 fn pages_of_a_large_last_write_that_arrived_without_its_beginning_are_dropped() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     log.persist(&[append([large(1)])]).unwrap();
@@ -181,7 +185,7 @@ fn pages_of_a_large_last_write_that_arrived_without_its_beginning_are_dropped() 
 
 #[test]
 fn no_flipped_bit_goes_unseen_or_costs_an_entry_behind_it() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     for index in 1..=2 {
@@ -212,7 +216,7 @@ fn no_flipped_bit_goes_unseen_or_costs_an_entry_behind_it() {
 /// proves that the damaged one was once complete.
 #[test]
 fn damage_before_a_torn_write_is_no_torn_write() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     log.persist(&[append([command(1, 1)])]).unwrap();
@@ -233,7 +237,7 @@ fn damage_before_a_torn_write_is_no_torn_write() {
 
 #[test]
 fn a_missing_segment_is_seen() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     for index in 1..=40 {
@@ -253,7 +257,7 @@ fn a_missing_segment_is_seen() {
 
 #[test]
 fn a_segment_that_never_got_its_name_is_not_missed() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     create(&dir).persist(&[append([command(1, 1)])]).unwrap();
     fs::write(dir.join("log.new"), "half a head").unwrap();
@@ -274,7 +278,7 @@ struct Step {
 
 impl Step {
     fn of(group: &[Batch]) -> Step {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let log = create(&scratch.join("live"));
         (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
         copy_as_killed(&scratch.join("live"), &scratch.join("before"));
@@ -403,7 +407,7 @@ fn damage_in_what_a_cut_leaves_is_seen() {
 
 #[test]
 fn a_log_that_is_cut_again_and_again_stays_small() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     let bytes = || -> u64 {
@@ -424,7 +428,7 @@ fn a_log_that_is_cut_again_and_again_stays_small() {
 
 #[test]
 fn removed_segments_are_written_again_unless_somebody_reads_them() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
@@ -454,7 +458,7 @@ fn removed_segments_are_written_again_unless_somebody_reads_them() {
 /// Without these zeros, each sync of a small frame would cost a transaction in the file system's journal.
 #[test]
 fn zeros_are_written_ahead_of_small_frames_and_not_of_large_ones() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = SegmentLog::create(&dir, &formation()).unwrap();
     let mut index = 0;
@@ -480,7 +484,7 @@ fn zeros_are_written_ahead_of_small_frames_and_not_of_large_ones() {
 /// Otherwise each sync would write the last block of the frame before again, and could damage it.
 #[test]
 fn a_large_frame_begins_in_a_block_of_its_own() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = SegmentLog::create(&dir, &formation()).unwrap();
     let frame_of = |first: Index| append((first..first + 4).map(large));
@@ -512,7 +516,7 @@ fn a_cut_writes_none_of_what_it_keeps() {
 
 #[test]
 fn who_reads_while_the_log_is_cut_gets_entries_or_is_told_that_they_are_gone() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let log = Arc::new(create(&scratch.join("raft")));
     (1..=200).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
     let reader = {
@@ -537,7 +541,7 @@ fn who_reads_while_the_log_is_cut_gets_entries_or_is_told_that_they_are_gone() {
 /// entry with the same index.
 #[test]
 fn who_reads_while_a_snapshot_replaces_the_log_is_told_that_its_entries_are_gone() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let log = create(&scratch.join("raft"));
     (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
     let install =
@@ -558,7 +562,7 @@ fn who_reads_while_a_snapshot_replaces_the_log_is_told_that_its_entries_are_gone
 /// a real one.
 #[test]
 fn a_value_that_looks_like_a_frame_is_none() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     log.persist(&[append([command(1, 1)])]).unwrap();
@@ -589,7 +593,7 @@ fn a_value_that_looks_like_a_frame_is_none() {
 fn it_agrees_with_a_list_in_memory() {
     for seed in 1..=10u64 {
         let mut draw = Draw(seed);
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let mut dir = scratch.join("0");
         let mut log = SegmentLog::create_with(&dir, &formation(), 4 << 10).unwrap();
         let mut model = Model::default();
@@ -644,7 +648,7 @@ fn it_agrees_with_a_list_in_memory() {
 
 #[test]
 fn a_frame_that_a_newer_program_wrote_is_told_apart_from_damage() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     let mut newer = Vec::new();
@@ -660,7 +664,7 @@ fn a_frame_that_a_newer_program_wrote_is_told_apart_from_damage() {
 
 #[test]
 fn a_new_segment_continues_the_term_and_vote_of_the_one_before() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
     let hard = HardState { term: Term(4), vote: Some(NodeId(2)) };

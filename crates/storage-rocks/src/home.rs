@@ -14,7 +14,6 @@
 
 use std::{
     collections::BTreeMap,
-    ffi::OsStr,
     fs, io,
     path::{Path, PathBuf},
     sync::{
@@ -24,14 +23,13 @@ use std::{
 };
 
 use raft::LogId;
-
-use super::{RocksState, RocksTuning, damaged_values::SharedFallback};
-use crate::{
-    Error, Fallback, Pair, Rest, Scan, SpaceReport, StateHome, StateStore, Write, durable, state_home,
+use storage::{
+    Error, Fallback, Pair, Rest, Scan, SpaceReport, StateHome, StateStore, Write,
+    engine::{self, STATE_PREFIX, is_state, missing_generation, state_path},
 };
 
-/// The prefix of every directory that holds a state.
-pub(crate) const STATE_PREFIX: &str = "state.";
+use crate::{RocksState, RocksTuning, damaged_values::SharedFallback};
+
 const CHECKPOINT_INFIX: &str = ".checkpoint.";
 /// No name that RocksDB gives to a file, so it leaves this one alone.
 const DAMAGED: &str = "DAMAGED";
@@ -68,11 +66,6 @@ struct Checkpoint {
     state: Option<RocksState>,
 }
 
-/// The directory of a generation.
-pub(crate) fn state_path(dir: &Path, generation: u64) -> PathBuf {
-    dir.join(format!("{STATE_PREFIX}{generation}"))
-}
-
 impl RocksHome {
     /// The states in `dir`, a node's data directory. Creates nothing yet.
     pub fn new(dir: &Path, tuning: RocksTuning) -> RocksHome {
@@ -92,7 +85,7 @@ impl RocksHome {
         }
         let path = state_path(&home.dir, generation);
         if generation > 0 && !is_there(&path) {
-            return Err(state_home::missing(&home.dir, generation));
+            return Err(missing_generation(&home.dir, generation));
         }
         self.give(&mut open, generation, false)
     }
@@ -131,7 +124,7 @@ impl Home {
         // A checkpoint may outlast the state that it was made from.
         if state.is_dir()
             && !mark.exists()
-            && let Err(error) = durable::replace_file(&mark, detail.as_bytes())
+            && let Err(error) = engine::replace_file(&mark, detail.as_bytes())
         {
             log::error!(error:%; "could not write down that the state is damaged");
         }
@@ -166,7 +159,7 @@ impl StateHome for RocksHome {
     fn remove(&self, generation: u64) -> Result<(), Error> {
         let _open = self.0.until_closed(generation);
         remove_dir(&state_path(&self.0.dir, generation))?;
-        durable::sync_dir(&self.0.dir)
+        engine::sync_dir(&self.0.dir)
     }
 
     fn keep_only(&self, generation: u64) -> Result<(), Error> {
@@ -174,7 +167,7 @@ impl StateHome for RocksHome {
         let kept = state_path(dir, generation);
         // If this generation is lost, the others are the last remains of the state, so they are kept.
         if generation > 0 && !is_there(&kept) {
-            return Err(state_home::missing(dir, generation));
+            return Err(missing_generation(dir, generation));
         }
         let mut removed = 0;
         for item in fs::read_dir(dir).map_err(Error::io("cannot read", dir))? {
@@ -187,18 +180,13 @@ impl StateHome for RocksHome {
         }
         match removed {
             0 => Ok(()),
-            _ => durable::sync_dir(dir),
+            _ => engine::sync_dir(dir),
         }
     }
 
     fn set_fallback(&self, fallback: Arc<dyn Fallback>) {
         assert!(self.0.fallback.set(fallback).is_ok(), "a home has one fallback");
     }
-}
-
-/// Whether this name in a node's directory belongs to a state, a checkpoint or a leftover of one.
-pub(crate) fn is_state(name: &OsStr) -> bool {
-    name.to_string_lossy().starts_with(STATE_PREFIX)
 }
 
 /// Whether `path` holds a database. Opening an empty directory would create a new one.
@@ -245,6 +233,10 @@ impl StateStore for Open {
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
         self.home.noting(self.generation, self.state().scan_joined(scan, rest))
+    }
+
+    fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
+        self.home.noting(self.generation, self.state().scan_reverse(scan))
     }
 
     fn write(&self, writes: Vec<Write>, applied: LogId) -> Result<(), Error> {
@@ -350,6 +342,10 @@ impl StateStore for Checkpoint {
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
         self.home.noting(self.generation, self.state().scan_joined(scan, rest))
+    }
+
+    fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
+        self.home.noting(self.generation, self.state().scan_reverse(scan))
     }
 
     fn write(&self, _writes: Vec<Write>, _applied: LogId) -> Result<(), Error> {

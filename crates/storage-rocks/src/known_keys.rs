@@ -18,9 +18,9 @@ use std::{
 };
 
 use rocksdb::{ReadOptions, properties::TOTAL_SST_FILES_SIZE};
+use storage::Error;
 
-use super::{Database, KeyHash, engine_error, separate};
-use crate::Error;
+use crate::{Database, KeyHash, engine_error, separate};
 
 /// The bits of a key lie together, so that a look at them is one access to memory.
 const BLOCK_WORDS: usize = 8;
@@ -246,9 +246,10 @@ mod tests {
     use std::time::Instant;
 
     use rocksdb::{WriteBatch, WriteOptions};
+    use storage::testing::Scratch;
 
     use super::*;
-    use crate::{RocksTuning, scratch::Scratch};
+    use crate::RocksTuning;
 
     const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -279,7 +280,7 @@ mod tests {
     /// Reading all keys takes several steps here, and a writer goes on meanwhile.
     #[test]
     fn no_key_is_ever_missed() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let database = database(&scratch);
         write(&KnownKeys::of(database.clone()), &database, 0..5_000);
         database.flush().unwrap();
@@ -305,7 +306,7 @@ mod tests {
 
     #[test]
     fn pictures_are_not_read_for_their_keys() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let database = database(&scratch);
         let mut batch = WriteBatch::default();
         (0..100_u32).for_each(|key| batch.put(key.to_be_bytes(), [7; 20 << 10]));
@@ -319,7 +320,7 @@ mod tests {
     /// A camera writes and deletes for months.
     #[test]
     fn keys_that_are_gone_wear_a_filter_out_and_it_is_renewed() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let database = database(&scratch);
         let known = KnownKeys::of(database.clone());
         write(&known, &database, 0..10);

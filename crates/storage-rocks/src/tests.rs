@@ -1,5 +1,8 @@
 //! Runs the contract tests on RocksDB, and tests faults that only a database on a disk can have.
 
+mod full_disk;
+mod recover;
+
 use std::{
     cell::Cell,
     fs,
@@ -9,15 +12,24 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{RocksHome, RocksState, RocksTuning, is_unreadable};
-use crate::{
+use storage::{
     Error, Scan, SpaceReport, SpaceState, StateHome as _, StateStore, Write,
     contract::{HomeDisk, StateDisk},
-    scratch::{Killable, Scratch, copy_as_killed},
+    testing::{Killable, Scratch, copy_as_killed},
 };
 
+use crate::{RocksHome, RocksState, RocksTuning, is_unreadable};
+
+mod home_contract {
+    storage::home_contract!(super::RocksHomeDisk);
+}
+
+mod state_contract {
+    storage::state_contract!(super::RocksStateDisk);
+}
+
 /// RocksDB in a directory.
-pub(crate) struct RocksStateDisk(Killable<RocksState>);
+struct RocksStateDisk(Killable<RocksState>);
 
 /// Uses small buffers, so that a few writes are enough for a new file.
 fn tuning() -> RocksTuning {
@@ -46,7 +58,7 @@ impl StateDisk for RocksStateDisk {
 }
 
 /// Generations in a directory.
-pub(crate) struct RocksHomeDisk(Killable<RocksHome>);
+struct RocksHomeDisk(Killable<RocksHome>);
 
 impl HomeDisk for RocksHomeDisk {
     type Home = RocksHome;
@@ -80,7 +92,7 @@ fn names(dir: &Path) -> Vec<String> {
 
 #[test]
 fn a_checkpoint_takes_its_directory_along_when_nobody_reads_it() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let home = RocksHome::new(&scratch, tuning());
     let state = home.open(0).unwrap();
     state.write(vec![], raft::LogId::new(raft::Term(1), 1)).unwrap();
@@ -94,7 +106,7 @@ fn a_checkpoint_takes_its_directory_along_when_nobody_reads_it() {
 
 #[test]
 fn what_a_killed_process_left_of_checkpoints_and_stages_goes_at_the_start() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     for leftover in ["state.0.checkpoint.0", "state.1", "state.0.checkpoint.0.tmp", "state.7.checkpoint.3"] {
         fs::create_dir(scratch.join(leftover)).unwrap();
         fs::write(scratch.join(leftover).join("CURRENT"), "rot").unwrap();
@@ -113,7 +125,7 @@ fn what_a_killed_process_left_of_checkpoints_and_stages_goes_at_the_start() {
 
 #[test]
 fn a_generation_that_lost_its_files_is_not_begun_anew() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let home = RocksHome::new(&scratch, tuning());
     home.stage(1).unwrap().flush().unwrap();
     for item in fs::read_dir(scratch.join("state.1")).unwrap() {
@@ -126,7 +138,7 @@ fn a_generation_that_lost_its_files_is_not_begun_anew() {
 
 #[test]
 fn a_generation_can_be_opened_again_while_another_thread_still_closes_it() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let home = RocksHome::new(&scratch, tuning());
     for index in 1..=20 {
         let state = home.open(0).unwrap();
@@ -139,7 +151,7 @@ fn a_generation_can_be_opened_again_while_another_thread_still_closes_it() {
 
 #[test]
 fn a_damaged_database_is_an_error_and_not_a_panic() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("state");
     drop(RocksState::open(&dir, &tuning()).unwrap());
     for item in fs::read_dir(&dir).unwrap() {
@@ -154,7 +166,7 @@ fn a_damaged_database_is_an_error_and_not_a_panic() {
 
 #[test]
 fn a_file_that_the_disk_does_not_return_is_damage_and_a_failed_write_is_not() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     let dir = scratch.join("state");
     drop(RocksState::open(&dir, &tuning()).unwrap());
     let current = dir.join("CURRENT");
@@ -197,7 +209,7 @@ fn damage_is_noted_whoever_meets_it_and_the_note_goes_with_the_files() {
         }),
     ];
     for (who, meet) in meets {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let home = RocksHome::new(&scratch, RocksTuning::default());
         let state = home.open(0).unwrap();
         let puts = (0..VALUES).map(|number| Write::Put(vec![number as u8], noise(number, 4_000)));
@@ -228,7 +240,7 @@ fn damage_is_noted_whoever_meets_it_and_the_note_goes_with_the_files() {
 /// Checks the options file that the database itself writes, because it lists the options in effect.
 #[test]
 fn the_options_that_safety_rests_on_reach_the_database() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::create();
     drop(RocksState::open(&scratch.join("state"), &RocksTuning::default()).unwrap());
     let files = fs::read_dir(scratch.join("state")).unwrap().map(|item| item.unwrap().path());
     let newest = files
@@ -291,7 +303,7 @@ const PICTURE_BYTES: usize = 30_000;
 
 impl Pictures {
     fn new() -> Pictures {
-        let dir = Scratch::new();
+        let dir = Scratch::create();
         let state = RocksState::open(&dir, &tuning()).unwrap();
         Pictures { state, dir, applied: Cell::new(0) }
     }
@@ -379,7 +391,7 @@ fn small_pictures_give_their_room_back_after_they_are_deleted_and_the_others_are
 #[test]
 fn a_merge_that_is_due_survives_a_restart_and_one_that_has_ended_is_not_repeated() {
     let killed = |old: Pictures| {
-        let dir = Scratch::new();
+        let dir = Scratch::create();
         copy_as_killed(&old.dir, &dir);
         Pictures { state: RocksState::open(&dir, &tuning()).unwrap(), dir, applied: old.applied.clone() }
     };
@@ -428,7 +440,7 @@ fn a_few_pictures_that_stay_do_not_keep_the_room_of_all_others() {
 /// Older versions kept all values in the tables.
 #[test]
 fn values_in_tables_of_older_versions_are_read_and_merged() {
-    let dir = Scratch::new();
+    let dir = Scratch::create();
     let mut options = tuning().options().unwrap();
     options.create_if_missing(true);
     options.set_enable_blob_files(false);

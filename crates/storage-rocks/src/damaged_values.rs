@@ -7,9 +7,9 @@ use std::{
 
 use raft::LogId;
 use rocksdb::{ReadOptions, Snapshot};
+use storage::{Error, Fallback, Fetched, engine};
 
-use super::{engine_error, state::APPLIED_KEY};
-use crate::{Error, Fallback, Fetched, codec};
+use crate::{APPLIED_KEY, engine_error};
 
 /// Longer than any key of the state.
 const KEY_MAX_BYTES: usize = 16 << 10;
@@ -61,6 +61,25 @@ impl View<'_> {
         Ok(None)
     }
 
+    /// The last key before `end`, found in the same way as by [`first_key`](View::first_key). Empty if there is none.
+    pub fn last_key(&self, end: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let mut key = Vec::new();
+        while key.len() <= KEY_MAX_BYTES {
+            let has_key_from = |byte: u8| self.has_key(&[&key[..], &[byte]].concat(), end);
+            if !has_key_from(0)? {
+                return Ok(Some(key));
+            }
+            let mut next = 0_u8;
+            for bit in (0..u8::BITS).rev() {
+                if has_key_from(next | 1 << bit)? {
+                    next |= 1 << bit;
+                }
+            }
+            key.push(next);
+        }
+        Ok(None)
+    }
+
     fn has_key(&self, start: &[u8], end: &[u8]) -> Result<bool, Error> {
         if start >= end {
             return Ok(false);
@@ -77,7 +96,7 @@ impl View<'_> {
 
     fn applied(&self) -> Result<LogId, Error> {
         let bytes = self.snapshot.get(APPLIED_KEY).map_err(engine_error("cannot read", self.path))?;
-        bytes.map_or(Ok(LogId::ZERO), |bytes| codec::unseal(self.path, &bytes))
+        bytes.map_or(Ok(LogId::ZERO), |bytes| engine::decode_applied(self.path, &bytes))
     }
 }
 
@@ -103,12 +122,10 @@ mod tests {
     };
 
     use raft::{Index, Term};
+    use storage::{Pair, Scan, StateHome as _, StateStore, Write, testing::Scratch};
 
     use super::*;
-    use crate::{
-        Pair, RocksHome, RocksTuning, Scan, StateHome as _, StateStore, Write, rocks::tests::noise,
-        scratch::Scratch,
-    };
+    use crate::{RocksHome, RocksTuning, tests::noise};
 
     const VALUE_BYTES: usize = 5_000;
     const APPLIED: Index = 7;
@@ -119,8 +136,15 @@ mod tests {
         (0..).zip(KEYS).map(|(seed, key)| (key.to_vec(), noise(seed, VALUE_BYTES))).collect()
     }
 
+    /// Scans in both directions, which must give the same pairs or the same error.
     fn scan(state: &dyn StateStore) -> Result<Vec<Pair>, Error> {
-        state.scan(&Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX })
+        let all = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
+        let (forward, reverse) = (state.scan(&all), state.scan_reverse(&all));
+        match (&forward, &reverse) {
+            (Ok(forward), Ok(reverse)) => assert!(forward.iter().eq(reverse.iter().rev())),
+            _ => assert_eq!(format!("{:?}", forward.as_ref().err()), format!("{:?}", reverse.err())),
+        }
+        forward
     }
 
     struct Peer(AtomicBool);
@@ -164,7 +188,7 @@ mod tests {
         // In the value itself, and in the header before it.
         for ((key, value), offset) in pairs().into_iter().flat_map(|pair| [(pair.clone(), 100), (pair, -20)])
         {
-            let scratch = Scratch::new();
+            let scratch = Scratch::create();
             let home = damaged(&scratch, |file| start_of(&value, file).saturating_add_signed(offset));
             let peer = Arc::new(Peer(AtomicBool::new(false)));
             home.set_fallback(peer.clone());
@@ -186,8 +210,21 @@ mod tests {
     }
 
     #[test]
+    fn damage_outside_the_range_does_not_fail_a_scan() {
+        let scratch = Scratch::create();
+        let state = damaged(&scratch, |file| start_of(&pairs()[2].1, file) + 100).open(0).unwrap();
+        let all = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
+        let before = Scan { end: Some(KEYS[2].to_vec()), ..all.clone() };
+        let after = Scan { start: KEYS[3].to_vec(), ..all.clone() };
+        for (scan, count) in [(before, 2), (after, 3), (Scan { max_items: 2, ..all }, 2)] {
+            assert_eq!(state.scan(&scan).unwrap().len(), count);
+            assert_eq!(state.scan_reverse(&scan).unwrap().len(), count);
+        }
+    }
+
+    #[test]
     fn damaged_file_header_affects_only_values() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let home = damaged(&scratch, |_| 0);
         home.set_fallback(Arc::new(Peer(AtomicBool::new(true))));
         let state = home.open(0).unwrap();
@@ -197,7 +234,7 @@ mod tests {
 
     #[test]
     fn without_a_fallback_the_state_is_damaged() {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         let state = damaged(&scratch, |file| file.len() / 2).open(0).unwrap();
         assert!(matches!(scan(&*state), Err(Error::DamagedTables { .. })));
         assert!(state.damage().is_some());

@@ -1,6 +1,5 @@
 //! Tests with a disk that is really full: a small file system in memory, mounted where no other process sees
 //! it.
-#![cfg(feature = "rocksdb")]
 
 use std::{
     fs,
@@ -17,53 +16,54 @@ use std::{
 
 use raft::{Batch, Entry, LogId, NodeId, Payload, Term};
 use storage::{
-    Anchor, AnchorRecord, Blobs, Error, Formation, LogStore as _, Reserve, RocksState, RocksTuning,
-    SegmentLog, SpaceMonitor, SpaceState, StateStore as _, Write,
+    Anchor, AnchorRecord, Blobs, Error, Formation, LogStore as _, Reserve, SegmentLog, SpaceMonitor,
+    SpaceState, StateStore as _, Write, testing::Scratch,
 };
+
+use crate::{RocksState, RocksTuning};
 
 const DISK_MIB: u64 = 24;
 const CHECK_PERIOD_MS: u64 = 50;
-/// File in which the first half of a story records for the second half how far it got.
+/// File in which the first half of a test records for the second half how far it got.
 const COUNT: &str = "count";
-/// Tells the inner test process where the small disk is.
+/// Passes the mount point of the small disk to the inner test process.
 const DISK_VAR: &str = "RUSTY_KV_SMALL_DISK";
 
-/// Runs each of the stories below on its own small disk in its own mount namespace.
+/// Runs each of the ignored tests below on its own small disk in its own mount namespace.
 #[test]
 fn a_full_disk_ends_writes_and_loses_nothing() {
-    let mount_point = std::env::temp_dir().join(format!("rusty-kv-small-disk-{}", std::process::id()));
-    fs::create_dir_all(&mount_point).unwrap();
+    let mount_point = Scratch::create();
     let mount = format!("mount -t tmpfs -o size={DISK_MIB}m none \"${DISK_VAR}\"");
     let in_namespace = |then: &str| {
         let mut command = Command::new("unshare");
         command.args(["--map-root-user", "--mount", "sh", "-c", &format!("{mount} && {then}")]);
-        command.env(DISK_VAR, &mount_point).output().unwrap()
+        command.env(DISK_VAR, &*mount_point).output().unwrap()
     };
     if !in_namespace("true").status.success() {
         println!("SKIPPED: this machine allows no mount namespaces");
-        fs::remove_dir(&mount_point).unwrap();
         return;
     }
     let program = std::env::current_exe().unwrap();
-    for story in ["log_story", "state_story", "blob_story", "room_story"] {
-        let run = |story: &str| format!("'{}' --exact {story} --ignored --nocapture", program.display());
-        let last = if matches!(story, "log_story" | "state_story") {
-            format!("{story}_continued")
-        } else {
-            story.to_owned()
+    for test in ["fill_log", "fill_state", "fill_blob", "fill_reserve"] {
+        let run = |test: &str| {
+            format!("'{}' --exact tests::full_disk::{test} --ignored --nocapture", program.display())
         };
-        let first = if last == story { String::new() } else { format!("{}; ", run(story)) };
+        let last = if matches!(test, "fill_log" | "fill_state") {
+            format!("{test}_continued")
+        } else {
+            test.to_owned()
+        };
+        let first = if last == test { String::new() } else { format!("{}; ", run(test)) };
         let output = in_namespace(&format!("{{ {first}exec {}; }}", run(&last)));
         let text = [output.stdout, output.stderr].concat();
         let text = String::from_utf8_lossy(&text);
-        assert!(output.status.success() && text.contains("1 passed"), "{story}:\n{text}");
+        assert!(output.status.success() && text.contains("1 passed"), "{test}:\n{text}");
     }
-    fs::remove_dir(&mount_point).unwrap();
 }
 
 #[test]
 #[ignore = "runs on a small disk only"]
-fn log_story() {
+fn fill_log() {
     let disk = small_disk();
     let dir = disk.join("raft");
     let log = Arc::new(SegmentLog::create(&dir, &formation()).unwrap());
@@ -74,7 +74,7 @@ fn log_story() {
     ballast.remove();
     assert!(
         log.persist(&[append(acknowledged + 1)]).is_err(),
-        "room again is no reason to go on: nobody knows what is written"
+        "free space does not clear the failure: what was written is unknown"
     );
     assert!(log.check().is_err());
     end_with(&disk, acknowledged);
@@ -82,7 +82,7 @@ fn log_story() {
 
 #[test]
 #[ignore = "runs on a small disk only"]
-fn log_story_continued() {
+fn fill_log_continued() {
     let disk = small_disk();
     let acknowledged = left_by(&disk);
     let image = SegmentLog::open(&disk.join("raft")).unwrap().load(0).unwrap();
@@ -95,7 +95,7 @@ fn log_story_continued() {
 
 #[test]
 #[ignore = "runs on a small disk only"]
-fn state_story() {
+fn fill_state() {
     let disk = small_disk();
     let dir = disk.join("state.0");
     let state = Arc::new(RocksState::open(&dir, &RocksTuning::default()).unwrap());
@@ -117,7 +117,7 @@ fn state_story() {
 
 #[test]
 #[ignore = "runs on a small disk only"]
-fn state_story_continued() {
+fn fill_state_continued() {
     let disk = small_disk();
     let flushed = left_by(&disk);
     let state = RocksState::open(&disk.join("state.0"), &RocksTuning::default()).unwrap();
@@ -128,7 +128,7 @@ fn state_story_continued() {
 
 #[test]
 #[ignore = "runs on a small disk only"]
-fn blob_story() {
+fn fill_blob() {
     let disk = small_disk();
     let blobs = Blobs::open(&disk.join("blobs")).unwrap();
     let mut small = blobs.create().unwrap();
@@ -151,21 +151,21 @@ fn blob_story() {
 
 #[test]
 #[ignore = "runs on a small disk only"]
-fn room_story() {
+fn fill_reserve() {
     let disk = small_disk();
-    let room = SpaceMonitor::new(&disk, None);
+    let monitor = SpaceMonitor::new(&disk, None);
     let reserve = Reserve::new(&disk.join("reserve")).unwrap();
     reserve.restore().unwrap();
-    assert_eq!(room.read().unwrap().state, SpaceState::Enough, "a small disk is not full from the start");
-    let before = room.read().unwrap();
+    assert_eq!(monitor.read().unwrap().state, SpaceState::Enough, "a small disk is not full from the start");
+    let before = monitor.read().unwrap();
     let _ballast = Ballast::new(&disk, DISK_MIB);
-    assert_eq!(room.read().unwrap().state, SpaceState::Floor);
+    assert_eq!(monitor.read().unwrap().state, SpaceState::Floor);
     reserve.release().unwrap();
-    assert!(room.read().unwrap().free_bytes >= reserve.bytes());
+    assert!(monitor.read().unwrap().free_bytes >= reserve.bytes());
     let _more = Ballast::new(&disk, DISK_MIB);
     assert!(matches!(reserve.restore(), Err(Error::NoSpace { .. })));
     assert!(!reserve.is_held() && !disk.join("reserve").exists());
-    assert_eq!(before.low_mark_bytes, room.read().unwrap().low_mark_bytes);
+    assert_eq!(before.low_mark_bytes, monitor.read().unwrap().low_mark_bytes);
 }
 
 fn small_disk() -> PathBuf {
@@ -221,7 +221,7 @@ fn end_with(disk: &Path, count: u64) -> ! {
 }
 
 fn left_by(disk: &Path) -> u64 {
-    fs::read_to_string(disk.join(COUNT)).expect("the first half of the story ended well").parse().unwrap()
+    fs::read_to_string(disk.join(COUNT)).expect("the first half of the test ended well").parse().unwrap()
 }
 
 /// Calls `act` until it fails. Returns the number of successful calls and the error.

@@ -12,9 +12,9 @@
 //! a table when it merges it.
 
 use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, DBCompressionType, Options};
+use storage::{Error, SpaceReport};
 
-use super::{Database, Sizes, engine_error, is_short};
-use crate::{Error, SpaceReport};
+use crate::{Database, Sizes, engine_error, is_short};
 
 /// Smaller values stay in the tables: each value outside needs a second read.
 pub(super) const SEPARATE_MIN_BYTES: u64 = 4 << 10;
@@ -53,7 +53,7 @@ pub(super) fn is_worth_emptying(sizes: &Sizes, room: &SpaceReport) -> bool {
 impl Database {
     /// Moves what is left in the oldest files.
     pub(super) fn empty_oldest_files(&self) -> Result<(), Error> {
-        self.latch.guard(|| {
+        self.latch.run(|| {
             let mut all = CompactOptions::default();
             all.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
             set_age_cutoff(&self.db, 1.0 / EMPTIED_DIVISOR as f64)?;

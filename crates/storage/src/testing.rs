@@ -1,23 +1,19 @@
-//! A directory for one test, removed when the test ends.
+//! Temporary directories and simulated kills, for the tests of this crate and of other engines.
 
 use std::{
     fs,
     ops::Deref,
     path::{Path, PathBuf},
-    process,
-    sync::atomic::{AtomicU64, Ordering},
 };
 
-pub(crate) struct Scratch(PathBuf);
+use tempfile::TempDir;
 
-static NEXT: AtomicU64 = AtomicU64::new(0);
+/// A [`TempDir`] that dereferences to its path.
+pub struct Scratch(TempDir);
 
 impl Scratch {
-    pub fn new() -> Scratch {
-        let name = format!("rusty-kv-test-{}-{}", process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let path = std::env::temp_dir().join(name);
-        fs::create_dir(&path).unwrap();
-        Scratch(path)
+    pub fn create() -> Scratch {
+        Scratch(TempDir::with_prefix("rusty-kv-test-").unwrap())
     }
 }
 
@@ -25,19 +21,13 @@ impl Deref for Scratch {
     type Target = Path;
 
     fn deref(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
+        self.0.path()
     }
 }
 
 /// An engine in a directory whose process can be "killed". A crash copies the files while the engine is open
 /// and does not close it first, because a flush on close would hide what a kill loses.
-pub(crate) struct Killable<T> {
+pub struct Killable<T> {
     scratch: Scratch,
     lives: u32,
     pub engine: T,
@@ -46,7 +36,7 @@ pub(crate) struct Killable<T> {
 
 impl<T> Killable<T> {
     pub fn new(create: fn(&Path) -> T, open: fn(&Path) -> T) -> Killable<T> {
-        let scratch = Scratch::new();
+        let scratch = Scratch::create();
         Killable { engine: create(&scratch.join("0")), scratch, lives: 0, open }
     }
 
@@ -69,7 +59,7 @@ impl<T> Killable<T> {
 
 /// Copies a directory as a SIGKILL of its owner would leave it, without anything the owner has not written
 /// yet.
-pub(crate) fn copy_as_killed(from: &Path, to: &Path) {
+pub fn copy_as_killed(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for item in fs::read_dir(from).unwrap() {
         let from = item.unwrap().path();

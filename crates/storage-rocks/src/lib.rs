@@ -14,6 +14,7 @@
 //! - *Small pictures are written once, and go when they are deleted.* Values of some size lie in files of their
 //!   own (`separate`), so that merging tables moves only keys.
 
+mod cursor;
 mod damaged_values;
 mod dropped;
 mod home;
@@ -21,7 +22,7 @@ mod known_keys;
 mod separate;
 mod state;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 use std::{
     fs::{self, File},
@@ -30,16 +31,20 @@ use std::{
 };
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DB, DBCompressionType, DBPinnableSlice, DBRawIterator, ErrorKind, LogLevel,
-    Options, ReadOptions, WriteBatch, WriteOptions, checkpoint::Checkpoint,
+    BlockBasedOptions, Cache, DB, DBCompressionType, DBPinnableSlice, ErrorKind, LogLevel, Options,
+    ReadOptions, WriteBatch, WriteOptions, checkpoint::Checkpoint,
+};
+use storage::{
+    Error, SpaceReport,
+    engine::{self, Latch},
 };
 use xxhash_rust::xxh3::xxh3_64;
 
 pub use home::RocksHome;
-pub(crate) use home::{is_state, state_path};
 pub use state::RocksState;
 
-use crate::{Error, Pair, SpaceReport, durable, latch::Latch};
+/// The key of the applied position; see `state` for the others.
+const APPLIED_KEY: &[u8] = b"a";
 
 /// The memory and file descriptors that a database may use.
 #[derive(Clone)]
@@ -221,7 +226,7 @@ impl Database {
 
     /// Makes a copy of the visible data in `dir`, which must not exist. Data in memory is flushed first.
     fn checkpoint(&self, dir: &Path) -> Result<(), Error> {
-        self.latch.guard(|| {
+        self.latch.run(|| {
             let checkpoint =
                 Checkpoint::new(&self.db).and_then(|checkpoint| checkpoint.create_checkpoint(dir));
             checkpoint.map_err(engine_error("cannot copy", self.db.path()))?;
@@ -235,18 +240,18 @@ impl Database {
 
     /// Returns an error if the background threads have failed, and on every later call.
     fn check(&self) -> Result<(), Error> {
-        self.latch.guard(|| self.check_background())
+        self.latch.run(|| self.check_background())
     }
 
     fn write(&self, batch: WriteBatch, options: &WriteOptions) -> Result<(), Error> {
-        self.latch.guard(|| {
+        self.latch.run(|| {
             self.db.write_opt(batch, options).map_err(engine_error("cannot write", self.db.path()))?;
             self.check_background()
         })
     }
 
     fn flush(&self) -> Result<(), Error> {
-        self.latch.guard(|| {
+        self.latch.run(|| {
             self.db.flush().map_err(engine_error("cannot flush", self.db.path()))?;
             self.check_background()
         })
@@ -254,7 +259,7 @@ impl Database {
 
     /// Merges the tables that have keys from `first` to `last`, so that those lack deleted values.
     fn merge(&self, first: &[u8], last: &[u8]) -> Result<(), Error> {
-        self.latch.guard(|| {
+        self.latch.run(|| {
             self.db.compact_range(Some(first), Some(last));
             self.check_background()
         })
@@ -267,10 +272,10 @@ impl Database {
 
     fn flush_with_names(&self) -> Result<(), Error> {
         self.flush()?;
-        self.latch.guard(|| {
+        self.latch.run(|| {
             let dir = self.db.path();
             sync_contents(dir)?;
-            durable::sync_dir(dir.parent().unwrap_or(dir))
+            engine::sync_dir(dir.parent().unwrap_or(dir))
         })
     }
 
@@ -310,18 +315,7 @@ fn sync_contents(dir: &Path) -> Result<(), Error> {
             synced => synced.map_err(Error::io("cannot sync", &path))?,
         }
     }
-    durable::sync_dir(dir)
-}
-
-/// Returns the pair at `iterator`, if there is one, and moves the iterator on.
-fn next_pair(iterator: &mut DBRawIterator<'_>, path: &Path) -> Result<Option<Pair>, Error> {
-    let pair = iterator.item().map(|(key, value)| (key.to_vec(), value.to_vec()));
-    match pair {
-        Some(_) => iterator.next(),
-        // This is the end of the data or an unreadable block; only the status tells which.
-        None => iterator.status().map_err(engine_error("cannot read", path))?,
-    }
-    Ok(pair)
+    engine::sync_dir(dir)
 }
 
 fn engine_error(what: &'static str, path: &Path) -> impl FnOnce(rocksdb::Error) -> Error {

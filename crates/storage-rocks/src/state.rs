@@ -17,18 +17,17 @@ use std::{
 
 use raft::LogId;
 use rocksdb::{ReadOptions, ReadTier, WriteBatch, WriteOptions, properties::TOTAL_SST_FILES_SIZE};
+use storage::{Error, Pair, Rest, Scan, SpaceReport, StateStore, Write, engine};
 
-use super::{
-    Database, KeyHash, RocksTuning, Sizes,
+use crate::{
+    APPLIED_KEY, Database, KeyHash, RocksTuning, Sizes,
+    cursor::{Cursor, Direction},
     damaged_values::{SharedFallback, View, is_of_value, of_value},
     dropped::{Dropped, Note},
     known_keys::KnownKeys,
-    next_pair,
     separate::{self, is_worth_emptying},
 };
-use crate::{Error, Pair, Rest, Scan, SpaceReport, StateStore, Write, codec, durable};
 
-pub(super) const APPLIED_KEY: &[u8] = b"a";
 const DROPPED_KEY: &[u8] = b"b";
 const DATA_PREFIX: u8 = b'd';
 /// Sorts after every data key.
@@ -54,7 +53,7 @@ pub struct RocksState {
 impl RocksState {
     /// Opens the database in `dir` and creates it if missing: the log is then applied from its beginning.
     pub fn open(dir: &Path, tuning: &RocksTuning) -> Result<RocksState, Error> {
-        durable::create_dirs(dir)?;
+        engine::create_dirs(dir)?;
         let mut options = tuning.options()?;
         options.create_if_missing(true);
         let database = Arc::new(Database::open(&options, dir)?);
@@ -88,6 +87,19 @@ impl RocksState {
     fn view(&self) -> View<'_> {
         let db = &self.database.db;
         View { snapshot: db.snapshot(), path: db.path(), fallback: &self.fallback }
+    }
+
+    fn scan_in(&self, direction: Direction, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
+        let view = self.view();
+        let end = scan.end.as_ref().map_or(DATA_END.to_vec(), |end| data_key(end));
+        scan.collect(Cursor::new(&view, direction, data_key(&scan.start), end).map(|pair| {
+            let (mut key, mut value) = pair?;
+            key.remove(0);
+            if let Some(more) = rest(&value) {
+                value.extend(view.get(&data_key(&more))?.unwrap_or_default());
+            }
+            Ok((key, value))
+        }))
     }
 
     /// Moving a damaged value would fail the compaction, and with it the database.
@@ -127,7 +139,7 @@ impl RocksState {
         let mut options = ReadOptions::default();
         options.set_read_tier(tier);
         let bytes = self.database.get(APPLIED_KEY, &options)?;
-        bytes.map_or(Ok(LogId::ZERO), |bytes| codec::unseal(self.database.db.path(), &bytes))
+        bytes.map_or(Ok(LogId::ZERO), |bytes| engine::decode_applied(self.database.db.path(), &bytes))
     }
 }
 
@@ -163,39 +175,11 @@ impl StateStore for RocksState {
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
-        let view = self.view();
-        let end = scan.end.as_ref().map_or(DATA_END.to_vec(), |end| data_key(end));
-        let pairs_from = |start: Vec<u8>| {
-            let mut options = ReadOptions::default();
-            options.set_iterate_upper_bound(end.clone());
-            let mut pairs = view.snapshot.raw_iterator_opt(options);
-            pairs.seek(start);
-            pairs
-        };
-        let mut pairs = pairs_from(data_key(&scan.start));
-        let mut found: Vec<Pair> = Vec::new();
-        let mut bytes = 0;
-        while found.len() < scan.max_items && bytes <= scan.max_bytes {
-            let (mut key, mut value) = match next_pair(&mut pairs, view.path) {
-                Ok(Some(pair)) => pair,
-                Ok(None) => break,
-                Err(error) if is_of_value(&error) => {
-                    let from = found.last().map_or(scan.start.clone(), |(last, _)| [last, &[0][..]].concat());
-                    let Some(key) = view.first_key(&data_key(&from))? else { return Err(error) };
-                    let Some(value) = view.get(&key)? else { return Err(error) };
-                    pairs = pairs_from([&key[..], &[0]].concat());
-                    (key, value)
-                }
-                Err(error) => return Err(error),
-            };
-            key.remove(0);
-            if let Some(more) = rest(&value) {
-                value.extend(view.get(&data_key(&more))?.unwrap_or_default());
-            }
-            bytes += key.len() + value.len();
-            found.push((key, value));
-        }
-        Ok(found)
+        self.scan_in(Direction::Forward, scan, rest)
+    }
+
+    fn scan_reverse(&self, scan: &Scan) -> Result<Vec<Pair>, Error> {
+        self.scan_in(Direction::Reverse, scan, &|_| None)
     }
 
     fn write(&self, writes: Vec<Write>, applied: LogId) -> Result<(), Error> {
@@ -204,7 +188,7 @@ impl StateStore for RocksState {
             Write::Delete(key) => key.len() + WRITE_EXTRA_BYTES,
         });
         let mut batch = WriteBatch::with_capacity_bytes(bytes.sum::<usize>() + OWN_KEYS_BYTES);
-        batch.put(APPLIED_KEY, codec::seal(&applied));
+        batch.put(APPLIED_KEY, engine::encode_applied(applied));
         let known = self.known.as_ref().map(KnownKeys::filters);
         let expected = self.dropped.take_expected();
         let mut prefixed = vec![DATA_PREFIX];

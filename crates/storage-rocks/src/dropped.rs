@@ -14,8 +14,9 @@ use std::{
     },
 };
 
-use super::{KeyHash, Sizes, is_short, separate::SEPARATE_MIN_BYTES};
-use crate::SpaceReport;
+use storage::SpaceReport;
+
+use crate::{KeyHash, Sizes, is_short, separate::SEPARATE_MIN_BYTES};
 
 /// Smaller values take too little room to count.
 const VALUE_MIN_BYTES: usize = 1 << 10;
@@ -194,8 +195,9 @@ fn place(KeyHash(hash): KeyHash) -> (usize, u64) {
 
 #[cfg(test)]
 mod tests {
+    use storage::SpaceState;
+
     use super::*;
-    use crate::SpaceState;
 
     const MIB: u64 = 1 << 20;
 

@@ -1,0 +1,170 @@
+//! Tests of [`DataDir::recover`], which renames the directories of a state and therefore needs a real one.
+
+use std::{fs, path::Path, sync::Arc};
+
+use raft::{Batch, Entry, HardState, LogId, Membership, NodeId, Payload, Term};
+use storage::{
+    AnchorRecord, DataDir, Error, Formation, LogStore as _, Opened, Started, StateHome as _, Write,
+    testing::Scratch,
+};
+
+use crate::{RocksHome, RocksTuning};
+
+const ME: NodeId = NodeId(11);
+const OTHER: NodeId = NodeId(12);
+const ANCHOR: &str = "anchor";
+
+fn open(path: &Path, node_if_new: NodeId) -> Result<Opened, Error> {
+    DataDir::open(path, node_if_new, "home")
+}
+
+fn assert_foreign(result: Result<Opened, Error>, hint: &str) {
+    let error = result.map(drop).unwrap_err();
+    assert!(matches!(&error, Error::Foreign { detail, .. } if detail.contains(hint)), "{error}");
+}
+
+fn member(path: &Path) -> Opened {
+    let opened = open(path, ME).unwrap();
+    let started = Started { cluster_id: [1; 16], membership: Membership::of_voters([ME, OTHER, NodeId(13)]) };
+    opened
+        .log
+        .save_formation(&Formation {
+            started: Some(started),
+            promised: Some(vec![ME, OTHER]),
+            ..opened.formation.clone()
+        })
+        .unwrap();
+    let entry = Entry { id: LogId::new(Term(1), 1), payload: Payload::Command(Arc::from(&b"x"[..])) };
+    opened
+        .log
+        .persist(&[Batch {
+            hard: Some(HardState { term: Term(1), vote: None }),
+            entries: vec![entry],
+            ..Batch::default()
+        }])
+        .unwrap();
+    opened
+}
+
+#[test]
+fn a_survivor_goes_on_alone_in_a_cluster_of_its_own() {
+    let scratch = Scratch::create();
+    let mut opened = member(&scratch);
+    opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
+    drop(opened);
+    let other_name = recover(&scratch, "garden", 2).unwrap_err();
+    assert!(matches!(other_name, Error::OtherName { name, .. } if name == "home"));
+    assert_eq!(recover(&scratch, "home", 2).unwrap(), LogId::new(Term(1), 1));
+    let opened = open(&scratch, OTHER).unwrap();
+    let started = opened.formation.started.unwrap();
+    assert_eq!((started.cluster_id, started.membership), ([2; 16], Membership::of_voters([ME])));
+    let image = opened.log.load(0).unwrap();
+    assert_eq!((image.hard.term, image.last), (Term(2), LogId::new(Term(2), 2)));
+    assert_eq!(image.memberships, [(image.last, Membership::of_voters([ME]))]);
+}
+
+fn recover(path: &Path, name: &str, id: u8) -> Result<LogId, Error> {
+    DataDir::recover(path, name, [id; 16], &RocksHome::new(path, RocksTuning::default()))
+}
+
+/// The suspicion that a start would find.
+fn suspicion_of(path: &Path) -> Option<storage::Suspicion> {
+    let opened = open(path, OTHER).unwrap();
+    let applied = RocksHome::new(path, RocksTuning::default())
+        .open(opened.dir.generation())
+        .unwrap()
+        .applied()
+        .unwrap();
+    storage::suspicion(opened.anchor.read(), &opened.log.load(0).unwrap(), applied)
+}
+
+#[test]
+fn a_survivor_whose_disk_forgot_goes_on_with_what_is_left() {
+    type Harm = fn(&Path);
+    let harm: [(&str, Harm); 4] = [
+        ("the anchor tells of more", |_| {}),
+        ("the anchor is gone", |path| fs::remove_file(path.join(ANCHOR)).unwrap()),
+        ("the anchor is damaged", |path| fs::write(path.join(ANCHOR), "rot").unwrap()),
+        ("it was told that it is suspect", |path| DataDir::condemn(path, "it forgot").unwrap()),
+    ];
+    for (what, harm) in harm {
+        let scratch = Scratch::create();
+        let mut opened = member(&scratch);
+        let reached = LogId::new(Term(4), 130);
+        let hard = HardState { term: Term(4), vote: Some(OTHER) };
+        opened
+            .anchor
+            .write(&AnchorRecord { cluster_id: Some([1; 16]), hard, reached, ..AnchorRecord::blank(ME) })
+            .unwrap();
+        drop(opened);
+        harm(&scratch);
+        assert_eq!(recover(&scratch, "home", 2).unwrap(), LogId::new(Term(1), 1), "{what}");
+        assert!(suspicion_of(&scratch).is_none(), "{what}");
+        let term = open(&scratch, OTHER).unwrap().log.load(0).unwrap().hard.term;
+        assert!(
+            what.starts_with("the anchor is") || term > Term(4),
+            "{what}: no term that it was in comes again"
+        );
+    }
+}
+
+#[test]
+fn a_state_that_outlived_its_log_is_where_the_new_cluster_begins() {
+    let scratch = Scratch::create();
+    let mut opened = member(&scratch);
+    opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
+    let state = RocksHome::new(&scratch, RocksTuning::default()).open(opened.dir.generation()).unwrap();
+    let applied = LogId::new(Term(3), 90);
+    state.write(vec![Write::Put(b"key".to_vec(), b"value".to_vec())], applied).unwrap();
+    state.flush().unwrap();
+    drop((opened, state));
+    assert_eq!(recover(&scratch, "home", 2).unwrap(), applied);
+    assert!(suspicion_of(&scratch).is_none());
+    let image = open(&scratch, OTHER).unwrap().log.load(0).unwrap();
+    assert_eq!((image.mark, image.last), (applied, LogId::new(Term(4), 91)));
+}
+
+#[test]
+fn a_state_that_forgot_what_the_log_was_cut_by_goes_on_where_the_log_begins() {
+    let scratch = Scratch::create();
+    let mut opened = member(&scratch);
+    opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
+    let mark = LogId::new(Term(1), 1);
+    opened.log.persist(&[Batch { cut: Some(mark), ..Batch::default() }]).unwrap();
+    drop(opened);
+    assert!(matches!(suspicion_of(&scratch), Some(storage::Suspicion::StateTooOld { .. })));
+    assert_eq!(recover(&scratch, "home", 2).unwrap(), mark);
+    assert!(suspicion_of(&scratch).is_none());
+}
+
+#[test]
+fn a_recovery_cut_short_is_no_cluster_yet_and_is_finished_by_the_same_command() {
+    let scratch = Scratch::create();
+    let mut opened = member(&scratch);
+    opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
+    let alone = Started { cluster_id: [2; 16], membership: Membership::of_voters([ME]) };
+    opened
+        .log
+        .save_formation(&Formation {
+            started: Some(alone),
+            promised: Some(vec![ME, OTHER]),
+            ..opened.formation.clone()
+        })
+        .unwrap();
+    drop(opened);
+    assert_foreign(open(&scratch, ME), "run it again");
+    recover(&scratch, "home", 3).unwrap();
+    assert_eq!(
+        open(&scratch, ME).unwrap().formation.started.unwrap().cluster_id,
+        [2; 16],
+        "the id of the first call stays"
+    );
+}
+
+#[test]
+fn who_never_was_a_member_recovers_nothing() {
+    let scratch = Scratch::create();
+    drop(open(&scratch, ME).unwrap());
+    assert_foreign(recover(&scratch, "home", 2).map(|_| unreachable!()), "nothing to recover");
+    assert!(matches!(recover(&scratch.join("mistyped"), "home", 2), Err(Error::Uninhabited { .. })));
+}
