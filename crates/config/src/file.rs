@@ -38,7 +38,7 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
             }
         }
         Err(error) => settings.fault(
-            whole(&folder),
+            whole_file(&folder),
             format!("cannot be listed: {error}"),
             "make it readable for this user",
         ),
@@ -48,7 +48,7 @@ pub fn read(path: &Path, required: bool, settings: &mut Settings) -> (Vec<PathBu
             Ok(text) => {
                 settings.in_line_order(|settings| Reader { path: file, text: &text, settings }.document())
             }
-            Err(Unreadable { problem, advice }) => settings.fault(whole(file), problem, advice),
+            Err(Unreadable { problem, advice }) => settings.fault(whole_file(file), problem, advice),
         }
     }
     (files, ignored)
@@ -123,7 +123,7 @@ fn editor_damage(text: &str, offset: usize) -> Option<&'static str> {
     })
 }
 
-fn whole(path: &Path) -> Source {
+fn whole_file(path: &Path) -> Source {
     Source::File { path: path.to_owned(), line: 0 }
 }
 
@@ -139,7 +139,7 @@ impl Reader<'_> {
         let (table, errors) = DeTable::parse_recoverable(self.text);
         let mut last = None;
         for error in &errors {
-            let source = error.span().map_or_else(|| whole(self.path), |span| self.source(&span));
+            let source = error.span().map_or_else(|| whole_file(self.path), |span| self.source(&span));
             let cause = error.span().and_then(|span| editor_damage(self.text, span.start));
             // One such character causes several errors.
             if cause.is_some() && last.replace((source.clone(), cause)) == Some((source.clone(), cause)) {

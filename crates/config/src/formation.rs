@@ -19,13 +19,13 @@ pub enum Formation {
     Peers(Vec<Peer>),
     /// It forms a cluster of this many nodes, itself included, that find each other by mDNS.
     Expect(NonZeroU8),
-    /// It forms none by itself: it starts blank and stays pending until it is told more.
+    /// It forms none by itself: it starts blank and stays pending until it is asked to create or join one.
     Pending,
 }
 
 pub fn formation(settings: &mut Settings, port: Option<u16>) -> Option<Formation> {
     let peers = peers(settings, port);
-    let expect = match settings.optional(&EXPECT, Settings::whole) {
+    let expect = match settings.optional(&EXPECT, Settings::integer) {
         Setting::Unset => None,
         Setting::Set(nodes) => Some(
             NonZeroU8::new(u8::try_from(nodes).expect("expect is at most 7")).expect("expect is at least 1"),

@@ -4,8 +4,7 @@
 //! files of `conf.d` beside it in name order, the environment, flags. [`KEYS`] is the one list of what can be
 //! set. This crate turns the layers into a [`Config`] in which every value is allowed, so that no later code
 //! has to check again.
-//!
-//! - All errors are reported at once, each with the place where it was written.
+//! - All errors are reported at once, each with its location.
 //! - An unknown key is an error: a misspelt limit must not silently have no effect.
 //! - A wrong value is an error even if a later layer overrides it.
 //! - Nothing here touches the network or creates a file.
@@ -142,7 +141,7 @@ fn typed(
     around: &Surroundings,
 ) -> Option<Config> {
     let port =
-        settings.whole(&options::PORT).map(|port| u16::try_from(port).expect("a port is at most 65535"));
+        settings.integer(&options::PORT).map(|port| u16::try_from(port).expect("a port is at most 65535"));
     let formation = formation::formation(settings, port);
     let network = network::network(settings, formation.as_ref());
     let timing = timing::timing(settings);
@@ -159,7 +158,7 @@ fn typed(
         Setting::Set(text) => Some(text.to_owned()),
         Setting::Broken => return None,
     };
-    let replace_after = settings.whole(&options::REPLACE_AFTER_S)?;
+    let replace_after = settings.integer(&options::REPLACE_AFTER_S)?;
     Some(Config {
         node_name,
         board,
@@ -197,20 +196,22 @@ fn data_dir(settings: &mut Settings, port: Option<u16>, around: &Surroundings) -
 
 fn storage(settings: &Settings) -> Option<Storage> {
     let bytes = |mib: u64| mib << 20;
-    let size =
-        |key| Some(usize::try_from(bytes(settings.whole(key)?)).expect("memory sizes fit a 64-bit machine"));
-    let low_mark = settings.whole(&options::LOW_MARK_MIB)?;
+    let size = |key| {
+        Some(usize::try_from(bytes(settings.integer(key)?)).expect("memory sizes fit a 64-bit machine"))
+    };
+    let low_mark = settings.integer(&options::LOW_MARK_MIB)?;
     Some(Storage {
         low_mark_bytes: (low_mark > 0).then(|| bytes(low_mark)),
-        log_keep_bytes: bytes(settings.whole(&options::LOG_KEEP_MIB)?),
-        log_keep_entries: settings.whole(&options::LOG_KEEP_ENTRIES)?,
+        log_keep_bytes: bytes(settings.integer(&options::LOG_KEEP_MIB)?),
+        log_keep_entries: settings.integer(&options::LOG_KEEP_ENTRIES)?,
         block_cache_bytes: size(&options::BLOCK_CACHE_MIB)?,
         write_buffer_bytes: size(&options::WRITE_BUFFER_MIB)?,
     })
 }
 
 fn limits(settings: &Settings) -> Option<Limits> {
-    let count = |key| Some(u32::try_from(settings.whole(key)?).expect("every limit's range ends below 2^32"));
+    let count =
+        |key| Some(u32::try_from(settings.integer(key)?).expect("every limit's range ends below 2^32"));
     Some(Limits {
         requests_queued: count(&options::MAX_REQUESTS_QUEUED)? as usize,
         uploads: count(&options::MAX_UPLOADS)? as usize,

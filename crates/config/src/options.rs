@@ -50,12 +50,12 @@ pub static SECTIONS: [(&str, &str); 8] = [
         "cluster",
         "The cluster it belongs to. Set peers or expect, not both; with neither a new node waits, pending.",
     ),
-    ("network", "Where it is heard."),
+    ("network", "Where it listens."),
     ("security", "Who is let in."),
     ("timing", "How long it waits. Give all nodes of a cluster the same values."),
     ("storage", "Disk and memory."),
     ("limits", "What one node carries at most at the same time."),
-    ("log", "What it tells its operator."),
+    ("log", "Logging."),
 ];
 
 /// All keys, section by section.
@@ -95,7 +95,7 @@ pub static KEYS: [&Key; 31] = [
 
 pub static PORT: Key = Key {
     path: "node.port",
-    kind: Kind::Whole { min: 1, max: 65_535, of: "" },
+    kind: Kind::Integer { min: 1, max: 65_535, of: "" },
     default: Default::Fixed("50051"),
     packaged: None,
     flag: Some(Flag { long: "port", value_name: "P" }),
@@ -138,23 +138,23 @@ pub static BOARD: Key = Key {
         says: "1 to 128 printable characters",
         holds: |text| (1..=128).contains(&text.len()) && !text.contains(char::is_control),
     }),
-    default: Default::Otherwise { says: "its serial number, else /etc/machine-id", example: "\"shelf-3\"" },
+    default: Default::Otherwise { says: "its serial number, else /etc/machine-id", example: "\"garage-3\"" },
     packaged: None,
     flag: None,
-    doc: "What tells this board from others when its card was replaced: the new node takes the old one's \
-          place by itself. \
+    doc: "Identifies this board after its card was replaced, so that the new node replaces the old one \
+          automatically. \
           Only a keyed hash of it leaves the board.",
 };
 
 pub static REPLACE_AFTER_S: Key = Key {
     path: "cluster.replace_after_s",
-    kind: Kind::Whole { min: 0, max: 31_536_000, of: "seconds" },
+    kind: Kind::Integer { min: 0, max: 31_536_000, of: "seconds" },
     default: Default::Fixed("600"),
     packaged: None,
     flag: None,
     doc: "A voter silent for this long is replaced when the same board comes back as a new node, and a \
           learner that was to become a voter \
-          gives its place to another. 0: only people change that.",
+          is replaced by another. 0: never replace automatically.",
 };
 
 pub static CLUSTER_NAME: Key = Key {
@@ -184,7 +184,7 @@ pub static PEERS: Key = Key {
 
 pub static EXPECT: Key = Key {
     path: "cluster.expect",
-    kind: Kind::Whole { min: 1, max: 7, of: "nodes" },
+    kind: Kind::Integer { min: 1, max: 7, of: "nodes" },
     default: Default::Otherwise { says: "not set", example: "3" },
     packaged: None,
     flag: Some(Flag { long: "expect", value_name: "N" }),
@@ -229,9 +229,8 @@ pub static METRICS: Key = Key {
     default: Default::Fixed("\"\""),
     packaged: Some("\"127.0.0.1:50050\""),
     flag: None,
-    doc: "Where this node answers those who watch it: /metrics for Prometheus, /livez and /readyz. Nobody is \
-          asked who they are; they learn the \
-          names and the state of the nodes, and no data. Empty: nowhere.",
+    doc: "The monitoring endpoint: /metrics for Prometheus, /livez and /readyz. It has no authentication, \
+          and shows the names and the state of the nodes but no data. Empty: disabled.",
 };
 
 pub static HTTP: Key = Key {
@@ -289,7 +288,7 @@ pub static INSECURE: Key = Key {
 
 pub static HEARTBEAT_MS: Key = Key {
     path: "timing.heartbeat_ms",
-    kind: Kind::Whole { min: 5, max: 60_000, of: "milliseconds" },
+    kind: Kind::Integer { min: 5, max: 60_000, of: "milliseconds" },
     default: Default::Fixed("50"),
     packaged: Some("200"),
     flag: Some(Flag { long: "heartbeat-ms", value_name: "MS" }),
@@ -298,7 +297,7 @@ pub static HEARTBEAT_MS: Key = Key {
 
 pub static ELECTION_MIN_MS: Key = Key {
     path: "timing.election_min_ms",
-    kind: Kind::Whole { min: 10, max: 600_000, of: "milliseconds" },
+    kind: Kind::Integer { min: 10, max: 600_000, of: "milliseconds" },
     default: Default::Fixed("150"),
     packaged: Some("1000"),
     flag: Some(Flag { long: "election-ms", value_name: "MIN-MAX" }),
@@ -310,17 +309,17 @@ pub static ELECTION_MIN_MS: Key = Key {
 
 pub static ELECTION_MAX_MS: Key = Key {
     path: "timing.election_max_ms",
-    kind: Kind::Whole { min: 10, max: 600_000, of: "milliseconds" },
+    kind: Kind::Integer { min: 10, max: 600_000, of: "milliseconds" },
     default: Default::Fixed("300"),
     packaged: Some("2000"),
     flag: Some(Flag { long: "election-ms", value_name: "MIN-MAX" }),
     doc: "The upper end, at least 1.2 times the lower: the spread keeps two nodes from asking at the same \
-          moment.",
+          time.",
 };
 
 pub static DISK_STALL_MS: Key = Key {
     path: "timing.disk_stall_ms",
-    kind: Kind::Whole { min: 100, max: 600_000, of: "milliseconds" },
+    kind: Kind::Integer { min: 100, max: 600_000, of: "milliseconds" },
     default: Default::Fixed("2000"),
     packaged: None,
     flag: None,
@@ -330,18 +329,18 @@ pub static DISK_STALL_MS: Key = Key {
 
 pub static LOW_MARK_MIB: Key = Key {
     path: "storage.low_mark_mib",
-    kind: Kind::Whole { min: 0, max: 1_048_576, of: "MiB" },
+    kind: Kind::Integer { min: 0, max: 1_048_576, of: "MiB" },
     default: Default::Fixed("0"),
     packaged: None,
     flag: None,
-    doc: "Below this much free space on the data disk, writes and uploads are refused as \"no room\"; \
+    doc: "Below this much free space on the data disk, writes and uploads are refused for lack of space; \
           deletes go on. \
           0: the larger of 512 MiB and 5 % of the disk, less on small disks.",
 };
 
 pub static LOG_KEEP_MIB: Key = Key {
     path: "storage.log_keep_mib",
-    kind: Kind::Whole { min: 1, max: 1_048_576, of: "MiB" },
+    kind: Kind::Integer { min: 1, max: 1_048_576, of: "MiB" },
     default: Default::Fixed("256"),
     packaged: None,
     flag: None,
@@ -351,7 +350,7 @@ pub static LOG_KEEP_MIB: Key = Key {
 
 pub static LOG_KEEP_ENTRIES: Key = Key {
     path: "storage.log_keep_entries",
-    kind: Kind::Whole { min: 100, max: 1_000_000_000, of: "entries" },
+    kind: Kind::Integer { min: 100, max: 1_000_000_000, of: "entries" },
     default: Default::Fixed("1000000"),
     packaged: None,
     flag: None,
@@ -360,7 +359,7 @@ pub static LOG_KEEP_ENTRIES: Key = Key {
 
 pub static BLOCK_CACHE_MIB: Key = Key {
     path: "storage.block_cache_mib",
-    kind: Kind::Whole { min: 1, max: 65_536, of: "MiB" },
+    kind: Kind::Integer { min: 1, max: 65_536, of: "MiB" },
     default: Default::Fixed("16"),
     packaged: None,
     flag: None,
@@ -369,7 +368,7 @@ pub static BLOCK_CACHE_MIB: Key = Key {
 
 pub static WRITE_BUFFER_MIB: Key = Key {
     path: "storage.write_buffer_mib",
-    kind: Kind::Whole { min: 1, max: 4_096, of: "MiB" },
+    kind: Kind::Integer { min: 1, max: 4_096, of: "MiB" },
     default: Default::Fixed("16"),
     packaged: None,
     flag: None,
@@ -378,7 +377,7 @@ pub static WRITE_BUFFER_MIB: Key = Key {
 
 pub static MAX_REQUESTS_QUEUED: Key = Key {
     path: "limits.max_requests_queued",
-    kind: Kind::Whole { min: 1, max: 1_048_576, of: "requests" },
+    kind: Kind::Integer { min: 1, max: 1_048_576, of: "requests" },
     default: Default::Fixed("1024"),
     packaged: None,
     flag: None,
@@ -387,7 +386,7 @@ pub static MAX_REQUESTS_QUEUED: Key = Key {
 
 pub static MAX_UPLOADS: Key = Key {
     path: "limits.max_uploads",
-    kind: Kind::Whole { min: 1, max: 1_024, of: "uploads" },
+    kind: Kind::Integer { min: 1, max: 1_024, of: "uploads" },
     default: Default::Fixed("8"),
     packaged: None,
     flag: None,
@@ -396,7 +395,7 @@ pub static MAX_UPLOADS: Key = Key {
 
 pub static MAX_STREAMS_PER_CONNECTION: Key = Key {
     path: "limits.max_streams_per_connection",
-    kind: Kind::Whole { min: 1, max: 65_536, of: "streams" },
+    kind: Kind::Integer { min: 1, max: 65_536, of: "streams" },
     default: Default::Fixed("256"),
     packaged: None,
     flag: None,
@@ -405,16 +404,16 @@ pub static MAX_STREAMS_PER_CONNECTION: Key = Key {
 
 pub static MAX_CONNECTIONS: Key = Key {
     path: "limits.max_connections",
-    kind: Kind::Whole { min: 16, max: 65_536, of: "connections" },
+    kind: Kind::Integer { min: 16, max: 65_536, of: "connections" },
     default: Default::Fixed("1024"),
     packaged: None,
     flag: None,
-    doc: "Open connections of clients; other nodes have places of their own. One more is closed at once.",
+    doc: "Open connections of clients; other nodes have a separate limit. One more is closed at once.",
 };
 
 pub static MAX_CONNECTIONS_PER_ADDRESS: Key = Key {
     path: "limits.max_connections_per_address",
-    kind: Kind::Whole { min: 1, max: 65_536, of: "connections" },
+    kind: Kind::Integer { min: 1, max: 65_536, of: "connections" },
     default: Default::Fixed("64"),
     packaged: None,
     flag: None,
@@ -425,7 +424,7 @@ pub static MAX_CONNECTIONS_PER_ADDRESS: Key = Key {
 
 pub static COLLECT_MINUTES: Key = Key {
     path: "limits.collect_minutes",
-    kind: Kind::Whole { min: 0, max: 1_440, of: "minutes" },
+    kind: Kind::Integer { min: 0, max: 1_440, of: "minutes" },
     default: Default::Fixed("10"),
     packaged: None,
     flag: None,

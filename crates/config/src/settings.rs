@@ -82,9 +82,9 @@ impl Settings {
     }
 
     /// A number that is given or has a default; `None` if the given value is wrong.
-    pub fn whole(&self, key: &'static Key) -> Option<u64> {
+    pub fn integer(&self, key: &'static Key) -> Option<u64> {
         match self.sound(key)? {
-            Value::Whole(number) => Some(*number),
+            Value::Integer(number) => Some(*number),
             _ => unreachable!("{} is a number", key.path),
         }
     }
@@ -128,7 +128,7 @@ impl Settings {
         self.given.get(key.path).map_or(Source::Default, |(_, source)| source.clone())
     }
 
-    /// The place to report when two keys contradict each other: that of `key`, unless only the other one was
+    /// The source to report when two keys contradict each other: that of `key`, unless only the other one was
     /// set.
     pub fn nearer_source(&self, key: &'static Key, other: &'static Key) -> Source {
         match self.source(key) {

@@ -9,7 +9,7 @@ use super::settings::Settings;
 ///
 /// - `election_min` is at least twice the heartbeat, so that one lost heartbeat does not start an election.
 /// - `election_max` is at least 1.2 times `election_min`, so that two nodes seldom ask for votes at the same
-///   moment (the Raft paper, section 9.3).
+///   time (the Raft paper, section 9.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     pub heartbeat: Duration,
@@ -20,17 +20,17 @@ pub struct Timing {
 }
 
 pub fn timing(settings: &mut Settings) -> Option<Timing> {
-    let heartbeat = settings.whole(&HEARTBEAT_MS);
-    let election_min = settings.whole(&ELECTION_MIN_MS);
-    let election_max = settings.whole(&ELECTION_MAX_MS);
+    let heartbeat = settings.integer(&HEARTBEAT_MS);
+    let election_min = settings.integer(&ELECTION_MIN_MS);
+    let election_max = settings.integer(&ELECTION_MAX_MS);
     let mut is_sound = true;
     if let (Some(heartbeat), Some(min)) = (heartbeat, election_min)
         && min < 2 * heartbeat
     {
         let problem = format!(
             "{} is less than twice {}",
-            told(settings, &ELECTION_MIN_MS, min),
-            told(settings, &HEARTBEAT_MS, heartbeat)
+            describe(settings, &ELECTION_MIN_MS, min),
+            describe(settings, &HEARTBEAT_MS, heartbeat)
         );
         let advice = format!(
             "one late heartbeat would call an election: allowed is election_min_ms >= {} or heartbeat_ms <= \
@@ -46,11 +46,11 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
     {
         let problem = format!(
             "{} is less than 1.2 times {}",
-            told(settings, &ELECTION_MAX_MS, max),
-            told(settings, &ELECTION_MIN_MS, min)
+            describe(settings, &ELECTION_MAX_MS, max),
+            describe(settings, &ELECTION_MIN_MS, min)
         );
         let advice = format!(
-            "nodes would ask for votes at the same moment: allowed is election_max_ms >= {}",
+            "nodes would ask for votes at the same time: allowed is election_max_ms >= {}",
             (12 * min).div_ceil(10)
         );
         settings.fault(settings.nearer_source(&ELECTION_MAX_MS, &ELECTION_MIN_MS), problem, advice);
@@ -60,12 +60,12 @@ pub fn timing(settings: &mut Settings) -> Option<Timing> {
         heartbeat: Duration::from_millis(heartbeat?),
         election_min: Duration::from_millis(election_min?),
         election_max: Duration::from_millis(election_max?),
-        disk_stall: Duration::from_millis(settings.whole(&DISK_STALL_MS)?),
+        disk_stall: Duration::from_millis(settings.integer(&DISK_STALL_MS)?),
     };
     is_sound.then_some(timing)
 }
 
 /// `timing.heartbeat_ms = 200 (default)`.
-fn told(settings: &Settings, key: &'static Key, value: u64) -> String {
+fn describe(settings: &Settings, key: &'static Key, value: u64) -> String {
     format!("{} = {value} ({})", key.path, settings.source(key))
 }

@@ -5,7 +5,7 @@ use toml::de::DeValue;
 /// A value of the right kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
-    Whole(u64),
+    Integer(u64),
     Switch(bool),
     Text(String),
     List(Vec<String>),
@@ -15,7 +15,7 @@ pub enum Value {
 #[derive(Debug)]
 pub enum Kind {
     /// `of` is the unit, empty where there is none.
-    Whole {
+    Integer {
         min: u64,
         max: u64,
         of: &'static str,
@@ -42,8 +42,8 @@ impl Kind {
     /// The value that a TOML literal stands for, if it is allowed.
     pub fn from_toml(&self, literal: &DeValue<'_>) -> Option<Value> {
         let value = match (self, literal) {
-            (Kind::Whole { .. }, DeValue::Integer(digits)) => {
-                Value::Whole(u64::from_str_radix(digits.as_str(), digits.radix()).ok()?)
+            (Kind::Integer { .. }, DeValue::Integer(digits)) => {
+                Value::Integer(u64::from_str_radix(digits.as_str(), digits.radix()).ok()?)
             }
             (Kind::Switch, DeValue::Boolean(on)) => Value::Switch(*on),
             (Kind::OneOf(_) | Kind::Text(_), DeValue::String(text)) => Value::Text(text.to_string()),
@@ -58,7 +58,7 @@ impl Kind {
     /// The value that a flag's or an environment variable's text stands for, if it is allowed.
     pub fn from_text(&self, text: &str) -> Option<Value> {
         let value = match self {
-            Kind::Whole { .. } => Value::Whole(text.parse().ok()?),
+            Kind::Integer { .. } => Value::Integer(text.parse().ok()?),
             Kind::Switch => Value::Switch(text.parse().ok()?),
             Kind::OneOf(_) | Kind::Text(_) => Value::Text(text.to_owned()),
             Kind::List { .. } => Value::List(
@@ -81,8 +81,8 @@ impl Kind {
     /// What is allowed in a flag or an environment variable, for an error message.
     pub fn allowed_in_text(&self) -> String {
         match self {
-            Kind::Whole { min, max, of: "" } => format!("a whole number from {min} to {max}"),
-            Kind::Whole { min, max, of } => format!("a whole number of {of} from {min} to {max}"),
+            Kind::Integer { min, max, of: "" } => format!("a whole number from {min} to {max}"),
+            Kind::Integer { min, max, of } => format!("a whole number of {of} from {min} to {max}"),
             Kind::Switch => "true or false".to_owned(),
             Kind::OneOf(words) => format!("one of {}", words.join(", ")),
             Kind::Text(rule) => rule.says.to_owned(),
@@ -92,7 +92,7 @@ impl Kind {
 
     fn allows(&self, value: &Value) -> bool {
         match (self, value) {
-            (Kind::Whole { min, max, .. }, Value::Whole(number)) => (min..=max).contains(&number),
+            (Kind::Integer { min, max, .. }, Value::Integer(number)) => (min..=max).contains(&number),
             (Kind::OneOf(words), Value::Text(text)) => words.contains(&text.as_str()),
             (Kind::Text(rule), Value::Text(text)) => (rule.holds)(text),
             (Kind::List { rule, .. }, Value::List(items)) => items.iter().all(|item| (rule.holds)(item)),

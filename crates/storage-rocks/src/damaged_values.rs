@@ -163,7 +163,7 @@ mod tests {
 
     /// A home in whose file of values one bit is changed. `at` finds the byte.
     fn damaged(scratch: &Path, at: impl Fn(&[u8]) -> usize) -> RocksHome {
-        // The path must not be what tells the kinds of damage apart.
+        // The path must not decide the kind of damage.
         let home = RocksHome::new(&scratch.join("blob"), RocksTuning::default());
         let state = home.open(0).unwrap();
         let puts = pairs().into_iter().map(|(key, value)| Write::Put(key, value));

@@ -1,10 +1,10 @@
-//! How much room deleted and replaced values still take in the tables.
+//! How much space deleted and replaced values still take in the tables.
 //!
 //! RocksDB knows how many values were deleted, but not how large they were. Whoever deletes or replaces a
 //! value has just looked at it, though. So the sizes of the values seen last are remembered, and nothing is
-//! read for this. The sum is an estimate, which only decides when tables are merged.
+//! read for this. The sum is an estimate, which only decides when tables are compacted.
 //!
-//! The state keeps a [`Note`] of the sum, so that a merge that is due survives a restart.
+//! The state keeps a [`Note`] of the sum, so that a compaction that is due survives a restart.
 
 use std::{
     collections::HashMap,
@@ -18,19 +18,19 @@ use storage::SpaceReport;
 
 use crate::{KeyHash, Sizes, is_short, separate::SEPARATE_MIN_BYTES};
 
-/// Smaller values take too little room to count.
+/// Smaller values are not counted.
 const VALUE_MIN_BYTES: usize = 1 << 10;
 /// How many sizes of values that were looked at are remembered.
 const SEEN_MAX: usize = 4_096;
-/// A remembered size has so many bits. The others tell to which key it belongs.
+/// The bits of a slot that hold the size. The others identify the key.
 const SIZE_BITS: u32 = 24;
 
-/// A merge writes the tables anew. So the room must be at least one part in this many of all tables, and so many
-/// write buffers. That is for values in the tables. Others can be much more than the tables, and their room must
-/// be as much as the merge writes: deleting many pictures would otherwise write more than they were.
+/// A compaction rewrites the tables, so garbage in them must be at least this fraction of their size, and this
+/// many write buffers. Garbage in separate values must be as large as all tables: otherwise deleting pictures
+/// would write more than it frees.
 const PART_DIVISOR: u64 = 4;
 const BUFFERS_MIN: u64 = 4;
-/// The same where the disk is short of room.
+/// The same where the disk is short of space.
 const SHORT_PART_DIVISOR: u64 = 16;
 const SHORT_BUFFERS_MIN: u64 = 1;
 
@@ -40,8 +40,8 @@ pub(super) struct Dropped {
     /// node that catches up deletes far more in one batch than `seen` holds.
     expected: Mutex<HashMap<u64, usize>>,
     sum: Mutex<Sum>,
-    /// What the merge that is under way gives back.
-    merging: Mutex<Note>,
+    /// What the running compaction reclaims.
+    compacting: Mutex<Note>,
 }
 
 /// What is stored of a [`Sum`]: its three counts of bytes, in the order of its fields.
@@ -70,8 +70,8 @@ impl Note {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sum {
     pub bytes: u64,
-    /// The part for which no new values have come. They make up for the others: RocksDB merges tables as new
-    /// ones come, and that gives room back as well.
+    /// The part for which no new values have come. They make up for the others: RocksDB compacts tables as new
+    /// ones come, and that reclaims space as well.
     pub unmatched_bytes: u64,
     /// The same for the values that lie in the tables.
     pub unmatched_in_tables_bytes: u64,
@@ -82,7 +82,7 @@ pub(super) struct Sum {
 impl Dropped {
     pub fn new() -> Dropped {
         let seen = (0..SEEN_MAX).map(|_| AtomicU64::new(0)).collect();
-        Dropped { seen, expected: Mutex::default(), sum: Mutex::default(), merging: Mutex::default() }
+        Dropped { seen, expected: Mutex::default(), sum: Mutex::default(), compacting: Mutex::default() }
     }
 
     /// Goes on from the note of an earlier process. Its values may have been anywhere between these keys.
@@ -92,9 +92,9 @@ impl Dropped {
         *self.sum() = Sum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range };
     }
 
-    /// The room that is still taken, including what a merge under way is about to give back.
+    /// The space that is still taken, including what a running compaction is about to reclaim.
     pub fn note(&self) -> Note {
-        lock(&self.merging).and(&self.sum())
+        lock(&self.compacting).and(&self.sum())
     }
 
     /// The next batch deletes a value of this size.
@@ -110,17 +110,17 @@ impl Dropped {
     /// Somebody looked at a value.
     pub fn saw(&self, key: KeyHash, size: usize) {
         if size >= VALUE_MIN_BYTES {
-            let (place, owner) = place(key);
+            let (slot, tag) = slot(key);
             let size = (size as u64).min((1 << SIZE_BITS) - 1);
-            self.seen[place].store(owner | size, Ordering::Relaxed);
+            self.seen[slot].store(tag | size, Ordering::Relaxed);
         }
     }
 
     /// The key is deleted, or gets a value of this size.
     pub fn write(&self, key: &[u8], hash: KeyHash, new_size: usize) {
-        let (place, owner) = place(hash);
-        let seen = self.seen[place].load(Ordering::Relaxed);
-        let is_known = seen != 0 && seen >> SIZE_BITS << SIZE_BITS == owner;
+        let (slot, tag) = slot(hash);
+        let seen = self.seen[slot].load(Ordering::Relaxed);
+        let is_known = seen != 0 && seen >> SIZE_BITS << SIZE_BITS == tag;
         if !is_known && new_size < VALUE_MIN_BYTES {
             return;
         }
@@ -130,7 +130,7 @@ impl Dropped {
         sum.unmatched_in_tables_bytes =
             sum.unmatched_in_tables_bytes.saturating_sub(in_tables(new_size as u64));
         if is_known {
-            self.seen[place].store(0, Ordering::Relaxed);
+            self.seen[slot].store(0, Ordering::Relaxed);
             let size = seen & ((1 << SIZE_BITS) - 1);
             sum.bytes += size;
             sum.unmatched_bytes += size;
@@ -144,24 +144,24 @@ impl Dropped {
         }
     }
 
-    /// Counts anew, and returns what was counted so far. That stays in the note until the merge ends.
-    pub fn begin_merge(&self) -> Sum {
-        let mut merging = lock(&self.merging);
+    /// Resets the count, and returns what was counted so far. That stays in the note until the compaction ends.
+    pub fn begin_compaction(&self) -> Sum {
+        let mut compacting = lock(&self.compacting);
         let sum = std::mem::take(&mut *self.sum());
-        *merging = merging.and(&sum);
+        *compacting = compacting.and(&sum);
         sum
     }
 
-    pub fn end_merge(&self) {
-        *lock(&self.merging) = Note::default();
+    pub fn end_compaction(&self) {
+        *lock(&self.compacting) = Note::default();
     }
 
-    pub fn is_worth_a_merge(&self, sizes: &Sizes, room: &SpaceReport) -> bool {
+    pub fn is_worth_compacting(&self, sizes: &Sizes, space: &SpaceReport) -> bool {
         let sum = self.sum();
         let is_much = |bytes: u64, divisor: u64, buffers: u64| {
             bytes >= (sizes.table_bytes / divisor).max(buffers * sizes.write_buffer_bytes)
         };
-        let is_enough = match is_short(room) {
+        let is_enough = match is_short(space) {
             true => is_much(sum.bytes, SHORT_PART_DIVISOR, SHORT_BUFFERS_MIN),
             false => {
                 is_much(sum.unmatched_in_tables_bytes, PART_DIVISOR, BUFFERS_MIN)
@@ -169,14 +169,14 @@ impl Dropped {
             }
         };
         // A database that runs into a full disk ends the process.
-        let fits = sizes.table_bytes.min(sizes.merge_max_bytes) + room.floor_bytes <= room.free_bytes;
+        let fits = sizes.table_bytes.min(sizes.compaction_max_bytes) + space.floor_bytes <= space.free_bytes;
         is_enough && fits
     }
 
-    /// The unmatched bytes, unless the disk is short of room, or would be while the tables are written anew.
-    pub fn bytes_that_can_wait(&self, sizes: &Sizes, room: &SpaceReport) -> Option<u64> {
-        let free_bytes = room.free_bytes.saturating_sub(sizes.table_bytes);
-        (!is_short(&SpaceReport { free_bytes, ..*room })).then(|| self.sum().unmatched_bytes)
+    /// The unmatched bytes, unless the disk is short of space, or would be while the tables are rewritten.
+    pub fn bytes_that_can_wait(&self, sizes: &Sizes, space: &SpaceReport) -> Option<u64> {
+        let free_bytes = space.free_bytes.saturating_sub(sizes.table_bytes);
+        (!is_short(&SpaceReport { free_bytes, ..*space })).then(|| self.sum().unmatched_bytes)
     }
 
     fn sum(&self) -> MutexGuard<'_, Sum> {
@@ -188,8 +188,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Where the size of a key's value is remembered, and what names the key there.
-fn place(KeyHash(hash): KeyHash) -> (usize, u64) {
+/// The slot for the size of a key's value, and the tag that identifies the key in it.
+fn slot(KeyHash(hash): KeyHash) -> (usize, u64) {
     (hash as usize % SEEN_MAX, hash >> SIZE_BITS << SIZE_BITS)
 }
 
@@ -201,7 +201,7 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    fn room(free_mib: u64) -> SpaceReport {
+    fn space(free_mib: u64) -> SpaceReport {
         SpaceReport {
             free_bytes: free_mib * MIB,
             used_bytes: 0,
@@ -226,40 +226,44 @@ mod tests {
         let range = Some((b"a".to_vec(), b"b".to_vec()));
         let (unmatched_bytes, unmatched_in_tables_bytes) = (5_000 - 4_000 + 3_000, 3_000);
         assert_eq!(
-            dropped.begin_merge(),
+            dropped.begin_compaction(),
             Sum { bytes: 8_000, unmatched_bytes, unmatched_in_tables_bytes, range }
         );
-        assert_eq!(dropped.begin_merge(), Sum::default());
-        assert_eq!(Note::decode(&dropped.note().encode()), Note([8_000, 4_000, 3_000]), "the merge may fail");
-        dropped.end_merge();
+        assert_eq!(dropped.begin_compaction(), Sum::default());
+        assert_eq!(
+            Note::decode(&dropped.note().encode()),
+            Note([8_000, 4_000, 3_000]),
+            "the compaction may fail"
+        );
+        dropped.end_compaction();
         assert_eq!(dropped.note(), Note::default());
     }
 
     #[test]
-    fn tables_are_merged_for_much_and_on_a_full_disk_for_less() {
+    fn compaction_threshold_depends_on_free_space() {
         let sizes = Sizes {
             table_bytes: 400 * MIB,
             value_bytes: 0,
             garbage_bytes: 0,
             write_buffer_bytes: 16 * MIB,
-            merge_max_bytes: 512 * MIB,
+            compaction_max_bytes: 512 * MIB,
         };
         let any = |deleted_mib: u64, unmatched_mib: u64, in_tables_mib: u64, free_mib| {
             let dropped = Dropped::new();
             let [bytes, unmatched_bytes, unmatched_in_tables_bytes] =
                 [deleted_mib, unmatched_mib, in_tables_mib].map(|mib| mib * MIB);
             *dropped.sum() = Sum { bytes, unmatched_bytes, unmatched_in_tables_bytes, range: None };
-            dropped.is_worth_a_merge(&sizes, &room(free_mib))
+            dropped.is_worth_compacting(&sizes, &space(free_mib))
         };
         let worth =
             |deleted_mib, unmatched_mib, free_mib| any(deleted_mib, unmatched_mib, unmatched_mib, free_mib);
         assert!(worth(100, 100, 5_000) && !worth(99, 99, 5_000));
-        assert!(!worth(1_000, 50, 5_000), "new values bring about merges anyway");
+        assert!(!worth(1_000, 50, 5_000), "new values bring about compactions anyway");
         assert!(any(400, 400, 0, 5_000) && !any(399, 399, 0, 5_000), "pictures lie outside the tables");
         assert!(worth(25, 0, 900) && !worth(24, 24, 900));
-        assert!(!worth(400, 400, 500), "the merge would not fit");
+        assert!(!worth(400, 400, 500), "the compaction would not fit");
 
-        let can_wait = |free_mib| Dropped::new().bytes_that_can_wait(&sizes, &room(free_mib)).is_some();
+        let can_wait = |free_mib| Dropped::new().bytes_that_can_wait(&sizes, &space(free_mib)).is_some();
         assert!(can_wait(1_424) && !can_wait(1_423), "two low marks and the tables");
     }
 }

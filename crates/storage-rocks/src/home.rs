@@ -298,16 +298,16 @@ impl StateStore for Open {
         }
     }
 
-    fn has_reclaimable_space(&self, room: &SpaceReport) -> bool {
-        self.state().has_reclaimable_space(room)
+    fn has_reclaimable_space(&self, space: &SpaceReport) -> bool {
+        self.state().has_reclaimable_space(space)
     }
 
-    fn deferrable_bytes(&self, room: &SpaceReport) -> Option<u64> {
-        self.state().deferrable_bytes(room)
+    fn deferrable_bytes(&self, space: &SpaceReport) -> Option<u64> {
+        self.state().deferrable_bytes(space)
     }
 
-    fn reclaim_space(&self, room: &SpaceReport) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().reclaim_space(room))
+    fn reclaim_space(&self, space: &SpaceReport) -> Result<(), Error> {
+        self.home.noting(self.generation, self.state().reclaim_space(space))
     }
 }
 
@@ -322,7 +322,7 @@ impl Drop for Checkpoint {
         self.state = None;
         if let Err(error) = remove_dir(&self.path) {
             // It only takes up space until the next start removes it.
-            log::warn!(error:%; "a checkpoint stays behind");
+            log::warn!(error:%; "cannot remove a checkpoint");
         }
     }
 }

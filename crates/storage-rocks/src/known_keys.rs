@@ -1,4 +1,4 @@
-//! Tells quickly that a database lacks a key.
+//! Quickly rules out keys that a database lacks.
 //!
 //! Every write must know whether its key exists, and usually it does not. RocksDB asks each new table for it, and
 //! there may be a hundred of them. A Bloom filter of all keys in memory knows at once.
@@ -52,7 +52,7 @@ struct Shared {
 #[derive(Default)]
 pub(super) struct Filters {
     /// Has all keys.
-    whole: Option<Filter>,
+    complete: Option<Filter>,
     /// Does not have all keys yet.
     growing: Option<Filter>,
 }
@@ -61,7 +61,7 @@ struct Filter {
     blocks: Box<[Block]>,
     /// Different keys added so far.
     keys: AtomicU64,
-    /// How many there were when the filter was whole.
+    /// How many there were when the filter was complete.
     found: u64,
 }
 
@@ -114,17 +114,17 @@ impl Drop for KnownKeys {
 
 impl Filters {
     pub fn add(&self, key: KeyHash) {
-        for filter in self.whole.iter().chain(&self.growing) {
+        for filter in self.complete.iter().chain(&self.growing) {
             filter.add(key);
         }
     }
 
     fn rule_out(&self, key: KeyHash) -> bool {
-        self.whole.as_ref().is_some_and(|filter| !filter.may_have(key))
+        self.complete.as_ref().is_some_and(|filter| !filter.may_have(key))
     }
 
     fn are_worn(&self) -> bool {
-        self.growing.is_none() && self.whole.as_ref().is_some_and(Filter::is_worn)
+        self.growing.is_none() && self.complete.as_ref().is_some_and(Filter::is_worn)
     }
 }
 
@@ -146,7 +146,7 @@ impl Shared {
             match (read, filters.growing.take()) {
                 (Ok(true), Some(mut filter)) => {
                     filter.found = filter.keys.load(Relaxed);
-                    filters.whole = Some(filter);
+                    filters.complete = Some(filter);
                 }
                 // Whoever needs a damaged table meets the damage, and reports it.
                 _ => return,
@@ -230,8 +230,8 @@ impl Filter {
     fn bits(&self, KeyHash(hash): KeyHash) -> impl Iterator<Item = (&AtomicU64, u64)> {
         let Block(block) = &self.blocks[(hash >> (u64::BITS - BLOCKS_BITS)) as usize];
         (0..BITS_PER_KEY).map(move |number| {
-            let place = (hash >> (number * BLOCK_INDEX_BITS)) as usize % (BLOCK_WORDS * u64::BITS as usize);
-            (&block[place / u64::BITS as usize], 1 << (place % u64::BITS as usize))
+            let slot = (hash >> (number * BLOCK_INDEX_BITS)) as usize % (BLOCK_WORDS * u64::BITS as usize);
+            (&block[slot / u64::BITS as usize], 1 << (slot % u64::BITS as usize))
         })
     }
 
@@ -251,7 +251,7 @@ mod tests {
     use super::*;
     use crate::RocksTuning;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     fn database(scratch: &Scratch) -> Arc<Database> {
         let mut options = RocksTuning::default().options().unwrap();
@@ -272,7 +272,7 @@ mod tests {
     fn wait_until(done: impl Fn() -> bool) {
         let begun = Instant::now();
         while !done() {
-            assert!(begun.elapsed() < PATIENCE, "the keys are not read");
+            assert!(begun.elapsed() < TIMEOUT, "the keys are not read");
             thread::sleep(Duration::from_millis(1));
         }
     }
@@ -289,10 +289,10 @@ mod tests {
         let lacks = |key: u32| known.filters().rule_out(KeyHash::of(&key.to_be_bytes()));
         let scattered = |key: u32| key.wrapping_mul(0x9E37_79B1) | 1 << 31;
         let mut end: u32 = 5_000;
-        let is_whole = || known.filters().whole.is_some();
-        assert!(!is_whole(), "this must take a while");
-        while !is_whole() {
-            // Before, behind and at the place that is read at the moment.
+        let is_complete = || known.filters().complete.is_some();
+        assert!(!is_complete(), "this must take a while");
+        while !is_complete() {
+            // Before, after and at the position that is being read.
             write(&known, &database, (end..end + 10).map(scattered));
             write(&known, &database, end..end + 10);
             end += 10;
@@ -314,17 +314,17 @@ mod tests {
         database.flush().unwrap();
         let known = KnownKeys::of(database);
         wait_until(|| known.reader.as_ref().is_some_and(JoinHandle::is_finished));
-        assert!(known.filters().whole.is_none() && known.filters().growing.is_none());
+        assert!(known.filters().complete.is_none() && known.filters().growing.is_none());
     }
 
     /// A camera writes and deletes for months.
     #[test]
-    fn keys_that_are_gone_wear_a_filter_out_and_it_is_renewed() {
+    fn saturated_filter_is_rebuilt() {
         let scratch = Scratch::create();
         let database = database(&scratch);
         let known = KnownKeys::of(database.clone());
         write(&known, &database, 0..10);
-        wait_until(|| known.filters().whole.is_some());
+        wait_until(|| known.filters().complete.is_some());
         // They are in no database, as if they had been deleted.
         let gone = |number: u64| KeyHash(number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         (0..KEYS_MAX).for_each(|number| known.filters().add(gone(number)));

@@ -12,7 +12,7 @@
 //!   files.
 //! - *An idle database writes nothing*: no statistics, and an info log of warnings only.
 //! - *Small pictures are written once, and go when they are deleted.* Values of some size lie in files of their
-//!   own (`separate`), so that merging tables moves only keys.
+//!   own (`separate`), so that compacting tables moves only keys.
 
 mod cursor;
 mod damaged_values;
@@ -56,13 +56,13 @@ pub struct RocksTuning {
     block_cache_bytes: usize,
     /// Most files that may be open at a time.
     pub open_files_max: i32,
-    /// Free space that merges can count on. The more it is, the fewer merges are needed.
+    /// Free space that compactions can count on. The more it is, the fewer compactions are needed.
     pub spare_bytes: u64,
 }
 
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
 const BLOCK_CACHE_BYTES: usize = 16 << 20;
-/// RocksDB keeps a quarter of them at hand, which is to be more than there are new tables.
+/// RocksDB pins a quarter of `max_open_files`; that must exceed the number of L0 files.
 const OPEN_FILES_MAX: i32 = 512;
 /// One flush and one compaction at a time, on threads shared by all databases of the process.
 const BACKGROUND_JOBS: i32 = 2;
@@ -71,18 +71,18 @@ const BLOCK_BYTES: usize = 16 << 10;
 /// that a sync of the log would have to wait for. Each step waits for the one before (`strict_bytes_per_sync`).
 const TABLE_SYNC_STEP_BYTES: u64 = 256 << 10;
 const FILTER_BITS_PER_KEY: f64 = 12.0;
-/// Share of a write buffer used for a filter that quickly tells that the buffer lacks a key.
+/// Share of a write buffer used for a filter that rules out keys which the buffer lacks.
 const MEMTABLE_FILTER_RATIO: f64 = 0.02;
-/// Number of new tables that are collected before they are merged. It is high because each merge rewrites all
-/// of them, which wears out SD cards. Reads stay fast because each table has a filter. A merge needs free space
+/// Number of L0 tables that trigger a compaction. It is high because each compaction rewrites all
+/// of them, which wears out SD cards. Reads stay fast because each table has a filter. A compaction needs free space
 /// for the new tables and the first level together, so the larger number is for disks that keep more free.
-const YOUNG_TABLES_MIN: u64 = 16;
-const YOUNG_TABLES_MAX: u64 = 96;
+const L0_TABLES_MIN: u64 = 16;
+const L0_TABLES_MAX: u64 = 96;
 const INFO_LOG_BYTES: usize = 1 << 20;
 const INFO_LOG_FILES: usize = 2;
 
 /// Options for which the binding has no setter. By default, the open tables are divided into 64 groups, each with
-/// its own share of the limit. That would be so few that tables are opened anew all the time.
+/// its own share of the limit. That would be so few that tables are reopened all the time.
 const OPTIONS_BY_NAME: &str = "max_bgerror_resume_count=0;avoid_flush_during_recovery=false;reuse_manifest_on_open=false;\
      manifest_preallocation_size=65536;max_manifest_file_size=4194304;table_cache_numshardbits=1;\
      strict_bytes_per_sync=true";
@@ -118,20 +118,20 @@ impl RocksTuning {
         cache.set_capacity(self.block_cache_bytes);
     }
 
-    /// The number of new tables that are merged at a time, and the size of the level that they are merged into.
-    fn merges(&self) -> (i32, u64) {
+    /// The number of L0 tables per compaction, and the size of the level that they are compacted into.
+    fn compaction_sizes(&self) -> (i32, u64) {
         let table = self.write_buffer_bytes as u64;
         // Half of the space is for the new tables and half for the level. A larger level would be written again
         // more often.
-        let young = (self.spare_bytes / (2 * table)).clamp(YOUNG_TABLES_MIN, YOUNG_TABLES_MAX);
-        let level = self.spare_bytes.saturating_sub(young * table).clamp(young * table, 2 * young * table);
-        (young as i32, level)
+        let l0 = (self.spare_bytes / (2 * table)).clamp(L0_TABLES_MIN, L0_TABLES_MAX);
+        let level = self.spare_bytes.saturating_sub(l0 * table).clamp(l0 * table, 2 * l0 * table);
+        (l0 as i32, level)
     }
 
-    /// How much a merge writes at most before it removes what it has read.
-    fn merge_max_bytes(&self) -> u64 {
-        let (young, level) = self.merges();
-        young as u64 * self.write_buffer_bytes as u64 + level
+    /// How much a compaction writes at most before it removes what it has read.
+    fn compaction_max_bytes(&self) -> u64 {
+        let (l0, level) = self.compaction_sizes();
+        l0 as u64 * self.write_buffer_bytes as u64 + level
     }
 
     fn options(&self) -> Result<Options, Error> {
@@ -152,12 +152,12 @@ impl RocksTuning {
         options.set_max_write_buffer_number(2);
         options.set_memtable_whole_key_filtering(true);
         options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_RATIO);
-        let (young_tables, level_bytes) = self.merges();
-        options.set_level_zero_file_num_compaction_trigger(young_tables);
-        options.set_level_zero_slowdown_writes_trigger(2 * young_tables);
-        options.set_level_zero_stop_writes_trigger(3 * young_tables);
+        let (l0_tables, level_bytes) = self.compaction_sizes();
+        options.set_level_zero_file_num_compaction_trigger(l0_tables);
+        options.set_level_zero_slowdown_writes_trigger(2 * l0_tables);
+        options.set_level_zero_stop_writes_trigger(3 * l0_tables);
         options.set_max_bytes_for_level_base(level_bytes);
-        options.set_max_compaction_bytes(self.merge_max_bytes());
+        options.set_max_compaction_bytes(self.compaction_max_bytes());
         options.set_max_open_files(self.open_files_max);
         options.set_max_background_jobs(BACKGROUND_JOBS);
         options.set_bytes_per_sync(TABLE_SYNC_STEP_BYTES);
@@ -175,14 +175,14 @@ impl RocksTuning {
     }
 }
 
-/// A disk is short of room below so many low marks. Less garbage is worth a merge then.
+/// Below this many low marks of free space, less garbage justifies a compaction.
 const SHORT_LOW_MARKS: u64 = 2;
 
-fn is_short(room: &SpaceReport) -> bool {
-    room.free_bytes < SHORT_LOW_MARKS * room.low_mark_bytes
+fn is_short(space: &SpaceReport) -> bool {
+    space.free_bytes < SHORT_LOW_MARKS * space.low_mark_bytes
 }
 
-/// What decides whether it is worth the writing to give room back.
+/// The sizes that decide whether reclaiming space is worth the writes.
 #[derive(Clone, Copy, Debug)]
 struct Sizes {
     table_bytes: u64,
@@ -190,8 +190,8 @@ struct Sizes {
     value_bytes: u64,
     garbage_bytes: u64,
     write_buffer_bytes: u64,
-    /// What one merge may write before it removes anything.
-    merge_max_bytes: u64,
+    /// What one compaction may write before it removes anything.
+    compaction_max_bytes: u64,
 }
 
 /// What stands for a key where an error now and then does no harm.
@@ -257,8 +257,8 @@ impl Database {
         })
     }
 
-    /// Merges the tables that have keys from `first` to `last`, so that those lack deleted values.
-    fn merge(&self, first: &[u8], last: &[u8]) -> Result<(), Error> {
+    /// Compacts the tables that have keys from `first` to `last`, so that those lack deleted values.
+    fn compact(&self, first: &[u8], last: &[u8]) -> Result<(), Error> {
         self.latch.run(|| {
             self.db.compact_range(Some(first), Some(last));
             self.check_background()
@@ -284,12 +284,12 @@ impl Database {
         match errors.map_err(engine_error("cannot ask", self.db.path()))? {
             None | Some(0) => Ok(()),
             Some(count) => {
-                // The database refuses all writes now, and tells the cause to whoever tries. An empty batch
+                // The database refuses all writes now, and returns the cause as their error. An empty batch
                 // would change nothing.
                 let mut options = WriteOptions::default();
                 options.disable_wal(true);
                 let refused = self.db.write_opt(WriteBatch::default(), &options);
-                if let Err(cause) = refused.map_err(engine_error("cannot merge", self.db.path()))
+                if let Err(cause) = refused.map_err(engine_error("cannot compact", self.db.path()))
                     && matches!(cause, Error::DamagedTables { .. })
                 {
                     return Err(cause);
@@ -332,7 +332,7 @@ fn engine_error(what: &'static str, path: &Path) -> impl FnOnce(rocksdb::Error) 
 }
 
 /// Whether a disk could not return what it has stored. Many cards answer like this where they are worn out.
-/// RocksDB tells only in words what it tried, and what the system said: `EIO`, `EBADMSG` or `EUCLEAN`. A failed
+/// RocksDB reports only as text what it tried, and what the system said: `EIO`, `EBADMSG` or `EUCLEAN`. A failed
 /// write or sync is something else.
 fn is_unreadable(message: &str) -> bool {
     const READS: [&str; 4] =

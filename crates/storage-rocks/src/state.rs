@@ -7,7 +7,7 @@
 //! | key | value |
 //! |---|---|
 //! | `a` | applied position |
-//! | `b` | how much room deleted values still take; may be absent |
+//! | `b` | how much space deleted values still take; may be absent |
 //! | `d` + key | the caller's value |
 
 use std::{
@@ -46,7 +46,7 @@ pub struct RocksState {
     /// The value of `b`. It is locked while a batch is written, so that an older value never replaces a newer one.
     noted: Mutex<Note>,
     write_buffer_bytes: u64,
-    merge_max_bytes: u64,
+    compaction_max_bytes: u64,
     pub(super) fallback: SharedFallback,
 }
 
@@ -72,7 +72,7 @@ impl RocksState {
             dropped: Dropped::new(),
             noted: Mutex::default(),
             write_buffer_bytes: tuning.write_buffer_bytes as u64,
-            merge_max_bytes: tuning.merge_max_bytes(),
+            compaction_max_bytes: tuning.compaction_max_bytes(),
             fallback: SharedFallback::default(),
         }
     }
@@ -103,8 +103,9 @@ impl RocksState {
     }
 
     /// Moving a damaged value would fail the compaction, and with it the database.
-    fn should_move_values(&self, room: &SpaceReport) -> bool {
-        is_worth_emptying(&self.sizes(), room) && !self.fallback.get().is_some_and(|known| known.has_damage())
+    fn should_move_values(&self, space: &SpaceReport) -> bool {
+        is_worth_emptying(&self.sizes(), space)
+            && !self.fallback.get().is_some_and(|known| known.has_damage())
     }
 
     /// Flushes the database and also makes the names of its files and of its directory durable.
@@ -119,11 +120,11 @@ impl RocksState {
             value_bytes: database.bytes_of(separate::FILE_BYTES),
             garbage_bytes: database.bytes_of(separate::GARBAGE_BYTES),
             write_buffer_bytes: self.write_buffer_bytes,
-            merge_max_bytes: self.merge_max_bytes,
+            compaction_max_bytes: self.compaction_max_bytes,
         }
     }
 
-    /// Writes the batch, and with it how much room deleted values take if that has changed.
+    /// Writes the batch, and with it how much space deleted values take if that has changed.
     fn write_with_note(&self, mut batch: WriteBatch) -> Result<(), Error> {
         let mut noted = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
         let note = self.dropped.note();
@@ -233,24 +234,24 @@ impl StateStore for RocksState {
         self.database.check()
     }
 
-    fn has_reclaimable_space(&self, room: &SpaceReport) -> bool {
-        self.dropped.is_worth_a_merge(&self.sizes(), room) || self.should_move_values(room)
+    fn has_reclaimable_space(&self, space: &SpaceReport) -> bool {
+        self.dropped.is_worth_compacting(&self.sizes(), space) || self.should_move_values(space)
     }
 
-    fn deferrable_bytes(&self, room: &SpaceReport) -> Option<u64> {
-        self.dropped.bytes_that_can_wait(&self.sizes(), room)
+    fn deferrable_bytes(&self, space: &SpaceReport) -> Option<u64> {
+        self.dropped.bytes_that_can_wait(&self.sizes(), space)
     }
 
-    fn reclaim_space(&self, room: &SpaceReport) -> Result<(), Error> {
-        if let Some((first, last)) = self.dropped.begin_merge().range {
-            self.database.merge(&first, &last)?;
-            self.dropped.end_merge();
-            // The note on the disk still asks for this merge, so a start after a power cut would repeat it.
+    fn reclaim_space(&self, space: &SpaceReport) -> Result<(), Error> {
+        if let Some((first, last)) = self.dropped.begin_compaction().range {
+            self.database.compact(&first, &last)?;
+            self.dropped.end_compaction();
+            // The note on the disk still asks for this compaction, so a start after a power cut would repeat it.
             self.write_with_note(WriteBatch::default())?;
             self.database.flush()?;
         }
-        // Only a merge shows which values are garbage.
-        match self.should_move_values(room) {
+        // Only a compaction shows which values are garbage.
+        match self.should_move_values(space) {
             true => self.database.empty_oldest_files(),
             false => Ok(()),
         }
@@ -258,7 +259,7 @@ impl StateStore for RocksState {
 }
 
 /// The writes that count, in the order of their keys. A busy client's session is written many times in a batch, and
-/// RocksDB finds the place of a key sooner if it has just been near it.
+/// RocksDB inserts keys faster in order.
 fn last_of_each_key(writes: &[Write]) -> Vec<(&[u8], &Write)> {
     let mut keyed: Vec<(&[u8], &Write)> = writes
         .iter()

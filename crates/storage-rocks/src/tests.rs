@@ -91,7 +91,7 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_checkpoint_takes_its_directory_along_when_nobody_reads_it() {
+fn dropped_checkpoint_removes_its_directory() {
     let scratch = Scratch::create();
     let home = RocksHome::new(&scratch, tuning());
     let state = home.open(0).unwrap();
@@ -105,7 +105,7 @@ fn a_checkpoint_takes_its_directory_along_when_nobody_reads_it() {
 }
 
 #[test]
-fn what_a_killed_process_left_of_checkpoints_and_stages_goes_at_the_start() {
+fn leftovers_are_removed_at_start() {
     let scratch = Scratch::create();
     for leftover in ["state.0.checkpoint.0", "state.1", "state.0.checkpoint.0.tmp", "state.7.checkpoint.3"] {
         fs::create_dir(scratch.join(leftover)).unwrap();
@@ -124,7 +124,7 @@ fn what_a_killed_process_left_of_checkpoints_and_stages_goes_at_the_start() {
 }
 
 #[test]
-fn a_generation_that_lost_its_files_is_not_begun_anew() {
+fn emptied_generation_is_not_recreated() {
     let scratch = Scratch::create();
     let home = RocksHome::new(&scratch, tuning());
     home.stage(1).unwrap().flush().unwrap();
@@ -137,7 +137,7 @@ fn a_generation_that_lost_its_files_is_not_begun_anew() {
 }
 
 #[test]
-fn a_generation_can_be_opened_again_while_another_thread_still_closes_it() {
+fn generation_reopens_while_closing() {
     let scratch = Scratch::create();
     let home = RocksHome::new(&scratch, tuning());
     for index in 1..=20 {
@@ -165,7 +165,7 @@ fn a_damaged_database_is_an_error_and_not_a_panic() {
 }
 
 #[test]
-fn a_file_that_the_disk_does_not_return_is_damage_and_a_failed_write_is_not() {
+fn only_read_errors_count_as_damage() {
     let scratch = Scratch::create();
     let dir = scratch.join("state");
     drop(RocksState::open(&dir, &tuning()).unwrap());
@@ -187,9 +187,9 @@ fn a_file_that_the_disk_does_not_return_is_damage_and_a_failed_write_is_not() {
     }
 }
 
-/// Who meets the damage may be a reader or a merge in the background. The next start has to know in both cases.
+/// Who meets the damage may be a reader or a compaction in the background. The next start has to know in both cases.
 #[test]
-fn damage_is_noted_whoever_meets_it_and_the_note_goes_with_the_files() {
+fn reads_and_compactions_mark_damage() {
     const VALUES: u64 = 100;
     type Meet = fn(&dyn StateStore) -> Result<(), Error>;
     let meets: [(&str, Meet); 2] = [
@@ -197,15 +197,15 @@ fn damage_is_noted_whoever_meets_it_and_the_note_goes_with_the_files() {
             let all = Scan { start: Vec::new(), end: None, max_items: usize::MAX, max_bytes: usize::MAX };
             state.scan(&all).map(drop)
         }),
-        ("a merge", |state| {
-            // New values for the first and the last key have everything between them merged.
+        ("a compaction", |state| {
+            // New values for the first and the last key have everything between them compacted.
             for number in [0, VALUES - 1] {
                 assert!(state.get(&[number as u8])?.is_some());
                 let put = Write::Put(vec![number as u8], noise(number, 4_000));
                 state.write(vec![put], raft::LogId::new(raft::Term(1), 2))?;
             }
             state.flush()?;
-            state.reclaim_space(&room(0))
+            state.reclaim_space(&space(0))
         }),
     ];
     for (who, meet) in meets {
@@ -258,16 +258,17 @@ fn the_options_that_safety_rests_on_reach_the_database() {
     }
 }
 
-/// A merge writes its result before it removes what it has read.
+/// A compaction writes its result before it removes what it has read.
 #[test]
-fn merges_fit_into_the_space_that_is_kept_free() {
-    let merges = |spare_mib: u64| RocksTuning::new(16 << 20, 16 << 20, spare_mib << 20).merges();
-    assert_eq!(merges(512), (16, 256 << 20));
-    assert_eq!(merges(1_536), (48, 768 << 20));
-    assert_eq!(merges(20_000), (96, 3_072 << 20));
+fn compactions_fit_into_spare_space() {
+    let compactions =
+        |spare_mib: u64| RocksTuning::new(16 << 20, 16 << 20, spare_mib << 20).compaction_sizes();
+    assert_eq!(compactions(512), (16, 256 << 20));
+    assert_eq!(compactions(1_536), (48, 768 << 20));
+    assert_eq!(compactions(20_000), (96, 3_072 << 20));
     for spare_mib in (512..20_000).step_by(100) {
-        let (young_tables, level_bytes) = merges(spare_mib);
-        assert!(young_tables as u64 * (16 << 20) + level_bytes <= spare_mib << 20, "{spare_mib} MiB");
+        let (l0_tables, level_bytes) = compactions(spare_mib);
+        assert!(l0_tables as u64 * (16 << 20) + level_bytes <= spare_mib << 20, "{spare_mib} MiB");
     }
 }
 
@@ -283,13 +284,13 @@ pub(super) fn noise(seed: u64, len: usize) -> Vec<u8> {
 
 const FREE_BYTES: u64 = 20 << 20;
 
-fn room(low_mark_bytes: u64) -> SpaceReport {
+fn space(low_mark_bytes: u64) -> SpaceReport {
     let (free_bytes, state) = (FREE_BYTES, SpaceState::Enough);
     SpaceReport { free_bytes, used_bytes: 0, low_mark_bytes, floor_bytes: 0, state }
 }
 
-/// A disk with much room, and one that is short of it.
-const ROOMY: u64 = 0;
+/// Low marks of a disk with plenty of free space, and of one that is short of it.
+const PLENTY: u64 = 0;
 const SHORT: u64 = FREE_BYTES;
 
 /// A state whose entries have one write each.
@@ -336,7 +337,7 @@ impl Pictures {
     }
 
     /// Waits until the files are smaller than so many pictures. RocksDB removes files a moment after it has
-    /// merged them.
+    /// compacted them.
     fn settles_below(&self, pictures: u64) {
         let deadline = Instant::now() + Duration::from_secs(20);
         while self.files().1 >= pictures * PICTURE_BYTES as u64 {
@@ -362,25 +363,25 @@ fn key(number: u64) -> Vec<u8> {
 }
 
 #[test]
-fn small_pictures_give_their_room_back_after_they_are_deleted_and_the_others_are_not_written_again() {
+fn deleted_values_are_reclaimed_without_rewrites() {
     let pictures = Pictures::new();
     let state = &pictures.state;
     let has_reclaimable_space =
-        || (state.has_reclaimable_space(&room(SHORT)), state.has_reclaimable_space(&room(ROOMY)));
+        || (state.has_reclaimable_space(&space(SHORT)), state.has_reclaimable_space(&space(PLENTY)));
     pictures.put(0..400);
     state.flush().unwrap();
     let (files, full) = pictures.files();
     assert!(full >= 400 * PICTURE_BYTES as u64, "{full} bytes in {files:?}");
 
     pictures.delete(0..5);
-    assert_eq!(has_reclaimable_space(), (false, false), "nothing is merged for little");
+    assert_eq!(has_reclaimable_space(), (false, false), "nothing is compacted for little");
     pictures.delete(5..20);
     assert_eq!(has_reclaimable_space(), (true, false));
     pictures.delete(20..300);
     assert_eq!(has_reclaimable_space(), (true, true));
-    assert_eq!(state.deferrable_bytes(&room(ROOMY)), Some(300 * PICTURE_BYTES as u64));
-    assert_eq!(state.deferrable_bytes(&room(SHORT)), None);
-    state.reclaim_space(&room(SHORT)).unwrap();
+    assert_eq!(state.deferrable_bytes(&space(PLENTY)), Some(300 * PICTURE_BYTES as u64));
+    assert_eq!(state.deferrable_bytes(&space(SHORT)), None);
+    state.reclaim_space(&space(SHORT)).unwrap();
     pictures.settles_below(110);
     assert_eq!(has_reclaimable_space(), (false, false));
     let is_new = |name: &&String| name.ends_with(".blob") && !files.contains(name);
@@ -389,23 +390,23 @@ fn small_pictures_give_their_room_back_after_they_are_deleted_and_the_others_are
 }
 
 #[test]
-fn a_merge_that_is_due_survives_a_restart_and_one_that_has_ended_is_not_repeated() {
+fn only_pending_compaction_survives_restart() {
     let killed = |old: Pictures| {
         let dir = Scratch::create();
         copy_as_killed(&old.dir, &dir);
         Pictures { state: RocksState::open(&dir, &tuning()).unwrap(), dir, applied: old.applied.clone() }
     };
-    // So few that RocksDB merges nothing by itself.
+    // So few that RocksDB compacts nothing by itself.
     let pictures = Pictures::new();
     pictures.put(0..60);
     pictures.delete(0..45);
     pictures.state.flush().unwrap();
     let pictures = killed(pictures);
-    assert!(pictures.state.has_reclaimable_space(&room(ROOMY)));
-    pictures.state.reclaim_space(&room(ROOMY)).unwrap();
+    assert!(pictures.state.has_reclaimable_space(&space(PLENTY)));
+    pictures.state.reclaim_space(&space(PLENTY)).unwrap();
     pictures.settles_below(30);
     let pictures = killed(pictures);
-    assert!(!pictures.state.has_reclaimable_space(&room(SHORT)));
+    assert!(!pictures.state.has_reclaimable_space(&space(SHORT)));
     pictures.has(0..60, |number| number >= 45);
 }
 
@@ -418,20 +419,20 @@ fn all_values_count_that_one_large_batch_deletes_unseen() {
     (0..COUNT).for_each(|number| state.expect_delete(&key(number), PICTURE_BYTES as u64));
     let deletes = (0..COUNT).map(|number| Write::Delete(key(number))).collect();
     state.write(deletes, raft::LogId::new(raft::Term(1), 1)).unwrap();
-    assert_eq!(state.deferrable_bytes(&room(ROOMY)), Some(COUNT * PICTURE_BYTES as u64));
+    assert_eq!(state.deferrable_bytes(&space(PLENTY)), Some(COUNT * PICTURE_BYTES as u64));
 }
 
 #[test]
-fn a_few_pictures_that_stay_do_not_keep_the_room_of_all_others() {
+fn sparse_value_files_are_reclaimed() {
     let pictures = Pictures::new();
     let stays = |number: u64| number.is_multiple_of(20);
     pictures.put(0..400);
     pictures.delete((0..400).filter(|number| !stays(*number)));
-    let mut merges = 0;
-    while pictures.state.has_reclaimable_space(&room(ROOMY)) {
-        pictures.state.reclaim_space(&room(ROOMY)).unwrap();
-        merges += 1;
-        assert!(merges < 20, "there is no end to it");
+    let mut compactions = 0;
+    while pictures.state.has_reclaimable_space(&space(PLENTY)) {
+        pictures.state.reclaim_space(&space(PLENTY)).unwrap();
+        compactions += 1;
+        assert!(compactions < 20, "there is no end to it");
     }
     pictures.settles_below(100);
     pictures.has(0..400, stays);
@@ -439,7 +440,7 @@ fn a_few_pictures_that_stay_do_not_keep_the_room_of_all_others() {
 
 /// Older versions kept all values in the tables.
 #[test]
-fn values_in_tables_of_older_versions_are_read_and_merged() {
+fn old_tables_are_read_and_compacted() {
     let dir = Scratch::create();
     let mut options = tuning().options().unwrap();
     options.create_if_missing(true);
@@ -454,7 +455,7 @@ fn values_in_tables_of_older_versions_are_read_and_merged() {
     let pictures = Pictures { state, dir, applied: Cell::new(0) };
     pictures.has(0..100, |_| true);
     pictures.delete(0..50);
-    pictures.state.reclaim_space(&room(ROOMY)).unwrap();
+    pictures.state.reclaim_space(&space(PLENTY)).unwrap();
     pictures.settles_below(60);
     pictures.has(0..100, |number| number >= 50);
 }

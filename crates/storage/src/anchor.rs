@@ -71,7 +71,7 @@ impl Anchor {
             File::options().read(true).write(true).open(path).map_err(Error::io("cannot open", path))?;
         // A process that was killed before its sync may have left a slot that exists only in the page cache.
         // That slot must be durable before the next write overwrites the other one.
-        durable::read_anew(&file).map_err(Error::io("cannot sync", path))?;
+        durable::sync_and_evict(&file).map_err(Error::io("cannot sync", path))?;
         let mut newest = None;
         let mut fault = codec::corrupt(path, "anchor", "both slots are empty");
         for number in 0..SLOTS {
@@ -197,17 +197,17 @@ mod tests {
     #[test]
     fn a_slot_with_the_last_number_has_a_successor() {
         for wicked in [u64::MAX, u64::MAX - 1, u64::MAX / 2] {
-            for place in 0..SLOTS {
+            for position in 0..SLOTS {
                 let dir = Scratch::create();
                 let path = dir.join("anchor");
                 drop(Anchor::create(&path, at(1)).unwrap());
                 let file = File::options().write(true).open(&path).unwrap();
-                file.write_all_at(&slot(wicked, &at(2)), (place * SLOT_BYTES) as u64).unwrap();
+                file.write_all_at(&slot(wicked, &at(2)), (position * SLOT_BYTES) as u64).unwrap();
                 let mut anchor = Anchor::open(&path).unwrap();
                 for index in anchor.read().reached.index + 1..6 {
                     anchor.write(&at(index)).unwrap();
                     anchor = Anchor::open(&path).unwrap();
-                    assert_eq!(*anchor.read(), at(index), "from number {wicked} in slot {place} on");
+                    assert_eq!(*anchor.read(), at(index), "from number {wicked} in slot {position} on");
                 }
             }
         }
@@ -223,7 +223,7 @@ mod tests {
         let mut reopened = Anchor::open(&path).unwrap();
         assert_eq!(*reopened.read(), at(1));
         reopened.write(&at(3)).unwrap();
-        assert_eq!(*Anchor::open(&path).unwrap().read(), at(3), "the torn slot is written anew");
+        assert_eq!(*Anchor::open(&path).unwrap().read(), at(3), "the torn slot is rewritten");
         damage(&path, 0);
         damage(&path, 1);
         assert!(matches!(Anchor::open(&path), Err(Error::Corrupt { .. })));

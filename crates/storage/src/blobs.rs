@@ -15,7 +15,7 @@
 //!   data nor delays the syncs of the log;
 //! - a fault while writing affects only that one blob. A full disk is [`Error::NoSpace`] and harms nothing
 //!   else;
-//! - a directory in the place of a blob's file is a damaged copy, like a file with other bytes.
+//! - a directory at a blob's path is a damaged copy, like a file with other bytes.
 //!
 //! The caller knows which blobs are referenced, and decides when to collect the others (`collection`).
 
@@ -377,7 +377,7 @@ impl BlobWriter {
         // If the file cannot be read, dropping the writer removes it. Otherwise every later attempt would
         // fail at the same point.
         self.state = WriterState::Failed;
-        durable::read_anew(&self.file).map_err(Error::io("cannot sync", &self.temp))?;
+        durable::sync_and_evict(&self.file).map_err(Error::io("cannot sync", &self.temp))?;
         let mut buffer = vec![0; READ_BUFFER_BYTES];
         loop {
             let read = self.file.read(&mut buffer).map_err(Error::io("cannot read", &self.temp))?;
@@ -482,7 +482,7 @@ impl Store {
         Ok(())
     }
 
-    /// The blob's file is whole, or gone.
+    /// The blob's file is intact, or gone.
     fn trust(&self, hash: &BlobHash) {
         self.doubted().remove(hash);
         // If this fails, the blob counts as damaged after the next start, and is fetched once more.
@@ -572,7 +572,7 @@ fn len_of(path: &Path) -> Result<Option<u64>, Error> {
     }
 }
 
-/// Removes a file, or the directory that is in its place.
+/// Removes a file, or the directory that has its name.
 fn remove(path: &Path) -> io::Result<()> {
     if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }
 }
@@ -588,7 +588,7 @@ fn names_in(dir: &Path) -> Result<Vec<String>, Error> {
 
 impl fmt::Display for BlobHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
@@ -607,17 +607,11 @@ impl FromStr for BlobHash {
     type Err = NotAHash;
 
     fn from_str(text: &str) -> Result<BlobHash, NotAHash> {
-        let digit = |byte: u8| match byte {
-            b'0'..=b'9' => Ok(byte - b'0'),
-            b'a'..=b'f' => Ok(byte - b'a' + 10),
-            _ => Err(NotAHash),
-        };
-        let digits: &[u8; 64] = text.as_bytes().try_into().map_err(|_| NotAHash)?;
-        let mut hash = [0; 32];
-        for (byte, pair) in hash.iter_mut().zip(digits.as_chunks::<2>().0) {
-            *byte = digit(pair[0])? << 4 | digit(pair[1])?;
+        // A hash is a file name, so it has only one spelling.
+        if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return Err(NotAHash);
         }
-        Ok(BlobHash(hash))
+        hex::FromHex::from_hex(text).map(BlobHash).map_err(|_| NotAHash)
     }
 }
 
@@ -677,7 +671,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pull_whose_sync_failed_is_begun_anew() {
+    fn pull_restarts_after_failed_sync() {
         let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = hash_of(&content(1000));
@@ -730,7 +724,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_blob_stays_damaged_after_a_restart_until_it_is_written_again_or_collected() {
+    fn damage_mark_survives_restart() {
         let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let (mended, garbage) = (put(&blobs, &content(1000)), put(&blobs, b"garbage"));
@@ -744,13 +738,13 @@ mod tests {
         put(&blobs, &content(1000));
         assert!(blobs.collect(&garbage, 5, || Ok(false)).unwrap());
         put(&blobs, b"garbage");
-        let mut whole = vec![(mended, 1000), (garbage, 7)];
-        whole.sort_unstable();
-        assert_eq!(Blobs::open(&scratch).unwrap().list().unwrap(), whole);
+        let mut intact = vec![(mended, 1000), (garbage, 7)];
+        intact.sort_unstable();
+        assert_eq!(Blobs::open(&scratch).unwrap().list().unwrap(), intact);
     }
 
     #[test]
-    fn a_directory_in_the_place_of_a_blob_is_a_damaged_copy_that_a_whole_one_replaces() {
+    fn directory_at_blob_path_counts_as_damage() {
         let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let (mended, garbage) = (put(&blobs, &content(1000)), put(&blobs, b"garbage"));
@@ -762,7 +756,7 @@ mod tests {
             assert_eq!(blobs.has(&hash).unwrap(), None);
             assert!(matches!(blobs.open_blob(&hash), Err(Error::Corrupt { .. })));
             assert!(matches!(blobs.reconsider(&hash), Err(Error::Corrupt { .. })));
-            assert!(blobs.doubt(&hash).unwrap(), "it is told once");
+            assert!(blobs.doubt(&hash).unwrap(), "it is reported once");
         }
         fs::create_dir(blobs.0.pull_path(&mended)).unwrap();
         let blobs = Blobs::open(&scratch).unwrap();
@@ -792,14 +786,14 @@ mod tests {
         let scratch = Scratch::create();
         let (live, killed) = (scratch.join("live"), scratch.join("killed"));
         let blobs = Blobs::open(&live).unwrap();
-        let whole = put(&blobs, b"whole");
+        let intact = put(&blobs, b"intact");
         let (mut upload, mut pull) =
             (blobs.create().unwrap(), blobs.pull(&hash_of(b"pulled")).unwrap().unwrap());
         upload.write(b"upl").unwrap();
         pull.write(b"pul").unwrap();
         copy_as_killed(&live, &killed);
         let blobs = Blobs::open(&killed).unwrap();
-        assert_eq!(blobs.list().unwrap(), [(whole, 5)]);
+        assert_eq!(blobs.list().unwrap(), [(intact, 5)]);
         assert_eq!(blobs.unfinished_pulls().unwrap(), [hash_of(b"pulled")]);
         assert_eq!(temps(&killed), 1);
     }

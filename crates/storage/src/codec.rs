@@ -65,7 +65,7 @@ pub fn entry_crc(entry: &Entry) -> u32 {
 /// Where a log starts and which state belongs to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LogMeta {
-    /// The state database in force is `state.<generation>`.
+    /// The active state database is `state.<generation>`.
     pub generation: u64,
     #[serde(with = "log_id")]
     pub mark: LogId,
@@ -339,7 +339,7 @@ pub(crate) struct AnchorMirror {
     reached: LogId,
 }
 
-/// An anchor record with the sequence number that tells which of the two slots is newer.
+/// An anchor record with the sequence number that shows which of the two slots is newer.
 impl Sealed for (u64, AnchorRecord) {
     const NAME: &'static str = "anchor slot";
     type Mirror = AnchorMirror;
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_and_a_newer_program_are_told_apart() {
+    fn newer_format_is_not_damage() {
         let mut newer = encode_entry(&entries_of_every_kind()[0]);
         newer[0] = FORMAT + 1;
         assert!(matches!(

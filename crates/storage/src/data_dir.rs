@@ -31,7 +31,7 @@
 //!   on. The node gives up its id: the server sets its files aside by itself, and the board becomes a new
 //!   node. See `set_aside`.
 //! - An anchor or a state without its log, or parts of two nodes mixed, may also mean that a disk is not
-//!   mounted or that files were copied. Only a person can tell, so the server does not start.
+//!   mounted or that files were copied. Only an operator can decide that, so the server does not start.
 //!
 //! A node whose cluster has lost its majority can form a cluster of its own: see `recover`.
 //!
@@ -77,7 +77,7 @@ pub struct Opened {
 
 const LOCK: &str = "LOCK";
 const RAFT: &str = "raft";
-const RAFT_UNBORN: &str = "raft.new";
+const RAFT_TEMP: &str = "raft.new";
 const ANCHOR: &str = "anchor";
 const SUSPECT: &str = "suspect";
 const UNVERIFIED: &str = "unverified";
@@ -95,13 +95,13 @@ impl DataDir {
         refuse_suspect(path)?;
         let created = is_blank(path)?;
         if created {
-            give_birth(path, node_if_new, cluster_name_if_new)?;
+            create_log(path, node_if_new, cluster_name_if_new)?;
         }
         let log = SegmentLog::open(&path.join(RAFT))?;
         let formation = log.formation()?;
         let anchor = match path.join(ANCHOR).exists() {
             true => Anchor::open(&path.join(ANCHOR))?,
-            false if is_newborn(path, &log, &formation)? => {
+            false if is_unused(path, &log, &formation)? => {
                 log::info!(node:% = formation.node; "data directory made");
                 Anchor::create(&path.join(ANCHOR), AnchorRecord::blank(formation.node))?
             }
@@ -169,7 +169,7 @@ impl DataDir {
         &self.path
     }
 
-    /// The generation of the state that was in force when the directory was opened.
+    /// The generation of the state that was active when the directory was opened.
     pub fn generation(&self) -> u64 {
         self.generation
     }
@@ -208,11 +208,11 @@ impl DataDir {
 const LOST_ANCHOR: &str = "raft/ holds this node's promises, but the file `anchor` beside it is missing. \
      If `rusty-kvd --forget-formation` was interrupted, run it again; if this is a partial copy, bring back \
                            the whole directory; \
-     otherwise move the directory away and start anew: the board then is a new node";
+     otherwise move the directory away and start again: the board then is a new node";
 const LOST_LOG: &str = "raft/ is missing, but other parts of a node are there. \
      If the data lies on a disk of its own, mount it first; if this is a partial copy, bring back the whole \
                         directory; \
-     otherwise move the directory away and start anew: the board then is a new node";
+     otherwise move the directory away and start again: the board then is a new node";
 
 /// Returns an error if the node was marked as suspect or is being set aside.
 fn refuse_suspect(path: &Path) -> Result<(), Error> {
@@ -259,33 +259,33 @@ fn is_blank(path: &Path) -> Result<bool, Error> {
     if path.join(RAFT).is_dir() {
         return Ok(false);
     }
-    match path.join(ANCHOR).exists() || is_lived_in(path)? {
+    match path.join(ANCHOR).exists() || has_later_parts(path)? {
         true => Err(foreign(path, LOST_LOG)),
         false => Ok(true),
     }
 }
 
 /// Whether the directory holds anything that is created only after the anchor.
-fn is_lived_in(path: &Path) -> Result<bool, Error> {
-    let is_lived_in = |name: &String| name == BLOBS || name == RESERVE || is_state(OsStr::new(name));
-    Ok(names_in(path)?.iter().any(is_lived_in))
+fn has_later_parts(path: &Path) -> Result<bool, Error> {
+    let has_later_parts = |name: &String| name == BLOBS || name == RESERVE || is_state(OsStr::new(name));
+    Ok(names_in(path)?.iter().any(has_later_parts))
 }
 
 /// Steps 2 and 3 of creating a new node.
-fn give_birth(path: &Path, node: NodeId, cluster_name: &str) -> Result<(), Error> {
-    let unborn = path.join(RAFT_UNBORN);
-    if unborn.exists() {
-        fs::remove_dir_all(&unborn).map_err(Error::io("cannot remove", &unborn))?;
+fn create_log(path: &Path, node: NodeId, cluster_name: &str) -> Result<(), Error> {
+    let temp = path.join(RAFT_TEMP);
+    if temp.exists() {
+        fs::remove_dir_all(&temp).map_err(Error::io("cannot remove", &temp))?;
     }
     let formation = Formation { node, cluster_name: cluster_name.into(), promised: None, started: None };
-    drop(SegmentLog::create(&unborn, &formation)?);
-    durable::rename(&unborn, &path.join(RAFT))
+    drop(SegmentLog::create(&temp, &formation)?);
+    durable::rename(&temp, &path.join(RAFT))
 }
 
 /// Whether the node has its id but has never used it.
-fn is_newborn(path: &Path, log: &SegmentLog, formation: &Formation) -> Result<bool, Error> {
+fn is_unused(path: &Path, log: &SegmentLog, formation: &Formation) -> Result<bool, Error> {
     let unused = log.last_index() == 0 && log.hard_state() == HardState::default();
-    Ok(unused && formation.promised.is_none() && formation.started.is_none() && !is_lived_in(path)?)
+    Ok(unused && formation.promised.is_none() && formation.started.is_none() && !has_later_parts(path)?)
 }
 
 /// Checks that the log and the anchor belong to the same node and cluster. The anchor may not name the
@@ -366,18 +366,18 @@ mod tests {
     }
 
     #[test]
-    fn a_second_process_is_told_so() {
+    fn second_open_finds_the_lock() {
         let scratch = Scratch::create();
         let _first = open(&scratch, ME).unwrap();
         assert!(matches!(open(&scratch, ME).map(|_| ()), Err(Error::Locked { .. })));
     }
 
     #[test]
-    fn a_birth_cut_short_anywhere_is_finished() {
+    fn interrupted_creation_is_completed() {
         // Only the incomplete log exists.
         let scratch = Scratch::create();
-        fs::create_dir(scratch.join(RAFT_UNBORN)).unwrap();
-        fs::write(scratch.join(RAFT_UNBORN).join("formation"), "half").unwrap();
+        fs::create_dir(scratch.join(RAFT_TEMP)).unwrap();
+        fs::write(scratch.join(RAFT_TEMP).join("formation"), "half").unwrap();
         assert_eq!(open(&scratch, ME).unwrap().formation.node, ME);
         // The log exists, but not the anchor: the node keeps the id it already has.
         let scratch = Scratch::create();
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_lost_its_files_is_refused_and_not_begun_anew() {
+    fn log_with_missing_files_is_refused() {
         let scratch = Scratch::create();
         drop(open(&scratch, ME).unwrap());
         for part in ["formation", "log.00000000000000000000"] {
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn where_no_node_lives_nothing_is_forgotten_or_made() {
+    fn forget_formation_needs_a_node() {
         let scratch = Scratch::create();
         let forget = |path: &Path| DataDir::forget_formation(path, OTHER, &MemHome::new());
         assert!(matches!(forget(&scratch), Err(Error::Uninhabited { .. })));

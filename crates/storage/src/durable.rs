@@ -26,7 +26,7 @@ pub fn sync_dir(dir: &Path) -> Result<(), Error> {
 /// Makes the bytes that an earlier process wrote to this file durable, and drops them from the page cache, so
 /// that later reads come from the disk. After a failed sync, Linux marks the pages as clean and keeps them:
 /// the next process would otherwise read, and acknowledge, data that is not on the disk.
-pub(crate) fn read_anew(file: &File) -> io::Result<()> {
+pub(crate) fn sync_and_evict(file: &File) -> io::Result<()> {
     file.sync_data()?;
     // A file system that does not use the page cache may refuse this.
     let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);

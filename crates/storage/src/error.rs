@@ -20,7 +20,7 @@ pub enum Error {
     Corrupt { what: String, detail: String },
 
     /// RocksDB's own checks have found that files of the state are not as they were written. The log may be
-    /// sound, and another node can then give the state anew.
+    /// sound, and another node can then supply a copy of the state.
     #[error("the database in {} is damaged: {detail}", path.display())]
     DamagedTables { path: PathBuf, detail: String },
 
@@ -43,7 +43,7 @@ pub enum Error {
     Locked { path: PathBuf },
 
     /// `forgot` is true if the missing part can only have been lost by the disk. Otherwise parts of different
-    /// nodes were mixed or a part is not mounted, and only a person can tell what to do.
+    /// nodes were mixed or a part is not mounted, and an operator must decide what to do.
     #[error("{} does not belong together: {detail}", path.display())]
     Foreign { path: PathBuf, detail: String, forgot: bool },
 

@@ -7,7 +7,7 @@
 //! - [`StateStore`] (`state.<g>/`): everything that applying an entry writes. Batches are atomic, but durable
 //!   only after [`StateStore::flush`] or when the engine flushes by itself. A crash falls back to an earlier
 //!   batch, never to half of one.
-//! - [`StateHome`]: the generations of a state: the one in force, a staged one that will replace it, and
+//! - [`StateHome`]: the generations of a state: the active one, a staged one that will replace it, and
 //!   frozen copies for readers.
 //! - [`Blobs`]: content-addressed files for large values.
 //! - [`Anchor`]: a small file beside the log that records how far the log once reached.

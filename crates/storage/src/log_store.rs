@@ -85,6 +85,6 @@ pub struct Formation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Started {
     pub cluster_id: [u8; 16],
-    /// The membership in force at index 0.
+    /// The membership at index 0.
     pub membership: Membership,
 }

@@ -55,7 +55,7 @@ struct StateDisk {
     fault: Fault,
 }
 
-/// A disk that can be told to fail.
+/// A disk that can be made to fail.
 #[derive(Debug, Default)]
 struct Fault {
     broken: bool,
@@ -65,10 +65,7 @@ struct Fault {
 impl Fault {
     fn strike(&self) -> Result<(), Error> {
         self.latch.run(|| match self.broken {
-            true => Err(Error::Engine {
-                what: "cannot write",
-                message: "this disk in memory was told to fail".into(),
-            }),
+            true => Err(Error::Engine { what: "cannot write", message: "simulated disk failure".into() }),
             false => Ok(()),
         })
     }

@@ -13,7 +13,7 @@ use std::{
 
 use rustix::fs::FallocateFlags;
 
-use crate::{Error, durable, room};
+use crate::{Error, durable, space};
 
 /// The reserve file, whether it exists or not.
 #[derive(Debug)]

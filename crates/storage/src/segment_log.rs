@@ -1,7 +1,7 @@
 //! A log in its own file format: each persist appends one frame and syncs it.
 //!
 //! A database would write each log entry twice (to its own log, then to a table), and a third time when it
-//! merges tables, on SD cards that wear out from writes. A Raft log is only appended to, read back in order
+//! compacts tables, on SD cards that wear out from writes. A Raft log is only appended to, read back in order
 //! and cut at its ends. So append-only files are enough for it, with one write and one sync per persist.
 //!
 //! `raft/` holds:
@@ -41,7 +41,7 @@
 //! one frame per 64 KiB of the log; the entries in between are found by reading on from there.
 
 mod frame;
-mod places;
+mod positions;
 mod segment;
 mod spares;
 #[cfg(test)]
@@ -58,7 +58,7 @@ use raft::{Batch, Entry, HardState, Index, LogId, Terms};
 
 use self::{
     frame::{Body, Group, Head},
-    places::{Place, Places, Run},
+    positions::{Position, Positions, Run},
     segment::{FrameReader, Name, Segment},
     spares::Spares,
 };
@@ -119,7 +119,7 @@ struct Writer {
 
 struct Map {
     segments: Vec<Name>,
-    places: Places,
+    positions: Positions,
     meta: LogMeta,
     last: Index,
 }
@@ -161,8 +161,12 @@ impl SegmentLog {
             small_frames: 0,
             spares: Spares::open(dir, segment_bytes / 2)?,
         };
-        let map =
-            Map { segments: scan.segments, places: scan.places, meta: scan.meta, last: writer.terms.last() };
+        let map = Map {
+            segments: scan.segments,
+            positions: scan.positions,
+            meta: scan.meta,
+            last: writer.terms.last(),
+        };
         Ok(SegmentLog {
             dir: dir.into(),
             segment_bytes,
@@ -237,13 +241,13 @@ impl SegmentLog {
         });
         writer.segment.append(writer.offset, &mut writer.buffer)?;
         let mut map = self.map();
-        let place = Place {
+        let position = Position {
             first: group.keep + 1,
             segment: writer.segment.sequence(),
             offset: writer.offset,
             sequence: writer.sequence,
         };
-        map.places.put(place, group.entries.len(), writer.terms.last());
+        map.positions.put(position, group.entries.len(), writer.terms.last());
         map.last = group.terms.last();
         writer.offset += writer.buffer.len() as u64;
         map.segments.last_mut().expect("one is written to").length = writer.offset;
@@ -258,21 +262,21 @@ impl SegmentLog {
     /// Writes the whole group as one new segment, so that a crash leaves either the old log or the new one.
     fn write_as_segment(&self, writer: &mut Writer, group: &Group<'_>) -> Result<(), Error> {
         let (old_last, sequence) = (writer.terms.last(), writer.sequence);
-        // Readers may only see what is durable, so they keep the old places until this call has written the
+        // Readers may only see what is durable, so they keep the old positions until this call has written the
         // new ones.
-        let mut places = self.map().places.clone();
+        let mut positions = self.map().positions.clone();
         if group.keep < old_last {
-            places.truncate(group.keep);
+            positions.truncate(group.keep);
         }
-        places.cut(group.meta.mark.index, group.keep);
-        let oldest = places.oldest_segment().unwrap_or(sequence);
+        positions.cut(group.meta.mark.index, group.keep);
+        let oldest = positions.oldest_segment().unwrap_or(sequence);
         let head =
             Head { meta: group.meta, hard: group.hard.unwrap_or(writer.hard), last: group.keep, oldest };
         let first = (!group.entries.is_empty()).then_some(group);
         let (segment, offset) = self.begin_segment(writer, &head, first)?;
         if first.is_some() {
-            places.put(
-                Place { first: group.keep + 1, segment: sequence, offset, sequence: sequence + 1 },
+            positions.put(
+                Position { first: group.keep + 1, segment: sequence, offset, sequence: sequence + 1 },
                 group.entries.len(),
                 group.keep,
             );
@@ -281,7 +285,7 @@ impl SegmentLog {
         map.segments.push(segment);
         let needless = map.segments.partition_point(|segment| segment.sequence < oldest);
         let needless: Vec<Name> = map.segments.drain(..needless).collect();
-        (map.places, map.meta, map.last) = (places, group.meta, group.terms.last());
+        (map.positions, map.meta, map.last) = (positions, group.meta, group.terms.last());
         drop(map);
         needless.iter().try_for_each(|segment| writer.spares.add(segment))
     }
@@ -313,8 +317,8 @@ impl SegmentLog {
     ) -> Result<(), Error> {
         let runs: Vec<(Run, Name)> = {
             let map = self.map();
-            let runs = map.places.within(first, last.min(map.last)).into_iter();
-            runs.map(|run| (run, map.segment(run.place.segment))).collect()
+            let runs = map.positions.within(first, last.min(map.last)).into_iter();
+            runs.map(|run| (run, map.segment(run.position.segment))).collect()
         };
         let mut next = first;
         let mut held: Option<Segment> = None;
@@ -324,7 +328,7 @@ impl SegmentLog {
                 None => name.open().map_err(|error| self.if_removed(&name, next, error))?,
             };
             let segment = held.insert(segment);
-            let mut frames = FrameReader::new(segment, run.place.offset, run.place.sequence);
+            let mut frames = FrameReader::new(segment, run.position.offset, run.position.sequence);
             while next <= run.last {
                 let damaged = || codec::corrupt(&self.dir, "log", &format!("entry {next} cannot be read"));
                 let body = frames.next()?.ok_or_else(damaged)?;
@@ -441,7 +445,7 @@ impl LogStore for SegmentLog {
 struct Scan {
     segments: Vec<Name>,
     newest: Segment,
-    places: Places,
+    positions: Positions,
     meta: LogMeta,
     terms: Terms,
     hard: HardState,
@@ -458,7 +462,7 @@ impl Scan {
         let (newest, newest_path) = found.pop().ok_or_else(|| damaged("it has no segment"))?;
         // Older segments were synced before this one was started.
         File::open(&newest_path)
-            .and_then(|file| durable::read_anew(&file))
+            .and_then(|file| durable::sync_and_evict(&file))
             .map_err(Error::io("cannot sync", &newest_path))?;
         let newest = Segment::open(&newest_path, newest)?;
         let oldest = newest.1.oldest;
@@ -482,7 +486,7 @@ impl Scan {
 struct ScanReader<'a> {
     dir: &'a Path,
     segments: Vec<Name>,
-    places: Places,
+    positions: Positions,
     meta: LogMeta,
     terms: Terms,
     hard: HardState,
@@ -501,7 +505,7 @@ impl<'a> ScanReader<'a> {
         ScanReader {
             dir,
             segments: Vec::new(),
-            places: Places::default(),
+            positions: Positions::default(),
             meta,
             terms,
             hard,
@@ -524,19 +528,19 @@ impl<'a> ScanReader<'a> {
     fn take_newest(mut self, (segment, head, start): OpenSegment) -> Result<Scan, Error> {
         self.take_head(&segment, &head)?;
         let end = self.take_frames(&segment, start)?;
-        if segment.has_frame_behind(end, self.sequence)? {
+        if segment.has_frame_after(end, self.sequence)? {
             return Err(self.damaged(&format!(
-                "{segment}: frame {} cannot be read, but one behind it can",
+                "{segment}: frame {} cannot be read, but a later one can",
                 self.sequence
             )));
         }
         segment.end_at(end)?;
         self.keep(&segment)?;
         if !self.terms.is_whole() {
-            return Err(self.damaged(&format!("the entries behind its mark {} are missing", self.meta.mark)));
+            return Err(self.damaged(&format!("the entries after its mark {} are missing", self.meta.mark)));
         }
-        let ScanReader { segments, places, meta, terms, hard, sequence, .. } = self;
-        Ok(Scan { segments, newest: segment, places, meta, terms, hard, sequence, end })
+        let ScanReader { segments, positions, meta, terms, hard, sequence, .. } = self;
+        Ok(Scan { segments, newest: segment, positions, meta, terms, hard, sequence, end })
     }
 
     fn keep(&mut self, segment: &Segment) -> Result<(), Error> {
@@ -569,13 +573,13 @@ impl<'a> ScanReader<'a> {
             return Err(self.damaged(&format!("{segment} does not continue the segment before it")));
         }
         if head.last > last {
-            (self.places, self.terms) = (Places::default(), Terms::new(after.mark, head.last));
+            (self.positions, self.terms) = (Positions::default(), Terms::new(after.mark, head.last));
         }
         if head.last < last {
-            self.places.truncate(head.last);
+            self.positions.truncate(head.last);
             self.terms.truncate(head.last + 1);
         }
-        self.places.cut(after.mark.index, head.last);
+        self.positions.cut(after.mark.index, head.last);
         self.terms.move_mark(after.mark);
         (self.meta, self.hard) = (after, head.hard);
         self.sequence += 1;
@@ -597,14 +601,14 @@ impl<'a> ScanReader<'a> {
                     self.damaged(&format!("frame {sequence} in {segment} does not continue entry {last}"))
                 );
             }
-            let place = Place { first: group.keep + 1, segment: segment.sequence(), offset, sequence };
-            self.places.put(place, group.count, last);
+            let position = Position { first: group.keep + 1, segment: segment.sequence(), offset, sequence };
+            self.positions.put(position, group.count, last);
             self.terms.truncate(group.keep + 1);
             for (index, bytes) in group.entries(self.dir) {
                 let id = codec::peek_entry_id(self.dir, bytes?)?;
                 if id.index != index {
                     return Err(self.damaged(&format!(
-                        "frame {sequence} in {segment} holds entry {} in the place of {index}",
+                        "frame {sequence} in {segment} holds entry {} instead of {index}",
                         id.index
                     )));
                 }

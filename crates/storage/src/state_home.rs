@@ -1,7 +1,7 @@
 //! The generations of one member's state.
 //!
-//! An installed snapshot becomes a separate state beside the one in force. Only a batch in the log puts it in
-//! force. So a crash at any moment leaves one complete state: the old one or the new one.
+//! An installed snapshot becomes a separate state beside the active one. Only a batch in the log activates it.
+//! So a crash at any time leaves one complete state: the old one or the new one.
 //!
 //! | step | done by |
 //! |---|---|

@@ -50,8 +50,7 @@ pub trait StateStore: Send + Sync + 'static {
     /// Applies all writes and sets `applied`, as one atomic batch.
     fn write(&self, writes: Vec<Write>, applied: LogId) -> Result<(), Error>;
 
-    /// Tells the size of a value that is about to be deleted without having been read. So the state knows how much
-    /// room it can give back.
+    /// Announces the size of a value that is about to be deleted unread, for the estimate of reclaimable space.
     fn expect_delete(&self, _key: &[u8], _size: u64) {}
 
     /// Makes everything written so far durable.
@@ -90,18 +89,18 @@ pub trait StateStore: Send + Sync + 'static {
 
     /// Whether deleted and replaced values still take so much of the disk that
     /// [`reclaim_space`](StateStore::reclaim_space) is worth the writing. Cheap, as it is called every second.
-    fn has_reclaimable_space(&self, _room: &SpaceReport) -> bool {
+    fn has_reclaimable_space(&self, _space: &SpaceReport) -> bool {
         false
     }
 
     /// How many bytes were deleted beyond those that were written since. `None` if the disk is too full to put off
     /// giving them back. Cheap, as it is called every second.
-    fn deferrable_bytes(&self, _room: &SpaceReport) -> Option<u64> {
+    fn deferrable_bytes(&self, _space: &SpaceReport) -> Option<u64> {
         None
     }
 
-    /// Gives the room of deleted values back to the disk. It may take minutes, in which others can use the state.
-    fn reclaim_space(&self, _room: &SpaceReport) -> Result<(), Error> {
+    /// Frees the space of deleted values. It may take minutes; the state stays usable meanwhile.
+    fn reclaim_space(&self, _space: &SpaceReport) -> Result<(), Error> {
         Ok(())
     }
 }

@@ -63,7 +63,7 @@ pub fn suspicion(anchor: &AnchorRecord, image: &LogImage, applied: LogId) -> Opt
 }
 
 /// The entry that the log holds in place of `id`, if it is a different one. The log must reach `id.index`.
-/// For positions before its mark the log only tells that their terms were no later than the mark's.
+/// For positions before its mark the log only shows that their terms were no later than the mark's.
 fn contradiction(image: &LogImage, id: LogId) -> Option<LogId> {
     let mark = image.mark;
     if id.index < mark.index {
@@ -160,8 +160,8 @@ mod tests {
                 "anchor at {reached}, applied {applied}"
             );
         }
-        for behind in [with_hard(5, None), with_hard(4, Some(9)), with_hard(0, None)] {
-            assert_eq!(suspicion(&behind, &image(), id(30, 4)), None, "{behind:?}");
+        for older in [with_hard(5, None), with_hard(4, Some(9)), with_hard(0, None)] {
+            assert_eq!(suspicion(&older, &image(), id(30, 4)), None, "{older:?}");
         }
         let blank = LogImage {
             hard: HardState::default(),

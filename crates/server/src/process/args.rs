@@ -2,7 +2,7 @@
 //!
 //! Flags that set a key come from the table of keys. Their values are checked together with all other layers,
 //! so that all errors of a configuration are reported at once. Exit codes: 0 done, 2 usage, 78 (`EX_CONFIG`)
-//! configuration, so that systemd can be told not to restart a node that cannot start.
+//! configuration, so that systemd does not restart a node that cannot start.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -85,7 +85,7 @@ fn refuse(error: &ConfigError, verb: &Verb) -> ExitCode {
     if !matches!(verb, Verb::CheckConfig) {
         let _ = writeln!(
             stderr,
-            "Nothing was started or changed. `rusty-kvd --check-config` tells when all is right; --help \
+            "Nothing was started or changed. `rusty-kvd --check-config` validates the configuration; --help \
              lists the flags."
         );
     }
@@ -230,7 +230,7 @@ fn flag_of(key: &'static Key, flag: config::Flag) -> Arg {
             .action(ArgAction::Append)
             .value_parser(clap::value_parser!(OsString)),
         // A negative number is a wrong value, not an unknown flag.
-        Kind::Whole { .. } => arg
+        Kind::Integer { .. } => arg
             .value_name(flag.value_name)
             .allow_negative_numbers(true)
             .value_parser(clap::value_parser!(OsString)),
@@ -251,7 +251,7 @@ const AFTER_HELP: &str = "\
 Configuration, each over the one before: built-in defaults; /etc/rusty-kv/rusty-kv.toml or --config FILE; \
                           conf.d/*.toml beside it in name order; \
 the environment, RUSTY_KV_SECTION_KEY (RUSTY_KV_NODE_PORT for node.port); flags. The key that a flag sets \
-                          stands behind it in brackets; the packaged rusty-kv.toml \
+                          follows it in brackets; the packaged rusty-kv.toml \
 explains all keys.
 
 Three nodes on one machine:

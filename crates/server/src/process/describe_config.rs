@@ -40,7 +40,7 @@ struct Description {
 }
 
 pub fn describe(config: &Config) -> ExitCode {
-    let room = SpaceMonitor::new(&config.data_dir, config.storage.low_mark_bytes).read().ok();
+    let space = SpaceMonitor::new(&config.data_dir, config.storage.low_mark_bytes).read().ok();
     let described = Description {
         data_dir: config.data_dir.display().to_string(),
         port: config.port,
@@ -50,8 +50,8 @@ pub fn describe(config: &Config) -> ExitCode {
         metrics: config.network.metrics.map(|address| address.to_string()),
         http: config.network.http.map(|address| address.to_string()),
         ftp: config.network.ftp.map(|address| address.to_string()),
-        free_bytes: room.map(|room| room.free_bytes),
-        low_mark_bytes: room.map(|room| room.low_mark_bytes),
+        free_bytes: space.map(|space| space.free_bytes),
+        low_mark_bytes: space.map(|space| space.low_mark_bytes),
     };
     let text = toml::to_string(&described).expect("plain fields have a form");
     // The program that asked may have ended.

@@ -43,7 +43,7 @@ struct Description {
     last_index: Option<u64>,
 }
 
-/// Prints the description. The exit code tells whether there is trouble.
+/// Prints the description. The exit code shows whether there is trouble.
 pub fn describe(config: &Config) -> ExitCode {
     let found = look(config);
     let text = toml::to_string(&found).expect("plain fields have a form");

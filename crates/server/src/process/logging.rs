@@ -24,7 +24,7 @@ const MESSAGE_ID: &str = "message_id";
 /// Libraries whose lines are logged only from the level of warnings.
 const NOISY_MODULES: [&str; 6] = ["h2", "hyper", "hyper_util", "mdns_sd", "tonic", "tower"];
 
-/// Not logged at all. What libraries tell of their spans has the second name.
+/// Not logged at all. The second target is that of the spans of libraries.
 const SILENT_MODULES: [&str; 2] = ["s3s", "tracing::span"];
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
@@ -74,13 +74,13 @@ fn filter(level: LevelFilter, rust_log: Option<&str>) -> env_logger::Logger {
     }
     builder.format(|out, record| {
         let time = out.timestamp_millis();
-        writeln!(out, "{time} {:5} {}: {}", record.level(), record.target(), told(record))
+        writeln!(out, "{time} {:5} {}: {}", record.level(), record.target(), render(record))
     });
     builder.build()
 }
 
 /// The message, then its pairs: `became leader term=7 votes=2`.
-fn told(record: &Record<'_>) -> String {
+fn render(record: &Record<'_>) -> String {
     let mut text = record.args().to_string();
     record.key_values().visit(&mut Pairs(&mut text)).expect("writing to a string succeeds");
     text
@@ -118,7 +118,7 @@ impl Log for Logger {
         let stderr = self.stderr.read().unwrap();
         let Some(journal) = &self.journal else { return stderr.log(record) };
         if stderr.matches(record) {
-            let text = told(record);
+            let text = render(record);
             let fields = Fields { pairs: record.key_values(), node: self.node.get() };
             journal.log(&record.to_builder().args(format_args!("{text}")).key_values(&fields).build());
         }
@@ -155,7 +155,7 @@ mod tests {
             ("why", "".into()),
         ];
         let record = Record::builder().args(format_args!("became leader")).key_values(&pairs).build();
-        assert_eq!(told(&record), r#"became leader term=7 peer=pi2 name="x\n2026 ERROR" why="""#);
+        assert_eq!(render(&record), r#"became leader term=7 peer=pi2 name="x\n2026 ERROR" why="""#);
     }
 
     #[test]

@@ -47,7 +47,7 @@ fn member(path: &Path) -> Opened {
 }
 
 #[test]
-fn a_survivor_goes_on_alone_in_a_cluster_of_its_own() {
+fn survivor_forms_a_new_cluster() {
     let scratch = Scratch::create();
     let mut opened = member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
@@ -79,13 +79,13 @@ fn suspicion_of(path: &Path) -> Option<storage::Suspicion> {
 }
 
 #[test]
-fn a_survivor_whose_disk_forgot_goes_on_with_what_is_left() {
+fn recovery_accepts_lost_data() {
     type Harm = fn(&Path);
     let harm: [(&str, Harm); 4] = [
-        ("the anchor tells of more", |_| {}),
+        ("the anchor records more", |_| {}),
         ("the anchor is gone", |path| fs::remove_file(path.join(ANCHOR)).unwrap()),
         ("the anchor is damaged", |path| fs::write(path.join(ANCHOR), "rot").unwrap()),
-        ("it was told that it is suspect", |path| DataDir::condemn(path, "it forgot").unwrap()),
+        ("it was marked as suspect", |path| DataDir::condemn(path, "it forgot").unwrap()),
     ];
     for (what, harm) in harm {
         let scratch = Scratch::create();
@@ -109,7 +109,7 @@ fn a_survivor_whose_disk_forgot_goes_on_with_what_is_left() {
 }
 
 #[test]
-fn a_state_that_outlived_its_log_is_where_the_new_cluster_begins() {
+fn state_ahead_of_log_becomes_the_mark() {
     let scratch = Scratch::create();
     let mut opened = member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
@@ -125,7 +125,7 @@ fn a_state_that_outlived_its_log_is_where_the_new_cluster_begins() {
 }
 
 #[test]
-fn a_state_that_forgot_what_the_log_was_cut_by_goes_on_where_the_log_begins() {
+fn outdated_state_continues_at_the_mark() {
     let scratch = Scratch::create();
     let mut opened = member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
@@ -138,7 +138,7 @@ fn a_state_that_forgot_what_the_log_was_cut_by_goes_on_where_the_log_begins() {
 }
 
 #[test]
-fn a_recovery_cut_short_is_no_cluster_yet_and_is_finished_by_the_same_command() {
+fn interrupted_recovery_is_completed() {
     let scratch = Scratch::create();
     let mut opened = member(&scratch);
     opened.anchor.write(&AnchorRecord { cluster_id: Some([1; 16]), ..AnchorRecord::blank(ME) }).unwrap();
@@ -162,7 +162,7 @@ fn a_recovery_cut_short_is_no_cluster_yet_and_is_finished_by_the_same_command() 
 }
 
 #[test]
-fn who_never_was_a_member_recovers_nothing() {
+fn recovery_needs_a_member() {
     let scratch = Scratch::create();
     drop(open(&scratch, ME).unwrap());
     assert_foreign(recover(&scratch, "home", 2).map(|_| unreachable!()), "nothing to recover");

@@ -1,7 +1,7 @@
 //! Which blobs may be removed: those that nothing refers to, that nobody holds, and that were not promised to
 //! other nodes since the cluster agreed on a collection.
 //!
-//! Invariant: [`Blobs::promise`], which tells other nodes that they can rely on a blob, and [`Blobs::collect`],
+//! Invariant: [`Blobs::promise`], which assures other nodes that they can rely on a blob, and [`Blobs::collect`],
 //! which looks for references to a blob and removes it, run under one lock. So no blob is removed while a promise
 //! protects it, and no blob is promised that is about to be removed.
 
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn who_cannot_tell_whether_a_blob_is_referred_to_keeps_it() {
+    fn blob_is_kept_if_reference_lookup_fails() {
         let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let hash = put(&blobs, b"x");
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn promises_that_cannot_matter_any_more_are_forgotten_and_older_collections_find_nothing() {
+    fn obsolete_promises_are_dropped() {
         let scratch = Scratch::create();
         let blobs = Blobs::open(&scratch).unwrap();
         let (old, new) = (put(&blobs, b"old"), put(&blobs, b"new"));

@@ -11,7 +11,7 @@ macro_rules! home_contract {
     ($disk:ty) => {
         $crate::contract_tests! { home, $disk:
             the_first_generation_is_made_and_a_later_one_is_not
-            who_opens_a_generation_twice_gets_one_state
+            opening_twice_returns_one_state
             a_checkpoint_stays_as_it_was_while_the_original_goes_on
             a_checkpoint_outlives_later_ones_and_the_generation_itself
             a_checkpoint_is_never_written
@@ -21,7 +21,7 @@ macro_rules! home_contract {
             a_removed_generation_is_gone
             a_generation_that_is_open_is_not_removed
             a_start_keeps_the_one_generation_that_counts
-            where_the_one_that_counts_is_missing_nothing_is_removed
+            keep_only_refuses_a_missing_generation
         }
     };
 }
@@ -58,7 +58,7 @@ pub fn the_first_generation_is_made_and_a_later_one_is_not<D: HomeDisk>() {
     assert_missing(&disk, 1);
 }
 
-pub fn who_opens_a_generation_twice_gets_one_state<D: HomeDisk>() {
+pub fn opening_twice_returns_one_state<D: HomeDisk>() {
     let disk = D::create();
     let (one, other) = (disk.home().open(0).unwrap(), disk.home().open(0).unwrap());
     put(&*one, b"x", 1);
@@ -188,7 +188,7 @@ pub fn a_start_keeps_the_one_generation_that_counts<D: HomeDisk>() {
     assert_eq!(found(&*checkpoint), holds(b"x", 2), "that of the dead process");
 }
 
-pub fn where_the_one_that_counts_is_missing_nothing_is_removed<D: HomeDisk>() {
+pub fn keep_only_refuses_a_missing_generation<D: HomeDisk>() {
     let disk = D::create();
     let staged = disk.home().stage(1).unwrap();
     put(&*staged, b"x", 1);

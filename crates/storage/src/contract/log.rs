@@ -17,30 +17,30 @@ macro_rules! log_contract {
             a_rewritten_tail_replaces_the_old_one
             entries_replaced_back_and_forth_in_one_group_end_as_the_last
             a_truncation_alone_shortens_the_log
-            truncating_behind_the_end_changes_nothing
+            truncating_past_the_end_changes_nothing
             a_gap_is_our_bug
             the_tail_is_bounded_and_never_empty
-            every_membership_behind_the_mark_is_found_and_a_truncated_one_forgotten
+            memberships_after_the_mark_are_loaded
             ranges_are_read_back_within_their_limits
             an_index_outside_the_log_is_an_error
             a_promise_and_a_start_are_kept
             a_flipped_byte_is_seen
             a_lost_entry_is_seen
-            a_newer_format_is_told_apart_from_damage
+            newer_format_is_not_damage
             after_a_failed_write_every_later_one_is_refused
-            a_cut_forgets_what_is_before_it_and_keeps_what_is_behind
+            cut_removes_only_the_prefix
             a_cut_at_the_end_leaves_an_empty_log_that_goes_on
             cuts_go_on_over_many_entries
             a_cut_that_came_late_changes_nothing
             a_cut_at_an_entry_that_is_not_there_is_our_bug
-            behind_a_cut_the_log_is_truncated_and_rewritten_as_ever
+            truncation_works_after_a_cut
             before_the_mark_nothing_is_truncated
             a_group_may_cut_what_it_appends
             term_and_vote_outlive_every_cut
-            a_snapshot_takes_the_place_of_a_shorter_log
+            snapshot_replaces_a_shorter_log
             a_snapshot_keeps_what_follows_the_very_entry_at_its_mark
             a_snapshot_of_another_history_leaves_nothing_of_the_old_one
-            a_snapshot_at_the_mark_itself_keeps_what_is_behind
+            snapshot_at_the_mark_keeps_later_entries
             a_snapshot_and_what_follows_it_are_one_write
             a_group_may_cut_install_and_cut_again
             a_snapshot_of_an_older_generation_is_our_bug
@@ -127,7 +127,7 @@ fn assert_holds<D: LogDisk>(disk: &mut D, mark: LogId, entries: &[Entry]) {
         for index in 0..=mark.index {
             let read = disk.log().entries(index, index, usize::MAX);
             assert!(
-                matches!(read, Err(Error::NotInLog { index: told }) if told == index),
+                matches!(read, Err(Error::NotInLog { index: reported }) if reported == index),
                 "{life}: {index} is {read:?}"
             );
         }
@@ -142,11 +142,8 @@ fn assert_holds<D: LogDisk>(disk: &mut D, mark: LogId, entries: &[Entry]) {
         if let (Some(first), Some(last)) = (ids.first(), ids.last()) {
             assert_eq!(disk.log().entries(first.index, last.index, usize::MAX).unwrap(), entries, "{life}");
         }
-        let behind = image.last.index + 1;
-        assert!(
-            matches!(disk.log().entries(behind, behind, usize::MAX), Err(Error::NotInLog { .. })),
-            "{life}"
-        );
+        let next = image.last.index + 1;
+        assert!(matches!(disk.log().entries(next, next, usize::MAX), Err(Error::NotInLog { .. })), "{life}");
         disk.crash();
     }
 }
@@ -248,7 +245,7 @@ pub fn a_truncation_alone_shortens_the_log<D: LogDisk>() {
     assert_eq!((load(&disk).last, load(&disk).tail), (LogId::ZERO, vec![]));
 }
 
-pub fn truncating_behind_the_end_changes_nothing<D: LogDisk>() {
+pub fn truncating_past_the_end_changes_nothing<D: LogDisk>() {
     let disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
     disk.log().persist(&[replace(2, [command(2, 1)])]).unwrap();
@@ -271,7 +268,7 @@ pub fn the_tail_is_bounded_and_never_empty<D: LogDisk>() {
     assert_eq!(disk.log().load(0).unwrap().tail, entries[8..]);
 }
 
-pub fn every_membership_behind_the_mark_is_found_and_a_truncated_one_forgotten<D: LogDisk>() {
+pub fn memberships_after_the_mark_are_loaded<D: LogDisk>() {
     let mut disk = D::create();
     let of = |index, voters: &[u64]| {
         let learners = [
@@ -362,7 +359,7 @@ pub fn a_lost_entry_is_seen<D: LogDisk>() {
     assert!(matches!(disk.log().entries(1, 3, usize::MAX), Err(Error::Corrupt { .. })));
 }
 
-pub fn a_newer_format_is_told_apart_from_damage<D: LogDisk>() {
+pub fn newer_format_is_not_damage<D: LogDisk>() {
     let disk = D::create();
     disk.log().persist(&[append([command(1, 1)])]).unwrap();
     disk.tamper(1, |bytes| bytes[0] = FORMAT + 1);
@@ -386,7 +383,7 @@ pub fn after_a_failed_write_every_later_one_is_refused<D: LogDisk>() {
     }
 }
 
-pub fn a_cut_forgets_what_is_before_it_and_keeps_what_is_behind<D: LogDisk>() {
+pub fn cut_removes_only_the_prefix<D: LogDisk>() {
     let mut disk: D = filled(9);
     let kept: Vec<Entry> = (4..=9).map(|index| command(index, 1)).collect();
     disk.log().persist(&[cut(3, 1)]).unwrap();
@@ -433,7 +430,7 @@ pub fn a_cut_at_an_entry_that_is_not_there_is_our_bug<D: LogDisk>() {
     }
 }
 
-pub fn behind_a_cut_the_log_is_truncated_and_rewritten_as_ever<D: LogDisk>() {
+pub fn truncation_works_after_a_cut<D: LogDisk>() {
     let mut disk: D = filled(9);
     disk.log().persist(&[cut(5, 1)]).unwrap();
     disk.log().persist(&[replace(8, [command(8, 2)])]).unwrap();
@@ -476,7 +473,7 @@ pub fn term_and_vote_outlive_every_cut<D: LogDisk>() {
     assert_eq!(load(&disk).hard, with_it);
 }
 
-pub fn a_snapshot_takes_the_place_of_a_shorter_log<D: LogDisk>() {
+pub fn snapshot_replaces_a_shorter_log<D: LogDisk>() {
     let mut disk: D = filled(5);
     disk.log().persist(&[install(100, 7, 1)]).unwrap();
     assert_eq!(load(&disk).generation, 1);
@@ -510,7 +507,7 @@ pub fn a_snapshot_of_another_history_leaves_nothing_of_the_old_one<D: LogDisk>()
     }
 }
 
-pub fn a_snapshot_at_the_mark_itself_keeps_what_is_behind<D: LogDisk>() {
+pub fn snapshot_at_the_mark_keeps_later_entries<D: LogDisk>() {
     let mut disk: D = filled(5);
     disk.log().persist(&[cut(3, 1)]).unwrap();
     disk.log().persist(&[install(3, 1, 1)]).unwrap();

@@ -15,7 +15,7 @@ macro_rules! state_contract {
             a_new_state_is_empty
             writes_are_seen_at_once_and_in_order
             the_last_write_of_each_key_counts_in_a_long_batch
-            a_crash_falls_back_to_the_flush_as_a_whole
+            crash_falls_back_to_the_last_flush
             what_is_durable_already_is_not_flushed_again
             callers_keys_never_meet_ours
             a_scan_keeps_to_its_bounds
@@ -23,7 +23,7 @@ macro_rules! state_contract {
             reverse_scan_respects_limits
             reverse_scan_mirrors_forward_scan
             a_scan_appends_what_a_value_names
-            a_value_and_what_it_names_are_of_one_moment
+            joined_scan_reads_one_snapshot
             after_a_failed_flush_every_later_write_is_refused
         }
     };
@@ -85,7 +85,7 @@ pub fn the_last_write_of_each_key_counts_in_a_long_batch<D: StateDisk>() {
     assert_eq!(disk.state().scan(&everything()).unwrap(), Vec::from_iter(expected));
 }
 
-pub fn a_crash_falls_back_to_the_flush_as_a_whole<D: StateDisk>() {
+pub fn crash_falls_back_to_the_last_flush<D: StateDisk>() {
     let mut disk = D::create();
     disk.state().write(vec![put(b"x", b"old"), put(b"y", b"old")], at(1)).unwrap();
     assert_eq!(disk.state().applied_durable().unwrap(), LogId::ZERO, "nothing is durable before a flush");
@@ -220,7 +220,7 @@ pub fn a_scan_appends_what_a_value_names<D: StateDisk>() {
     assert_eq!(values(19), [&b"one "[..], b"two 2 and more"], "what is appended counts");
 }
 
-pub fn a_value_and_what_it_names_are_of_one_moment<D: StateDisk>() {
+pub fn joined_scan_reads_one_snapshot<D: StateDisk>() {
     const WRITES: u64 = 2_000;
     let disk = D::create();
     let state = disk.state();

@@ -104,16 +104,16 @@ impl DataDir {
             &path.join(ANCHOR),
             AnchorRecord { cluster_id: Some(cluster_id), node: formation.node, hard, reached: last },
         )?;
-        forgive(path)?;
+        clear_suspect_mark(path)?;
         Ok(last)
     }
 }
 
-/// The state's generation and applied position. The generation is the one in force, or the next one if an
+/// The state's generation and applied position. The generation is the active one, or the next one if an
 /// earlier call has already moved the state there.
-fn state_left(path: &Path, in_force: u64, home: &dyn StateHome) -> Result<(u64, LogId), Error> {
-    let moved = !state_path(path, in_force).exists() && state_path(path, in_force + 1).exists();
-    let generation = if moved { in_force + 1 } else { in_force };
+fn state_left(path: &Path, active: u64, home: &dyn StateHome) -> Result<(u64, LogId), Error> {
+    let moved = !state_path(path, active).exists() && state_path(path, active + 1).exists();
+    let generation = if moved { active + 1 } else { active };
     Ok((generation, home.open(generation)?.applied()?))
 }
 
@@ -122,7 +122,7 @@ fn state_left(path: &Path, in_force: u64, home: &dyn StateHome) -> Result<(u64, 
 fn make_next(path: &Path, generation: u64) -> Result<(), Error> {
     let (from, to) = (state_path(path, generation), state_path(path, generation + 1));
     if to.exists() {
-        // Left over from a snapshot that was never put in force.
+        // Left over from a snapshot that was never activated.
         fs::remove_dir_all(&to).map_err(Error::io("cannot remove", &to))?;
     }
     fs::rename(&from, &to).map_err(Error::io("cannot move", &from))?;
@@ -130,7 +130,7 @@ fn make_next(path: &Path, generation: u64) -> Result<(), Error> {
 }
 
 /// Removes the mark that the node must not start again, if there is one.
-fn forgive(path: &Path) -> Result<(), Error> {
+fn clear_suspect_mark(path: &Path) -> Result<(), Error> {
     let word = path.join(SUSPECT);
     if word.exists() { durable::unlink(&word) } else { Ok(()) }
 }

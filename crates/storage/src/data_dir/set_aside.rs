@@ -19,7 +19,7 @@ use std::{
 
 use raft::NodeId;
 
-use super::{ANCHOR, DataDir, RAFT, SUSPECT, UNVERIFIED, give_birth, is_blank, lock, names_in};
+use super::{ANCHOR, DataDir, RAFT, SUSPECT, UNVERIFIED, create_log, is_blank, lock, names_in};
 use crate::{Anchor, AnchorRecord, Error, Formation, SegmentLog, codec, durable, state_home::is_state};
 
 const PEERS: &str = "peers.toml";
@@ -29,7 +29,7 @@ const UNFINISHED_SUFFIX: &str = ".unfinished";
 /// The reason given when a start is refused between steps 2 and 6.
 pub(super) const CUT_SHORT: &str =
     "its files were being set aside for a new node, which was cut short and has to be finished";
-const LOST_NAME: &str = "the cluster's name is lost with it; move the directory away and start anew: the \
+const LOST_NAME: &str = "the cluster's name is lost with it; move the directory away and start again: the \
                          board then is a new node";
 
 impl DataDir {
@@ -50,17 +50,17 @@ impl DataDir {
             Some(unfinished) => unfinished,
             None => begin_aside(path, new_node)?,
         };
-        let is_born =
+        let is_created =
             SegmentLog::formation_in(&path.join(RAFT)).is_ok_and(|formation| formation.node == newcomer.node);
-        if !is_born {
+        if !is_created {
             move_parts(path, &aside)?;
-            give_birth(path, newcomer.node, &newcomer.cluster_name)?;
+            create_log(path, newcomer.node, &newcomer.cluster_name)?;
         }
         Anchor::create(&path.join(ANCHOR), AnchorRecord::blank(newcomer.node))?;
         durable::replace_file(&path.join(UNVERIFIED), b"")?;
         durable::unlink(&unfinished_path(&aside))?;
         log::warn!(aside:% = aside.display(), node:% = newcomer.node; "a suspect's files are set aside; a \
-                                                                       new node takes its place");
+                                                                       new node replaces it");
         Ok(aside)
     }
 }
@@ -130,7 +130,7 @@ mod tests {
     use crate::{
         LogStore as _, MemHome,
         data_dir::{
-            BLOBS, RAFT_UNBORN, RESERVE,
+            BLOBS, RAFT_TEMP, RESERVE,
             tests::{ME, OTHER, one_entry, open, promise},
         },
         testing::{Scratch, copy_as_killed},
@@ -139,7 +139,7 @@ mod tests {
     const NEW: NodeId = NodeId(21);
 
     /// The directory of a stopped node that has every kind of file, including a blob.
-    fn lived_in() -> Scratch {
+    fn used_dir() -> Scratch {
         let scratch = Scratch::create();
         let opened = open(&scratch, ME).unwrap();
         opened.log.persist(&[one_entry()]).unwrap();
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_suspect_is_refused_until_it_is_set_aside() {
-        let scratch = lived_in();
+        let scratch = used_dir();
         let running = open(&scratch, ME).unwrap();
         DataDir::condemn(running.dir.path(), "node 3 remembers more").unwrap();
         drop(running);
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_second_suspect_is_set_aside_beside_the_first() {
-        let scratch = lived_in();
+        let scratch = used_dir();
         DataDir::set_aside(&scratch, OTHER).unwrap();
         fs::create_dir(scratch.join("aside.2")).unwrap();
         fs::write(scratch.join(PEERS), "").unwrap();
@@ -213,8 +213,8 @@ mod tests {
     }
 
     #[test]
-    fn setting_aside_cut_short_anywhere_is_finished_and_never_comes_up_under_the_old_id() {
-        let start = lived_in();
+    fn interrupted_set_aside_is_completed() {
+        let start = used_dir();
         DataDir::condemn(&start, "why").unwrap();
         // Running the first few of these steps leaves what a crash at that point would leave.
         let steps: [&dyn Fn(&Path); 8] = [
@@ -224,8 +224,8 @@ mod tests {
             &|path| fs::rename(path.join(RAFT), path.join("aside.1").join(RAFT)).unwrap(),
             &|path| fs::rename(path.join(ANCHOR), path.join("aside.1").join(ANCHOR)).unwrap(),
             &|path| move_parts(path, &path.join("aside.1")).unwrap(),
-            &|path| fs::create_dir(path.join(RAFT_UNBORN)).unwrap(),
-            &|path| give_birth(path, NEW, "home").unwrap(),
+            &|path| fs::create_dir(path.join(RAFT_TEMP)).unwrap(),
+            &|path| create_log(path, NEW, "home").unwrap(),
         ];
         for done in 0..=steps.len() {
             let scratch = Scratch::create();
@@ -243,13 +243,13 @@ mod tests {
 
     #[test]
     fn what_a_disk_spoiled_or_lost_can_be_set_aside() {
-        let spoilt_log = lived_in();
+        let spoilt_log = used_dir();
         fs::write(spoilt_log.join(RAFT).join("log.00000000000000000000"), "rot").unwrap();
-        let lost_log_file = lived_in();
+        let lost_log_file = used_dir();
         fs::remove_file(lost_log_file.join(RAFT).join("log.00000000000000000000")).unwrap();
-        let lost_anchor = lived_in();
+        let lost_anchor = used_dir();
         fs::remove_file(lost_anchor.join(ANCHOR)).unwrap();
-        let spoilt_anchor = lived_in();
+        let spoilt_anchor = used_dir();
         fs::write(spoilt_anchor.join(ANCHOR), "rot").unwrap();
         for scratch in [spoilt_log, lost_log_file, lost_anchor, spoilt_anchor] {
             let error = open(&scratch, ME).map(|_| ()).unwrap_err();
@@ -260,13 +260,13 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_person_can_tell_is_not_set_aside() {
-        let unmounted = lived_in();
+    fn ambiguous_damage_is_not_set_aside() {
+        let unmounted = used_dir();
         fs::remove_dir_all(unmounted.join(RAFT)).unwrap();
         let error = open(&unmounted, ME).map(|_| ()).unwrap_err();
         assert!(!error.is_amnesia(), "{error}");
         assert!(matches!(DataDir::set_aside(&unmounted, NEW), Err(Error::Foreign { .. })));
-        let nameless = lived_in();
+        let nameless = used_dir();
         fs::write(nameless.join(RAFT).join("formation"), "rot").unwrap();
         let error = DataDir::set_aside(&nameless, NEW).unwrap_err();
         assert!(error.to_string().contains("name is lost"), "{error}");

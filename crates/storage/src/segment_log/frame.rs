@@ -271,8 +271,8 @@ impl<'a> StoredGroup<'a> {
                 .split_first_chunk::<4>()
                 .and_then(|(length, bytes)| bytes.split_at_checked(u32::from_le_bytes(*length) as usize));
             match taken {
-                Some((entry, behind)) => {
-                    rest = behind;
+                Some((entry, after)) => {
+                    rest = after;
                     (index, Ok(entry))
                 }
                 None => (index, Err(codec::corrupt(path, "log", &format!("entry {index} is cut short")))),

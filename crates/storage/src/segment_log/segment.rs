@@ -20,7 +20,7 @@ use crate::{Error, codec, durable};
 
 const PREFIX: &str = "log.";
 /// Temporary name of a segment that is not part of the log yet.
-const UNBORN: &str = "log.new";
+const TEMP_NAME: &str = "log.new";
 /// Space is allocated in steps of this size, so that the file stays contiguous on the disk.
 const ALLOCATE_STEP_BYTES: u64 = 1 << 20;
 /// Number of zeros that are written ahead of the frames at a time.
@@ -143,22 +143,18 @@ impl Segment {
         }
         let path = dir.join(format!("{PREFIX}{sequence:020}"));
         let is_new = spare.is_none();
-        let unborn = spare.unwrap_or_else(|| dir.join(UNBORN));
+        let temp = spare.unwrap_or_else(|| dir.join(TEMP_NAME));
         if is_new {
             // Remove what a process left that died before the rename.
-            durable::unlink(&unborn)?;
+            durable::unlink(&temp)?;
         }
-        let opened = File::options().read(true).write(true).create_new(is_new).open(&unborn);
-        let segment = Segment::new(
-            unborn.clone(),
-            opened.map_err(Error::io("cannot create", &unborn))?,
-            sequence,
-            salt,
-        );
-        let length = segment.file.metadata().map_err(Error::io("cannot read", &unborn))?.len();
+        let opened = File::options().read(true).write(true).create_new(is_new).open(&temp);
+        let segment =
+            Segment::new(temp.clone(), opened.map_err(Error::io("cannot create", &temp))?, sequence, salt);
+        let length = segment.file.metadata().map_err(Error::io("cannot read", &temp))?.len();
         segment.has_until(length);
         segment.append(0, &mut bytes)?;
-        durable::rename(&unborn, &path)?;
+        durable::rename(&temp, &path)?;
         Ok((Segment { path, ..segment }, Written { head_end, end: bytes.len() as u64 }))
     }
 
@@ -211,7 +207,7 @@ impl Segment {
     pub fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), Error> {
         let end = offset + bytes.len() as u64;
         // Ignore a failure: not every file system can allocate space in advance, and a full one may still
-        // have space for these bytes. The write itself will tell.
+        // have space for these bytes. The write itself reports a full disk.
         let _ = self.allocate(end);
         #[cfg(test)]
         self.writes.lock().unwrap().push(offset..end);
@@ -279,7 +275,7 @@ impl Segment {
 
     /// Whether a frame with a sequence number above `sequence` begins anywhere after `offset`, even an
     /// incomplete one. If so, the frame before it was once synced.
-    pub fn has_frame_behind(&self, offset: u64, sequence: u64) -> Result<bool, Error> {
+    pub fn has_frame_after(&self, offset: u64, sequence: u64) -> Result<bool, Error> {
         let mut bytes = Vec::new();
         let mut at = offset;
         loop {
@@ -338,9 +334,9 @@ impl<'a> FrameReader<'a> {
             return Ok(None);
         }
         let frame = self.bytes(header.frame_bytes())?;
-        let whole = frame.len() >= HEADER_BYTES + header.length
+        let intact = frame.len() >= HEADER_BYTES + header.length
             && header.fits(salt, &frame[HEADER_BYTES..HEADER_BYTES + header.length]);
-        if !whole {
+        if !intact {
             return Ok(None);
         }
         let start = (self.offset - self.buffered_at) as usize + HEADER_BYTES;

@@ -58,11 +58,11 @@ impl LogDisk for SegmentLogDisk {
     }
 
     fn tamper(&self, index: Index, change: impl FnOnce(&mut Vec<u8>)) {
-        self.rewrite(index, |entries, place| change(&mut entries[place]));
+        self.rewrite(index, |entries, at| change(&mut entries[at]));
     }
 
     fn lose(&self, index: Index) {
-        self.rewrite(index, |entries, place| entries[place] = entries[place + 1].clone());
+        self.rewrite(index, |entries, at| entries[at] = entries[at + 1].clone());
     }
 }
 
@@ -73,14 +73,14 @@ impl SegmentLogDisk {
         let log = self.log();
         let (run, segment) = {
             let map = log.map();
-            let run = map.places.within(index, map.last)[0];
-            (run, map.segment(run.place.segment))
+            let run = map.positions.within(index, map.last)[0];
+            (run, map.segment(run.position.segment))
         };
         let (segment, ..) =
             Segment::open(&self.0.dir().join(format!("log.{:020}", segment.sequence)), segment.sequence)
                 .unwrap();
-        let mut frames = FrameReader::new(&segment, run.place.offset, run.place.sequence);
-        for sequence in run.place.sequence.. {
+        let mut frames = FrameReader::new(&segment, run.position.offset, run.position.sequence);
+        for sequence in run.position.sequence.. {
             let offset = frames.offset();
             let body = frames.next().unwrap().unwrap().to_vec();
             let Body::Group(group) = Body::decode(Path::new(""), &body).unwrap() else { panic!("a head") };
@@ -131,7 +131,7 @@ fn a_last_write_torn_anywhere_is_dropped_and_the_rest_kept() {
     let dir = scratch.join("raft");
     let log = create(&dir);
     log.persist(&[append([command(1, 1), command(2, 1)])]).unwrap();
-    let whole = log.writer().offset as usize;
+    let intact = log.writer().offset as usize;
     let hard = HardState { term: Term(9), vote: None };
     log.persist(&[Batch {
         hard: Some(hard),
@@ -144,13 +144,13 @@ fn a_last_write_torn_anywhere_is_dropped_and_the_rest_kept() {
     drop(log);
     let path = newest_segment(&dir);
     let bytes = fs::read(&path).unwrap();
-    for cut in whole..end {
-        for zeros_behind in [0, 10_000] {
-            fs::write(&path, [&bytes[..cut], &vec![0; zeros_behind][..]].concat()).unwrap();
+    for cut in intact..end {
+        for trailing_zeros in [0, 10_000] {
+            fs::write(&path, [&bytes[..cut], &vec![0; trailing_zeros][..]].concat()).unwrap();
             let found = image(&open(&dir));
             if found.hard == hard {
                 // Without its padding a frame is still complete.
-                assert!(cut > end - frame::ALIGNMENT_BYTES, "cut at {cut} of {whole}..{end}");
+                assert!(cut > end - frame::ALIGNMENT_BYTES, "cut at {cut} of {intact}..{end}");
                 continue;
             }
             assert_eq!(
@@ -168,7 +168,7 @@ fn a_last_write_torn_anywhere_is_dropped_and_the_rest_kept() {
 }
 
 #[test]
-fn pages_of_a_large_last_write_that_arrived_without_its_beginning_are_dropped() {
+fn last_write_without_its_first_page_is_dropped() {
     let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
@@ -184,7 +184,7 @@ fn pages_of_a_large_last_write_that_arrived_without_its_beginning_are_dropped() 
 }
 
 #[test]
-fn no_flipped_bit_goes_unseen_or_costs_an_entry_behind_it() {
+fn every_flipped_bit_is_detected() {
     let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);
@@ -193,7 +193,7 @@ fn no_flipped_bit_goes_unseen_or_costs_an_entry_behind_it() {
     }
     let last_frame = log.writer().offset as usize;
     log.persist(&[append([command(3, 1)])]).unwrap();
-    let (whole, end) = (image(&log), log.writer().offset as usize);
+    let (intact, end) = (image(&log), log.writer().offset as usize);
     drop(log);
     let path = newest_segment(&dir);
     let bytes = fs::read(&path).unwrap()[..end].to_vec();
@@ -206,7 +206,7 @@ fn no_flipped_bit_goes_unseen_or_costs_an_entry_behind_it() {
             // A flipped bit in the last frame looks like a torn write, which the anchor detects. One in
             // padding changes nothing.
             Ok(log) if at >= last_frame => assert!([2, 3].contains(&log.last_index())),
-            Ok(log) => assert_eq!(image(&log), whole, "byte {at}"),
+            Ok(log) => assert_eq!(image(&log), intact, "byte {at}"),
             Err(other) => panic!("byte {at}: {other}"),
         }
     }
@@ -315,13 +315,13 @@ fn groups_that_move_the_mark() -> [Vec<Batch>; 5] {
 }
 
 #[test]
-fn a_crash_before_the_new_segment_has_its_name_leaves_the_log_as_it_was() {
+fn crash_before_segment_rename_keeps_old_log() {
     for group in groups_that_move_the_mark() {
         let step = Step::of(&group);
         let dir = step.scratch.join("before");
-        let unborn = fs::read(step.segments("after").pop().unwrap()).unwrap();
-        for written in [0, 10, unborn.len()] {
-            fs::write(dir.join("log.new"), &unborn[..written]).unwrap();
+        let temp = fs::read(step.segments("after").pop().unwrap()).unwrap();
+        for written in [0, 10, temp.len()] {
+            fs::write(dir.join("log.new"), &temp[..written]).unwrap();
             assert_eq!(image(&open(&dir)), step.before, "{group:?}");
         }
         open(&dir).persist(&group).unwrap();
@@ -331,7 +331,7 @@ fn a_crash_before_the_new_segment_has_its_name_leaves_the_log_as_it_was() {
 
 /// The removal of segments is not synced, so any of them may be there again after a power cut.
 #[test]
-fn a_crash_once_it_has_its_name_leaves_the_new_log_whatever_old_segments_remain() {
+fn crash_after_segment_rename_keeps_new_log() {
     for group in groups_that_move_the_mark() {
         let step = Step::of(&group);
         let kept = step.segments("after");
@@ -363,7 +363,7 @@ fn a_crash_once_it_has_its_name_leaves_the_new_log_whatever_old_segments_remain(
 }
 
 #[test]
-fn a_needed_segment_that_is_missing_behind_a_cut_is_seen() {
+fn missing_segment_after_a_cut_is_detected() {
     let step = Step::of(&[cut(15)]);
     let dir = step.scratch.join("after");
     let segments = step.segments("after");
@@ -383,9 +383,9 @@ fn damage_in_what_a_cut_leaves_is_seen() {
     let step = Step::of(&[append([command(41, 2), command(42, 2)]), cut(15)]);
     let dir = step.scratch.join("after");
     for path in step.segments("after") {
-        let whole = fs::read(&path).unwrap();
-        for at in (0..200).chain([6_000, 20_000]).filter(|at| *at < whole.len() && whole[*at] != 0) {
-            let mut bytes = whole.clone();
+        let intact = fs::read(&path).unwrap();
+        for at in (0..200).chain([6_000, 20_000]).filter(|at| *at < intact.len() && intact[*at] != 0) {
+            let mut bytes = intact.clone();
             bytes[at] ^= 1;
             fs::write(&path, bytes).unwrap();
             match SegmentLog::open_with(&dir, SEGMENT_BYTES) {
@@ -399,7 +399,7 @@ fn damage_in_what_a_cut_leaves_is_seen() {
                     "byte {at}"
                 ),
             }
-            fs::write(&path, &whole).unwrap();
+            fs::write(&path, &intact).unwrap();
         }
     }
     assert_eq!(image(&open(&dir)), step.after);
@@ -462,7 +462,7 @@ fn zeros_are_written_ahead_of_small_frames_and_not_of_large_ones() {
     let dir = scratch.join("raft");
     let log = SegmentLog::create(&dir, &formation()).unwrap();
     let mut index = 0;
-    let mut is_prepared_behind = |entry: fn(Index, u64) -> Entry| {
+    let mut is_preallocated = |entry: fn(Index, u64) -> Entry| {
         index += 1;
         log.persist(&[append([entry(index, 1)])]).unwrap();
         log.prepare().unwrap();
@@ -471,12 +471,12 @@ fn zeros_are_written_ahead_of_small_frames_and_not_of_large_ones() {
         assert_eq!(log.writer().segment.filled(), filled, "once is enough");
         filled > log.writer().offset + (64 << 10)
     };
-    assert!((1..SMALL_FRAMES).all(|_| !is_prepared_behind(command)));
-    assert!(is_prepared_behind(command));
+    assert!((1..SMALL_FRAMES).all(|_| !is_preallocated(command)));
+    assert!(is_preallocated(command));
     // Large frames use up the zeros already written.
-    while is_prepared_behind(|index, _| large(index)) {}
-    assert!((1..SMALL_FRAMES).all(|_| !is_prepared_behind(command)));
-    assert!(is_prepared_behind(command));
+    while is_preallocated(|index, _| large(index)) {}
+    assert!((1..SMALL_FRAMES).all(|_| !is_preallocated(command)));
+    assert!(is_preallocated(command));
     drop(log);
     assert_eq!(image(&SegmentLog::open(&dir).unwrap()).last.index, index);
 }
@@ -515,7 +515,7 @@ fn a_cut_writes_none_of_what_it_keeps() {
 }
 
 #[test]
-fn who_reads_while_the_log_is_cut_gets_entries_or_is_told_that_they_are_gone() {
+fn read_during_cut_gets_entries_or_not_in_log() {
     let scratch = Scratch::create();
     let log = Arc::new(create(&scratch.join("raft")));
     (1..=200).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
@@ -540,7 +540,7 @@ fn who_reads_while_the_log_is_cut_gets_entries_or_is_told_that_they_are_gone() {
 /// The positions that the reader looked up then belong to another history, even where the new one holds an
 /// entry with the same index.
 #[test]
-fn who_reads_while_a_snapshot_replaces_the_log_is_told_that_its_entries_are_gone() {
+fn read_during_snapshot_install_gets_not_in_log() {
     let scratch = Scratch::create();
     let log = create(&scratch.join("raft"));
     (1..=40).for_each(|index| log.persist(&[append([large(index)])]).unwrap());
@@ -647,7 +647,7 @@ fn it_agrees_with_a_list_in_memory() {
 }
 
 #[test]
-fn a_frame_that_a_newer_program_wrote_is_told_apart_from_damage() {
+fn newer_frame_format_is_not_damage() {
     let scratch = Scratch::create();
     let dir = scratch.join("raft");
     let log = create(&dir);

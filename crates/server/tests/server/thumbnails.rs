@@ -32,9 +32,9 @@ fn photo() -> Vec<u8> {
     const WIDTH: u32 = 4_000;
     const HEIGHT: u32 = 3_000;
     let mut noise = 1_u32;
-    let pixel = |place: u32| {
+    let pixel = |index: u32| {
         noise = noise.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-        let (x, y) = (place % WIDTH, place / WIDTH);
+        let (x, y) = (index % WIDTH, index / WIDTH);
         let grain = (noise >> 26) as u8;
         [(x / 24) as u8 + grain, (y / 18) as u8 + grain, ((x ^ y) / 32) as u8 + grain]
     };
@@ -43,7 +43,7 @@ fn photo() -> Vec<u8> {
 }
 
 #[test]
-fn a_photo_takes_little_memory_and_the_process_has_given_up_what_it_does_not_need() {
+fn decoder_is_small_and_sandboxed() {
     let photo = photo();
     assert!(photo.len() > 2_000_000, "a photo of {} bytes has no details", photo.len());
     // As nobody reads this pipe, and only one page of it is free, the process waits there with its thumbnail.
@@ -94,7 +94,7 @@ fn a_photo_takes_little_memory_and_the_process_has_given_up_what_it_does_not_nee
 }
 
 #[test]
-fn the_exit_code_tells_why_there_is_no_thumbnail() {
+fn exit_code_reports_why_decoding_failed() {
     let mut picture = encode(10, &[[100; 3]; 100]);
     let (status, thumbnail) = answer(&picture);
     assert!(status.success() && thumbnail.starts_with(&[0xFF, 0xD8]));

@@ -10,24 +10,25 @@ use std::time::Duration;
 
 use config::{self, Config, Formation, GivenFlag, KEYS, Listen, Request, Surroundings};
 use discovery::Scope;
+use storage::testing::Scratch;
 
 /// The name of a flag without the dashes, and its value.
 type Flag = (&'static str, &'static str);
 
 /// One configuration to load.
 #[derive(Default)]
-struct Story<'a> {
-    /// Paths below the story's folder, and contents. `node.toml` is the file named by `--config`.
+struct Setup<'a> {
+    /// Paths below the temporary folder, and contents. `node.toml` is the file named by `--config`.
     files: &'a [(&'a str, &'a str)],
     env: &'a [(&'a str, &'a str)],
     flags: &'a [Flag],
 }
 
-impl Story<'_> {
-    /// Loads the configuration in a folder of this name. Errors are returned as text, without the
+impl Setup<'_> {
+    /// Loads the configuration in a temporary folder. Errors are returned as text, without the
     /// folder's path.
-    fn load(&self, name: &str) -> Result<Config, String> {
-        let folder = folder(name);
+    fn load(&self) -> Result<Config, String> {
+        let folder = Scratch::create();
         for (path, text) in self.files {
             let path = folder.join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -49,22 +50,14 @@ impl Story<'_> {
     }
 }
 
-/// An empty folder below the target directory.
-fn folder(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("config").join(name);
-    let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).unwrap();
-    folder
-}
-
 /// Where the node listens and announces itself while it belongs to no closed cluster.
 fn open(config: &Config) -> (Listen, Option<Scope>) {
     (config.network.listen, config.network.mdns.clone())
 }
 
 #[test]
-fn without_any_word_a_node_is_private_and_pending() {
-    let config = Story::default().load("silent").unwrap();
+fn default_node_is_local_and_pending() {
+    let config = Setup::default().load().unwrap();
     assert_eq!(
         (config.port, config.node_name.as_str(), config.cluster_name.as_str()),
         (50051, "pi1", "rusty-kv")
@@ -96,31 +89,28 @@ fn each_layer_covers_the_one_before() {
         [("RUSTY_KV_NODE_PORT", "2000"), ("RUSTY_KV_ADDR", "for the client"), ("RUSTY_KV_CLUSTER", "too")];
     let flags = [("port", "3000")];
 
-    let of_file = Story { files: &[file], ..Story::default() }.load("file").unwrap();
+    let of_file = Setup { files: &[file], ..Setup::default() }.load().unwrap();
     assert_eq!(
         (of_file.port, of_file.node_name.as_str(), of_file.storage.low_mark_bytes),
         (1001, "file", Some(3 << 20))
     );
-    let of_drop_ins = Story { files: &all, ..Story::default() }.load("drop-ins").unwrap();
+    let of_drop_ins = Setup { files: &all, ..Setup::default() }.load().unwrap();
     assert_eq!((of_drop_ins.port, of_drop_ins.node_name.as_str()), (1020, "a"));
     let read: Vec<&str> =
         of_drop_ins.files.iter().map(|file| file.file_name().unwrap().to_str().unwrap()).collect();
     assert_eq!(read, ["node.toml", "10-a.toml", "20-b.toml"]);
-    let of_env = Story { files: &all, env: &env, ..Story::default() }.load("env").unwrap();
+    let of_env = Setup { files: &all, env: &env, ..Setup::default() }.load().unwrap();
     assert_eq!((of_env.port, of_env.node_name.as_str()), (2000, "a"));
-    let of_flags = Story { files: &all, env: &env, flags: &flags }.load("flags").unwrap();
+    let of_flags = Setup { files: &all, env: &env, flags: &flags }.load().unwrap();
     assert_eq!(of_flags.port, 3000);
 }
 
 #[test]
 fn the_default_file_is_read_if_it_is_there() {
-    let with = Story { files: &[("rusty-kv.toml", "node.port = 7")], ..Story::default() }
-        .load("default-file")
-        .unwrap();
+    let with = Setup { files: &[("rusty-kv.toml", "node.port = 7")], ..Setup::default() }.load().unwrap();
     assert_eq!(with.port, 7);
-    let drop_in_only = Story { files: &[("conf.d/a.toml", "node.port = 8")], ..Story::default() }
-        .load("default-drop-in")
-        .unwrap();
+    let drop_in_only =
+        Setup { files: &[("conf.d/a.toml", "node.port = 8")], ..Setup::default() }.load().unwrap();
     assert_eq!(drop_in_only.port, 8);
 }
 
@@ -130,7 +120,7 @@ fn every_key_is_set_by_its_variable() {
         ("RUSTY_KV_NODE_PORT", "50060"),
         ("RUSTY_KV_NODE_NAME", "garden"),
         ("RUSTY_KV_NODE_DATA_DIR", "data"),
-        ("RUSTY_KV_NODE_BOARD", "shelf 3"),
+        ("RUSTY_KV_NODE_BOARD", "garage 3"),
         ("RUSTY_KV_CLUSTER_NAME", "green"),
         ("RUSTY_KV_CLUSTER_EXPECT", "5"),
         ("RUSTY_KV_CLUSTER_REPLACE_AFTER_S", "90"),
@@ -158,7 +148,7 @@ fn every_key_is_set_by_its_variable() {
         ("RUSTY_KV_LIMITS_COLLECT_MINUTES", "7"),
         ("RUSTY_KV_LOG_LEVEL", "debug"),
     ];
-    let config = Story { env: &env, ..Story::default() }.load("variables").unwrap();
+    let config = Setup { env: &env, ..Setup::default() }.load().unwrap();
     assert_eq!(
         (config.port, config.node_name.as_str(), config.cluster_name.as_str()),
         (50060, "garden", "green")
@@ -166,7 +156,7 @@ fn every_key_is_set_by_its_variable() {
     assert_eq!(config.data_dir, Path::new("data"));
     assert_eq!(
         (config.board.as_deref(), config.replace_after),
-        (Some("shelf 3"), Some(Duration::from_secs(90)))
+        (Some("garage 3"), Some(Duration::from_secs(90)))
     );
     assert_eq!(config.formation, Formation::Expect(NonZeroU8::new(5).unwrap()));
     assert_eq!(open(&config), (Listen::Any, Some(Scope::Named(vec!["eth0".into(), "wlan0".into()]))));
@@ -214,37 +204,37 @@ fn who_forms_with_whom_and_who_hears_it() {
     ];
     for (name, flags, listen, mdns) in cases {
         let config =
-            Story { flags, ..Story::default() }.load(name).unwrap_or_else(|error| panic!("{name}: {error}"));
+            Setup { flags, ..Setup::default() }.load().unwrap_or_else(|error| panic!("{name}: {error}"));
         assert_eq!(open(&config), (listen, mdns), "{name}");
     }
-    let config = Story { flags: &[peers_here], ..Story::default() }.load("peers").unwrap();
+    let config = Setup { flags: &[peers_here], ..Setup::default() }.load().unwrap();
     let Formation::Peers(peers) = config.formation else { panic!("{:?}", config.formation) };
     assert_eq!(
         peers.iter().map(ToString::to_string).collect::<Vec<_>>(),
         ["127.0.0.1:50052", "localhost:50053", "[::1]:50054"]
     );
-    let silent = Story {
+    let silent = Setup {
         flags: &[("insecure", "true")],
         env: &[("RUSTY_KV_NETWORK_MDNS", "false")],
-        ..Story::default()
+        ..Setup::default()
     };
-    assert_eq!(open(&silent.load("mdns-off").unwrap()), (Listen::Any, None));
+    assert_eq!(open(&silent.load().unwrap()), (Listen::Any, None));
 }
 
 #[test]
-fn a_member_of_a_closed_cluster_is_heard_on_every_address_unless_it_is_kept_here() {
+fn closed_cluster_listens_everywhere_by_default() {
     for (name, flags, listen, mdns) in [
         ("closed", &[][..], Listen::Any, Some(Scope::Lan)),
         ("closed-eth0", &[("interface", "eth0")], Listen::Any, Some(Scope::Named(vec!["eth0".into()]))),
         ("closed-lo", &[("interface", "lo")], Listen::Loopback, Some(Scope::Loopback)),
     ] {
-        let network = Story { flags, ..Story::default() }.load(name).unwrap().network;
+        let network = Setup { flags, ..Setup::default() }.load().unwrap().network;
         assert_eq!((network.listen_when_closed, network.mdns_when_closed), (listen, mdns), "{name}");
     }
 }
 
 #[test]
-fn a_wrong_file_names_place_key_value_and_way_out() {
+fn file_error_names_location_key_value_and_fix() {
     for (text, expected) in [
         ("[node]\nprot = 1", "node.toml:2: unknown key node.prot\n      did you mean port?"),
         (
@@ -322,8 +312,7 @@ fn a_wrong_file_names_place_key_value_and_way_out() {
         ("[node]\nport =", "node.toml:2: is not TOML:"),
         ("log.level = \"a\\u001b[31m\"", "log.level = \"a\\u001b[31m\" is not allowed"),
     ] {
-        let error =
-            Story { files: &[("node.toml", text)], ..Story::default() }.load("wrong-file").expect_err(text);
+        let error = Setup { files: &[("node.toml", text)], ..Setup::default() }.load().expect_err(text);
         assert!(error.contains(expected), "{text}\n{error}");
         assert!(error.starts_with("1 error in"), "{text}\n{error}");
     }
@@ -332,7 +321,7 @@ fn a_wrong_file_names_place_key_value_and_way_out() {
 #[test]
 fn a_wrong_variable_or_flag_is_named() {
     let env = |name, value, expected: &str| {
-        let error = Story { env: &[(name, value)], ..Story::default() }.load("wrong-env").expect_err(name);
+        let error = Setup { env: &[(name, value)], ..Setup::default() }.load().expect_err(name);
         assert!(error.contains(expected), "{error}");
     };
     env(
@@ -351,7 +340,7 @@ fn a_wrong_variable_or_flag_is_named() {
     env("RUSTY_KV_SECURITY_INSECURE", "yes", "allowed: true or false");
 
     let flag = |flags: &[Flag], expected: &str| {
-        let error = Story { flags, ..Story::default() }.load("wrong-flag").expect_err(expected);
+        let error = Setup { flags, ..Setup::default() }.load().expect_err(expected);
         assert!(error.contains(expected), "{error}");
     };
     flag(&[("port", "x")], "--port: node.port = \"x\" is not allowed");
@@ -408,27 +397,27 @@ fn values_that_do_not_go_together_name_each_other() {
         ),
         (&[("election-ms", "300-200")], "allowed is election_max_ms >= 360"),
     ] {
-        let error = Story { flags, ..Story::default() }.load("together").expect_err(expected);
+        let error = Setup { flags, ..Setup::default() }.load().expect_err(expected);
         assert!(error.contains(expected), "{error}");
         assert!(error.starts_with("1 error in"), "{error}");
     }
     let at_the_edge = [("heartbeat-ms", "100"), ("election-ms", "200-240")];
-    Story { flags: &at_the_edge, ..Story::default() }.load("edge").unwrap();
-    let blind = Story {
+    Setup { flags: &at_the_edge, ..Setup::default() }.load().unwrap();
+    let blind = Setup {
         files: &[("node.toml", "[network]\nmdns = false\n[cluster]\nexpect = 1\n")],
-        ..Story::default()
+        ..Setup::default()
     };
     assert!(
         blind
-            .load("blind")
+            .load()
             .unwrap_err()
             .contains("node.toml:4: cluster.expect = 1 needs mDNS, but network.mdns = false (node.toml:2)")
     );
 }
 
 #[test]
-fn all_faults_are_told_at_once_in_the_order_they_stand() {
-    let story = Story {
+fn all_errors_are_reported_in_order() {
+    let setup = Setup {
         files: &[
             ("node.toml", "[timing]\nheartbeat_ms = 0\n[node]\nport = 0\nname = 1\n"),
             ("conf.d/1.toml", "node.port = 5 5"),
@@ -437,14 +426,14 @@ fn all_faults_are_told_at_once_in_the_order_they_stand() {
         env: &[("RUSTY_KV_NODE_PORT", "b"), ("RUSTY_KV_LOG_LEVEL", "a")],
         flags: &[("port", "c"), ("election-ms", "300-300"), ("peers", "::x"), ("expect", "3")],
     };
-    let error = story.load("all").unwrap_err();
-    let places: Vec<&str> = error
+    let error = setup.load().unwrap_err();
+    let locations: Vec<&str> = error
         .lines()
         .filter(|line| line.starts_with("  ") && !line.starts_with("   "))
         .map(|line| line.split(": ").next().unwrap().trim())
         .collect();
     assert_eq!(
-        places,
+        locations,
         [
             "node.toml:2",
             "node.toml:4",
@@ -463,8 +452,8 @@ fn all_faults_are_told_at_once_in_the_order_they_stand() {
 }
 
 #[test]
-fn a_file_is_read_as_editors_save_it_or_told_how_to_save_it() {
-    let folder = folder("saved");
+fn file_encodings_are_accepted_or_explained() {
+    let folder = Scratch::create();
     let load = |name: &str, bytes: &[u8]| {
         let path = folder.join(name);
         fs::write(&path, bytes).unwrap();
@@ -506,9 +495,9 @@ fn a_file_is_read_as_editors_save_it_or_told_how_to_save_it() {
 
 #[test]
 fn a_file_that_cannot_be_read_is_no_empty_one() {
-    let folder = folder("unreadable");
+    let folder = Scratch::create();
     let around = Surroundings {
-        default_file: folder.clone(),
+        default_file: folder.to_path_buf(),
         vars: vec![("HOME".into(), "/home/u".into())],
         hostname: String::new(),
     };
@@ -518,7 +507,7 @@ fn a_file_that_cannot_be_read_is_no_empty_one() {
     assert!(load(Some(folder.join("absent.toml"))).unwrap_err().contains("absent.toml: cannot be read: "));
     assert!(
         load(None).unwrap_err().contains("unreadable: cannot be read: "),
-        "a folder in the default file's place"
+        "a folder instead of the default file"
     );
     std::os::unix::fs::symlink("nowhere", folder.join("rusty-kv.toml")).unwrap();
     let dangling = Surroundings { default_file: folder.join("rusty-kv.toml"), ..around.clone() };
@@ -551,21 +540,21 @@ fn rusty_kvd(env: &[(&str, &str)], args: &[&str]) -> Output {
         .unwrap()
 }
 
-fn told(output: &Output) -> (Option<i32>, String, String) {
+fn outcome(output: &Output) -> (Option<i32>, String, String) {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
     (output.status.code(), text(&output.stdout), text(&output.stderr))
 }
 
 #[test]
 fn ignored_files_get_a_warning() {
-    let folder = folder("ignored");
+    let folder = Scratch::create();
     fs::create_dir(folder.join("conf.d")).unwrap();
     let ignored = ["node.toml.txt", "conf.d/.a.toml", "conf.d/b.TOML", "conf.d/c.conf", "conf.d/d.toml.txt"];
     for name in ignored.iter().chain(&["node.toml", "conf.d/README", "conf.d/e.toml", "conf.d/e.toml~"]) {
         fs::write(folder.join(name), "").unwrap();
     }
     let file = folder.join("node.toml");
-    let (code, _, stderr) = told(&rusty_kvd(&[], &["--check-config", file.to_str().unwrap()]));
+    let (code, _, stderr) = outcome(&rusty_kvd(&[], &["--check-config", file.to_str().unwrap()]));
     assert_eq!((code, stderr.lines().count()), (Some(0), ignored.len()), "{stderr}");
     for (line, name) in stderr.lines().zip(ignored) {
         assert!(line.starts_with("warning: ") && line.contains(&format!("{name} is ignored")), "{line}");
@@ -580,17 +569,17 @@ fn pasted_characters_are_named() {
         ("[node]\rport = 7\r", "carriage return"),
         ("[node]\nname = \"pi1\u{200b}\"\n", "pi1\\u{200b}"),
     ] {
-        let error = Story { files: &[("node.toml", text)], ..Story::default() }.load("pasted").unwrap_err();
+        let error = Setup { files: &[("node.toml", text)], ..Setup::default() }.load().unwrap_err();
         assert!(error.contains(cause), "{error}");
     }
 }
 
 #[test]
-fn programs_are_told_what_the_configuration_comes_to_and_nothing_is_made() {
-    let folder = folder("described");
+fn describe_config_creates_nothing() {
+    let folder = Scratch::create();
     let (there, missing) = (folder.to_str().unwrap(), folder.join("missing"));
     let (code, stdout, _) =
-        told(&rusty_kvd(&[], &["--describe-config", "--data-dir", there, "--port", "50071"]));
+        outcome(&rusty_kvd(&[], &["--describe-config", "--data-dir", there, "--port", "50071"]));
     let described: toml::Table = stdout.parse().unwrap();
     assert_eq!(
         (code, described["data_dir"].as_str(), described["port"].as_integer()),
@@ -600,32 +589,32 @@ fn programs_are_told_what_the_configuration_comes_to_and_nothing_is_made() {
         described["free_bytes"].as_integer() > Some(0) && described["mdns"].as_bool() == Some(true),
         "{stdout}"
     );
-    assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+    assert_eq!(fs::read_dir(&*folder).unwrap().count(), 0);
 
     let (code, stdout, _) =
-        told(&rusty_kvd(&[], &["--describe-config", "--data-dir", missing.to_str().unwrap()]));
+        outcome(&rusty_kvd(&[], &["--describe-config", "--data-dir", missing.to_str().unwrap()]));
     assert!(code == Some(0) && !stdout.contains("free_bytes") && !missing.exists(), "{stdout}");
-    assert_eq!(told(&rusty_kvd(&[], &["--describe-config", "--port", "0"])).0, Some(78));
+    assert_eq!(outcome(&rusty_kvd(&[], &["--describe-config", "--port", "0"])).0, Some(78));
 }
 
 #[test]
 fn check_config_exits_78_with_what_a_start_would_say() {
-    let folder = folder("binary");
+    let folder = Scratch::create();
     let (good, bad) = (folder.join("good.toml"), folder.join("bad.toml"));
     fs::write(&good, "node.port = 50071\n").unwrap();
     fs::write(&bad, "node.port = 0\nnode.prot = 1\n").unwrap();
     let (good, bad) = (good.to_str().unwrap(), bad.to_str().unwrap());
 
     assert_eq!(
-        told(&rusty_kvd(&[], &["--check-config", good])),
+        outcome(&rusty_kvd(&[], &["--check-config", good])),
         (Some(0), format!("ok: {good}\n"), String::new())
     );
     assert_eq!(
-        told(&rusty_kvd(&[], &["--check-config", "--config", good])).0,
+        outcome(&rusty_kvd(&[], &["--check-config", "--config", good])).0,
         Some(2),
         "one file is named once"
     );
-    let (code, stdout, checked) = told(&rusty_kvd(&[], &["--check-config", bad]));
+    let (code, stdout, checked) = outcome(&rusty_kvd(&[], &["--check-config", bad]));
     assert_eq!((code, stdout.as_str()), (Some(78), ""), "{checked}");
     assert!(
         checked.starts_with(&format!(
@@ -633,22 +622,23 @@ fn check_config_exits_78_with_what_a_start_would_say() {
         )),
         "{checked}"
     );
-    let (code, stdout, started) = told(&rusty_kvd(&[], &["--config", bad]));
+    let (code, stdout, started) = outcome(&rusty_kvd(&[], &["--config", bad]));
     assert_eq!((code, stdout.as_str()), (Some(78), ""), "{started}");
     assert!(started.starts_with(&checked), "{started}");
     let (code, _, stderr) =
-        told(&rusty_kvd(&[("RUSTY_KV_NODE_PORT", "x")], &["--check-config", good, "--log-level", "y"]));
+        outcome(&rusty_kvd(&[("RUSTY_KV_NODE_PORT", "x")], &["--check-config", good, "--log-level", "y"]));
     assert_eq!(code, Some(78));
     assert!(stderr.contains("RUSTY_KV_NODE_PORT") && stderr.contains("--log-level"), "{stderr}");
 }
 
 #[test]
 fn flags_reach_their_keys() {
-    let folder = folder("flags-alone");
+    let folder = Scratch::create();
     let empty = folder.join("empty.toml");
     fs::write(&empty, "").unwrap();
-    let check =
-        |args: &[&str]| told(&rusty_kvd(&[], &[&["--check-config", empty.to_str().unwrap()], args].concat()));
+    let check = |args: &[&str]| {
+        outcome(&rusty_kvd(&[], &[&["--check-config", empty.to_str().unwrap()], args].concat()))
+    };
     let all = [
         "--port=50071",
         "--expect=3",
@@ -685,7 +675,7 @@ fn flags_reach_their_keys() {
 
 #[test]
 fn usage_speaks_of_rusty_kvd() {
-    let (code, stdout, stderr) = told(&rusty_kvd(&[], &["--help"]));
+    let (code, stdout, stderr) = outcome(&rusty_kvd(&[], &["--help"]));
     assert_eq!((code, stderr.as_str()), (Some(0), ""));
     assert!(stdout.contains("Usage: rusty-kvd"), "{stdout}");
     for key in KEYS {
@@ -697,11 +687,14 @@ fn usage_speaks_of_rusty_kvd() {
             );
         }
     }
-    let (code, stdout, stderr) = told(&rusty_kvd(&[], &["--prot", "1"]));
+    let (code, stdout, stderr) = outcome(&rusty_kvd(&[], &["--prot", "1"]));
     assert_eq!((code, stdout.as_str()), (Some(2), ""));
     assert!(
         stderr.contains("'--port'") && stderr.contains("Usage: rusty-kvd") && !stderr.contains("server"),
         "{stderr}"
     );
-    assert_eq!(told(&rusty_kvd(&[], &["--version"])).1, format!("rusty-kvd {}\n", env!("CARGO_PKG_VERSION")));
+    assert_eq!(
+        outcome(&rusty_kvd(&[], &["--version"])).1,
+        format!("rusty-kvd {}\n", env!("CARGO_PKG_VERSION"))
+    );
 }

@@ -18,7 +18,7 @@ const HEADER: &str = "\
 # Each over the one before: built-in defaults; this file; conf.d/*.toml beside it in name order; the
 # environment; flags. Settings of your own are best put into a file of their own in conf.d.
 #
-# Before a restart, `rusty-kvd --check-config` tells everything that is wrong.
+# Before a restart, `rusty-kvd --check-config` reports everything that is wrong.
 ";
 
 #[test]

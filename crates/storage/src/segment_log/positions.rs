@@ -1,0 +1,145 @@
+//! Remembers where in the segments the log's entries are.
+//!
+//! Invariants:
+//! - positions are sorted by their first index. Between one position and the next, both the frames in the segment
+//!   and the entries in the log are consecutive, with no truncation in between;
+//! - their number is bounded by the size of the log, not by the number of its entries, because a run covers
+//!   up to 64 KiB.
+
+use raft::Index;
+
+const RUN_BYTES: u64 = 64 << 10;
+
+/// The position of a frame whose first entry is `first`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Position {
+    pub first: Index,
+    /// The segment's first sequence number.
+    pub segment: u64,
+    pub offset: u64,
+    /// The sequence number of the frame.
+    pub sequence: u64,
+}
+
+/// The entries up to `last` that are found by reading on from `position`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Run {
+    pub position: Position,
+    pub last: Index,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Positions {
+    positions: Vec<Position>,
+    /// Whether the next entries must start a new run, because they do not follow the last one's entries in
+    /// the file.
+    broken: bool,
+}
+
+impl Positions {
+    /// Records that a frame with `count` entries was appended at `position` to a log that ended at `last`. Its
+    /// entries replace everything from its first index on.
+    pub fn put(&mut self, position: Position, count: usize, last: Index) {
+        if position.first <= last {
+            self.truncate(position.first - 1);
+        }
+        if count == 0 {
+            return;
+        }
+        let goes_on =
+            |run: &Position| run.segment == position.segment && position.offset - run.offset < RUN_BYTES;
+        if self.broken || !self.positions.last().is_some_and(goes_on) {
+            self.positions.push(position);
+            self.broken = false;
+        }
+    }
+
+    /// Removes the entries after `keep`.
+    pub fn truncate(&mut self, keep: Index) {
+        while self.positions.last().is_some_and(|position| position.first > keep) {
+            self.positions.pop();
+        }
+        self.broken = true;
+    }
+
+    /// Removes the entries up to `mark` from a log that ends at `last`.
+    pub fn cut(&mut self, mark: Index, last: Index) {
+        match last <= mark {
+            true => self.positions.clear(),
+            false => drop(self.positions.drain(
+                ..self.positions.partition_point(|position| position.first <= mark + 1).saturating_sub(1),
+            )),
+        }
+    }
+
+    /// The segment of the first entry, if there is one.
+    pub fn oldest_segment(&self) -> Option<u64> {
+        self.positions.first().map(|position| position.segment)
+    }
+
+    /// The runs that hold the entries from `first` to `last`, which must not be after the end of the log.
+    pub fn within(&self, first: Index, last: Index) -> Vec<Run> {
+        let begin = self.positions.partition_point(|position| position.first <= first).saturating_sub(1);
+        let end = self.positions.partition_point(|position| position.first <= last).max(begin);
+        let ends = self.positions.iter().skip(begin + 1).map(|next| (next.first - 1).min(last)).chain([last]);
+        self.positions[begin..end]
+            .iter()
+            .zip(ends)
+            .map(|(position, last)| Run { position: *position, last })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(first: Index, segment: u64, offset: u64) -> Position {
+        Position { first, segment, offset, sequence: segment + offset }
+    }
+
+    fn runs(positions: &Positions, first: Index, last: Index) -> Vec<(Index, Index)> {
+        positions.within(first, last).iter().map(|run| (run.position.first, run.last)).collect()
+    }
+
+    #[test]
+    fn frames_close_together_share_a_position() {
+        let mut positions = Positions::default();
+        for number in 0..100 {
+            positions.put(at(number * 10 + 1, 0, number * 4_096), 10, number * 10);
+        }
+        assert_eq!(runs(&positions, 1, 1_000).len(), (100 * 4_096u64).div_ceil(RUN_BYTES) as usize);
+        assert_eq!(runs(&positions, 165, 200), [(161, 200)]);
+        assert_eq!(runs(&positions, 320, 321), [(161, 320), (321, 321)]);
+    }
+
+    #[test]
+    fn truncation_and_new_segment_start_a_run() {
+        let mut positions = Positions::default();
+        positions.put(at(1, 0, 0), 5, 0);
+        positions.put(at(6, 0, 100), 5, 5);
+        positions.put(at(8, 0, 200), 1, 10);
+        positions.put(at(9, 9, 0), 1, 8);
+        assert_eq!(runs(&positions, 1, 9), [(1, 7), (8, 8), (9, 9)]);
+        assert_eq!(runs(&positions, 8, 9), [(8, 8), (9, 9)]);
+        positions.put(at(1, 9, 100), 0, 9);
+        assert_eq!(runs(&positions, 1, 0), []);
+    }
+
+    #[test]
+    fn a_cut_leaves_the_run_that_holds_the_first_entry_kept() {
+        let mut positions = Positions::default();
+        for segment in 0..3 {
+            positions.put(at(segment * 5 + 1, segment, 0), 5, segment * 5);
+        }
+        positions.cut(4, 15);
+        assert_eq!(
+            (runs(&positions, 5, 15), positions.oldest_segment()),
+            (vec![(1, 5), (6, 10), (11, 15)], Some(0))
+        );
+        positions.cut(5, 15);
+        assert_eq!((runs(&positions, 6, 15), positions.oldest_segment()), (vec![(6, 10), (11, 15)], Some(1)));
+        positions.cut(15, 15);
+        assert_eq!(positions.oldest_segment(), None);
+    }
+}
