@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use client::{AddressCache, Client, Error, Logins, Targets, admission, find, matches_cluster};
 use proto::v1::Reason;
 
-use crate::{settings::Settings, this_board::socket};
+use crate::{local_node::socket, settings::Settings};
 
 const LAST_ATTEMPT_MS: u64 = 250;
 
@@ -101,12 +101,12 @@ pub async fn reach(settings: &Settings) -> Result<Client, Error> {
     options.login = options.login.or(away);
     let left =
         |of: Duration| of.saturating_sub(started.elapsed()).max(Duration::from_millis(LAST_ATTEMPT_MS));
-    let whole = options.timeout;
-    options.timeout = left(whole);
+    let total = options.timeout;
+    options.timeout = left(total);
     let targets = peers.map_or(Targets::Find, Targets::Given);
     let mut client = Client::connect(targets, options).await?;
     // Looking for the cluster counts towards the command's time, but there is always some time left for a
     // last attempt.
-    client.options.timeout = left(whole);
+    client.options.timeout = left(total);
     Ok(client)
 }

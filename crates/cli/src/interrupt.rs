@@ -5,7 +5,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use client::Error;
 
 /// Waits until the program is told to end.
-pub async fn told_to_end() -> Result<(), Error> {
+pub async fn interrupted() -> Result<(), Error> {
     let mut terminated =
         signal(SignalKind::terminate()).map_err(|error| Error::file("cannot wait for signals", error))?;
     tokio::select! {
@@ -16,9 +16,9 @@ pub async fn told_to_end() -> Result<(), Error> {
 }
 
 /// The result of some work; `None` if the program was told to end before it was done.
-pub async fn unless_told<T>(work: impl Future<Output = T>) -> Result<Option<T>, Error> {
+pub async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Result<Option<T>, Error> {
     tokio::select! {
         done = work => Ok(Some(done)),
-        told = told_to_end() => told.map(|()| None),
+        signal = interrupted() => signal.map(|()| None),
     }
 }

@@ -60,27 +60,24 @@
 
 mod cluster;
 mod keys;
+mod maintenance;
 mod objects;
-mod upkeep;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use proto::v1::Reason;
-use serde_json::{Map, Value, json};
-
-use client::Error;
+use serde_json::{Map, Value};
 
 pub use self::{
-    cluster::{Change, Compacted, Lost, Member, Members, Node, OwnWords, Pending, Status, node_id, role},
+    cluster::{Change, Compacted, Lost, Member, Members, Node, Pending, SelfReport, Status, node_id, role},
     keys::{
         Entry, File, KeyChange, Listed, MetaFields, Write, current, entry, file, key_change, listed, too_old,
         write,
     },
-    objects::{AccessKey, Bucket, BucketUsage, NewKey, access_role},
-    upkeep::{
+    maintenance::{
         Backup, BackupContents, Check, Examination, ListedBackup, PowertestRun, Recovery, Restored, Scrubbed,
         Survivor, Verified, VerifiedBackup, WrongKey,
     },
+    objects::{AccessKey, Bucket, BucketUsage, NewKey, access_role},
 };
 
 /// `{name: text}` or `{name_b64: base64}`.
@@ -90,29 +87,4 @@ pub fn bytes(name: &str, bytes: &[u8]) -> Map<String, Value> {
         Err(_) => (format!("{name}_b64"), STANDARD.encode(bytes)),
     };
     Map::from_iter([(name, Value::String(text))])
-}
-
-pub fn error(kind: &str, error: &Error) -> Value {
-    let mut fields = json!({"kind": kind, "message": error.message, "next": error.next});
-    if error.reason != Reason::Unspecified {
-        fields["reason"] = error.reason.as_str_name().into();
-    }
-    json!({"error": fields})
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_error_names_its_reason_where_a_node_gave_one() {
-        let plain = Error::new(client::Kind::File, "m", "n");
-        assert_eq!(error("file", &plain), json!({"error": {"kind": "file", "message": "m", "next": "n"}}));
-        let reasoned = plain.because(Reason::NoRoom);
-        assert_eq!(error("file", &reasoned)["error"]["reason"], "REASON_NO_ROOM");
-    }
 }

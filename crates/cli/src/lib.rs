@@ -4,27 +4,30 @@
 //! by the client library, not here.
 //!
 //! - `args`, `settings`: the command line, and what the environment and the user's file add to it;
-//! - `connect`: finds the cluster that is meant; `operands`: which key, node or token an argument means;
-//! - `commands`: one file for each command; `judge`: their decisions, without input or output;
-//! - `backup`: the files of a backup; `files`: many files at once, between folders and the cluster;
-//! - `lost`: images of which no board has a whole copy;
-//! - `terminal`: everything that is printed or asked; `json_output`: the schema of `-o json`;
-//! - `this_board`: the node that runs on the same machine.
+//! - `connect`: finds the cluster; `survey`: asks all its nodes; `local_node`: the node on this machine;
+//! - `commands`: one file per command; `operands`: which key, node or token an argument refers to;
+//! - `backup`: backup directories; `files`: bulk transfers between folders and the cluster;
+//! - `bucket_rules`: what new rules would delete; `membership`: the progress of a membership change;
+//! - `lost`: blobs without an intact copy; `encoding`: text files as editors save them;
+//! - `terminal`: all output and prompts; `json_output`: the schema of `-o json`.
 
 mod args;
 mod backup;
+mod bucket_rules;
 mod commands;
 mod connect;
+mod encoding;
 mod exit;
 mod files;
 mod interrupt;
 pub mod json_output;
-mod judge;
+mod local_node;
 mod lost;
+mod membership;
 mod operands;
 mod settings;
+mod survey;
 mod terminal;
-mod this_board;
 
 use std::ffi::OsString;
 
@@ -39,10 +42,10 @@ use commands::{
     txn, upload, wait, watch,
 };
 use exit::Exit;
-use interrupt::told_to_end;
+use interrupt::interrupted;
+use local_node::socket;
 use settings::Settings;
 use terminal::console::Console;
-use this_board::socket;
 
 /// Runs the command line `argv` (with the program's name first) and returns the exit code.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
@@ -72,9 +75,9 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
     let exit = runtime.block_on(async {
         tokio::select! {
             done = run(args.verb, &settings, &console) => {
-                done.unwrap_or_else(|error| console.fail(&at_home(error, &settings)))
+                done.unwrap_or_else(|error| console.fail(&explain_stopped_node(error, &settings)))
             }
-            told = told_to_end(), if !ends_itself => told.map_or_else(|error| console.fail(&error), |()| console.interrupted()),
+            signal = interrupted(), if !ends_itself => signal.map_or_else(|error| console.fail(&error), |()| console.interrupted()),
         }
     });
     // A thread may be blocked forever in a read of stdin, so this does not wait for it.
@@ -84,10 +87,11 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
 
 /// On a board, root gets access through the board's node. While that node is stopped, the other nodes ask for
 /// a login, which is not the real problem.
-fn at_home(error: Error, settings: &Settings) -> Error {
+fn explain_stopped_node(error: Error, settings: &Settings) -> Error {
     let has_logged_in = || Logins::of_user().is_some_and(|logins| !logins.load().is_empty());
-    let is_stranger = error.reason == Reason::Permission && settings.peers.is_none() && !has_logged_in();
-    if !is_stranger || !socket::is_missing_service() {
+    let is_unauthenticated =
+        error.reason == Reason::Permission && settings.peers.is_none() && !has_logged_in();
+    if !is_unauthenticated || !socket::is_missing_service() {
         return error;
     }
     let message =
@@ -118,8 +122,8 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Get(args) => get::get(args, settings, console).await,
         Verb::Download(args) => download::download(args, settings, console).await,
         Verb::Sync(args) => sync::sync(args, settings, console).await,
-        Verb::Copy(args) => copy::copy(args, copy::Deed::Copy, settings, console).await,
-        Verb::Move(args) => copy::copy(args, copy::Deed::Move, settings, console).await,
+        Verb::Copy(args) => copy::copy(args, copy::Action::Copy, settings, console).await,
+        Verb::Move(args) => copy::copy(args, copy::Action::Move, settings, console).await,
         Verb::Delete(args) => delete::delete(args, settings, console).await,
         Verb::List(args) => list::list(args, settings, console).await,
         Verb::Watch(args) => watch::watch(args, settings, console).await,

@@ -9,7 +9,7 @@ use proto::v1::Reason;
 use tokio::time::sleep;
 
 use crate::{
-    operands::look::{LOOK_MS, everybody},
+    survey::{LOOK_MS, everybody},
     terminal::escape::escape,
 };
 use client::{
@@ -20,7 +20,7 @@ use client::{
 /// What to do about an image if no board is off.
 pub const NEXT: &str = "upload it again, bring it back from a backup (`rusty-kv restore DIR`), or delete it";
 /// How long to wait for the first byte before the boards are asked whether they have lost the image.
-const PATIENCE: Duration = Duration::from_secs(2);
+const FIRST_BYTE_WAIT: Duration = Duration::from_secs(2);
 
 /// `2 images have no whole copy`.
 pub fn counted(images: usize) -> String {
@@ -38,7 +38,7 @@ pub async fn download(
     key: &[u8],
     sink: &mut Sink<'_>,
     progress: Progress<'_>,
-    tell: &(dyn Fn(&str) + Sync),
+    notify: &(dyn Fn(&str) + Sync),
 ) -> Result<Option<Meta>, Error> {
     let has_begun = AtomicBool::new(false);
     let mut moved = |done, total| {
@@ -47,7 +47,7 @@ pub async fn download(
     };
     let found = tokio::select! {
         found = client.download(key, sink, &mut moved) => found,
-        () = lost(client, key, &has_begun, tell) => return Err(no_copy(&[])),
+        () = lost(client, key, &has_begun, notify) => return Err(no_copy(&[])),
     };
     match found {
         Err(error) if error.reason == Reason::BlobMissing => match look(client).await {
@@ -59,16 +59,16 @@ pub async fn download(
 }
 
 /// Returns when it is certain that the value will not come.
-async fn lost(client: &Client, key: &[u8], has_begun: &AtomicBool, tell: &(dyn Fn(&str) + Sync)) {
-    let mut is_told = false;
+async fn lost(client: &Client, key: &[u8], has_begun: &AtomicBool, notify: &(dyn Fn(&str) + Sync)) {
+    let mut is_reported = false;
     loop {
-        sleep(PATIENCE).await;
+        sleep(FIRST_BYTE_WAIT).await;
         if has_begun.load(Ordering::Relaxed) {
             continue;
         }
         let Some(view) = look(client).await else {
-            if !std::mem::replace(&mut is_told, true) {
-                tell("no node answers yet; waiting for one");
+            if !std::mem::replace(&mut is_reported, true) {
+                notify("no node answers yet; waiting for one");
             }
             continue;
         };
@@ -77,10 +77,10 @@ async fn lost(client: &Client, key: &[u8], has_begun: &AtomicBool, tell: &(dyn F
             return;
         }
         // The first byte may have come while the boards were asked.
-        if !silent.is_empty() && !is_told && !has_begun.load(Ordering::Relaxed) {
-            is_told = true;
+        if !silent.is_empty() && !is_reported && !has_begun.load(Ordering::Relaxed) {
+            is_reported = true;
             let do_not = if silent.len() == 1 { "does not" } else { "do not" };
-            tell(&format!(
+            notify(&format!(
                 "nothing of {} has arrived yet; waiting for {}, which {do_not} answer",
                 escape(key),
                 names(&silent)

@@ -9,9 +9,10 @@ use discovery::{BadPeer, Peer, parse_peers};
 use serde::Deserialize;
 
 use crate::{
-    args::{Format, Global, parse_duration},
-    operands::saved_text::{decode, lookalike},
-    this_board::socket,
+    args::{Global, parse_duration},
+    encoding::{decode, lookalike},
+    local_node::socket,
+    terminal::console::Format,
 };
 use client::{Error, Kind, Login, Options, home};
 

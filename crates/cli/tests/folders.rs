@@ -72,10 +72,10 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
 
     fs::write(user.home.join("a.jpg"), "A.jpg").unwrap();
     let (stdout, _) = run(&user, &node, &[&args[..], &["-o", "json"]].concat(), 0);
-    let mut told: Vec<Value> = stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    told.sort_by_key(|line| line["key"].as_str().unwrap().to_string());
-    assert_eq!(told[1], json!({"key": "cams/x/a.jpg", "file": "a.jpg", "result": "done"}));
-    assert_eq!(told.iter().filter(|line| line["result"] == "unchanged").count(), 3);
+    let mut printed: Vec<Value> = stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    printed.sort_by_key(|line| line["key"].as_str().unwrap().to_string());
+    assert_eq!(printed[1], json!({"key": "cams/x/a.jpg", "file": "a.jpg", "result": "done"}));
+    assert_eq!(printed.iter().filter(|line| line["result"] == "unchanged").count(), 3);
 }
 
 #[test]

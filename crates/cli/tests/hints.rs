@@ -7,14 +7,14 @@ use crate::common::{User, expect};
 
 /// Runs a line of shell, and returns what the user is told.
 #[track_caller]
-fn told(user: &User, node: &Fake, line: &str, code: i32) -> String {
+fn stderr_of(user: &User, node: &Fake, line: &str, code: i32) -> String {
     expect(user.shell(&node.addr, line), code).1
 }
 
 /// The command that a message ends with.
 #[track_caller]
-fn line_of<'a>(told: &'a str, before: &str) -> &'a str {
-    told.split_once(before).unwrap_or_else(|| panic!("no {before:?} in {told}")).1.trim()
+fn line_of<'a>(stderr: &'a str, before: &str) -> &'a str {
+    stderr.split_once(before).unwrap_or_else(|| panic!("no {before:?} in {stderr}")).1.trim()
 }
 
 fn keys(node: &Fake) -> Vec<String> {
@@ -26,13 +26,13 @@ fn keys(node: &Fake) -> Vec<String> {
 fn a_file_stored_under_the_name_of_a_folder_can_be_put_into_it() {
     let (user, node) = (User::new("folder-key"), Fake::start());
     fs::write(user.home.join("beach.jpg"), "image").unwrap();
-    let said = told(&user, &node, "rusty-kv upload holiday/ beach.jpg", 0);
+    let said = stderr_of(&user, &node, "rusty-kv upload holiday/ beach.jpg", 0);
     assert_eq!(keys(&node), ["holiday/"], "as released");
-    told(&user, &node, line_of(&said, "instead:\n"), 0);
+    stderr_of(&user, &node, line_of(&said, "instead:\n"), 0);
     assert_eq!(keys(&node), ["holiday/beach.jpg"]);
-    let quiet = told(&user, &node, "rusty-kv -q upload holiday/ beach.jpg", 0);
+    let quiet = stderr_of(&user, &node, "rusty-kv -q upload holiday/ beach.jpg", 0);
     assert_eq!(quiet, "");
-    let stdin = told(&user, &node, "rusty-kv upload holiday/ - < beach.jpg", 0);
+    let stdin = stderr_of(&user, &node, "rusty-kv upload holiday/ - < beach.jpg", 0);
     assert!(stdin.contains("rusty-kv upload holiday/NAME - &&"), "{stdin}");
 }
 
@@ -47,17 +47,17 @@ fn whoever_names_the_file_first_is_told_the_same_command_the_other_way_round() {
         ("rusty-kv upload beach.jpg summer/", "summer/beach.jpg"),
         ("rusty-kv upload sea trips", "trips/sea/1.jpg"),
     ] {
-        let said = told(&user, &node, line, 7);
-        told(&user, &node, line_of(&said, "the key comes before the file: "), 0);
+        let said = stderr_of(&user, &node, line, 7);
+        stderr_of(&user, &node, line_of(&said, "the key comes before the file: "), 0);
         assert!(node.value(stored.as_bytes()).is_some(), "{line}: {:?}", keys(&node));
     }
-    let alone = told(&user, &node, "rusty-kv upload holiday/beach", 2);
+    let alone = stderr_of(&user, &node, "rusty-kv upload holiday/beach", 2);
     assert!(alone.contains("if that is the key: rusty-kv upload holiday/beach FILE"), "{alone}");
 
     // Without a folder of that name, and with one.
     for code in [7, 1] {
-        let said = told(&user, &node, "rusty-kv download copy.jpg holiday/beach", code);
-        told(&user, &node, line_of(&said, "the key comes before the file: "), 0);
+        let said = stderr_of(&user, &node, "rusty-kv download copy.jpg holiday/beach", code);
+        stderr_of(&user, &node, line_of(&said, "the key comes before the file: "), 0);
         assert_eq!(fs::read(user.home.join("copy.jpg")).unwrap(), b"image");
         fs::create_dir_all(user.home.join("holiday")).unwrap();
     }
@@ -69,10 +69,10 @@ fn a_folder_alone_is_stored_below_a_prefix_of_its_name() {
     fs::create_dir(user.home.join("photos")).unwrap();
     fs::write(user.home.join("photos/1.jpg"), "image").unwrap();
     for line in ["rusty-kv upload photos", "rusty-kv upload photos/"] {
-        let said = told(&user, &node, line, 2);
+        let said = stderr_of(&user, &node, line, 2);
         assert_eq!(line_of(&said, "say where to: "), "rusty-kv upload photos/ --to photos/");
     }
-    told(&user, &node, "rusty-kv upload photos/ --to photos/", 0);
+    stderr_of(&user, &node, "rusty-kv upload photos/ --to photos/", 0);
     assert_eq!(keys(&node), ["photos/1.jpg"]);
 }
 
@@ -82,35 +82,35 @@ fn a_folder_without_its_slash_is_found() {
     for key in [&b"holiday/beach.jpg"[..], b"holiday/sea.jpg", b"plain"] {
         node.insert(key, b"image");
     }
-    let said = told(&user, &node, "rusty-kv download holiday pics", 1);
-    told(&user, &node, said.split('`').nth(1).unwrap(), 0);
+    let said = stderr_of(&user, &node, "rusty-kv download holiday pics", 1);
+    stderr_of(&user, &node, said.split('`').nth(1).unwrap(), 0);
     assert!(user.home.join("pics/sea.jpg").is_file());
 
     fs::write(user.home.join("beach.jpg"), "old").unwrap();
-    let said = told(&user, &node, "rusty-kv download holiday/ beach.jpg", 7);
-    told(&user, &node, line_of(&said, "for this file alone: "), 0);
+    let said = stderr_of(&user, &node, "rusty-kv download holiday/ beach.jpg", 7);
+    stderr_of(&user, &node, line_of(&said, "for this file alone: "), 0);
     assert_eq!(fs::read(user.home.join("beach.jpg")).unwrap(), b"image");
-    let said = told(&user, &node, "rusty-kv download holiday/ sea.jpg", 0);
+    let said = stderr_of(&user, &node, "rusty-kv download holiday/ sea.jpg", 0);
     assert!(said.contains("sea.jpg/sea.jpg is in this folder"), "{said}");
 
     for folder in ["holiday", "holiday/"] {
-        let said = told(&user, &node, &format!("rusty-kv delete {folder}"), 1);
+        let said = stderr_of(&user, &node, &format!("rusty-kv delete {folder}"), 1);
         assert!(said.contains("`rusty-kv delete --prefix holiday/` deletes all"), "{said}");
     }
-    assert_eq!(told(&user, &node, "rusty-kv delete nothing", 1), "rusty-kv: there is no key nothing\n");
+    assert_eq!(stderr_of(&user, &node, "rusty-kv delete nothing", 1), "rusty-kv: there is no key nothing\n");
     assert_eq!(keys(&node).len(), 3);
 }
 
 #[test]
 fn a_bucket_is_told_from_a_folder_in_it() {
     let (user, node) = (User::new("bucket-names"), Fake::start());
-    let missing = told(&user, &node, "rusty-kv bucket set cams --keep 30d", 1);
+    let missing = stderr_of(&user, &node, "rusty-kv bucket set cams --keep 30d", 1);
     assert!(missing.contains("`rusty-kv bucket create cams` with the same options"), "{missing}");
     for name in ["cams/", "cams/front"] {
-        let set = told(&user, &node, &format!("rusty-kv bucket set {name} --keep 30d"), 1);
+        let set = stderr_of(&user, &node, &format!("rusty-kv bucket set {name} --keep 30d"), 1);
         assert!(set.contains("write cams\n"), "{set}");
     }
-    let deleted = told(&user, &node, "rusty-kv bucket delete cams/front/", 1);
+    let deleted = stderr_of(&user, &node, "rusty-kv bucket delete cams/front/", 1);
     assert!(deleted.contains("`rusty-kv delete --prefix cams/front/`"), "{deleted}");
 }
 
@@ -119,24 +119,24 @@ fn an_access_key_is_known_by_its_name_if_no_other_one_has_it() {
     let (user, node) = (User::new("key-names"), Fake::start());
     node.state.objects.lock().unwrap().addresses = vec!["pi1:50080".into()];
     for name in ["phone", "front", "front"] {
-        told(&user, &node, &format!("rusty-kv -o json key new {name} --role read"), 0);
+        stderr_of(&user, &node, &format!("rusty-kv -o json key new {name} --role read"), 0);
     }
     let (link, _) = expect(user.shell(&node.addr, "rusty-kv page --key phone"), 0);
     assert_eq!(link, b"https://pi1:50080/-/in#RK0\n");
-    let several = told(&user, &node, "rusty-kv page --key front", 5);
+    let several = stderr_of(&user, &node, "rusty-kv page --key front", 5);
     assert!(several.contains("type the id of one: RK1 (read), RK2 (read)"), "{several}");
 
-    assert_eq!(told(&user, &node, "rusty-kv key revoke phone", 0), "revoked RK0 (phone)\n");
-    let several = told(&user, &node, "rusty-kv key revoke front", 1);
+    assert_eq!(stderr_of(&user, &node, "rusty-kv key revoke phone", 0), "revoked RK0 (phone)\n");
+    let several = stderr_of(&user, &node, "rusty-kv key revoke front", 1);
     assert!(several.contains("RK1 (read), RK2 (read)"), "{several}");
     assert_eq!(node.state.objects.lock().unwrap().keys.len(), 2);
-    told(&user, &node, "rusty-kv key revoke nobody", 1);
+    stderr_of(&user, &node, "rusty-kv key revoke nobody", 1);
 }
 
 #[test]
 fn the_line_for_the_newest_picture_names_a_folder_that_has_one() {
     let (user, node) = (User::new("latest"), Fake::start());
-    told(&user, &node, "rusty-kv bucket create cams", 0);
+    stderr_of(&user, &node, "rusty-kv bucket create cams", 0);
     let line = || {
         let (stdout, _) = expect(user.shell(&node.addr, "rusty-kv key new tv --role read --prefix cams/"), 0);
         String::from_utf8(stdout).unwrap()

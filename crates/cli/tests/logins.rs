@@ -60,13 +60,13 @@ fn a_login_that_others_can_read_is_not_used_until_its_owner_has_decided() {
 fn a_damaged_login_is_named_with_the_way_out_and_is_in_the_way_of_no_other() {
     let user = User::new("login-damage");
     let (home, shed) = (log_in(&user, 1, "home"), log_in(&user, 2, "shed"));
-    let whole = fs::read_to_string(&home).unwrap();
+    let intact = fs::read_to_string(&home).unwrap();
     let nowhere = nowhere();
     let get = |cluster: &[&str]| {
         user.run(&[&["get", "k", "--timeout", "300ms", "--addr", &nowhere], cluster].concat())
     };
-    let key = whole.lines().find(|line| line.starts_with("key = ")).unwrap();
-    for damaged in ["", "no login", &whole[..whole.len() / 2], &whole.replace(key, "key = \"AAAA\"")] {
+    let key = intact.lines().find(|line| line.starts_with("key = ")).unwrap();
+    for damaged in ["", "no login", &intact[..intact.len() / 2], &intact.replace(key, "key = \"AAAA\"")] {
         fs::write(&home, damaged).unwrap();
         for cluster in [&[][..], &["--cluster", "home"], &["--cluster", "01010101"]] {
             let (_, stderr) = expect(get(cluster), 7);

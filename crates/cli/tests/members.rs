@@ -56,18 +56,18 @@ fn a_learner_is_added_at_once_and_promoted_later() {
         object(expect(user.run(&[&["--addr", &leader.addr, "-o", "json", "member"], args].concat()), 0).0)
     };
     let id = format!("{NEW:016x}");
-    let told = |change: &str, result: &str| json!({"change": change, "result": result, "node_id": id, "name": "pi4"});
+    let change_json = |change: &str, result: &str| json!({"change": change, "result": result, "node_id": id, "name": "pi4"});
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "promote", "pi4"]), 5);
     assert!(
         stderr.contains("pi4 is no member yet") && stderr.contains("rusty-kv member add pi4"),
         "{stderr}"
     );
-    assert_eq!(run(&["add", "pi4", "--learner"]), told("add", "done"));
-    assert_eq!(run(&["add", "pi4", "--learner"]), told("add", "unchanged"));
+    assert_eq!(run(&["add", "pi4", "--learner"]), change_json("add", "done"));
+    assert_eq!(run(&["add", "pi4", "--learner"]), change_json("add", "unchanged"));
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "add", "pi4", "--learner"]), 0);
     assert_eq!(stderr, "pi4 is a learner already\n");
-    assert_eq!(run(&["promote", "pi4"]), told("promote", "done"));
-    assert_eq!(run(&["promote", "pi4"]), told("promote", "unchanged"));
+    assert_eq!(run(&["promote", "pi4"]), change_json("promote", "done"));
+    assert_eq!(run(&["promote", "pi4"]), change_json("promote", "unchanged"));
     assert_eq!(changes(&leader), [add_pi4(false), Change::Promote(PromoteMember { node_id: NEW })]);
 }
 

@@ -83,18 +83,18 @@ fn a_terminal_gets_a_heading_and_nothing_that_harms_it() {
 #[test]
 fn who_finds_nothing_is_told_why() {
     let (user, node) = (User::new("nothing"), Fake::start());
-    let told = |args: &[&str]| {
+    let stderr_of = |args: &[&str]| {
         let (stdout, stderr) = expect(user.run(&[&["--addr", &node.addr], args].concat()), 0);
         assert!(stdout.is_empty());
         stderr
     };
-    assert_eq!(told(&["list"]), "there are no keys yet\n");
+    assert_eq!(stderr_of(&["list"]), "there are no keys yet\n");
     node.insert(b"photos/a.jpg", b"v");
-    assert_eq!(told(&["ls", "photo/"]), "no key begins with \"photo/\"\n");
-    let wildcard = told(&["ls", "photos/*"]);
+    assert_eq!(stderr_of(&["ls", "photo/"]), "no key begins with \"photo/\"\n");
+    let wildcard = stderr_of(&["ls", "photos/*"]);
     assert!(wildcard.contains("\"photos/*\"; `rusty-kv list photos/` shows"), "{wildcard}");
     for quiet in [&["-q", "ls", "photo/"][..], &["-o", "json", "ls", "photo/"], &["ls", "--limit", "0"]] {
-        assert_eq!(told(quiet), "");
+        assert_eq!(stderr_of(quiet), "");
     }
 }
 

@@ -128,18 +128,18 @@ fn a_node_may_be_stopped_only_while_all_others_are_well() {
     );
     expect(user.run(&["--addr", &leader.addr, "can-stop", "pi3"]), 0);
     let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "-o", "json", "can-stop", "nosuch"]), 10);
-    let told = object(stdout);
+    let printed = object(stdout);
     assert!(
-        told["can_stop"] == false
-            && told["why"][0].as_str().unwrap().contains("no node is called \"nosuch\""),
-        "{told}"
+        printed["can_stop"] == false
+            && printed["why"][0].as_str().unwrap().contains("no node is called \"nosuch\""),
+        "{printed}"
     );
     let (stdout, _) = expect(user.run(&["--addr", &follower.addr, "-o", "json", "can-stop", "pi1"]), 10);
-    let told = object(stdout);
+    let printed = object(stdout);
     let id = leader.state.identity.lock().unwrap().node_id;
     let expected = json!({"can_stop": false, "why": ["pi3 does not \
                                                       answer"], "node_id": format!("{id:016x}"), "name": "pi1"});
-    assert_eq!(told, expected);
+    assert_eq!(printed, expected);
 }
 
 #[test]

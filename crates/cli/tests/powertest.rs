@@ -43,10 +43,10 @@ fn keys(node: &Fake) -> Vec<Vec<u8>> {
 #[test]
 fn nothing_is_lost_until_something_is_and_then_it_is_named() {
     let (user, node) = (User::new("powertest"), Fake::start());
-    let told = run(&user, &node, VALUES, 0);
-    assert!(told.contains("rusty-kv powertest verify ledger"), "{told}");
-    let (_, told) = expect(verify(&user, &node, &[]), 0);
-    assert!(told.contains("acknowledged writes, none lost"), "{told}");
+    let stderr = run(&user, &node, VALUES, 0);
+    assert!(stderr.contains("rusty-kv powertest verify ledger"), "{stderr}");
+    let (_, stderr) = expect(verify(&user, &node, &[]), 0);
+    assert!(stderr.contains("acknowledged writes, none lost"), "{stderr}");
     let keys = keys(&node);
     let older = node.value(&keys[9]).unwrap();
 
@@ -56,7 +56,7 @@ fn nothing_is_lost_until_something_is_and_then_it_is_named() {
     node.state.data.lock().unwrap().remove(&keys[0]);
     node.insert(&keys[9], &older);
     node.insert(&keys[20], b"of somebody else");
-    let (stdout, told) = expect(verify(&user, &node, &["-o", "json", "--delete"]), 6);
+    let (stdout, stderr) = expect(verify(&user, &node, &["-o", "json", "--delete"]), 6);
     let answer: serde_json::Value = serde_json::from_slice(&stdout).unwrap();
     let wrong = answer["wrong"].as_array().unwrap();
     let named: Vec<_> = wrong
@@ -65,7 +65,7 @@ fn nothing_is_lost_until_something_is_and_then_it_is_named() {
         .collect();
     assert_eq!(named, [(&keys[0][..], "lost"), (&keys[9], "lost"), (&keys[20], "strange")]);
     for key in [0, 9, 20].map(|n| str::from_utf8(&keys[n]).unwrap()) {
-        assert!(told.contains(key), "{key}: {told}");
+        assert!(stderr.contains(key), "{key}: {stderr}");
     }
     assert!(
         user.home.join("ledger").exists() && node.value(&keys[1]).is_some(),
@@ -79,8 +79,8 @@ fn a_writer_notices_a_loss_and_leaves_it_for_whoever_verifies() {
     run(&user, &node, VALUES, 0);
     let key = keys(&node).remove(30);
     node.state.data.lock().unwrap().remove(&key);
-    let told = run(&user, &node, VALUES - 1, 6);
-    assert!(told.contains(str::from_utf8(&key).unwrap()) && node.value(&key).is_none(), "{told}");
+    let stderr = run(&user, &node, VALUES - 1, 6);
+    assert!(stderr.contains(str::from_utf8(&key).unwrap()) && node.value(&key).is_none(), "{stderr}");
     expect(verify(&user, &node, &[]), 6);
 }
 
@@ -150,14 +150,14 @@ fn silence_and_other_clusters_say_nothing_about_losses() {
     let (user, mut node, other) = (User::new("powertest-silence"), Fake::start(), Fake::start());
     other.state.identity.lock().unwrap().cluster_id = vec![0xcd; 16].into();
     run(&user, &node, VALUES, 0);
-    let (_, told) = expect(verify(&user, &other, &[]), 5);
-    assert!(told.contains("belongs to cluster"), "{told}");
+    let (_, stderr) = expect(verify(&user, &other, &[]), 5);
+    assert!(stderr.contains("belongs to cluster"), "{stderr}");
     let args = ["powertest", "run", "--ledger", "ledger", "--addr", &other.addr];
     expect(user.run(&args), 5);
     assert!(keys(&other).is_empty());
     node.kill();
-    let (_, told) = expect(verify(&user, &node, &["--timeout", "600ms"]), 3);
-    assert!(told.contains("nothing is known of losses yet"), "{told}");
+    let (_, stderr) = expect(verify(&user, &node, &["--timeout", "600ms"]), 3);
+    assert!(stderr.contains("nothing is known of losses yet"), "{stderr}");
 }
 
 #[test]
@@ -165,8 +165,8 @@ fn a_ledger_is_one_or_is_left_alone() {
     let (user, node) = (User::new("powertest-ledger"), Fake::start());
     expect(verify(&user, &node, &[]), 7);
     fs::write(user.home.join("ledger"), "").unwrap();
-    let (_, told) = expect(verify(&user, &node, &[]), 2);
-    assert!(told.contains("nothing to verify"), "{told}");
+    let (_, stderr) = expect(verify(&user, &node, &[]), 2);
+    assert!(stderr.contains("nothing to verify"), "{stderr}");
     fs::write(user.home.join("ledger"), "dear diary\n").unwrap();
     expect(verify(&user, &node, &[]), 7);
     expect(user.run(&["powertest", "run", "--ledger", "ledger", "--addr", &node.addr]), 7);
@@ -180,7 +180,7 @@ fn a_board_keeps_no_ledger_unless_it_must() {
     fs::create_dir_all(&data).unwrap();
     fs::write(data.join("control.sock"), "").unwrap();
     let args = ["powertest", "run", "--ledger", "ledger", "--for", "300ms", "--addr", &node.addr];
-    let (_, told) = expect(user.run(&args), 2);
-    assert!(told.contains("--here-anyway") && !user.home.join("ledger").exists(), "{told}");
+    let (_, stderr) = expect(user.run(&args), 2);
+    assert!(stderr.contains("--here-anyway") && !user.home.join("ledger").exists(), "{stderr}");
     expect(user.run(&[&args[..], &["--here-anyway"]].concat()), 0);
 }

@@ -89,10 +89,10 @@ fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
     assert!(stderr.contains("No node in reach holds more"), "{stderr}");
 
     let (stdout, _) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic", "-o", "json"]), 0);
-    let told: Value = serde_json::from_slice(stdout.split(|byte| *byte == b'\n').next().unwrap()).unwrap();
+    let printed: Value = serde_json::from_slice(stdout.split(|byte| *byte == b'\n').next().unwrap()).unwrap();
     let here: Vec<&Value> =
-        told["nodes"].as_array().unwrap().iter().filter(|node| node["here"] == true).collect();
-    assert!(here.len() == 1 && here[0]["name"] == "pi2" && here[0]["reaches"] == 42, "{told}");
+        printed["nodes"].as_array().unwrap().iter().filter(|node| node["here"] == true).collect();
+    assert!(here.len() == 1 && here[0]["name"] == "pi2" && here[0]["reaches"] == 42, "{printed}");
 
     let (_, stderr) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "home"]), 2);
     assert!(stderr.contains("that is not the cluster's name (it is called attic)"), "{stderr}");
@@ -116,8 +116,8 @@ fn addresses_given_by_hand_do_not_hide_a_majority_that_answers() {
     // Another voter answers as well, but only the leader names its address.
     let _follower = follower_of(&leader);
     let program = describing(&user, &own_directory(&user, 42, &leader.addr));
-    let stranger = another_cluster("attic");
-    for addr in ["127.0.0.1:1", &stranger.addr] {
+    let foreign = another_cluster("attic");
+    for addr in ["127.0.0.1:1", &foreign.addr] {
         let (_, stderr) = expect(recovers(&program, &user, addr, &["--yes", "attic"]), 5);
         assert!(stderr.contains("the cluster has a leader, pi1"), "{stderr}");
     }

@@ -8,7 +8,7 @@ use crate::common::fake::{Fake, Order, expired, not_executed, redirect, refusal}
 use client::{Client, Condition, Deleted, Kind, Options, Reason, Source, Targets, Written, parse_peers};
 use proto::v1::Outcome;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn client(nodes: &[&Fake], timeout: Duration) -> Client {
     let addresses: Vec<&str> = nodes.iter().map(|node| node.addr.as_str()).collect();
@@ -29,7 +29,7 @@ fn revision(written: Result<Written, client::Error>) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_whose_answer_is_lost_takes_effect_once_and_is_answered_as_the_first_time() {
     let node = Fake::start();
-    let client = client(&[&node], PATIENCE).await;
+    let client = client(&[&node], TIMEOUT).await;
     node.order([Order::LoseAnswer, Order::LoseAnswer]);
     assert_eq!(revision(client.set(b"k", "v", Some(Condition::Absent)).await), 1, "the key was absent");
     node.order([Order::LoseAnswer]);
@@ -43,7 +43,7 @@ async fn a_write_whose_answer_is_lost_takes_effect_once_and_is_answered_as_the_f
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upload_whose_answer_is_lost_takes_effect_once() {
     let node = Fake::start();
-    let client = client(&[&node], PATIENCE).await;
+    let client = client(&[&node], TIMEOUT).await;
     node.order([Order::LoseAnswer]);
     let source = Source::Bytes(vec![7; 1_000_000].into());
     assert_eq!(revision(client.put(b"k", source, Some(Condition::Absent), &mut |_, _| {}).await), 1);
@@ -55,7 +55,7 @@ async fn an_upload_whose_answer_is_lost_takes_effect_once() {
 async fn writes_one_after_the_other_share_a_session_with_rising_numbers() {
     let node = Fake::start();
     node.state.identity.lock().unwrap().applied_index = 42;
-    let client = client(&[&node], PATIENCE).await;
+    let client = client(&[&node], TIMEOUT).await;
     for _ in 0..2 {
         client.set(b"k", "v", None).await.unwrap();
         client.delete(b"k", None).await.unwrap();
@@ -69,7 +69,7 @@ async fn writes_one_after_the_other_share_a_session_with_rising_numbers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_at_the_same_time_have_different_sessions_and_one_given_up_keeps_its_own() {
     let node = Fake::start();
-    let client = client(&[&node], PATIENCE).await;
+    let client = client(&[&node], TIMEOUT).await;
     node.order([Order::Hang]);
     {
         let mut slow = pin!(client.set(b"slow", "v", None));
@@ -100,7 +100,7 @@ async fn writes_at_the_same_time_have_different_sessions_and_one_given_up_keeps_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_that_was_forgotten_before_the_write_is_replaced_at_the_index_told() {
     let node = Fake::start();
-    let client = client(&[&node], PATIENCE).await;
+    let client = client(&[&node], TIMEOUT).await;
     client.set(b"k", "v", None).await.unwrap();
     node.order([not_executed(Reason::NoLeader), expired(50)]);
     client.set(b"k", "w", None).await.unwrap();
@@ -115,7 +115,7 @@ async fn a_session_that_was_forgotten_before_the_write_is_replaced_at_the_index_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_an_attempt_in_doubt_a_forgotten_session_tells_nothing() {
     let node = Fake::start();
-    let client = client(&[&node], PATIENCE).await;
+    let client = client(&[&node], TIMEOUT).await;
     for doubt in [Order::LoseAnswer, in_doubt()] {
         node.order([doubt, expired(50)]);
         let before = node.stamps().len();
@@ -142,7 +142,7 @@ async fn after_an_attempt_in_doubt_no_refusal_makes_it_not_executed() {
         assert!(stamps.len() > 2 && stamps.iter().all(|stamp| *stamp == stamps[0]));
     }
     let node = Fake::start();
-    let client = client(&[&node], PATIENCE).await;
+    let client = client(&[&node], TIMEOUT).await;
     node.order([in_doubt(), Order::Answer(refusal(Outcome::Rejected, Reason::Malformed, ""))]);
     assert_eq!(client.set(b"k", "v", None).await.unwrap_err().kind, Kind::Unknown);
 }
@@ -150,7 +150,7 @@ async fn after_an_attempt_in_doubt_no_refusal_makes_it_not_executed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_refused_before_it_is_done_leaves_no_doubt() {
     let (node, leader) = (Fake::start(), Fake::start());
-    let client = client(&[&node], PATIENCE).await;
+    let client = client(&[&node], TIMEOUT).await;
     node.order([not_executed(Reason::Overloaded), redirect(&leader)]);
     leader.order([not_executed(Reason::LeaderChanged)]);
     client.set(b"k", "v", None).await.unwrap();
@@ -161,11 +161,11 @@ async fn a_write_refused_before_it_is_done_leaves_no_doubt() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_cut_off_does_not_keep_a_write_until_the_deadline() {
     let (cut_off, new) = (Fake::start(), Fake::start());
-    let client = client(&[&cut_off, &new], PATIENCE).await;
+    let client = client(&[&cut_off, &new], TIMEOUT).await;
     cut_off.order([Order::Hang]);
     let begun = std::time::Instant::now();
     client.set(b"k", "v", None).await.unwrap();
-    assert!(begun.elapsed() < PATIENCE / 2);
+    assert!(begun.elapsed() < TIMEOUT / 2);
     assert_eq!(new.value(b"k").unwrap(), b"v");
     assert_eq!(cut_off.stamps(), new.stamps());
 }

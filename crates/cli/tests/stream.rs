@@ -10,7 +10,7 @@ use crate::common::fake::{Fake, Order, not_executed};
 use client::{Client, Deleted, Kind, Options, Reason, Targets, Value, Written, parse_peers};
 use tokio::task::JoinSet;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn client(nodes: &[&Fake], options: Options) -> Client {
     let addresses: Vec<&str> = nodes.iter().map(|node| node.addr.as_str()).collect();
@@ -41,7 +41,7 @@ async fn eventually(what: &str, holds: impl Fn() -> bool) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_clones_share_one_stream_and_each_call_gets_its_own_answer() {
     let node = Fake::start();
-    let client = client(&[&node], options(PATIENCE)).await;
+    let client = client(&[&node], options(TIMEOUT)).await;
     let mut calls = JoinSet::new();
     for number in 0..500_u32 {
         let client = client.clone();
@@ -67,7 +67,7 @@ async fn all_clones_share_one_stream_and_each_call_gets_its_own_answer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_take_turns_among_connections() {
     let node = Fake::start();
-    let client = client(&[&node], Options { connections: 3, ..options(PATIENCE) }).await;
+    let client = client(&[&node], Options { connections: 3, ..options(TIMEOUT) }).await;
     for number in 0..30_u32 {
         client.set(&number.to_be_bytes(), "v", None).await.unwrap();
     }
@@ -77,7 +77,7 @@ async fn calls_take_turns_among_connections() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_may_come_in_any_order() {
     let node = Fake::start();
-    let client = client(&[&node], options(PATIENCE)).await;
+    let client = client(&[&node], options(TIMEOUT)).await;
     for key in [b"a", b"b", b"c"] {
         node.insert(key, key);
     }
@@ -98,7 +98,7 @@ async fn answers_may_come_in_any_order() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_that_is_never_answered_holds_nobody_up() {
     let node = Fake::start();
-    let client = client(&[&node], options(PATIENCE)).await;
+    let client = client(&[&node], options(TIMEOUT)).await;
     node.order([Order::Hang]);
     let (slow, clone) = (client.clone(), client.clone());
     let slow = tokio::spawn(async move { slow.set(b"slow", "v", None).await });
@@ -112,7 +112,7 @@ async fn a_call_that_is_never_answered_holds_nobody_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_caller_that_does_not_take_its_answer_holds_nobody_up() {
     let node = Fake::start();
-    let client = client(&[&node], options(PATIENCE)).await;
+    let client = client(&[&node], options(TIMEOUT)).await;
     client.set(b"k", "v", None).await.unwrap();
     // The call is started, and then its future is not polled. A call that is answered while it is being
     // started, as on a busy machine, does not serve this test.
@@ -134,7 +134,7 @@ async fn when_a_stream_ends_its_calls_go_elsewhere() {
     let (node, other) = (Fake::start(), Fake::start());
     node.insert(b"k", b"here");
     other.insert(b"k", b"there");
-    let client = client(&[&node, &other], options(PATIENCE)).await;
+    let client = client(&[&node, &other], options(TIMEOUT)).await;
     node.order([Order::Hang, Order::Hang, Order::EndStream]);
     let (writer, reader) = (client.clone(), client.clone());
     let write = tokio::spawn(async move { writer.set(b"w", "v", None).await });
@@ -152,7 +152,7 @@ async fn when_a_stream_ends_its_calls_go_elsewhere() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_answer_to_no_call_ends_the_stream() {
     let node = Fake::start();
-    let client = client(&[&node], options(PATIENCE)).await;
+    let client = client(&[&node], options(TIMEOUT)).await;
     node.order([Order::WrongTag]);
     client.set(b"k", "v", None).await.unwrap();
     assert_eq!(node.state.streams_opened.load(Ordering::Relaxed), 2);
@@ -163,7 +163,7 @@ async fn an_answer_to_no_call_ends_the_stream() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_answer_that_comes_after_its_caller_has_gone_is_for_nobody() {
     let node = Fake::start();
-    let client = client(&[&node], options(PATIENCE)).await;
+    let client = client(&[&node], options(TIMEOUT)).await;
     node.order([Order::HoldBack, Order::Obey, Order::Obey]);
     tokio::select! {
         _ = client.set(b"gone", "v", None) => panic!("it is held back"),
@@ -199,7 +199,7 @@ async fn what_a_node_at_its_limit_does_not_take_is_not_executed() {
 async fn a_node_that_knows_no_stream_gets_unary_calls() {
     let node = Fake::start();
     node.state.streams.store(false, Ordering::Relaxed);
-    let client = client(&[&node], options(PATIENCE)).await;
+    let client = client(&[&node], options(TIMEOUT)).await;
     client.set(b"k", "v", None).await.unwrap();
     node.order([not_executed(Reason::NoLeader)]);
     assert_eq!(inline(client.get(b"k").await.unwrap()), b"v");

@@ -23,8 +23,8 @@ fn a_transaction_from_stdin_takes_effect_once_though_its_answer_was_lost() {
 
     let args = [&args[..], &["-o", "json"]].concat();
     let (stdout, stderr) = expect(user.run_with_input(&args, text), 1);
-    let told: Value = serde_json::from_slice(&stdout).unwrap();
-    assert_eq!(told, json!({"result": "condition_false", "line": 1, "key": "anna"}));
+    let printed: Value = serde_json::from_slice(&stdout).unwrap();
+    assert_eq!(printed, json!({"result": "condition_false", "line": 1, "key": "anna"}));
     assert!(stderr.contains("nothing is changed: line 1 does not hold for anna"), "{stderr}");
     let (stdout, _) = expect(user.run_with_input(&args, b"delete anna"), 0);
     assert_eq!(serde_json::from_slice::<Value>(&stdout).unwrap()["result"], "done");

@@ -15,7 +15,10 @@ use std::time::Duration;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use clap::{ArgGroup, CommandFactory, Parser, Subcommand, ValueEnum};
 
-use crate::{exit::Exit, terminal::console::Console};
+use crate::{
+    exit::Exit,
+    terminal::console::{Console, Format},
+};
 pub use backup::{Backup, Restore};
 use client::{Condition, Error, standard};
 pub use files::{Copy, Download, Sync, Upload};
@@ -79,13 +82,6 @@ pub struct Global {
     /// Print no messages and no progress bar; errors are still printed
     #[arg(short, long, global = true)]
     pub quiet: bool,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Format {
-    #[default]
-    Text,
-    Json,
 }
 
 #[derive(Subcommand)]
@@ -311,7 +307,7 @@ pub struct AddMember {
     #[arg(long)]
     pub learner: bool,
     #[command(flatten)]
-    pub patience: Patience,
+    pub waiting: Waiting,
 }
 
 #[derive(clap::Args)]
@@ -320,7 +316,7 @@ pub struct PromoteMember {
     /// A learner, by its name or the beginning of its id
     pub node: String,
     #[command(flatten)]
-    pub patience: Patience,
+    pub waiting: Waiting,
 }
 
 #[derive(clap::Args)]
@@ -331,7 +327,7 @@ pub struct ReplaceMember {
     /// A pending node or a learner
     pub new: String,
     #[command(flatten)]
-    pub patience: Patience,
+    pub waiting: Waiting,
 }
 
 #[derive(clap::Args)]
@@ -343,11 +339,11 @@ pub struct RemoveMember {
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]
-    pub patience: Patience,
+    pub waiting: Waiting,
 }
 
 #[derive(clap::Args)]
-pub struct Patience {
+pub struct Waiting {
     /// Wait until the change is complete, which is the default
     #[arg(long)]
     pub wait: bool,
@@ -571,7 +567,7 @@ impl When {
 pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
     Args::try_parse_from(argv).map_err(|error| {
         if error.use_stderr() {
-            let _nobody_listens = error.print();
+            let _stderr_closed = error.print();
             return Exit::Usage;
         }
         let told = standard::stdout().and_then(|_| error.print()).and_then(|()| stdout().flush());

@@ -5,17 +5,17 @@ use std::time::Duration;
 const SECOND_MS: u64 = 1_000;
 const DAY_MS: u64 = 86_400 * SECOND_MS;
 /// Longest time to wait for anything.
-const PATIENCE_MAX_MS: u64 = 7 * DAY_MS;
+const TIMEOUT_MAX_MS: u64 = 7 * DAY_MS;
 /// Oldest age that can be asked for: a hundred years.
 const AGE_MAX_MS: u64 = 36_525 * DAY_MS;
 
-const PATIENCE_EXAMPLES: &str = "500ms, 10s, 2m or 1h";
+const TIMEOUT_EXAMPLES: &str = "500ms, 10s, 2m or 1h";
 const AGE_EXAMPLES: &str = "30d, 12h or 10m";
 
 /// How long to wait: `10s`, `500ms`, `2m`, `1h`, `1d`; a bare number is seconds.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    match parse_ms(text, PATIENCE_EXAMPLES)? {
-        ms if ms > PATIENCE_MAX_MS => Err("it must be at most a week".into()),
+    match parse_ms(text, TIMEOUT_EXAMPLES)? {
+        ms if ms > TIMEOUT_MAX_MS => Err("it must be at most a week".into()),
         ms => Ok(Duration::from_millis(ms)),
     }
 }

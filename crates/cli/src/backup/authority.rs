@@ -10,8 +10,8 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use proto::v1::SavedAuthority;
 use serde::{Deserialize, Serialize};
 
-use super::{moment::FORMAT, store::Store};
-use crate::json_output::hex;
+use super::{manifest::FORMAT, store::Store};
+
 use client::{ClusterId, Error, Kind};
 
 pub const FOLDER: &str = "authorities";
@@ -42,7 +42,7 @@ impl OnDisk {
 
 /// The path in the folder of the backup. The id is the one in the cluster's certificates.
 fn path(id: &[u8]) -> PathBuf {
-    Path::new(FOLDER).join(format!("{}.json", hex(id)))
+    Path::new(FOLDER).join(format!("{}.json", hex::encode(id)))
 }
 
 /// Writes the file, which replaces that of an earlier backup of the same cluster. Returns its path.

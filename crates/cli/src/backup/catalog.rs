@@ -20,9 +20,9 @@ pub struct Catalog {
 impl Catalog {
     pub fn read(store: &Store) -> Result<Catalog, Error> {
         let mut catalog = Catalog { backups: Vec::new(), damaged: Vec::new() };
-        for name in store.moments()? {
-            match store.moment(&name)? {
-                Ok(moment) => catalog.backups.push(Summary::of(name, &moment)),
+        for name in store.manifests()? {
+            match store.manifest(&name)? {
+                Ok(manifest) => catalog.backups.push(Summary::of(name, &manifest)),
                 Err(why) => catalog.damaged.push((name, why)),
             }
         }

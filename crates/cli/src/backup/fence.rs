@@ -3,7 +3,7 @@
 //! Locks were also taken after the backup: in the old cluster, and in any other that was restored from it. So the
 //! floor is far above what the backup knows, and grows with time faster than any cluster writes.
 
-use super::moment::Moment;
+use super::manifest::Manifest;
 
 /// Covers two years of 1,000 writes a second, even if the clock is wrong.
 const JUMP: u64 = 1 << 36;
@@ -14,10 +14,10 @@ const CLOCK_MAX_MS: u64 = (1 << 52) / FENCES_PER_MS;
 const AGE_MAX_MS: u64 = 365 * 86_400_000;
 
 /// `now_ms`: since 1970.
-pub fn floor(moment: &Moment, now_ms: u64) -> u64 {
+pub fn floor(manifest: &Manifest, now_ms: u64) -> u64 {
     let now_ms = if now_ms > CLOCK_MAX_MS { 0 } else { now_ms };
-    let age_ms = moment.time_ms.map_or(0, |time_ms| now_ms.saturating_sub(time_ms).min(AGE_MAX_MS));
-    let known = moment.revision.saturating_add(moment.fence_offset);
+    let age_ms = manifest.time_ms.map_or(0, |time_ms| now_ms.saturating_sub(time_ms).min(AGE_MAX_MS));
+    let known = manifest.revision.saturating_add(manifest.fence_offset);
     // The clock alone also covers backups by earlier versions, which do not record the offset.
     known.saturating_add(JUMP + age_ms * FENCES_PER_MS).max(now_ms * FENCES_PER_MS)
 }
@@ -33,9 +33,9 @@ mod tests {
     /// More than a cluster writes in an hour.
     const WRITES: u64 = 1_000_000_000;
 
-    fn backup(fence_offset: u64, ms: u64) -> Moment {
+    fn backup(fence_offset: u64, ms: u64) -> Manifest {
         let time = Some(WallTime { ms, certain: true });
-        Moment::begin(
+        Manifest::begin(
             &FreezeResponse { revision: 500, fence_offset, time, ..Default::default() },
             String::new(),
             b"",
@@ -55,8 +55,8 @@ mod tests {
     #[test]
     fn grows_when_one_backup_is_restored_twice() {
         for offset in [0, NOW_MS * FENCES_PER_MS + 5 * JUMP] {
-            let moment = backup(offset, NOW_MS);
-            assert!(floor(&moment, NOW_MS + 2 * HOUR_MS) > floor(&moment, NOW_MS + HOUR_MS) + WRITES);
+            let manifest = backup(offset, NOW_MS);
+            assert!(floor(&manifest, NOW_MS + 2 * HOUR_MS) > floor(&manifest, NOW_MS + HOUR_MS) + WRITES);
         }
     }
 

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use proto::v1::BackupRecord;
 
 use super::{
-    moment::Moment,
+    manifest::Manifest,
     record::{hash_of, records_of},
     store::{Name, Store},
 };
@@ -23,14 +23,14 @@ pub struct Older {
 
 /// The newest such backup, followed by the one with the most such keys if that is another. Only keys with this
 /// prefix count.
-pub fn older(store: &Store, name: &Name, chosen: &Moment, prefix: &[u8]) -> Result<Vec<Older>, Error> {
+pub fn older(store: &Store, name: &Name, chosen: &Manifest, prefix: &[u8]) -> Result<Vec<Older>, Error> {
     let mut older = relatives(store, chosen, |other| other < name)?.peekable();
     if older.peek().is_none() {
         return Ok(Vec::new());
     }
-    let saved = |moment: &Moment, file: &str| -> Vec<u64> {
+    let saved = |manifest: &Manifest, file: &str| -> Vec<u64> {
         let lines = blake3::Hash::from_hex(file).ok().and_then(|hash| store.keys(&hash)).unwrap_or_default();
-        let has_value = |record: &BackupRecord| hash_of(record).is_none_or(|hash| !moment.lacks(&hash));
+        let has_value = |record: &BackupRecord| hash_of(record).is_none_or(|hash| !manifest.lacks(&hash));
         let records =
             records_of(&lines).flatten().filter(|record| record.key.starts_with(prefix) && has_value(record));
         records.map(|record| digest(&record.key)).collect()
@@ -39,22 +39,22 @@ pub fn older(store: &Store, name: &Name, chosen: &Moment, prefix: &[u8]) -> Resu
     // Backups share most of their files.
     let mut counts: HashMap<(String, bool), u64> = HashMap::new();
     let mut found: Vec<Older> = Vec::new();
-    for (name, moment) in older.filter(|(_, moment)| prefix.starts_with(&moment.prefix())) {
+    for (name, manifest) in older.filter(|(_, manifest)| prefix.starts_with(&manifest.prefix())) {
         let mut keys = 0;
-        for file in &moment.files {
-            let count = || saved(&moment, file).iter().filter(|key| !present.contains(key)).count() as u64;
-            keys += *counts.entry((file.clone(), moment.is_complete())).or_insert_with(count);
+        for file in &manifest.files {
+            let count = || saved(&manifest, file).iter().filter(|key| !present.contains(key)).count() as u64;
+            keys += *counts.entry((file.clone(), manifest.is_complete())).or_insert_with(count);
         }
         if keys > found.last().map_or(0, |most| most.keys) {
             found.truncate(1);
-            found.push(Older { number: name.number, time: moment.time, keys });
+            found.push(Older { number: name.number, time: manifest.time, keys });
         }
     }
     Ok(found)
 }
 
 /// The ids of the chosen backup's access keys that a newer backup of its cluster no longer has.
-pub fn revoked(store: &Store, name: &Name, chosen: &Moment) -> Result<HashSet<String>, Error> {
+pub fn revoked(store: &Store, name: &Name, chosen: &Manifest) -> Result<HashSet<String>, Error> {
     let mut revoked = HashSet::new();
     for (_, newer) in relatives(store, chosen, |other| other > name)? {
         let ids = chosen.access_keys.iter().map(|key| &key.id);
@@ -66,12 +66,13 @@ pub fn revoked(store: &Store, name: &Name, chosen: &Moment) -> Result<HashSet<St
 /// The wanted backups of the same cluster, the newest first.
 fn relatives(
     store: &Store,
-    chosen: &Moment,
+    chosen: &Manifest,
     is_wanted: impl Fn(&Name) -> bool,
-) -> Result<impl Iterator<Item = (Name, Moment)>, Error> {
-    let names = store.moments()?.into_iter().rev().filter(move |name| is_wanted(name));
-    let moments = names.filter_map(move |name| store.moment(&name).ok()?.ok().map(|moment| (name, moment)));
-    Ok(moments.filter(move |(_, moment)| moment.cluster_id == chosen.cluster_id))
+) -> Result<impl Iterator<Item = (Name, Manifest)>, Error> {
+    let names = store.manifests()?.into_iter().rev().filter(move |name| is_wanted(name));
+    let manifests =
+        names.filter_map(move |name| store.manifest(&name).ok()?.ok().map(|manifest| (name, manifest)));
+    Ok(manifests.filter(move |(_, manifest)| manifest.cluster_id == chosen.cluster_id))
 }
 
 /// Stands for a key, so that millions fit into memory. A collision only makes a count too low.

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `images/ab/ab…` | a value above 64 KiB; the name is its BLAKE3 hash |
 //! | `keys/cd/cd…` | some hundred keys in order, one JSON object a line ([`record`]); the name is the hash of the file |
-//! | `moments/000012-DATE-HASH.json` | a backup ([`moment`]): buckets, access keys, and the hashes of its files in `keys` |
+//! | `moments/000012-DATE-HASH.json` | a backup ([`manifest`]): buckets, access keys, and the hashes of its files in `keys` |
 //! | `authorities/ID.json` | only with `--authority`: the private keys of the cluster's authorities ([`authority`]) |
 //! | `retention.json` | how many backups stay, and which ones are protected ([`retention`]) |
 //! | `new/` | images on their way; what an interrupted backup left there is used by the next one |
@@ -20,19 +20,19 @@
 
 pub mod authority;
 pub mod catalog;
-pub mod cutting;
+pub mod chunker;
 pub mod disk;
 pub mod fence;
 pub mod history;
-pub mod moment;
+pub mod manifest;
 pub mod mounts;
-pub mod opening;
 mod order;
 pub mod pass;
-pub mod pruning;
+pub mod prepare;
+pub mod prune;
 pub mod record;
-pub mod restoring;
+pub mod restore;
 pub mod retention;
-pub mod saving;
+pub mod save;
 pub mod store;
-pub mod verifying;
+pub mod verify;

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::store::MOMENTS;
+use super::store::MANIFESTS;
 use crate::{files::mounts::mount_points, terminal::quote::quote};
 use client::{Error, Kind};
 
@@ -24,7 +24,7 @@ enum Missing {
 /// Fails if `dir` should be on a disk that is not mounted.
 pub fn check(dir: &Path) -> Result<(), Error> {
     // Looking into the folder comes first, because that triggers an automount.
-    check_as(dir, !dir.join(MOMENTS).is_dir())
+    check_as(dir, !dir.join(MANIFESTS).is_dir())
 }
 
 /// The same, but only for disks that /etc/fstab names.
@@ -51,7 +51,7 @@ fn check_as(dir: &Path, is_new: bool) -> Result<(), Error> {
             format!("no disk is mounted for {}, so the backup would go to the system's disk", dir.display()),
             format!(
                 "mount the disk; or, to use the system's disk, run `mkdir -p {}`",
-                shell(&dir.join(MOMENTS))
+                shell(&dir.join(MANIFESTS))
             ),
         ),
     };
@@ -93,7 +93,7 @@ fn resolve_if_above(point: &Path, dir: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::store::tests::folder;
+    use tempfile::tempdir;
 
     const FSTAB: &[u8] =
         b"# /dev/sdb1 /srv/old ext4\r\nPARTUUID=1 / ext4 defaults 0 1\n/swap none swap\n\n  \
@@ -124,11 +124,11 @@ mod tests {
 
     #[test]
     fn links_are_resolved() {
-        let top = folder("links");
-        fs::create_dir_all(top.0.join("usb")).unwrap();
-        std::os::unix::fs::symlink("usb", top.0.join("link")).unwrap();
-        let usb = top.0.join("usb").canonicalize().unwrap();
-        assert_eq!(resolve(&top.0.join("link/home")), usb.join("home"));
-        assert_eq!(resolve_if_above(&top.0.join("link"), &usb.join("home")), usb);
+        let top = tempdir().unwrap();
+        fs::create_dir_all(top.path().join("usb")).unwrap();
+        std::os::unix::fs::symlink("usb", top.path().join("link")).unwrap();
+        let usb = top.path().join("usb").canonicalize().unwrap();
+        assert_eq!(resolve(&top.path().join("link/home")), usb.join("home"));
+        assert_eq!(resolve_if_above(&top.path().join("link"), &usb.join("home")), usb);
     }
 }

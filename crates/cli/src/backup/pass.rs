@@ -14,9 +14,9 @@ use proto::v1::BackupRecord;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::{
-    cutting::Cutter,
-    moment::Moment,
-    pruning::Needed,
+    chunker::Chunker,
+    manifest::Manifest,
+    prune::Needed,
     record::{hash_of, line_of, size_of},
     store::{Kept, Store, is_full},
 };
@@ -24,17 +24,17 @@ use crate::terminal::{escape::escape, files_bar::FilesBar};
 use client::{Error, SnapshotError};
 
 /// Images that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
-const IMAGES_MAX: usize = 8;
+const BLOBS_MAX: usize = 8;
 
 pub struct Pass {
-    pub moment: Moment,
+    pub manifest: Manifest,
     pub needed: Needed,
     /// Keys without their values.
     pub gaps: Vec<Gap>,
     /// The first write that found the disk full, and the size of everything that is missing because of it.
     pub full: Option<Error>,
     pub missing_bytes: u64,
-    cutter: Cutter,
+    chunker: Chunker,
 }
 
 /// A key that is in the backup without its value.
@@ -62,32 +62,32 @@ enum Fetched {
 impl Pass {
     /// `too_large`: values that an earlier pass could not save.
     pub async fn run(
-        frozen: Arc<client::Snapshot>,
+        snapshot: Arc<client::Snapshot>,
         store: &Arc<Store>,
         prefix: &[u8],
         too_large: &HashSet<blake3::Hash>,
         bar: &FilesBar,
     ) -> Result<Pass, SnapshotError> {
-        let cluster_id = frozen.cluster().map(|id| id.to_string()).unwrap_or_default();
+        let cluster_id = snapshot.cluster().map(|id| id.to_string()).unwrap_or_default();
         let mut pass = Pass {
-            moment: Moment::begin(&frozen.head, cluster_id, prefix),
+            manifest: Manifest::begin(&snapshot.head, cluster_id, prefix),
             needed: Needed::default(),
             gaps: Vec::new(),
             full: None,
             missing_bytes: 0,
-            cutter: Cutter::default(),
+            chunker: Chunker::default(),
         };
         let (mut tasks, mut started, mut duplicates) = (JoinSet::new(), HashSet::new(), Vec::new());
         let mut after = Bytes::new();
         loop {
-            let page = frozen.keys(prefix, &after).await?;
+            let page = snapshot.keys(prefix, &after).await?;
             let last = page.last().map(|record| record.key.clone());
             let writing = store.clone();
             let added = spawn_blocking(move || pass.add(&writing, page).map(|lacking| (pass, lacking))).await;
             let lacking;
             (pass, lacking) = added.expect("writing files does not panic").map_err(SnapshotError::Final)?;
             for (hash, record) in lacking {
-                while tasks.len() >= IMAGES_MAX {
+                while tasks.len() >= BLOBS_MAX {
                     pass.finish_one(&mut tasks).await?;
                 }
                 if !started.insert(hash) {
@@ -97,9 +97,9 @@ impl Pass {
                 } else if pass.full.is_some() {
                     pass.missing_bytes += record.size;
                 } else {
-                    let (frozen, store, bar) = (frozen.clone(), store.clone(), bar.clone());
+                    let (snapshot, store, bar) = (snapshot.clone(), store.clone(), bar.clone());
                     tasks.spawn(async move {
-                        let fetched = fetch(&frozen, store, hash, &record, &bar).await;
+                        let fetched = fetch(&snapshot, store, hash, &record, &bar).await;
                         (hash, record, fetched)
                     });
                 }
@@ -118,7 +118,8 @@ impl Pass {
         }
         pass.gaps.sort_by(|one, other| one.key.cmp(&other.key));
         for (hash, cause) in causes {
-            let list = if cause == Cause::Lost { &mut pass.moment.lost } else { &mut pass.moment.unsaved };
+            let list =
+                if cause == Cause::Lost { &mut pass.manifest.lost } else { &mut pass.manifest.unsaved };
             list.insert(hash.to_hex().to_string());
         }
         Ok(pass)
@@ -130,12 +131,12 @@ impl Pass {
         store: &Store,
         page: Vec<BackupRecord>,
     ) -> Result<Vec<(blake3::Hash, BackupRecord)>, Error> {
-        self.moment.keys += page.len() as u64;
-        self.moment.bytes += page.iter().map(size_of).sum::<u64>();
+        self.manifest.keys += page.len() as u64;
+        self.manifest.bytes += page.iter().map(size_of).sum::<u64>();
         let mut files: Vec<_> =
-            page.iter().filter_map(|record| self.cutter.add(&record.key, &line_of(record))).collect();
+            page.iter().filter_map(|record| self.chunker.add(&record.key, &line_of(record))).collect();
         if page.is_empty() {
-            files.extend(std::mem::take(&mut self.cutter).finish());
+            files.extend(std::mem::take(&mut self.chunker).finish());
         }
         for file in files {
             let hash = match store.keep_keys(&file) {
@@ -146,11 +147,11 @@ impl Pass {
                 kept => kept?,
             };
             self.needed.keys.insert(hash);
-            self.moment.files.push(hash.to_hex().to_string());
+            self.manifest.files.push(hash.to_hex().to_string());
         }
-        self.needed.images.extend(page.iter().filter_map(hash_of));
-        let images = page.into_iter().filter_map(|record| Some((hash_of(&record)?, record)));
-        Ok(images.filter(|(hash, record)| !store.has_image(hash, record.size)).collect())
+        self.needed.blobs.extend(page.iter().filter_map(hash_of));
+        let blobs = page.into_iter().filter_map(|record| Some((hash_of(&record)?, record)));
+        Ok(blobs.filter(|(hash, record)| !store.has_blob(hash, record.size)).collect())
     }
 
     async fn finish_one(
@@ -178,7 +179,7 @@ impl Pass {
 }
 
 async fn fetch(
-    frozen: &client::Snapshot,
+    snapshot: &client::Snapshot,
     store: Arc<Store>,
     hash: blake3::Hash,
     record: &BackupRecord,
@@ -190,11 +191,11 @@ async fn fetch(
         if is_full { Ok(Fetched::Full(error)) } else { Err(SnapshotError::Final(error)) }
     };
     let mut share = bar.begin(record.size);
-    let mut sink = match store.image(&hash).await {
+    let mut sink = match store.blob(&hash).await {
         Ok(sink) => sink,
         Err(error) => return failed(error.clone(), is_full(&error)),
     };
-    let downloaded = frozen.download(record, &mut sink, &mut |moved, _| share.moved(moved)).await;
+    let downloaded = snapshot.download(record, &mut sink, &mut |moved, _| share.moved(moved)).await;
     match (downloaded, sink.failure()) {
         (Ok(()), _) => share.end(),
         (Err(SnapshotError::Missing(error)), _) => {
@@ -208,7 +209,7 @@ async fn fetch(
         (Err(lapse), _) => return Err(lapse),
     }
     let size = record.size;
-    let kept = match spawn_blocking(move || store.keep(Kept::Image, hash, size)).await {
+    let kept = match spawn_blocking(move || store.keep(Kept::Blob, hash, size)).await {
         // Another error has ended the command, and the runtime is shutting down.
         Err(error) if error.is_cancelled() => std::future::pending().await,
         kept => kept.expect("syncing files does not panic"),

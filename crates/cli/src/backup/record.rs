@@ -8,8 +8,6 @@ use bytes::Bytes;
 use proto::v1;
 use serde::{Deserialize, Serialize};
 
-use crate::json_output::hex;
-
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Line {
@@ -57,12 +55,12 @@ pub fn line_of(record: &v1::BackupRecord) -> Vec<u8> {
         key_b64,
         value,
         value_b64,
-        hash: is_large.then(|| hex(&record.hash)),
+        hash: is_large.then(|| hex::encode(&record.hash)),
         size: is_large.then_some(record.size),
         written_ms: record.written.map(|written| written.ms),
         clock_uncertain: record.written.is_some_and(|written| !written.certain),
         headers: record.headers.iter().map(|header| (header.name.clone(), header.value.clone())).collect(),
-        md5: (!record.md5.is_empty()).then(|| hex(&record.md5)),
+        md5: (!record.md5.is_empty()).then(|| hex::encode(&record.md5)),
         parts: record.parts,
         expires: record.expires,
     };
@@ -120,11 +118,7 @@ pub fn bytes_of(text: Option<String>, base64: Option<String>) -> Option<Bytes> {
 }
 
 fn unhex(text: &str) -> Option<Bytes> {
-    if !text.is_ascii() || !text.len().is_multiple_of(2) {
-        return None;
-    }
-    let bytes = (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).ok());
-    bytes.collect::<Option<Vec<u8>>>().map(Bytes::from)
+    hex::decode(text).ok().map(Bytes::from)
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{moment::Moment, store::Name};
+use super::{manifest::Manifest, store::Name};
 
 const KEEP_DEFAULT: u32 = 7;
 
@@ -41,16 +41,16 @@ pub struct Policy {
 }
 
 impl Summary {
-    pub fn of(name: Name, moment: &Moment) -> Summary {
+    pub fn of(name: Name, manifest: &Manifest) -> Summary {
         Summary {
             name,
-            cluster: moment.cluster.clone(),
-            cluster_id: moment.cluster_id.clone(),
-            prefix: moment.prefix(),
-            time: moment.time.clone(),
-            keys: moment.keys,
-            bytes: moment.bytes,
-            is_complete: moment.is_complete(),
+            cluster: manifest.cluster.clone(),
+            cluster_id: manifest.cluster_id.clone(),
+            prefix: manifest.prefix(),
+            time: manifest.time.clone(),
+            keys: manifest.keys,
+            bytes: manifest.bytes,
+            is_complete: manifest.is_complete(),
         }
     }
 

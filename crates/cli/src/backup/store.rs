@@ -23,17 +23,17 @@ use rustix::{
 
 use super::{
     disk::{self, open_uncached, sync_folder},
-    moment::Moment,
+    manifest::Manifest,
     mounts,
-    opening::prepare,
+    prepare::prepare,
 };
 use crate::terminal::quote::quote;
 use client::{Error, Folder, Kind, Sink, hash_of};
 
 const NEW: &str = "new";
-const IMAGES: &str = "images";
+const BLOBS: &str = "images";
 const KEYS: &str = "keys";
-pub const MOMENTS: &str = "moments";
+pub const MANIFESTS: &str = "moments";
 /// New files are synced and get their names after so many, or so many bytes.
 const WAITING_MAX: usize = 256;
 const WAITING_MAX_BYTES: u64 = 1 << 30;
@@ -71,7 +71,7 @@ pub struct Written {
 /// The kinds of files that are named by their hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kept {
-    Image,
+    Blob,
     Keys,
 }
 
@@ -95,7 +95,7 @@ pub enum Use {
 impl Store {
     pub fn open(dir: &Path, for_: Use) -> Result<Store, Error> {
         let cannot = |error| Error::file(format!("cannot open the backup {}", dir.display()), error);
-        if for_ != Use::Write && !dir.join(MOMENTS).is_dir() {
+        if for_ != Use::Write && !dir.join(MANIFESTS).is_dir() {
             mounts::check_listed(dir)?;
             let message = format!("there is no backup in {}", dir.display());
             return Err(Error::new(Kind::File, message, "name the folder that `rusty-kv backup` wrote to"));
@@ -123,7 +123,7 @@ impl Store {
             _lock: lock,
         };
         if for_ == Use::Write {
-            store.take_remains().map_err(|error| store.failed("write to", error))?;
+            store.recover_leftovers().map_err(|error| store.failed("write to", error))?;
         }
         Ok(store)
     }
@@ -142,21 +142,21 @@ impl Store {
         self.dir.join(kind.folder()).join(&name[..2]).join(&name[..])
     }
 
-    pub fn path_of_moment(&self, name: &Name) -> PathBuf {
-        self.dir.join(MOMENTS).join(&name.file)
+    pub fn manifest_path(&self, name: &Name) -> PathBuf {
+        self.dir.join(MANIFESTS).join(&name.file)
     }
 
     /// Whether an image is there, or on its way to its name.
-    pub fn has_image(&self, hash: &blake3::Hash, size: u64) -> bool {
+    pub fn has_blob(&self, hash: &blake3::Hash, size: u64) -> bool {
         let has_size =
             |path: PathBuf| fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.len() == size);
         // An image that waits for nothing was cut short between its last byte and `keep`.
-        let waits = || self.waiting().files.contains(&(Kept::Image, *hash));
-        has_size(self.path_of(Kept::Image, hash)) || has_size(self.new_path(Kept::Image, hash)) && waits()
+        let waits = || self.waiting().files.contains(&(Kept::Blob, *hash));
+        has_size(self.path_of(Kept::Blob, hash)) || has_size(self.new_path(Kept::Blob, hash)) && waits()
     }
 
     /// Where a new image is written to. It counts only after [`Store::keep`].
-    pub async fn image(&self, hash: &blake3::Hash) -> Result<Sink<'static>, Error> {
+    pub async fn blob(&self, hash: &blake3::Hash) -> Result<Sink<'static>, Error> {
         let sink = self.folder.sink(&Path::new(NEW).join(&hash.to_hex()[..]), None).await;
         sink.map_err(|error| if self.folder.is_full() { error.because(Reason::NoRoom) } else { error })
     }
@@ -227,22 +227,22 @@ impl Store {
     }
 
     /// Writes the file that completes a backup. Everything that it names must have been kept.
-    pub fn complete(&self, moment: &Moment) -> Result<Name, Error> {
+    pub fn complete(&self, manifest: &Manifest) -> Result<Name, Error> {
         self.settle()?;
-        let number = self.moments()?.last().map_or(1, |last| last.number + 1);
-        let bytes = moment.encode();
-        let date: String = moment.time.chars().filter(|c| !matches!(c, '-' | ':')).collect();
+        let number = self.manifests()?.last().map_or(1, |last| last.number + 1);
+        let bytes = manifest.encode();
+        let date: String = manifest.time.chars().filter(|c| !matches!(c, '-' | ':')).collect();
         let check = &blake3::hash(&bytes).to_hex()[..CHECK_DIGITS];
         let name = Name { number, file: format!("{number:06}-{date}-{check}.json") };
         let write = || {
             // The names of the other files. An interrupted backup may have left some, so all folders are synced.
             self.folder.sync()?;
-            for kind in [Kept::Image, Kept::Keys] {
+            for kind in [Kept::Blob, Kept::Keys] {
                 let root = self.dir.join(kind.folder());
                 let folders = names_in(&root)?.into_iter().map(|name| root.join(name)).chain([root.clone()]);
                 folders.filter(|path| path.is_dir()).try_for_each(|path| sync_folder(&path))?;
             }
-            self.publish(&name.file, &self.path_of_moment(&name), &bytes)
+            self.publish(&name.file, &self.manifest_path(&name), &bytes)
         };
         write().map_err(|error| self.failed("write to", error))?;
         Ok(name)
@@ -284,19 +284,19 @@ impl Store {
     }
 
     /// The backups, the oldest first.
-    pub fn moments(&self) -> Result<Vec<Name>, Error> {
-        let files = names_in(&self.dir.join(MOMENTS)).map_err(|error| self.failed("read", error))?;
-        let mut moments: Vec<Name> = files.into_iter().filter_map(Name::parse).collect();
-        moments.sort();
-        Ok(moments)
+    pub fn manifests(&self) -> Result<Vec<Name>, Error> {
+        let files = names_in(&self.dir.join(MANIFESTS)).map_err(|error| self.failed("read", error))?;
+        let mut manifests: Vec<Name> = files.into_iter().filter_map(Name::parse).collect();
+        manifests.sort();
+        Ok(manifests)
     }
 
     /// Reads a moment. The inner error says what is wrong with it.
-    pub fn moment(&self, name: &Name) -> Result<Result<Moment, String>, Error> {
-        let bytes = self.contents(&self.path_of_moment(name));
+    pub fn manifest(&self, name: &Name) -> Result<Result<Manifest, String>, Error> {
+        let bytes = self.contents(&self.manifest_path(name));
         let bytes = bytes.map_err(|error| self.failed("read", error))?;
         Ok(match name.file.contains(&blake3::hash(&bytes).to_hex()[..CHECK_DIGITS]) {
-            true => Moment::decode(&bytes),
+            true => Manifest::decode(&bytes),
             false => Err("its bytes do not have the hash in its name".into()),
         })
     }
@@ -307,8 +307,8 @@ impl Store {
     }
 
     /// Whether an image is there and has its hash.
-    pub fn is_image_whole(&self, hash: &blake3::Hash) -> bool {
-        open_uncached(&self.path_of(Kept::Image, hash))
+    pub fn is_blob_intact(&self, hash: &blake3::Hash) -> bool {
+        open_uncached(&self.path_of(Kept::Blob, hash))
             .and_then(hash_of)
             .is_ok_and(|found| found == *hash.as_bytes())
     }
@@ -321,10 +321,10 @@ impl Store {
     }
 
     /// Deletes backups durably, but not their files.
-    pub fn forget_moments(&self, names: &[Name]) -> Result<(), Error> {
-        let removed = names.iter().try_for_each(|name| fs::remove_file(self.path_of_moment(name)));
+    pub fn delete_manifests(&self, names: &[Name]) -> Result<(), Error> {
+        let removed = names.iter().try_for_each(|name| fs::remove_file(self.manifest_path(name)));
         removed
-            .and_then(|()| sync_folder(&self.dir.join(MOMENTS)))
+            .and_then(|()| sync_folder(&self.dir.join(MANIFESTS)))
             .map_err(|error| self.failed("write to", error))
     }
 
@@ -350,7 +350,7 @@ impl Store {
             .map(|(kind, hash)| self.new_path(*kind, hash))
             .collect();
         let mut paths: Vec<PathBuf> = waiting.into_iter().filter(|path| path.exists()).collect();
-        for kind in [Kept::Image, Kept::Keys] {
+        for kind in [Kept::Blob, Kept::Keys] {
             let root = self.dir.join(kind.folder());
             for folder in names_in(&root)? {
                 for name in names_in(&root.join(&folder))? {
@@ -365,24 +365,24 @@ impl Store {
     }
 
     /// Uses the images that an interrupted backup has left, as far as they are whole, and removes the rest.
-    fn take_remains(&self) -> io::Result<()> {
+    fn recover_leftovers(&self) -> io::Result<()> {
         for name in names_in(&self.dir.join(NEW))? {
             let path = self.dir.join(NEW).join(&name);
-            let whole = blake3::Hash::from_hex(&name).ok().filter(|hash| {
+            let intact = blake3::Hash::from_hex(&name).ok().filter(|hash| {
                 open_uncached(&path).and_then(hash_of).is_ok_and(|found| found == *hash.as_bytes())
             });
-            match whole {
-                Some(hash) => self.waiting().files.push((Kept::Image, hash)),
+            match intact {
+                Some(hash) => self.waiting().files.push((Kept::Blob, hash)),
                 None => fs::remove_file(path)?,
             }
         }
         Ok(())
     }
 
-    /// Only the name of an image is a hash and nothing else, so [`Store::take_remains`] knows it.
+    /// Only the name of an image is a hash and nothing else, so [`Store::recover_leftovers`] knows it.
     fn new_path(&self, kind: Kept, hash: &blake3::Hash) -> PathBuf {
-        let ending = if kind == Kept::Keys { ".keys" } else { "" };
-        self.dir.join(NEW).join(format!("{}{ending}", hash.to_hex()))
+        let extension = if kind == Kept::Keys { ".keys" } else { "" };
+        self.dir.join(NEW).join(format!("{}{extension}", hash.to_hex()))
     }
 
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
@@ -416,7 +416,7 @@ pub fn is_full(error: &Error) -> bool {
 impl Kept {
     fn folder(self) -> &'static str {
         match self {
-            Kept::Image => IMAGES,
+            Kept::Blob => BLOBS,
             Kept::Keys => KEYS,
         }
     }
@@ -441,61 +441,48 @@ pub fn names_in(dir: &Path) -> io::Result<Vec<String>> {
 }
 
 #[cfg(test)]
-pub mod tests {
+mod tests {
+    use tempfile::tempdir;
+
     use super::*;
 
-    const IMAGE: &[u8] = b"an image";
+    const BLOB: &[u8] = b"an image";
     const KEYS: &[u8] = b"{\"key\":\"a\",\"value\":\"\"}\n";
 
-    /// Removed with all that is in it.
-    pub struct Folder(pub PathBuf);
-
-    impl Drop for Folder {
-        fn drop(&mut self) {
-            let _left_behind = fs::remove_dir_all(&self.0);
-        }
-    }
-
-    pub fn folder(name: &str) -> Folder {
-        let path = std::env::temp_dir().join(format!("rusty-kv-store-{name}-{}", std::process::id()));
-        let _earlier = fs::remove_dir_all(&path);
-        Folder(path)
-    }
-
     fn receive(store: &Store) -> blake3::Hash {
-        let hash = blake3::hash(IMAGE);
-        store.write(&store.new_path(Kept::Image, &hash), IMAGE).unwrap();
+        let hash = blake3::hash(BLOB);
+        store.write(&store.new_path(Kept::Blob, &hash), BLOB).unwrap();
         hash
     }
 
     #[test]
     fn a_backup_goes_on_after_one_that_ended_before_its_files_had_their_names() {
-        let folder = folder("remains");
-        let store = Store::open(&folder.0, Use::Write).unwrap();
-        let image = receive(&store);
-        store.keep(Kept::Image, image, IMAGE.len() as u64).unwrap();
+        let folder = tempdir().unwrap();
+        let store = Store::open(folder.path(), Use::Write).unwrap();
+        let blob = receive(&store);
+        store.keep(Kept::Blob, blob, BLOB.len() as u64).unwrap();
         store.keep_keys(KEYS).unwrap();
         drop(store);
-        fs::write(folder.0.join(NEW).join(".0a1b2c3d-image.part"), "half").unwrap();
+        fs::write(folder.path().join(NEW).join(".0a1b2c3d-image.part"), "half").unwrap();
 
-        let store = Store::open(&folder.0, Use::Write).unwrap();
-        assert!(store.has_image(&image, IMAGE.len() as u64), "it is not fetched again");
+        let store = Store::open(folder.path(), Use::Write).unwrap();
+        assert!(store.has_blob(&blob, BLOB.len() as u64), "it is not fetched again");
         let keys = store.keep_keys(KEYS).unwrap();
         store.settle().unwrap();
-        assert!(store.is_image_whole(&image));
+        assert!(store.is_blob_intact(&blob));
         assert_eq!(store.keys(&keys).as_deref(), Some(KEYS));
     }
 
     #[test]
     fn a_file_that_is_damaged_is_written_again_if_the_next_backup_needs_it() {
-        let folder = folder("damaged");
-        let store = Store::open(&folder.0, Use::Write).unwrap();
-        let (image, keys) = (receive(&store), store.keep_keys(KEYS).unwrap());
-        store.keep(Kept::Image, image, IMAGE.len() as u64).unwrap();
+        let folder = tempdir().unwrap();
+        let store = Store::open(folder.path(), Use::Write).unwrap();
+        let (blob, keys) = (receive(&store), store.keep_keys(KEYS).unwrap());
+        store.keep(Kept::Blob, blob, BLOB.len() as u64).unwrap();
         store.settle().unwrap();
-        fs::write(store.path_of(Kept::Image, &image), "short").unwrap();
+        fs::write(store.path_of(Kept::Blob, &blob), "short").unwrap();
         fs::write(store.path_of(Kept::Keys, &keys), KEYS.to_ascii_uppercase()).unwrap();
-        assert!(!store.has_image(&image, IMAGE.len() as u64));
+        assert!(!store.has_blob(&blob, BLOB.len() as u64));
         store.keep_keys(KEYS).unwrap();
         store.settle().unwrap();
         assert_eq!(store.keys(&keys).as_deref(), Some(KEYS));
@@ -503,24 +490,24 @@ pub mod tests {
 
     #[test]
     fn a_file_that_cannot_be_synced_gets_no_name() {
-        let folder = folder("fsync");
-        let store = Store::open(&folder.0, Use::Write).unwrap();
+        let folder = tempdir().unwrap();
+        let store = Store::open(folder.path(), Use::Write).unwrap();
         let keys = store.keep_keys(KEYS).unwrap();
         // `fsync` fails for this device; `syncfs` would not notice.
         fs::remove_file(store.new_path(Kept::Keys, &keys)).unwrap();
         std::os::unix::fs::symlink("/dev/null", store.new_path(Kept::Keys, &keys)).unwrap();
         assert!(store.settle().is_err());
         assert!(fs::symlink_metadata(store.path_of(Kept::Keys, &keys)).is_err());
-        assert!(store.complete(&Moment::begin(&Default::default(), String::new(), b"")).is_err());
+        assert!(store.complete(&Manifest::begin(&Default::default(), String::new(), b"")).is_err());
     }
 
     #[test]
     fn an_image_counts_only_once_it_was_kept() {
-        let folder = folder("kept");
-        let store = Store::open(&folder.0, Use::Write).unwrap();
-        let image = receive(&store);
-        assert!(!store.has_image(&image, IMAGE.len() as u64), "it would never get its name");
-        store.keep(Kept::Image, image, IMAGE.len() as u64).unwrap();
-        assert!(store.has_image(&image, IMAGE.len() as u64));
+        let folder = tempdir().unwrap();
+        let store = Store::open(folder.path(), Use::Write).unwrap();
+        let blob = receive(&store);
+        assert!(!store.has_blob(&blob, BLOB.len() as u64), "it would never get its name");
+        store.keep(Kept::Blob, blob, BLOB.len() as u64).unwrap();
+        assert!(store.has_blob(&blob, BLOB.len() as u64));
     }
 }

@@ -17,9 +17,8 @@ use crate::{
     args::RotateCa,
     connect::connect,
     exit::Exit,
-    json_output::hex,
-    operands::look::{PAUSE_MS, led},
     settings::Settings,
+    survey::{PAUSE_MS, wait_for_leader},
     terminal::console::Console,
 };
 use client::{Client, Error, Kind, view::MemberView};
@@ -36,15 +35,17 @@ const PEM_LINE_CHARS: usize = 64;
 pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let found = step(&client, RotationStep::Unspecified).await?;
-    let view = led(&client, Instant::now() + client.options.timeout).await?;
+    let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
     if console.is_json() {
         let nodes: Vec<_> = view
             .members
             .iter()
             .map(|member| json!({"name": member.name, "status": standing(member, &found)}))
             .collect();
-        let authorities: Vec<String> = found.authorities.iter().map(|hash| hex(hash)).collect();
-        console.object(&json!({"authorities": authorities, "shown": hex(&found.shown), "nodes": nodes}))?;
+        let authorities: Vec<String> = found.authorities.iter().map(hex::encode).collect();
+        console.object(
+            &json!({"authorities": authorities, "shown": hex::encode(&found.shown), "nodes": nodes}),
+        )?;
         return Ok(Exit::Done);
     }
     for authority in &found.authorities {
@@ -99,9 +100,9 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
     if let [newest, _old] = &begun.authorities[..] {
         console.message("waiting until every board signs with the new authority, about ten seconds");
         // Only after this does every login that is used get a certificate of the new authority.
-        let patience = settings.timeout.unwrap_or(Duration::from_secs(STEP_TIMEOUT_S));
-        until_all(client, true, patience, |status| status.authorities.contains(newest)).await?;
-        until_own_login_lasts(newest, patience, settings).await?;
+        let timeout = settings.timeout.unwrap_or(Duration::from_secs(STEP_TIMEOUT_S));
+        until_all(client, true, timeout, |status| status.authorities.contains(newest)).await?;
+        until_own_login_lasts(newest, timeout, settings).await?;
         sleep(Duration::from_secs(OTHERS_FOLLOW_S)).await;
     }
     done(console, begun.changed, &begun)?;
@@ -128,11 +129,11 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
         );
         return Ok(Exit::Done);
     };
-    let patience = settings.timeout.unwrap_or(Duration::from_secs(STEP_TIMEOUT_S));
-    until_all(client, force, patience, |status| status.authorities.contains(newest)).await?;
-    until_own_login_lasts(newest, patience, settings).await?;
+    let timeout = settings.timeout.unwrap_or(Duration::from_secs(STEP_TIMEOUT_S));
+    until_all(client, force, timeout, |status| status.authorities.contains(newest)).await?;
+    until_own_login_lasts(newest, timeout, settings).await?;
     step(client, RotationStep::Show).await?;
-    until_all(client, force, patience, |status| status.shown_authority == *newest).await?;
+    until_all(client, force, timeout, |status| status.shown_authority == *newest).await?;
     let dropped = step(client, RotationStep::Drop).await?;
     done(console, dropped.changed, &dropped)?;
     console.message(
@@ -150,12 +151,12 @@ async fn step(client: &Client, step: RotationStep) -> Result<v1::RotateAuthority
 async fn until_all(
     client: &Client,
     force: bool,
-    patience: Duration,
+    timeout: Duration,
     taken: impl Fn(&StatusResponse) -> bool,
 ) -> Result<(), Error> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
-        let view = led(client, deadline).await?;
+        let view = wait_for_leader(client, deadline).await?;
         let has_not = |member: &&MemberView| member.status.as_ref().map_or(!force, |status| !taken(status));
         let missing: Vec<&str> =
             view.members.iter().filter(has_not).map(|member| member.label.as_str()).collect();
@@ -176,8 +177,8 @@ async fn until_all(
 /// Waits until this login has a certificate of the new authority, so that a user who finishes the rotation
 /// does not lock themselves out. Nodes begin to sign with the new authority some seconds after they have
 /// learned of it.
-async fn until_own_login_lasts(newest: &[u8], patience: Duration, settings: &Settings) -> Result<(), Error> {
-    let deadline = Instant::now() + patience;
+async fn until_own_login_lasts(newest: &[u8], timeout: Duration, settings: &Settings) -> Result<(), Error> {
+    let deadline = Instant::now() + timeout;
     loop {
         let client = connect(settings).await?;
         step(&client, RotationStep::Unspecified).await?;
@@ -199,8 +200,8 @@ fn done(console: &Console, changed: bool, now: &v1::RotateAuthorityResponse) -> 
     if !console.is_json() {
         return Ok(());
     }
-    let authorities: Vec<String> = now.authorities.iter().map(|hash| hex(hash)).collect();
-    console.object(&json!({"result": if changed { "done" } else { "unchanged" }, "authorities": authorities, "shown": hex(&now.shown)}))
+    let authorities: Vec<String> = now.authorities.iter().map(hex::encode).collect();
+    console.object(&json!({"result": if changed { "done" } else { "unchanged" }, "authorities": authorities, "shown": hex::encode(&now.shown)}))
 }
 
 fn standing(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String {
@@ -214,7 +215,7 @@ fn standing(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String
 }
 
 fn short(hash: &[u8]) -> String {
-    hex(&hash[..hash.len().min(SHOWN_BYTES)])
+    hex::encode(&hash[..hash.len().min(SHOWN_BYTES)])
 }
 
 #[cfg(test)]

@@ -7,13 +7,11 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::{
-        look::{everybody, meant, no_such, to_own_cluster},
-        named,
-    },
+    local_node::socket,
+    operands::named::{self, meant, no_such},
     settings::Settings,
+    survey::{everybody, to_own_cluster},
     terminal::console::Console,
-    this_board::socket,
 };
 use client::{Error, Kind, admission, view::ClusterView};
 
@@ -36,7 +34,7 @@ pub async fn can_stop(args: CanStop, settings: &Settings, console: &Console) -> 
 async fn own(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let own = admission::local_status(&socket::path(None)?, settings.options().timeout).await?;
     if own.cluster_id.is_empty() {
-        return tell(
+        return report(
             &[],
             own.node_id,
             &own.name,
@@ -55,19 +53,19 @@ async fn among_others(wanted: &str, settings: &Settings, console: &Console) -> R
     let Some(node) = meant(wanted, &among)? else {
         // A misspelt name must not look like a yes, nor like an error that a script retries.
         let why = no_such(wanted, &among);
-        let told = match console.is_json() {
+        let printed = match console.is_json() {
             true => console.object(&json!({"can_stop": false, "why": [why], "name": wanted})),
             false => Ok(()),
         };
         console.message(&why);
-        return console.answer(Exit::MustNotStop, told);
+        return console.answer(Exit::MustNotStop, printed);
     };
-    tell(&view.why_not_stop(node.node_id), node.node_id, &node.name, &view.label(node.node_id), console)
+    report(&view.why_not_stop(node.node_id), node.node_id, &node.name, &view.label(node.node_id), console)
 }
 
-fn tell(why: &[String], node_id: u64, name: &str, label: &str, console: &Console) -> Result<Exit, Error> {
+fn report(why: &[String], node_id: u64, name: &str, label: &str, console: &Console) -> Result<Exit, Error> {
     let node_id = json_output::node_id(node_id);
-    let told = match console.is_json() {
+    let printed = match console.is_json() {
         true => {
             console.object(&json!({"can_stop": why.is_empty(), "why": why, "node_id": node_id, "name": name}))
         }
@@ -75,8 +73,8 @@ fn tell(why: &[String], node_id: u64, name: &str, label: &str, console: &Console
     };
     if why.is_empty() {
         console.message(&format!("{label} can be stopped"));
-        return console.answer(Exit::Done, told);
+        return console.answer(Exit::Done, printed);
     }
     console.message(&format!("{label} must not be stopped now:\n  {}", why.join("\n  ")));
-    console.answer(Exit::MustNotStop, told)
+    console.answer(Exit::MustNotStop, printed)
 }

@@ -13,10 +13,10 @@ use crate::{
     backup::authority,
     commands::token,
     exit::Exit,
+    local_node::socket,
     operands::given_token,
     settings::Settings,
-    terminal::{console::Console, text::moment},
-    this_board::socket,
+    terminal::{console::Console, text::timestamp},
 };
 use client::{ClusterId, Error, Kind, admission, matches_cluster};
 
@@ -26,7 +26,7 @@ const CREATE_TIMEOUT_S: u64 = 30;
 
 pub async fn create(args: CreateCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let saved = args.authority.as_deref().map(authority::read).transpose()?;
-    let saved_at = saved.as_ref().map(|saved| moment(saved.time_s.saturating_mul(1_000)));
+    let saved_at = saved.as_ref().map(|saved| timestamp(saved.time_s.saturating_mul(1_000)));
     let made = match saved {
         None => {
             let mut node = own_node(args.socket.as_deref(), settings).await?;
@@ -43,13 +43,13 @@ pub async fn create(args: CreateCluster, settings: &Settings, console: &Console)
     };
     let id = ClusterId::from_wire(&made.cluster_id).map(|id| id.to_string()).unwrap_or_default();
     if console.is_json() {
-        let mut told = json!({"result": "unchanged", "cluster_name": made.cluster_name, "cluster_id": id});
+        let mut object = json!({"result": "unchanged", "cluster_name": made.cluster_name, "cluster_id": id});
         if made.created {
-            told["result"] = "done".into();
-            told["token_id"] = token::id_of(&made.token).into();
-            told["token"] = made.token.into();
+            object["result"] = "done".into();
+            object["token_id"] = token::id_of(&made.token).into();
+            object["token"] = made.token.into();
         }
-        console.object(&told)?;
+        console.object(&object)?;
     } else if made.created {
         console.data(token::join_line(&made.token, console).as_bytes())?;
     }

@@ -5,11 +5,9 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::{
-        look::{formed, meant, nobody},
-        named,
-    },
+    operands::named::{self, meant, nobody},
     settings::Settings,
+    survey::formed,
     terminal::console::Console,
 };
 use client::{Error, view::MemberView};

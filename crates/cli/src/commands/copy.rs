@@ -12,10 +12,10 @@ use crate::{
     files::{
         eviction::{self, Dated, Evicting, Incoming},
         names::{as_folder, last_part},
-        patient,
+        with_transfer_timeout,
     },
     json_output,
-    operands::{local_path, missing::is_folder, shown::meant},
+    operands::{escaped_key::meant, local_path, missing::is_folder},
     settings::Settings,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
 };
@@ -28,38 +28,38 @@ const KEYS_MAX: usize = 16;
 const CHANGES_MAX: u32 = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Deed {
+pub enum Action {
     Copy,
     Move,
 }
 
-impl Deed {
+impl Action {
     fn done(self) -> &'static str {
         match self {
-            Deed::Copy => "copied",
-            Deed::Move => "moved",
+            Action::Copy => "copied",
+            Action::Move => "moved",
         }
     }
 }
 
-pub async fn copy(args: Copy, deed: Deed, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let (from, to) = (args.from.0, args.to.0);
     if to.is_empty() {
         return Err(Error::new(Kind::Usage, "the new key is empty", "name it, or what it begins with"));
     }
-    local_path::check_copy(if deed == Deed::Move { "move" } else { "copy" }, &from, &to)?;
+    local_path::check_copy(if action == Action::Move { "move" } else { "copy" }, &from, &to)?;
     local_path::warn_of_prefix(&to, console);
     if from.ends_with(b"/") {
-        return many(&local_path::prefix(from), &as_folder(to), deed, args.evict_newer, settings, console)
+        return many(&local_path::prefix(from), &as_folder(to), action, args.evict_newer, settings, console)
             .await;
     }
-    let client = patient(connect(settings).await?);
+    let client = with_transfer_timeout(connect(settings).await?);
     let from = meant(&client, from).await?;
     let to = if to.ends_with(b"/") { [&to[..], last_part(&from)].concat() } else { to };
     if from == to {
         return Err(Error::new(Kind::Usage, "both keys are the same", "give the copy another name"));
     }
-    let Some(meta) = one(&client, &from, &to, None, deed).await? else {
+    let Some(meta) = one(&client, &from, &to, None, action).await? else {
         let hint = match is_folder(&client, &from, console).await {
             true => format!("; {}/ means the keys below it", quote(&escape(&from))),
             false => String::new(),
@@ -69,14 +69,14 @@ pub async fn copy(args: Copy, deed: Deed, settings: &Settings, console: &Console
     if console.is_json() {
         console.object(&json_output::write(&to, "done", Some(&meta)))?;
     }
-    console.message(&format!("{} {} to {}", deed.done(), escape(&from), escape(&to)));
+    console.message(&format!("{} {} to {}", action.done(), escape(&from), escape(&to)));
     Ok(Exit::Done)
 }
 
 async fn many(
     from: &[u8],
     to: &[u8],
-    deed: Deed,
+    action: Action,
     evicts_newer: bool,
     settings: &Settings,
     console: &Console,
@@ -90,9 +90,9 @@ async fn many(
         let message = format!("{} lies in {}, so names could collide", escape(from), escape(to));
         return Err(Error::new(Kind::Usage, message, "move it to a folder elsewhere first"));
     }
-    let client = patient(connect(settings).await?);
+    let client = with_transfer_timeout(connect(settings).await?);
     if !evicts_newer {
-        check_eviction(&client, from, to, deed).await?;
+        check_eviction(&client, from, to, action).await?;
     }
     let mut listing = client.list(from, b"", None);
     let (mut tasks, mut done) = (JoinSet::new(), 0);
@@ -104,7 +104,7 @@ async fn many(
                 }
                 let (client, key) = (client.clone(), [to, &item.key[from.len()..]].concat());
                 tasks.spawn(async move {
-                    let copied = one(&client, &item.key, &key, Some(item.meta.modify_revision), deed).await;
+                    let copied = one(&client, &item.key, &key, Some(item.meta.modify_revision), action).await;
                     (key, copied)
                 });
             }
@@ -115,22 +115,23 @@ async fn many(
         Ok(())
     }
     .await;
-    let told = format!("{} {} from {} to {}", deed.done(), counted(done, "key"), escape(from), escape(to));
+    let summary =
+        format!("{} {} from {} to {}", action.done(), counted(done, "key"), escape(from), escape(to));
     match result {
-        Err(error) => Err(Error { message: format!("{} ({told} before)", error.message), ..error }),
+        Err(error) => Err(Error { message: format!("{} ({summary} before)", error.message), ..error }),
         Ok(()) if done == 0 => Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(from)))),
         Ok(()) => {
-            console.message(&told);
+            console.message(&summary);
             Ok(Exit::Done)
         }
     }
 }
 
 /// Fails if the target bucket would delete some of these keys right away, or newer ones for them.
-async fn check_eviction(client: &Client, from: &[u8], to: &[u8], deed: Deed) -> Result<(), Error> {
+async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: Action) -> Result<(), Error> {
     let evicting = Evicting::find(client).await?;
     let Some(bucket) = evicting.bucket_of(to, 0) else { return Ok(()) };
-    if deed == Deed::Move && evicting.bucket_of(from, 0) == Some(bucket) {
+    if action == Action::Move && evicting.bucket_of(from, 0) == Some(bucket) {
         return Ok(());
     }
     let time_of = |item: &Item| item.written.map_or(0, |written| written.ms);
@@ -147,7 +148,7 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], deed: Deed) -> 
                 "{} has no space for {}: its rule delete-oldest would delete them, or newer ones; nothing was {}",
                 escape(to),
                 counted(keys as u64, "key"),
-                deed.done()
+                action.done()
             );
             Err(Error::new(Kind::Rejected, message, eviction::NEXT))
         }
@@ -171,7 +172,7 @@ async fn one(
     from: &[u8],
     to: &[u8],
     mut known: Option<u64>,
-    deed: Deed,
+    action: Action,
 ) -> Result<Option<Meta>, Error> {
     let mut copy = None;
     for _ in 0..CHANGES_MAX {
@@ -187,7 +188,7 @@ async fn one(
             Copied::Written(Written::Done(meta)) => copy = Some(meta),
             Copied::Written(Written::ConditionFalse(_)) | Copied::SourceChanged => continue,
         }
-        if deed == Deed::Copy {
+        if action == Action::Copy {
             return Ok(copy);
         }
         match client.delete(from, Some(Condition::Revision(revision))).await? {

@@ -16,7 +16,7 @@ use crate::{
     exit::Exit,
     files::names::as_folder,
     json_output,
-    operands::{age::Selection, missing::is_folder, shown::meant_alone},
+    operands::{age::Selection, escaped_key::meant_alone, missing::is_folder},
     settings::Settings,
     terminal::{ask::ask, console::Console, escape::escape, quote::quote, text::counted},
 };
@@ -36,7 +36,7 @@ pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Res
     }
     let Some(prefix) = &args.prefix else {
         let client = connect(settings).await?;
-        let (mut exit, mut told) = (Exit::Done, Ok(()));
+        let (mut exit, mut printed) = (Exit::Done, Ok(()));
         for key in args.keys {
             let key = meant_alone(&client, key.0).await?;
             match delete_key(&client, &key, condition, console).await {
@@ -44,11 +44,11 @@ pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Res
                 Ok(other) => exit = other,
                 // The key is deleted, but this could not be reported. The other keys are deleted all the
                 // same.
-                Err(error) if error.kind == Kind::File => told = Err(error),
+                Err(error) if error.kind == Kind::File => printed = Err(error),
                 Err(error) => return Err(error),
             }
         }
-        return if exit == Exit::Done { told.map(|()| exit) } else { console.answer(exit, told) };
+        return if exit == Exit::Done { printed.map(|()| exit) } else { console.answer(exit, printed) };
     };
     if prefix.0.is_empty() && !args.all {
         return Err(usage("an empty prefix means every key there is", "add --all if you mean that"));

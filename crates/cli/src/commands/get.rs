@@ -14,7 +14,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output, lost,
-    operands::shown::meant,
+    operands::escaped_key::meant,
     settings::Settings,
     terminal::{bar::Bar, console::Console, escape::escape, text::counted},
 };
@@ -70,8 +70,8 @@ pub async fn fetch(
     console: &Console,
 ) -> Result<Option<Meta>, Error> {
     let bar = Bar::new(console);
-    let tell = |text: &str| bar.beside(|| console.message(&format!("rusty-kv: {text}")));
-    lost::download(client, key, sink, &mut |done, total| bar.moved(done, total), &tell).await
+    let notify = |text: &str| bar.beside(|| console.message(&format!("rusty-kv: {text}")));
+    lost::download(client, key, sink, &mut |done, total| bar.moved(done, total), &notify).await
 }
 
 async fn get_json(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
@@ -114,9 +114,9 @@ impl AsyncWrite for Base64 {
         bytes: &[u8],
     ) -> Poll<std::io::Result<usize>> {
         self.rest.extend_from_slice(bytes);
-        let whole = self.rest.len() / 3 * 3;
-        let text = STANDARD.encode(&self.rest[..whole]);
-        self.rest.drain(..whole);
+        let aligned = self.rest.len() / 3 * 3;
+        let text = STANDARD.encode(&self.rest[..aligned]);
+        self.rest.drain(..aligned);
         self.stdout.write_all(text.as_bytes())?;
         Poll::Ready(Ok(bytes.len()))
     }

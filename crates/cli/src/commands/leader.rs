@@ -10,11 +10,9 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::{
-        look::{PAUSE_MS, led, left, meant, nobody},
-        named,
-    },
+    operands::named::{self, meant, nobody},
     settings::Settings,
+    survey::{PAUSE_MS, left, wait_for_leader},
     terminal::console::Console,
 };
 use client::{Error, Kind, view::ClusterView};
@@ -27,7 +25,7 @@ const ASK_AGAIN_MS: u64 = 5_000;
 pub async fn transfer(args: Transfer, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let deadline = Instant::now() + client.options.timeout;
-    let view = led(&client, deadline).await?;
+    let view = wait_for_leader(&client, deadline).await?;
     let before = view.leader_id;
     let among = named::members(&view);
     let target = match &args.node {
@@ -66,7 +64,7 @@ pub async fn transfer(args: Transfer, settings: &Settings, console: &Console) ->
     let mut asked = Instant::now();
     loop {
         let past = Instant::now() >= deadline;
-        let now = led(&client, deadline).await;
+        let now = wait_for_leader(&client, deadline).await;
         if let Ok(view) = &now
             && (view.leader_id == target || target.is_none() && view.leader_id != before)
         {

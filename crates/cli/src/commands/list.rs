@@ -8,13 +8,13 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::{age::Selection, shown::meant},
+    operands::{age::Selection, escaped_key::meant},
     settings::Settings,
     terminal::{
         console::Console,
         escape::{escape, escape_line},
         quote::quote,
-        text::moment,
+        text::timestamp,
     },
 };
 use client::{Error, Item, WallTime};
@@ -48,7 +48,7 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
             continue;
         }
         let mut lines = Vec::new();
-        if std::mem::take(&mut is_empty) && args.long && console.is_for_people() {
+        if std::mem::take(&mut is_empty) && args.long && console.is_for_humans() {
             lines.extend_from_slice(HEADING.as_bytes());
         }
         for item in &page {
@@ -78,9 +78,9 @@ fn write(item: &Item, args: &List, console: &Console, lines: &mut Vec<u8>) {
         lines.push(0);
         return;
     }
-    let key = if console.is_for_people() { escape(&item.key) } else { escape_line(&item.key) };
+    let key = if console.is_for_humans() { escape(&item.key) } else { escape_line(&item.key) };
     let meta = &item.meta;
-    let time = match console.is_for_people() {
+    let time = match console.is_for_humans() {
         true => format!("{:<21} ", time(item.written)),
         false => String::new(),
     };
@@ -98,7 +98,7 @@ fn row(size: impl Display, modified: impl Display, created: impl Display, key: &
 /// With a question mark if the clock was not synchronized.
 fn time(written: Option<WallTime>) -> String {
     let mark = |written: WallTime| if written.is_certain { "" } else { "?" };
-    written.map_or("-".into(), |written| format!("{}{}", moment(written.ms), mark(written)))
+    written.map_or("-".into(), |written| format!("{}{}", timestamp(written.ms), mark(written)))
 }
 
 /// The message for a user who expected keys.

@@ -23,15 +23,15 @@ use self::{
 };
 use crate::{
     args::Lock,
-    at_home,
     connect::connect,
     exit::Exit,
+    explain_stopped_node,
     settings::Settings,
     terminal::{
         console::Console,
         escape::escape,
         spinner::Spinner,
-        text::{clean, moment},
+        text::{clean, timestamp},
     },
 };
 use client::{Answer, Client, Error, Kind, LockHolder};
@@ -68,11 +68,11 @@ enum End {
     /// By itself, or after one of the signals that tell a program to end.
     Ended {
         code: u8,
-        told: Option<Signal>,
+        stop_signal: Option<Signal>,
     },
     /// `told`: this program was told to end before that.
     Lost {
-        told: bool,
+        interrupted: bool,
     },
     NeverRan,
 }
@@ -86,12 +86,12 @@ pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<
     };
     let taken = tokio::select! {
         taken = taken => taken,
-        _ = signals.told_to_end() => Err(Error::new(Kind::NotExecuted, "interrupted before the command ran", "")),
+        _ = signals.interrupted() => Err(Error::new(Kind::NotExecuted, "interrupted before the command ran", "")),
     };
     let lock = match taken {
         Ok(lock) => lock,
         Err(error) => {
-            console.fail(&at_home(error, settings));
+            console.fail(&explain_stopped_node(error, settings));
             return Ok(NEVER_RAN);
         }
     };
@@ -107,24 +107,24 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
     let mut pause = AGAIN_MIN;
     loop {
         let taken = tokio::select! {
-            taken = stand(&args, settings, console) => taken,
-            _ = signals.told_to_end() => return Ok(Exit::Done),
+            taken = campaign(&args, settings, console) => taken,
+            _ = signals.interrupted() => return Ok(Exit::Done),
         };
         let lock = match taken {
             Ok(lock) => lock,
             Err(error) => {
-                console.fail(&at_home(error, settings));
+                console.fail(&explain_stopped_node(error, settings));
                 return Ok(NEVER_RAN);
             }
         };
         let begun = Instant::now();
         match run(&args, lock, Leftovers::End, &mut signals, console).await {
             // What ends by the signal that it was sent has done as it was told.
-            End::Ended { code, told: Some(signal) } if i32::from(code) == 128 + signal.as_raw() => {
+            End::Ended { code, stop_signal: Some(signal) } if i32::from(code) == 128 + signal.as_raw() => {
                 return Ok(Exit::Done);
             }
-            End::Ended { code, told: Some(_) } => return Ok(Exit::Passed(code)),
-            End::Ended { code, told: None } => {
+            End::Ended { code, stop_signal: Some(_) } => return Ok(Exit::Passed(code)),
+            End::Ended { code, stop_signal: None } => {
                 if begun.elapsed() > AGAIN_MAX {
                     pause = AGAIN_MIN;
                 }
@@ -135,20 +135,20 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
                 ));
                 tokio::select! {
                     () = sleep(pause) => {}
-                    _ = signals.told_to_end() => return Ok(Exit::Done),
+                    _ = signals.interrupted() => return Ok(Exit::Done),
                 }
                 pause = (pause * 2).min(AGAIN_MAX);
             }
-            End::Lost { told: true } => return Ok(LOST),
-            End::Lost { told: false } => {}
+            End::Lost { interrupted: true } => return Ok(LOST),
+            End::Lost { interrupted: false } => {}
             End::NeverRan => return Ok(NEVER_RAN),
         }
     }
 }
 
 /// Waits for the lock, however long the cluster is away: a service may be started before it.
-async fn stand(args: &Lock, settings: &Settings, console: &Console) -> Result<client::Lock, Error> {
-    let mut is_told = false;
+async fn campaign(args: &Lock, settings: &Settings, console: &Console) -> Result<client::Lock, Error> {
+    let mut is_reported = false;
     loop {
         let taken = async {
             let client = connect(settings).await?;
@@ -156,7 +156,7 @@ async fn stand(args: &Lock, settings: &Settings, console: &Console) -> Result<cl
         };
         match taken.await {
             Err(error) if error.kind == Kind::NotExecuted => {
-                if !std::mem::replace(&mut is_told, true) {
+                if !std::mem::replace(&mut is_reported, true) {
                     console.fail(&error);
                 }
                 sleep(RETRY_PAUSE).await;
@@ -175,31 +175,31 @@ async fn wait(
 ) -> Result<client::Lock, Error> {
     let spinner = Spinner::new(console);
     // Without a terminal, one line in the log of a service or a cron job says why nothing happens.
-    let mut is_told = console.shows_progress();
+    let mut is_reported = console.shows_progress();
     let who = format!("{} (process {})", uname().nodename().to_string_lossy(), getpid());
     let mut queue = client.queue_for_lock(&args.name, &who, args.ttl.unwrap_or(LEASE_DEFAULT))?;
     let is_late = || until.is_some_and(|until| Instant::now() >= until);
-    let mut patience = FIRST_WAIT;
+    let mut wait_time = FIRST_WAIT;
     loop {
-        let left = until.map_or(patience, |until| until.saturating_duration_since(Instant::now()));
-        match queue.acquire(patience.min(left)).await {
+        let left = until.map_or(wait_time, |until| until.saturating_duration_since(Instant::now()));
+        match queue.acquire(wait_time.min(left)).await {
             Ok(Answer::Taken(lock)) => return Ok(*lock),
             Ok(Answer::Held(holder)) => {
-                let told = held(&args.name, holder);
+                let text = held(&args.name, holder);
                 if is_late() {
                     return Err(Error::new(
                         Kind::NotExecuted,
-                        told,
+                        text,
                         "wait for longer with --timeout, or without it",
                     ));
                 }
-                spinner.say(&told);
-                if !std::mem::replace(&mut is_told, true) {
-                    console.message(&format!("rusty-kv: {told}; waiting for it"));
+                spinner.say(&text);
+                if !std::mem::replace(&mut is_reported, true) {
+                    console.message(&format!("rusty-kv: {text}; waiting for it"));
                 }
-                patience = WAIT;
+                wait_time = WAIT;
             }
-            Err(error) if error.kind == Kind::NotExecuted && patience == WAIT && !is_late() => {
+            Err(error) if error.kind == Kind::NotExecuted && wait_time == WAIT && !is_late() => {
                 spinner.say(&error.message);
                 sleep(RETRY_PAUSE).await;
             }
@@ -211,7 +211,7 @@ async fn wait(
 fn held(name: &str, holder: Option<LockHolder>) -> String {
     let Some(holder) = holder else { return format!("others wait for {}, too", clean(name)) };
     let since = holder.since.and_then(|since| since.certain_ms());
-    let since = since.map_or(String::new(), |ms| format!(" since {}", moment(ms)));
+    let since = since.map_or(String::new(), |ms| format!(" since {}", timestamp(ms)));
     format!("{} is held by {}{since}", clean(name), clean(&holder.who))
 }
 
@@ -223,7 +223,7 @@ async fn run(
     signals: &mut Signals,
     console: &Console,
 ) -> End {
-    let (name, mut told) = (clean(&args.name), None);
+    let (name, mut stop_signal) = (clean(&args.name), None);
     let end = match Program::start(&args.command, lock.fence()) {
         Err(error) => {
             console.fail(&Error::file(format!("cannot run {}", shown(&args.command)), error));
@@ -231,8 +231,8 @@ async fn run(
         }
         Ok(mut program) => {
             let job = async {
-                let code = command_end(&mut program, signals, &mut told).await;
-                leftovers_end(args, &mut program, leftovers, signals, &mut told, console)
+                let code = command_end(&mut program, signals, &mut stop_signal).await;
+                leftovers_end(args, &mut program, leftovers, signals, &mut stop_signal, console)
                     .await
                     .unwrap_or(code)
             };
@@ -250,10 +250,10 @@ async fn run(
                     console
                         .warn("rusty-kv: a part of the command cannot be ended, and may run beside others");
                 }
-                return End::Lost { told: told.is_some() };
+                return End::Lost { interrupted: stop_signal.is_some() };
             };
             program.release();
-            End::Ended { code, told }
+            End::Ended { code, stop_signal }
         }
     };
     if let Err(error) = lock.release().await {
@@ -265,7 +265,7 @@ async fn run(
 
 /// Waits for the command itself, and returns its exit code. Signals go to it alone, because it may want to stop
 /// its children in an order of its own.
-async fn command_end(program: &mut Program, signals: &mut Signals, told: &mut Option<Signal>) -> u8 {
+async fn command_end(program: &mut Program, signals: &mut Signals, stop_signal: &mut Option<Signal>) -> u8 {
     loop {
         match signals.next().await {
             Event::ChildEnded => {
@@ -273,8 +273,8 @@ async fn command_end(program: &mut Program, signals: &mut Signals, told: &mut Op
                     return code;
                 }
             }
-            Event::Told(signal) => {
-                *told = told.or(Some(signal).filter(|signal| signals::means_end(*signal)));
+            Event::Received(signal) => {
+                *stop_signal = stop_signal.or(Some(signal).filter(|signal| signals::means_end(*signal)));
                 program.pass_on(signal);
             }
         }
@@ -288,15 +288,15 @@ async fn leftovers_end(
     program: &mut Program,
     leftovers: Leftovers,
     signals: &mut Signals,
-    told: &mut Option<Signal>,
+    stop_signal: &mut Option<Signal>,
     console: &Console,
 ) -> Option<u8> {
     let (begun, mut code, mut is_reported) = (Instant::now(), None, false);
     // Always SIGTERM: a shell's background jobs ignore SIGINT and SIGQUIT.
-    if told.is_some() || leftovers == Leftovers::End {
+    if stop_signal.is_some() || leftovers == Leftovers::End {
         program.terminate();
     }
-    while let Some(pid) = program.leftover(told.is_some() || leftovers == Leftovers::End) {
+    while let Some(pid) = program.leftover(stop_signal.is_some() || leftovers == Leftovers::End) {
         if begun.elapsed() >= LEFTOVER_POLL && !std::mem::replace(&mut is_reported, true) {
             console.message(&format!(
                 "rusty-kv: {} has ended; {} stays locked while what it started still runs (process {pid})",
@@ -307,11 +307,11 @@ async fn leftovers_end(
         if leftovers == Leftovers::End && begun.elapsed() >= args.ttl.unwrap_or(LEASE_DEFAULT) {
             program.kill();
         }
-        if let Ok(Event::Told(signal)) = timeout(LEFTOVER_POLL, signals.next()).await
+        if let Ok(Event::Received(signal)) = timeout(LEFTOVER_POLL, signals.next()).await
             && signals::means_end(signal)
         {
-            if told.is_none() {
-                (*told, code) = (Some(signal), Some(128 + signal.as_raw() as u8));
+            if stop_signal.is_none() {
+                (*stop_signal, code) = (Some(signal), Some(128 + signal.as_raw() as u8));
             }
             program.terminate();
         }

@@ -19,7 +19,7 @@ pub async fn login(args: Args, settings: &Settings, console: &Console) -> Result
     };
     let login = admission::log_in(&token, &user(), &peers, settings.options().timeout).await;
     let login = login.map_err(|error| match error.reason {
-        Reason::OtherCluster if settings.peers.is_none() => nobody_of_it(),
+        Reason::OtherCluster if settings.peers.is_none() => cluster_not_found(),
         _ => error,
     })?;
     let path = logins.store(&login)?;
@@ -35,7 +35,7 @@ pub async fn login(args: Args, settings: &Settings, console: &Console) -> Result
     Ok(Exit::Done)
 }
 
-fn nobody_of_it() -> Error {
+fn cluster_not_found() -> Error {
     let next = "start its boards, or name one with --addr HOST. If they run, their cluster has exchanged its \
                 authority since the token was made: \
                 `sudo rusty-kv token new --client` on one of them makes another";

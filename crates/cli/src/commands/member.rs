@@ -11,16 +11,14 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    args::{AddMember, Patience, PromoteMember, RemoveMember, ReplaceMember},
+    args::{AddMember, PromoteMember, RemoveMember, ReplaceMember, Waiting},
     connect::connect,
     exit::Exit,
     json_output,
-    judge::goal::{Goal, Way},
-    operands::{
-        look::{PAUSE_MS, led, left, meant, nobody},
-        named::{self, Candidate},
-    },
+    membership::{Goal, Progress},
+    operands::named::{self, Candidate, meant, nobody},
     settings::Settings,
+    survey::{PAUSE_MS, left, wait_for_leader},
     terminal::{ask::ask, console::Console, spinner::Spinner},
 };
 use client::{
@@ -37,7 +35,7 @@ const UNSEEN_MS: u64 = 5_000;
 const SAFE_VOTERS: usize = 3;
 
 pub async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin(settings, console, args.patience).await?;
+    let work = Work::begin(settings, console, args.waiting).await?;
     let among = work.everybody();
     let Some(node) = meant(&args.node, &among)? else { return Ok(nobody(console, &args.node, &among)) };
     refuse_removed(&node)?;
@@ -51,11 +49,11 @@ pub async fn add(args: AddMember, settings: &Settings, console: &Console) -> Res
     let votes = standing.is_some_and(|standing| !matches!(standing, Standing::Learner(_)));
     let what = if args.learner && !votes { "a learner" } else { "a voter" };
     let goal = if args.learner { Goal::Member(node_id) } else { Goal::Voter(node_id) };
-    work.carry_out("add", node_id, change, goal, format!("is {what}")).await
+    work.apply("add", node_id, change, goal, format!("is {what}")).await
 }
 
 pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin(settings, console, args.patience).await?;
+    let work = Work::begin(settings, console, args.waiting).await?;
     let members = named::members(&work.view);
     let Some(node) = meant(&args.node, &members)? else {
         if let Some(pending) = meant(&args.node, &named::pending(&work.view))? {
@@ -68,7 +66,7 @@ pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console
     let node_id = node.node_id;
     let stays =
         work.view.member(node_id).is_some_and(|member| member.standing == Standing::Learner(Intent::Stay));
-    work.carry_out(
+    work.apply(
         "promote",
         node_id,
         stays.then_some(Change::Promote { node_id }),
@@ -79,7 +77,7 @@ pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console
 }
 
 pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin(settings, console, args.patience).await?;
+    let work = Work::begin(settings, console, args.waiting).await?;
     let (voters, learners): (Vec<Candidate>, Vec<Candidate>) = named::members(&work.view)
         .into_iter()
         .partition(|member| work.view.member(member.node_id).is_some_and(|member| member.voter));
@@ -105,7 +103,7 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
             return Ok(nobody(console, &args.old, &work.everybody()));
         }
         let state = format!("is a voter, and {} is not", args.old);
-        return work.carry_out("replace", new.node_id, None, Goal::Voter(new.node_id), state).await;
+        return work.apply("replace", new.node_id, None, Goal::Voter(new.node_id), state).await;
     };
     if votes && !work.view.is_joint() {
         let message = format!(
@@ -120,21 +118,21 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
         ));
     }
     let (old_id, new_id) = (old.node_id, new.node_id);
-    let under_way = work
+    let in_progress = work
         .view
         .member(new_id)
         .is_some_and(|member| member.standing == Standing::Learner(Intent::Replace(old_id)));
-    let change = (!under_way && !votes).then_some(Change::Replace { old_id, new_id, address: new.address });
+    let change = (!in_progress && !votes).then_some(Change::Replace { old_id, new_id, address: new.address });
     let state = format!("votes in the place of {}", work.label(old_id));
     let card = work.left_behind(old_id);
     let exit =
-        work.carry_out("replace", new_id, change, Goal::Replaced { old: old_id, new: new_id }, state).await?;
+        work.apply("replace", new_id, change, Goal::Replaced { old: old_id, new: new_id }, state).await?;
     card.into_iter().for_each(|text| console.message(&text));
     Ok(exit)
 }
 
 pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin(settings, console, args.patience).await?;
+    let work = Work::begin(settings, console, args.waiting).await?;
     let members = named::members(&work.view);
     let Some(node) = meant(&args.node, &members)? else {
         // A full id is not a typing mistake: its node has already been removed. A name may be misspelt.
@@ -196,7 +194,7 @@ pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) 
     }
     let card = work.left_behind(node_id);
     let exit = work
-        .carry_out(
+        .apply(
             "remove",
             node_id,
             Some(Change::Remove { node_id }),
@@ -231,12 +229,12 @@ struct Work<'a> {
 }
 
 impl<'a> Work<'a> {
-    async fn begin(settings: &Settings, console: &'a Console, patience: Patience) -> Result<Work<'a>, Error> {
+    async fn begin(settings: &Settings, console: &'a Console, waiting: Waiting) -> Result<Work<'a>, Error> {
         let time = settings.timeout.unwrap_or(Duration::from_millis(DEFAULT_MS));
         let deadline = Instant::now() + time;
         let client = connect(settings).await?;
-        let view = led(&client, Instant::now() + client.options.timeout).await?;
-        Ok(Work { client, console, view, waits: !patience.no_wait, deadline, time })
+        let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
+        Ok(Work { client, console, view, waits: !waiting.no_wait, deadline, time })
     }
 
     /// All nodes that can be named: those outside the cluster, and those that are members already.
@@ -262,7 +260,7 @@ impl<'a> Work<'a> {
     }
 
     /// Requests the change, if one is needed, and waits for it. `state` describes the node afterwards.
-    async fn carry_out(
+    async fn apply(
         mut self,
         verb: &'static str,
         node_id: u64,
@@ -271,19 +269,19 @@ impl<'a> Work<'a> {
         state: String,
     ) -> Result<Exit, Error> {
         let label = self.label(node_id);
-        let told = |result, next: &str| self.tell(verb, node_id, &label, result, next);
+        let print = |result, next: &str| self.print_json(verb, node_id, &label, result, next);
         let Some(change) = change else {
-            if goal.way(&self.view) == Way::Arrived {
-                told("unchanged", "")?;
+            if goal.progress(&self.view) == Progress::Done {
+                print("unchanged", "")?;
                 self.console.message(&format!("{label} {state} already"));
                 return Ok(Exit::Done);
             }
             if !self.waits {
-                told("under_way", "the change is under way already")?;
+                print("under_way", "the change is under way already")?;
                 self.console.message(&format!("{label}: the change is under way already"));
                 return Ok(Exit::Done);
             }
-            return self.see_through(verb, node_id, goal, &state, "done", None).await;
+            return self.wait_for(verb, node_id, goal, &state, "done", None).await;
         };
         // A request that was lost on its way to a leader that failed is repeated. This is safe, because a
         // repeated request does not make the change twice.
@@ -296,7 +294,7 @@ impl<'a> Work<'a> {
                 Err(error) => return Err(lost.unwrap_or(error)),
             };
             // The membership itself may show whether the change was made.
-            match self.see_through(verb, node_id, goal, &state, "done", Some(error)).await {
+            match self.wait_for(verb, node_id, goal, &state, "done", Some(error)).await {
                 Err(error) if error.kind == Kind::Unknown && Instant::now() < self.deadline => {
                     lost = Some(error)
                 }
@@ -305,7 +303,7 @@ impl<'a> Work<'a> {
         };
         let done = matches!(changed.stage, Stage::Done | Stage::Unchanged);
         if changed.stage == Stage::Done || !self.waits {
-            self.tell(verb, node_id, &label, if done { "done" } else { "under_way" }, &changed.next)?;
+            self.print_json(verb, node_id, &label, if done { "done" } else { "under_way" }, &changed.next)?;
             let next = if changed.next.is_empty() { "the rest follows by itself" } else { &changed.next };
             let text = if done { format!("{label} {state}") } else { format!("{label}: {next}") };
             self.console.message(&text);
@@ -314,11 +312,11 @@ impl<'a> Work<'a> {
         if !changed.next.is_empty() {
             self.console.message(&format!("{label}: {}", changed.next));
         }
-        self.see_through(verb, node_id, goal, &state, if done { "unchanged" } else { "done" }, None).await
+        self.wait_for(verb, node_id, goal, &state, if done { "unchanged" } else { "done" }, None).await
     }
 
     /// Waits until the goal is reached. `unknown` is set if it is not known whether the change was accepted.
-    async fn see_through(
+    async fn wait_for(
         &mut self,
         verb: &'static str,
         node_id: u64,
@@ -332,17 +330,17 @@ impl<'a> Work<'a> {
         let label = loop {
             let label = self.label(node_id);
             let past = Instant::now() >= self.deadline;
-            match led(&self.client, self.deadline).await {
+            match wait_for_leader(&self.client, self.deadline).await {
                 Ok(view) => self.view = view,
                 Err(error) => return Err(unknown.unwrap_or(error)),
             }
-            let how_far = match goal.way(&self.view) {
-                Way::Arrived => break label,
-                Way::Going(how_far) => {
+            let how_far = match goal.progress(&self.view) {
+                Progress::Done => break label,
+                Progress::Running(how_far) => {
                     unseen_since = None;
                     how_far
                 }
-                Way::Nowhere => {
+                Progress::NotStarted => {
                     let since = *unseen_since.get_or_insert_with(Instant::now);
                     if since.elapsed() >= Duration::from_millis(UNSEEN_MS) {
                         return Err(unknown.unwrap_or_else(|| given_up(&label)));
@@ -357,12 +355,12 @@ impl<'a> Work<'a> {
             sleep(Duration::from_millis(PAUSE_MS).min(left(self.deadline))).await;
         };
         drop(spinner);
-        self.tell(verb, node_id, &label, result, "")?;
+        self.print_json(verb, node_id, &label, result, "")?;
         self.console.message(&format!("{label} {state}"));
         Ok(Exit::Done)
     }
 
-    fn tell(
+    fn print_json(
         &self,
         change: &'static str,
         node_id: u64,

@@ -7,12 +7,10 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    judge::goal::becomes,
-    operands::{
-        look::{LOOK_MS, everybody},
-        named::distinct_id,
-    },
+    membership::becomes,
+    operands::named::distinct_id,
     settings::Settings,
+    survey::{LOOK_MS, everybody},
     terminal::{
         console::Console,
         text::{age, clean, name_or_id, table},

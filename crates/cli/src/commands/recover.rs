@@ -18,14 +18,14 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::look::{LOOK_MS, left},
+    local_node::own_node::StoppedNode,
     settings::Settings,
+    survey::{LOOK_MS, left},
     terminal::{
         ask::ask_for,
         console::Console,
         text::{clean, name_or_id, table},
     },
-    this_board::own_node::OwnNode,
 };
 use client::{
     Error, Kind, NodeError, Survey, explain,
@@ -41,7 +41,7 @@ const CARGO_NAMES: (&str, &str) = ("client", "server");
 pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     // Without a terminal, this shows what may be lost and does nothing more.
     let can_ask = args.yes.is_some() || std::io::stdin().is_terminal();
-    let own = OwnNode::look(program(), args.data_dir.clone()).await;
+    let own = StoppedNode::look(program(), args.data_dir.clone()).await;
     let survey = look(settings, &own).await?;
     if survey.silent.iter().any(|(_, miss)| matches!(miss, NodeError::Foreign(Reason::Removed, _))) {
         let message = "the node of this machine was removed from its cluster, which goes on without it";
@@ -99,7 +99,7 @@ fn unasked() -> Error {
 
 /// The answers of all nodes in reach, of which there may be none. The nodes that this machine's node
 /// remembers are asked as well.
-async fn look(settings: &Settings, own: &OwnNode) -> Result<Survey, Error> {
+async fn look(settings: &Settings, own: &StoppedNode) -> Result<Survey, Error> {
     let look = std::time::Duration::from_millis(LOOK_MS);
     let deadline = Instant::now() + settings.timeout.unwrap_or(look);
     let cluster = own.cluster_id.map(|id| id.to_string()).or(settings.cluster.clone());
@@ -167,7 +167,7 @@ impl Reach {
 }
 
 /// The members as the nodes in reach know them, or else as the node of this machine remembers them.
-fn remains(view: &ClusterView, own: &OwnNode) -> Vec<Remnant> {
+fn remains(view: &ClusterView, own: &StoppedNode) -> Vec<Remnant> {
     let reach = |member: &MemberView| match &member.status {
         _ if own.node_id == Some(member.node_id) => Reach::Here(own.last_index),
         Some(status) => Reach::To(status.last_index.max(status.applied_index)),
@@ -199,7 +199,7 @@ fn remains(view: &ClusterView, own: &OwnNode) -> Vec<Remnant> {
 }
 
 /// The error if it is better to recover from another node.
-fn further(nodes: &[Remnant], own: &OwnNode) -> Option<Error> {
+fn further(nodes: &[Remnant], own: &StoppedNode) -> Option<Error> {
     let here = own.last_index?;
     let other = furthest(nodes).filter(|(_, index)| *index > here);
     let (other, index) = other?;
@@ -222,7 +222,7 @@ fn furthest(nodes: &[Remnant]) -> Option<(&Remnant, u64)> {
         .max_by_key(|(node, index)| (*index, node.reach.is_here()))
 }
 
-fn recovery(nodes: &[Remnant], view: &ClusterView, own: &OwnNode) -> json_output::Recovery {
+fn recovery(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> json_output::Recovery {
     let survivor = |node: &Remnant| json_output::Survivor {
         node_id: json_output::node_id(node.node_id),
         name: node.name.clone(),
@@ -234,7 +234,7 @@ fn recovery(nodes: &[Remnant], view: &ClusterView, own: &OwnNode) -> json_output
     json_output::Recovery { cluster_name, nodes: nodes.iter().map(survivor).collect() }
 }
 
-fn report(nodes: &[Remnant], view: &ClusterView, own: &OwnNode) -> String {
+fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
     let row = |node: &Remnant| {
         let kind = node.voter.map_or("-", |voter| if voter { "voter" } else { "learner" });
         let reaches = match node.reach {

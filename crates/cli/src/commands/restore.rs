@@ -8,15 +8,15 @@ use crate::{
     args::Restore,
     backup::{
         history::{self, Older},
-        moment::Moment,
-        restoring::Restoring,
+        manifest::Manifest,
+        restore::Restorer,
         store::{Name, Store, Use},
     },
     connect::connect,
     exit::Exit,
-    files::{patient, report::Report},
-    interrupt::unless_told,
-    json_output,
+    files::{report::Report, with_transfer_timeout},
+    interrupt::unless_interrupted,
+    json_output::Restored,
     settings::Settings,
     terminal::{
         console::Console,
@@ -33,22 +33,22 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let (dir, wanted) = (args.dir.clone(), prefix.clone());
     let chosen = spawn_blocking(move || {
         let store = Store::open(&dir, Use::Read)?;
-        let (name, moment) = choose(&store, args.number, &wanted)?;
+        let (name, manifest) = choose(&store, args.number, &wanted)?;
         let (older, revoked) =
-            (history::older(&store, &name, &moment, &wanted)?, history::revoked(&store, &name, &moment)?);
-        Ok::<_, Error>((store, name, moment, older, revoked))
+            (history::older(&store, &name, &manifest, &wanted)?, history::revoked(&store, &name, &manifest)?);
+        Ok::<_, Error>((store, name, manifest, older, revoked))
     });
-    let (store, name, moment, older, revoked) = chosen.await.expect("reading files does not panic")?;
+    let (store, name, manifest, older, revoked) = chosen.await.expect("reading files does not panic")?;
     let hints: Vec<String> = older.iter().map(|older| hint(older, name.number, &store, &prefix)).collect();
-    if !moment.is_complete() {
+    if !manifest.is_complete() {
         console.warn(&format!("backup {} is incomplete: some of its keys have no value", name.number));
     }
-    let client = patient(connect(settings).await?);
+    let client = with_transfer_timeout(connect(settings).await?);
     let (bar, begun) = (FilesBar::new(console), Instant::now());
-    let restoring = Restoring {
+    let restorer = Restorer {
         client: &client,
         store: Arc::new(store),
-        moment: &moment,
+        manifest: &manifest,
         prefix: &prefix,
         overwrite: args.overwrite,
         evicts_newer: args.evict_newer,
@@ -57,15 +57,15 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     };
     let (mut report, mut access_keys) = (Report::default(), 0);
     let work = async {
-        restoring.buckets(&mut report).await?;
+        restorer.buckets(&mut report).await?;
         // Before the keys: a program that finds its data again may take a lock at once.
-        let has_fences = restoring.fences().await?;
+        let has_fences = restorer.fences().await?;
         if args.access_keys {
-            access_keys = restoring.access_keys(&revoked).await?;
+            access_keys = restorer.access_keys(&revoked).await?;
         }
-        restoring.keys(&mut report).await?;
+        restorer.keys(&mut report).await?;
         // A cluster that has just formed may have reached its feature level meanwhile.
-        if !has_fences && !restoring.fences().await? {
+        if !has_fences && !restorer.fences().await? {
             console.warn(
                 "the fencing numbers of locks may be lower than before, because some nodes are of an earlier \
                  version or off; upgrade or start them, and run this command again",
@@ -73,12 +73,12 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         }
         Ok::<(), Error>(())
     };
-    let ended = unless_told(work).await?;
+    let ended = unless_interrupted(work).await?;
     bar.clear();
     let mut text = format!(
         "backup {} from {}: {} ({}) came back",
         name.number,
-        moment.time,
+        manifest.time,
         counted(report.done.files, "key"),
         size(report.done.bytes),
     );
@@ -98,14 +98,14 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         text.push_str(&format!("; {} valid again", counted(access_keys, "access key")));
     }
     // Whoever restores everything on new boards would otherwise learn it from the cameras.
-    if !args.access_keys && prefix.is_empty() && !moment.access_keys.is_empty() {
-        let count = counted(moment.access_keys.len() as u64, "access key");
+    if !args.access_keys && prefix.is_empty() && !manifest.access_keys.is_empty() {
+        let count = counted(manifest.access_keys.len() as u64, "access key");
         text.push_str(&format!("; --access-keys brings back {count}, too"));
     }
     match ended {
         Some(Ok(())) => {
             if console.is_json() {
-                console.object(&json_output::Restored::of(&report, &older))?;
+                console.object(&to_json(&report, &older))?;
             }
             if report.is_empty() && !prefix.is_empty() {
                 let text =
@@ -115,7 +115,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
             console.message(&text);
             // Some keys are deleted every day. Only a large loss is worth a warning.
             let restored = report.done.files + report.unchanged.files + report.kept + report.too_old;
-            let is_urgent = !moment.is_complete() || older.iter().any(|older| older.keys > restored);
+            let is_urgent = !manifest.is_complete() || older.iter().any(|older| older.keys > restored);
             for hint in &hints {
                 if is_urgent { console.warn(hint) } else { console.message(hint) }
             }
@@ -149,11 +149,11 @@ fn hint(older: &Older, chosen: u64, store: &Store, prefix: &[u8]) -> String {
 
 /// The newest backup that has all keys with this prefix, or the one with this number. If there are several
 /// clusters, the user has to choose: the newest backup may be that of a new cluster that is still empty.
-fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Moment), Error> {
-    let (mut narrower, mut newest) = (None, Vec::<(Name, Moment)>::new());
-    for name in store.moments()?.into_iter().rev().filter(|name| number.is_none_or(|n| n == name.number)) {
-        let moment = match store.moment(&name)? {
-            Ok(moment) => moment,
+fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Manifest), Error> {
+    let (mut narrower, mut newest) = (None, Vec::<(Name, Manifest)>::new());
+    for name in store.manifests()?.into_iter().rev().filter(|name| number.is_none_or(|n| n == name.number)) {
+        let manifest = match store.manifest(&name)? {
+            Ok(manifest) => manifest,
             Err(_) if !newest.is_empty() => continue,
             Err(why) => {
                 let message = format!("backup {} cannot be used: {why}", name.number);
@@ -161,16 +161,16 @@ fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Mo
                 return Err(Error::new(Kind::Verification, message, next));
             }
         };
-        if !prefix.starts_with(&moment.prefix()) {
-            narrower.get_or_insert(moment.prefix());
-        } else if newest.iter().all(|(_, known)| known.cluster_id != moment.cluster_id) {
-            newest.push((name, moment));
+        if !prefix.starts_with(&manifest.prefix()) {
+            narrower.get_or_insert(manifest.prefix());
+        } else if newest.iter().all(|(_, known)| known.cluster_id != manifest.cluster_id) {
+            newest.push((name, manifest));
         }
     }
     if newest.len() > 1 {
-        let each = newest.iter().map(|(name, moment)| {
-            let (keys, cluster) = (counted(moment.keys, "key"), escape(moment.cluster.as_bytes()));
-            format!("--number {} ({keys} of \"{cluster}\" from {})", name.number, moment.time)
+        let each = newest.iter().map(|(name, manifest)| {
+            let (keys, cluster) = (counted(manifest.keys, "key"), escape(manifest.cluster.as_bytes()));
+            format!("--number {} ({keys} of \"{cluster}\" from {})", name.number, manifest.time)
         });
         let next = format!("choose one: {}", each.collect::<Vec<_>>().join(", or "));
         return Err(Error::new(Kind::Usage, "these are backups of several clusters", next));
@@ -196,6 +196,19 @@ fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Mo
 
 /// All backups, the oldest first.
 fn numbers(store: &Store) -> Result<String, Error> {
-    let numbers: Vec<String> = store.moments()?.iter().map(|name| name.number.to_string()).collect();
+    let numbers: Vec<String> = store.manifests()?.iter().map(|name| name.number.to_string()).collect();
     Ok(numbers.join(", "))
+}
+
+fn to_json(report: &Report, older: &[Older]) -> Restored {
+    Restored {
+        result: if report.kept + report.too_old + report.failed == 0 { "done" } else { "incomplete" },
+        keys: report.done.files,
+        bytes: report.done.bytes,
+        unchanged: report.unchanged.files,
+        kept: report.kept,
+        too_old: report.too_old,
+        failed: report.failed,
+        older: older.iter().map(|older| older.number).collect(),
+    }
 }

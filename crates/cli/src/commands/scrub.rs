@@ -11,8 +11,8 @@ use crate::{
     connect::connect,
     exit::Exit,
     json_output,
-    operands::look::formed,
     settings::Settings,
+    survey::formed,
     terminal::{
         bar::Bar,
         console::Console,
@@ -70,7 +70,7 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
         );
         for (hash, names) in lost.iter().take(LOST_MAX) {
             let names: Vec<&str> = names.iter().map(|name| &name[..]).collect();
-            let names = if names.is_empty() { json_output::hex(hash) } else { names.join(", ") };
+            let names = if names.is_empty() { hex::encode(hash) } else { names.join(", ") };
             console.warn(&format!("  {names}"));
         }
         if lost.len() > LOST_MAX {

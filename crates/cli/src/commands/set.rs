@@ -60,7 +60,7 @@ pub async fn store(
     drop(bar);
     match written {
         Written::Done(meta) => {
-            let told = if console.is_json() {
+            let printed = if console.is_json() {
                 console.object(&json_output::write(key, "done", Some(&meta)))
             } else {
                 Ok(())
@@ -71,7 +71,7 @@ pub async fn store(
                 counted(meta.size, "byte"),
                 meta.modify_revision
             ));
-            told.map(|()| Exit::Done).map_err(|error| unheard(key, error))
+            printed.map(|()| Exit::Done).map_err(|error| not_printed(key, error))
         }
         Written::ConditionFalse(meta) => condition_false(key, meta, console),
     }
@@ -89,7 +89,7 @@ async fn store_for(
     let client = connect(settings).await?;
     match client.put_for(key, source, condition, ttl).await? {
         Transacted::Done { revision } => {
-            let told = if console.is_json() {
+            let printed = if console.is_json() {
                 // The answer tells only the revision. By now the key may be gone, or have another value.
                 let now = client.get(key).await.ok().flatten().map(meta_of);
                 let mut object = json_output::bytes("key", key);
@@ -104,7 +104,7 @@ async fn store_for(
             };
             let seconds = ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0);
             console.message(&format!("stored {} for {}: revision {revision}", escape(key), span(seconds)));
-            told.map(|()| Exit::Done).map_err(|error| unheard(key, error))
+            printed.map(|()| Exit::Done).map_err(|error| not_printed(key, error))
         }
         Transacted::ConditionFalse { .. } => {
             let now = client.get(key).await?;
@@ -118,13 +118,13 @@ fn meta_of(value: Value) -> Meta {
     meta
 }
 
-fn unheard(key: &[u8], error: Error) -> Error {
+fn not_printed(key: &[u8], error: Error) -> Error {
     Error { message: format!("{} is stored, but {}", escape(key), error.message), ..error }
 }
 
 /// Reports that a write did not happen because its condition does not hold.
 pub fn condition_false(key: &[u8], meta: Option<Meta>, console: &Console) -> Result<Exit, Error> {
-    let told = if console.is_json() {
+    let printed = if console.is_json() {
         console.object(&json_output::write(key, "condition_false", meta.as_ref()))
     } else {
         Ok(())
@@ -133,7 +133,8 @@ pub fn condition_false(key: &[u8], meta: Option<Meta>, console: &Console) -> Res
         Some(meta) => format!("the key has revision {}", meta.modify_revision),
         None => "there is no such key".into(),
     };
-    console.answer(console.no("condition_false", &format!("{} is left as it is: {state}", escape(key))), told)
+    console
+        .answer(console.no("condition_false", &format!("{} is left as it is: {state}", escape(key))), printed)
 }
 
 pub fn stdin() -> Result<Source, Error> {

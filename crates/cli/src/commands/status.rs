@@ -6,11 +6,10 @@ use crate::{
     args::Status,
     commands::member_list::state_of,
     exit::Exit,
-    json_output,
-    judge::goal::{becomes, catching_up},
-    lost,
-    operands::look::{Words, everybody_or_own},
+    json_output, lost,
+    membership::{becomes, catching_up},
     settings::Settings,
+    survey::{Surveyed, survey_all_or_local},
     terminal::{
         console::Console,
         escape::escape,
@@ -28,7 +27,7 @@ const LOST_KEYS_SHOWN: usize = 3;
 const NEXT_OF_UPLOAD: &str = "send this part again, or abort the upload";
 
 pub async fn status(args: Status, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let Words { survey, reservation, .. } = match everybody_or_own(settings).await {
+    let Surveyed { survey, caveat, .. } = match survey_all_or_local(settings).await {
         Err(error) if args.check && error.kind == Kind::NotExecuted => {
             console.fail(&error);
             return Ok(Exit::Unavailable);
@@ -37,17 +36,16 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
     };
     let mut view = ClusterView::of(&survey);
     // For a board that belongs to no cluster, no other node would know more.
-    view.warnings
-        .extend(reservation.filter(|_| view.id.is_some()).map(|reservation| reservation.told(&view)));
-    let told = match console.is_json() {
+    view.warnings.extend(caveat.filter(|_| view.id.is_some()).map(|caveat| caveat.describe(&view)));
+    let printed = match console.is_json() {
         true => console.object(&json_output::Status::from(&view)),
         false => console.data(report(&view, console.colours()).as_bytes()),
     };
     match view.verdict {
-        _ if !args.check => told.map(|()| Exit::Done),
-        Verdict::Healthy { .. } => console.answer(Exit::Done, told),
-        Verdict::Degraded { .. } => console.answer(Exit::Degraded, told),
-        Verdict::Unavailable { .. } => console.answer(Exit::Unavailable, told),
+        _ if !args.check => printed.map(|()| Exit::Done),
+        Verdict::Healthy { .. } => console.answer(Exit::Done, printed),
+        Verdict::Degraded { .. } => console.answer(Exit::Degraded, printed),
+        Verdict::Unavailable { .. } => console.answer(Exit::Unavailable, printed),
     }
 }
 
@@ -127,7 +125,7 @@ pub fn unfinished(upload: &UploadView) -> String {
 }
 
 fn lost_image(lost: &LostView) -> String {
-    let hash = json_output::hex(&lost.hash[..lost.hash.len().min(4)]);
+    let hash = hex::encode(&lost.hash[..lost.hash.len().min(4)]);
     let mut keys: Vec<String> = lost.keys.iter().take(LOST_KEYS_SHOWN).map(|key| escape(key)).collect();
     if lost.keys.len() > LOST_KEYS_SHOWN {
         keys.push(format!("and {} more", lost.keys.len() - LOST_KEYS_SHOWN));
@@ -175,7 +173,7 @@ fn row(member: &MemberView) -> [String; 9] {
         status.map_or_else(none, |status| {
             format!(
                 "{}@{}",
-                json_output::hex(&status.state_hash.slice(..status.state_hash.len().min(4))),
+                hex::encode(&status.state_hash.slice(..status.state_hash.len().min(4))),
                 status.applied_index
             )
         }),

@@ -12,14 +12,14 @@ use crate::{
     files::{
         conclude, count,
         names::as_folder,
-        patient,
         prune::{Evidence, History, Mirror},
-        report::{Deed, Report},
+        report::{Action, Report},
         send::Destination,
         walk::Walk,
         watch::Watch,
+        with_transfer_timeout,
     },
-    interrupt::unless_told,
+    interrupt::unless_interrupted,
     operands::local_path,
     settings::Settings,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
@@ -34,16 +34,16 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     local_path::warn_of_prefix(&prefix, console);
     let history = &History::begin();
     if args.watch {
-        let client = patient(found(settings, console).await?);
+        let client = with_transfer_timeout(found(settings, console).await?);
         let watch =
             Watch { client: &client, folder, prefix: &prefix, deletes: args.delete, history, console };
         // This is the normal end of it.
-        return match unless_told(watch.run()).await? {
+        return match unless_interrupted(watch.run()).await? {
             Some(Err(error)) => Err(error),
             Some(Ok(())) | None => Ok(Exit::Done),
         };
     }
-    let client = patient(connect(settings).await?);
+    let client = with_transfer_timeout(connect(settings).await?);
     let bar = FilesBar::new(console);
     if bar.is_shown() {
         count(Walk::within(folder, Vec::new()), bar.clone());
@@ -59,9 +59,9 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         bar: &bar,
     };
     let mirror =
-        Mirror { client: &client, folder, prefix: &prefix, history, tells_each: false, console, bar: &bar };
+        Mirror { client: &client, folder, prefix: &prefix, history, reports_each: false, console, bar: &bar };
     let evidence = if args.yes { Evidence::Confirmed } else { Evidence::None };
-    let ended = unless_told(async {
+    let ended = unless_interrupted(async {
         to.send(Walk::within(folder, Vec::new()), &mut report).await?;
         if args.delete { mirror.prune_all(evidence, &mut report).await } else { Ok(()) }
     });
@@ -71,19 +71,19 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     if let Some(Err(refusal)) =
         ended.take_if(|ended| ended.as_ref().is_err_and(|error| error.kind == Kind::File))
     {
-        console.message(&report.told(&Deed::Stored(&prefix)));
+        console.message(&report.summary(&Action::Stored(&prefix)));
         return report.ended_by(refusal, console);
     }
-    conclude(ended, report, &Deed::Stored(&prefix), console)
+    conclude(ended, report, &Action::Stored(&prefix), console)
 }
 
 /// The cluster, however long it takes until it is there: a board may start this before the others are up.
 async fn found(settings: &Settings, console: &Console) -> Result<Client, Error> {
-    let mut is_told = false;
+    let mut is_reported = false;
     loop {
         match connect(settings).await {
             Err(error) if error.kind == Kind::NotExecuted => {
-                if !std::mem::replace(&mut is_told, true) {
+                if !std::mem::replace(&mut is_reported, true) {
                     console.warn(&format!("{}; waiting for the cluster", error.message));
                 }
                 sleep(Duration::from_millis(CONNECT_PAUSE_MS)).await;

@@ -8,7 +8,7 @@ use crate::{
     args::{NewToken, RevokeToken, Role},
     connect::connect,
     exit::Exit,
-    json_output::{self, hex},
+    json_output,
     settings::Settings,
     terminal::{
         console::Console,
@@ -48,13 +48,13 @@ pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Resu
 /// The command with which another board joins. On a terminal it begins with `sudo`, because people copy it to
 /// a board where they are not root. Programs get it without, as they always have.
 pub fn join_line(token: &str, console: &Console) -> String {
-    let sudo = if console.is_for_people() { "sudo " } else { "" };
+    let sudo = if console.is_for_humans() { "sudo " } else { "" };
     format!("{sudo}rusty-kv cluster join {token}\n")
 }
 
 /// The id by which a token is shown and revoked.
 pub fn id_of(token: &str) -> String {
-    token.parse().map(|token: Token| hex(&token.id)).unwrap_or_default()
+    token.parse().map(|token: Token| hex::encode(&token.id)).unwrap_or_default()
 }
 
 pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -66,7 +66,7 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
             v1::ClientRole::Write => "write",
             v1::ClientRole::Admin => "admin",
         };
-        let id = hex(&token.id);
+        let id = hex::encode(&token.id);
         if console.is_json() {
             let mut shown = json_output::bytes("prefix", &token.prefix);
             shown.extend([("id".to_owned(), json!(id)), ("for".to_owned(), json!(role))]);

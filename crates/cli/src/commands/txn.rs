@@ -12,9 +12,9 @@ use self::steps::Steps;
 use crate::{
     args::Txn,
     connect::connect,
+    encoding::decode,
     exit::Exit,
     json_output,
-    operands::saved_text::decode,
     settings::Settings,
     terminal::{console::Console, escape::escape, text::counted},
 };
@@ -32,7 +32,7 @@ pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Ex
     }
     match connect(settings).await?.transact(&steps.transaction).await? {
         Transacted::Done { revision } => {
-            let told = if console.is_json() {
+            let printed = if console.is_json() {
                 console.object(&json!({"result": "done", "revision": revision}))
             } else {
                 Ok(())
@@ -40,17 +40,17 @@ pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Ex
             // A key to delete may not have been there.
             let (sets, deletes) = (counted(steps.sets, "set"), counted(steps.deletes, "delete"));
             console.message(&format!("done together: {sets}, {deletes}; revision {revision}"));
-            let unheard =
+            let not_printed =
                 |error: Error| Error { message: format!("all is written, but {}", error.message), ..error };
-            told.map(|()| Exit::Done).map_err(unheard)
+            printed.map(|()| Exit::Done).map_err(not_printed)
         }
         Transacted::ConditionFalse { place } => {
             let (line, key) = &steps.conditions[place];
             let mut object = json_output::bytes("key", key);
             object.extend([("result".into(), json!("condition_false")), ("line".into(), json!(line))]);
-            let told = if console.is_json() { console.object(&object) } else { Ok(()) };
+            let printed = if console.is_json() { console.object(&object) } else { Ok(()) };
             let message = format!("nothing is changed: line {line} does not hold for {}", escape(key));
-            console.answer(console.no("condition_false", &message), told)
+            console.answer(console.no("condition_false", &message), printed)
         }
     }
 }

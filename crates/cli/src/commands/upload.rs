@@ -12,12 +12,12 @@ use crate::{
     files::{
         conclude, count,
         names::as_folder,
-        patient,
-        report::{Deed, Report},
+        report::{Action, Report},
         send::Destination,
         walk::Walk,
+        with_transfer_timeout,
     },
-    interrupt::unless_told,
+    interrupt::unless_interrupted,
     operands::{local_path, wildcard},
     settings::Settings,
     terminal::{console::Console, files_bar::FilesBar, quote::quote},
@@ -101,7 +101,7 @@ async fn many(
         return Err(Error::new(Kind::Usage, message, "give it one: rusty-kv upload KEY -"));
     }
     let files = Walk::through(paths)?;
-    let client = patient(connect(settings).await?);
+    let client = with_transfer_timeout(connect(settings).await?);
     let bar = FilesBar::new(console);
     if bar.is_shown() {
         count(Walk::through(paths)?, bar.clone());
@@ -116,7 +116,7 @@ async fn many(
         console,
         bar: &bar,
     };
-    let ended = unless_told(to.send(files, &mut report)).await?;
+    let ended = unless_interrupted(to.send(files, &mut report)).await?;
     bar.clear();
-    conclude(ended, report, &Deed::Stored(&prefix), console)
+    conclude(ended, report, &Action::Stored(&prefix), console)
 }

@@ -9,10 +9,10 @@ use crate::{
     args::Wait,
     connect::connect,
     exit::Exit,
-    operands::look::{PAUSE_MS, left, to_own_cluster},
+    local_node::socket,
     settings::Settings,
+    survey::{PAUSE_MS, left, to_own_cluster},
     terminal::console::Console,
-    this_board::socket,
 };
 use client::{
     Client, Error, Kind, Login, Logins, admission, explain,
@@ -36,9 +36,9 @@ pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<
         let key = found.options.login.as_ref().map_or_else(|| PROBE.to_vec(), Login::readable_key);
         drop(with_time(&found, deadline).get(&key).await?);
     }
-    let told = if console.is_json() { console.object(&json!({"result": result})) } else { Ok(()) };
+    let printed = if console.is_json() { console.object(&json!({"result": result})) } else { Ok(()) };
     console.message(&format!("the cluster is {result}"));
-    console.answer(Exit::Done, told)
+    console.answer(Exit::Done, printed)
 }
 
 /// Tries until the deadline, because nodes that are still booting are not in sight yet.

@@ -24,7 +24,7 @@ use crate::{
     args::Watch,
     connect::connect,
     exit::Exit,
-    interrupt::unless_told,
+    interrupt::unless_interrupted,
     json_output,
     settings::Settings,
     terminal::{
@@ -64,7 +64,7 @@ pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Resul
         }
     };
     // Ctrl+C is the normal end of it.
-    let ended = unless_told(work).await?;
+    let ended = unless_interrupted(work).await?;
     if let Some((commands, _)) = commands.take() {
         match ended {
             Some(_) => commands.finish().await,
@@ -85,7 +85,7 @@ async fn follow(
     let client = found(settings, &presence).await?;
     let watch = client.watch(&prefix, args.from);
     tokio::select! {
-        ended = tell(watch, commands, &presence, console) => ended,
+        ended = print_changes(watch, commands, &presence, console) => ended,
         never = question(&client, &prefix, &presence) => match never {},
     }
 }
@@ -108,22 +108,22 @@ async fn question(client: &Client, prefix: &[u8], presence: &Presence<'_>) -> In
 }
 
 /// Prints what a watch tells.
-async fn tell(
+async fn print_changes(
     mut watch: client::watch::Watch,
     commands: Option<&(Commands, OsString)>,
     presence: &Presence<'_>,
     console: &Console,
 ) -> Result<Exit, Error> {
     while console.is_read() {
-        let told = match watch.next().await {
-            Ok(told) => told,
+        let event = match watch.next().await {
+            Ok(event) => event,
             Err(error) => {
                 presence.missed(error).await?;
                 continue;
             }
         };
         presence.seen();
-        match told {
+        match event {
             Watched::Changes(changes) => {
                 let mut lines = Vec::new();
                 changes.iter().for_each(|change| write(change, console, &mut lines));
@@ -197,14 +197,14 @@ fn write(change: &KeyChanged, console: &Console, lines: &mut Vec<u8>) {
         let change = json_output::key_change(kind(change), change);
         serde_json::to_writer(&mut *lines, &change).expect("memory takes every byte");
     } else {
-        let key = if console.is_for_people() { escape(&change.key) } else { escape_line(&change.key) };
+        let key = if console.is_for_humans() { escape(&change.key) } else { escape_line(&change.key) };
         lines.extend_from_slice(format!("{} {key}", kind(change)).as_bytes());
     }
     lines.push(b'\n');
 }
 
 fn too_old(begin_after: u64, console: &Console) -> Exit {
-    let told = match begin_after {
+    let message = match begin_after {
         0 => "too much has changed while the keys were listed; begin again: --from 0".into(),
         _ => format!(
             "no node knows all changes since then any more; --from {begin_after} tells those after revision \
@@ -212,10 +212,10 @@ fn too_old(begin_after: u64, console: &Console) -> Exit {
         ),
     };
     if console.is_json() {
-        console.warn(&json_output::too_old(begin_after, &told).to_string());
+        console.warn(&json_output::too_old(begin_after, &message).to_string());
         return Exit::No;
     }
-    console.no("too_old", &told)
+    console.no("too_old", &message)
 }
 
 /// Returns when the reader of stdout has gone. While nothing changes, nothing is written, so no error would
@@ -248,8 +248,8 @@ impl Commands {
         let runs = spawn_blocking(move || {
             while let Some((line, change)) = waiting.blocking_recv() {
                 if let Err(why) = run(&line, &change, is_json) {
-                    let told = format!("the command for {} {}: {why}", kind(&change), escape(&change.key));
-                    let _nobody_listens = writeln!(std::io::stderr(), "{told}");
+                    let message = format!("the command for {} {}: {why}", kind(&change), escape(&change.key));
+                    let _stderr_closed = writeln!(std::io::stderr(), "{message}");
                 }
             }
         });
@@ -311,10 +311,14 @@ mod tests {
     #[test]
     fn a_change_is_one_line() {
         let mut lines = Vec::new();
-        write(&deleted(b"a\nput b"), &Console::new(crate::args::Format::Text, false), &mut lines);
+        write(
+            &deleted(b"a\nput b"),
+            &Console::new(crate::terminal::console::Format::Text, false),
+            &mut lines,
+        );
         assert_eq!(lines, b"delete a\\x0aput b\n");
         lines.clear();
-        write(&deleted(b"a b"), &Console::new(crate::args::Format::Json, false), &mut lines);
+        write(&deleted(b"a b"), &Console::new(crate::terminal::console::Format::Json, false), &mut lines);
         assert_eq!(lines, b"{\"type\":\"delete\",\"key\":\"a b\",\"revision\":7}\n");
     }
 }

@@ -17,8 +17,8 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::{
     files::{
-        names::{Files, Place, place_of},
-        report::{Report, concerns_all},
+        names::{Files, Target, target_of},
+        report::{Report, is_fatal},
     },
     json_output, lost,
     terminal::{
@@ -61,7 +61,7 @@ struct Shared {
     /// The turns of files that are read to compare them.
     compared: Semaphore,
     /// Says what is waited for. The first time is enough: other files wait for the same boards.
-    tell: Box<dyn Fn(&str) + Send + Sync>,
+    notify: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 /// Where files come from and go to, and who is told.
@@ -74,7 +74,7 @@ pub struct Origin<'a> {
 }
 
 /// Decides which keys become files.
-struct Placer {
+struct PathMapper {
     folder: Arc<Folder>,
     files: Files,
     /// Names in lower case, if the folder does not tell capital letters from small ones.
@@ -95,12 +95,13 @@ impl Origin<'_> {
         let shared = Arc::new(Shared {
             large: Semaphore::new(LARGE_MAX),
             compared: Semaphore::new(COMPARED_MAX),
-            tell: self.told_once(),
+            notify: self.notify_once(),
         });
-        let mut placer = Placer { folder: folder.clone(), files: Files::default(), names: HashSet::new() };
+        let mut mapper =
+            PathMapper { folder: folder.clone(), files: Files::default(), names: HashSet::new() };
         loop {
             for item in page {
-                let path = match placer.place(&item.key[self.prefix.len()..], item.meta.size) {
+                let path = match mapper.map(&item.key[self.prefix.len()..], item.meta.size) {
                     Ok(Some(path)) => path,
                     Ok(None) => continue,
                     Err(why) => {
@@ -140,7 +141,7 @@ impl Origin<'_> {
     ) -> Result<(), Error> {
         let Some(joined) = joined else { return Ok(()) };
         let Done { item, path, result } = joined.expect("a download does not panic");
-        let told = match result {
+        let outcome = match result {
             Ok(Got::Written) => {
                 report.done.add(item.meta.size);
                 "done"
@@ -150,7 +151,7 @@ impl Origin<'_> {
                 "unchanged"
             }
             Ok(Got::Gone) => return Ok(()),
-            Err(error) if concerns_all(&error) || folder.is_full() => return Err(error),
+            Err(error) if is_fatal(&error) || folder.is_full() => return Err(error),
             Err(error) => {
                 let message = match error.kind {
                     Kind::File => error.message,
@@ -161,12 +162,16 @@ impl Origin<'_> {
             }
         };
         if self.console.is_json() {
-            report.tell(self.console.object(&json_output::file(&item.key, &self.path.join(path), told)));
+            report.note_printed(self.console.object(&json_output::file(
+                &item.key,
+                &self.path.join(path),
+                outcome,
+            )));
         }
         Ok(())
     }
 
-    fn told_once(&self) -> Box<dyn Fn(&str) + Send + Sync> {
+    fn notify_once(&self) -> Box<dyn Fn(&str) + Send + Sync> {
         let (bar, once) = (self.bar.clone(), Once::new());
         // The tasks may outlive what this borrows.
         let console = Console::new(self.console.format, self.console.quiet);
@@ -181,14 +186,14 @@ impl Origin<'_> {
     }
 }
 
-impl Placer {
+impl PathMapper {
     /// The path of a key below the folder; `None` if it only stands for a folder, which is made. An error
     /// says why the key cannot be a file.
-    fn place(&mut self, name: &[u8], size: u64) -> Result<Option<PathBuf>, String> {
-        let path = match place_of(name)? {
-            Place::File(path) => path,
-            Place::Folder(_) if size > 0 => return Err("it ends with a slash".into()),
-            Place::Folder(path) => {
+    fn map(&mut self, name: &[u8], size: u64) -> Result<Option<PathBuf>, String> {
+        let path = match target_of(name)? {
+            Target::File(path) => path,
+            Target::Folder(_) if size > 0 => return Err("it ends with a slash".into()),
+            Target::Folder(path) => {
                 return self.folder.make(&path).map(|()| None).map_err(|error| error.to_string());
             }
         };
@@ -216,7 +221,7 @@ async fn get(
     let (looking, own) = (folder.clone(), path.to_path_buf());
     let size = item.meta.size;
     let has_same_bytes = async {
-        let _turn = shared.compared.acquire().await.expect("nobody closes it");
+        let _permit = shared.compared.acquire().await.expect("nobody closes it");
         let known = item.hash;
         let compared = spawn_blocking(move || match looking.look(&own) {
             Ok(Found::Nothing) => Ok(false),
@@ -237,10 +242,10 @@ async fn get(
             return Err(Error::new(Kind::File, message, ""));
         }
     }
-    let _turn = if is_large { Some(shared.large.acquire().await.expect("nobody closes it")) } else { None };
+    let _permit = if is_large { Some(shared.large.acquire().await.expect("nobody closes it")) } else { None };
     let mut sink = folder.sink(path, item.written).await?;
     let key: &Bytes = &item.key;
     let mut progress = |moved, _| share.moved(moved);
-    let found = lost::download(client, key, &mut sink, &mut progress, &*shared.tell).await?;
+    let found = lost::download(client, key, &mut sink, &mut progress, &*shared.notify).await?;
     Ok(if found.is_some() { Got::Written } else { Got::Gone })
 }

@@ -26,14 +26,14 @@ use crate::{
     terminal::{console::Console, files_bar::FilesBar},
 };
 use client::{Client, Error};
-use report::{Deed, Report};
-use walk::{Met, Walk};
+use report::{Action, Report};
+use walk::{Visited, Walk};
 
 /// Said after everything that ends early.
 const GO_ON: &str = "the same command goes on from there";
 
 /// Every file may take as long as a large one, because an election must not stop them all.
-pub fn patient(mut client: Client) -> Client {
+pub fn with_transfer_timeout(mut client: Client) -> Client {
     client.options.timeout = client.options.stall;
     client
 }
@@ -41,7 +41,8 @@ pub fn patient(mut client: Client) -> Client {
 /// Counts the files for the bar, beside the work on them.
 pub fn count(files: Walk, bar: FilesBar) {
     spawn_blocking(move || {
-        let sizes = files.filter_map(|met| if let Met::File(file) = met { Some(file.size) } else { None });
+        let sizes = files
+            .filter_map(|visited| if let Visited::File(file) = visited { Some(file.size) } else { None });
         let (files, bytes) = sizes.fold((0, 0), |(files, bytes), size| (files + 1, bytes + size));
         bar.expect(files, bytes);
     });
@@ -51,21 +52,21 @@ pub fn count(files: Walk, bar: FilesBar) {
 pub fn conclude(
     ended: Option<Result<(), Error>>,
     mut report: Report,
-    deed: &Deed,
+    action: &Action,
     console: &Console,
 ) -> Result<Exit, Error> {
     match ended {
         None => {
-            console.warn(&format!("rusty-kv: interrupted: {}; {GO_ON}", report.told(deed)));
+            console.warn(&format!("rusty-kv: interrupted: {}; {GO_ON}", report.summary(action)));
             Ok(Exit::Interrupted)
         }
         Some(Err(error)) if report.is_empty() => Err(error),
         Some(Err(error)) => {
-            console.message(&format!("{}; {GO_ON}", report.told(deed)));
+            console.message(&format!("{}; {GO_ON}", report.summary(action)));
             report.ended_by(error, console)
         }
         Some(Ok(())) => {
-            console.message(&report.told(deed));
+            console.message(&report.summary(action));
             report.exit()
         }
     }

@@ -9,14 +9,14 @@ use std::path::PathBuf;
 
 /// What a key becomes below the folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Target {
     File(PathBuf),
     /// Programs for S3 make keys that end in a slash, to show a folder that is still empty.
     Folder(PathBuf),
 }
 
 /// The place of a key, given without the prefix of the folder. An error says why there is none.
-pub fn place_of(name: &[u8]) -> Result<Place, &'static str> {
+pub fn target_of(name: &[u8]) -> Result<Target, &'static str> {
     let (parts, is_folder) = match name.strip_suffix(b"/") {
         Some(parts) => (parts, true),
         None => (name, name.is_empty()),
@@ -33,7 +33,7 @@ pub fn place_of(name: &[u8]) -> Result<Place, &'static str> {
     if parts.is_empty() && !name.is_empty() {
         return Err("it has two slashes in a row, or one at its beginning");
     }
-    Ok(if is_folder { Place::Folder(path) } else { Place::File(path) })
+    Ok(if is_folder { Target::Folder(path) } else { Target::File(path) })
 }
 
 /// The last part of a key, which is the name of its file.
@@ -74,15 +74,15 @@ mod tests {
 
     #[test]
     fn a_key_is_a_path_below_the_folder() {
-        for (name, place) in [
-            (&b"a.jpg"[..], Place::File("a.jpg".into())),
-            (b"2026/12/a b.jpg", Place::File("2026/12/a b.jpg".into())),
-            (b"..a/...", Place::File("..a/...".into())),
-            (b"\xff\n", Place::File(OsStr::from_bytes(b"\xff\n").into())),
-            (b"", Place::Folder("".into())),
-            (b"2026/", Place::Folder("2026".into())),
+        for (name, target) in [
+            (&b"a.jpg"[..], Target::File("a.jpg".into())),
+            (b"2026/12/a b.jpg", Target::File("2026/12/a b.jpg".into())),
+            (b"..a/...", Target::File("..a/...".into())),
+            (b"\xff\n", Target::File(OsStr::from_bytes(b"\xff\n").into())),
+            (b"", Target::Folder("".into())),
+            (b"2026/", Target::Folder("2026".into())),
         ] {
-            assert_eq!(place_of(name), Ok(place));
+            assert_eq!(target_of(name), Ok(target));
         }
     }
 
@@ -91,7 +91,7 @@ mod tests {
         for name in
             ["..", "../a", "a/../b", "a/..", "/etc/passwd", "//", "/", "a//b", "a//", "./a", "a/./b", "a\0b"]
         {
-            assert!(place_of(name.as_bytes()).is_err(), "{name:?}");
+            assert!(target_of(name.as_bytes()).is_err(), "{name:?}");
         }
     }
 

@@ -36,7 +36,7 @@ pub struct Report {
     skipped_first: Option<PathBuf>,
     exit: Option<Exit>,
     /// A result that could not be written to stdout.
-    untold: Option<Error>,
+    print_error: Option<Error>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct Sum {
 }
 
 /// What is done with the files, as the summary says it.
-pub enum Deed<'a> {
+pub enum Action<'a> {
     /// Stored below this prefix.
     Stored(&'a [u8]),
     /// Written to this folder.
@@ -94,9 +94,9 @@ impl Report {
     }
 
     /// Notes whether a result could be printed. The files are stored all the same.
-    pub fn tell(&mut self, told: Result<(), Error>) {
-        if let Err(error) = told {
-            self.untold.get_or_insert(error);
+    pub fn note_printed(&mut self, printed: Result<(), Error>) {
+        if let Err(error) = printed {
+            self.print_error.get_or_insert(error);
         }
     }
 
@@ -120,7 +120,7 @@ impl Report {
     }
 
     pub fn exit(&mut self) -> Result<Exit, Error> {
-        match (self.exit, self.untold.take()) {
+        match (self.exit, self.print_error.take()) {
             (Some(exit), _) => Ok(exit),
             (None, Some(error)) => Err(error),
             (None, None) => Ok(Exit::Done),
@@ -139,11 +139,11 @@ impl Report {
     }
 
     /// The summary in one sentence.
-    pub fn told(&self, deed: &Deed) -> String {
+    pub fn summary(&self, action: &Action) -> String {
         let done = format!("{} ({})", counted(self.done.files, "file"), size(self.done.bytes));
-        let mut text = match deed {
-            Deed::Stored(prefix) => format!("stored {done} below {}", escape(prefix)),
-            Deed::Fetched(folder) => format!("wrote {done} to {}", folder.display()),
+        let mut text = match action {
+            Action::Stored(prefix) => format!("stored {done} below {}", escape(prefix)),
+            Action::Fetched(folder) => format!("wrote {done} to {}", folder.display()),
         };
         let mut add = |count: u64, what: &str| {
             if count > 0 {
@@ -163,7 +163,7 @@ impl Report {
 }
 
 /// Whether an error will meet all other files, too. Then it is better to stop and say so.
-pub fn concerns_all(error: &Error) -> bool {
+pub fn is_fatal(error: &Error) -> bool {
     match (error.kind, error.reason) {
         (Kind::NotExecuted, Reason::BlobMissing | Reason::Changed | Reason::HashMismatch) => false,
         (Kind::NotExecuted | Kind::Unknown | Kind::Usage, _) => true,
@@ -182,7 +182,7 @@ pub fn concerns_all(error: &Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::Format;
+    use crate::terminal::console::Format;
 
     fn error(kind: Kind, reason: Reason) -> Error {
         Error::new(kind, "m", "").because(reason)
@@ -192,14 +192,14 @@ mod tests {
     fn the_summary_says_what_there_is_to_say() {
         let mut report = Report::default();
         report.done.add(2 << 20);
-        assert_eq!(report.told(&Deed::Stored(b"cams/")), "stored 1 file (2 MiB) below cams/");
+        assert_eq!(report.summary(&Action::Stored(b"cams/")), "stored 1 file (2 MiB) below cams/");
         report.done.add(1 << 20);
         report.unchanged.add(7);
         report.skip("photos/link".into());
         report.skip("photos/other".into());
         report.fail(&error(Kind::File, Reason::Unspecified));
         assert_eq!(
-            report.told(&Deed::Fetched(Path::new("out"))),
+            report.summary(&Action::Fetched(Path::new("out"))),
             "wrote 2 files (3 MiB) to out; 1 had the same bytes already; 1 failed, as said above; 2 skipped, \
              which are links or devices, such as photos/link"
         );
@@ -247,7 +247,7 @@ mod tests {
             (Kind::Unknown, Reason::TimedOut, true),
             (Kind::Rejected, Reason::Permission, true),
         ] {
-            assert_eq!(concerns_all(&error(kind, reason)), is_hopeless, "{kind:?} {reason:?}");
+            assert_eq!(is_fatal(&error(kind, reason)), is_hopeless, "{kind:?} {reason:?}");
         }
     }
 }

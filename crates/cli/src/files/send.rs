@@ -24,8 +24,8 @@ use crate::{
     files::{
         by_age::{ByAge, Candidate},
         present::Present,
-        report::{Report, concerns_all},
-        walk::{LocalFile, Met},
+        report::{Report, is_fatal},
+        walk::{LocalFile, Visited},
     },
     json_output,
     terminal::{
@@ -114,13 +114,13 @@ impl Destination<'_> {
     /// Stores these files. An error concerns all that are not stored yet.
     pub async fn send(
         &self,
-        files: impl Iterator<Item = Met> + Send + 'static,
+        files: impl Iterator<Item = Visited> + Send + 'static,
         report: &mut Report,
     ) -> Result<(), Error> {
         let (found, mut queue) = mpsc::channel(FOUND_MAX);
         spawn_blocking(move || {
-            for met in files {
-                if found.blocking_send(met).is_err() {
+            for visited in files {
+                if found.blocking_send(visited).is_err() {
                     return;
                 }
             }
@@ -148,14 +148,14 @@ impl Destination<'_> {
 
     async fn start_all(
         &self,
-        queue: &mut mpsc::Receiver<Met>,
+        queue: &mut mpsc::Receiver<Visited>,
         uploads: &mut Uploads,
         report: &mut Report,
     ) -> Result<(), Error> {
         let mut present = Present::new(self.client.clone(), self.prefix);
         let mut by_age = None;
-        while let Some(met) = queue.recv().await {
-            let Some(file) = self.look_at(met, report) else { continue };
+        while let Some(visited) = queue.recv().await {
+            let Some(file) = self.look_at(visited, report) else { continue };
             let there = present.find(&self.key_of(&file)).await?;
             if self.is_only_new && there.is_some() {
                 self.start((file, there), uploads, report).await?;
@@ -223,11 +223,11 @@ impl Destination<'_> {
         [self.prefix, &file.name].concat().into()
     }
 
-    fn look_at(&self, met: Met, report: &mut Report) -> Option<LocalFile> {
-        match met {
-            Met::File(file) => return Some(file),
-            Met::Skipped(path) => report.skip(path),
-            Met::Failed(path, error) => {
+    fn look_at(&self, visited: Visited, report: &mut Report) -> Option<LocalFile> {
+        match visited {
+            Visited::File(file) => return Some(file),
+            Visited::Skipped(path) => report.skip(path),
+            Visited::Failed(path, error) => {
                 self.failed(&Error::file(format!("cannot read {}", path.display()), error), report);
             }
         }
@@ -235,7 +235,7 @@ impl Destination<'_> {
     }
 
     fn settle(&self, (key, file, result): Done, report: &mut Report) -> Result<(), Error> {
-        let told = match result {
+        let outcome = match result {
             Ok(Sent::Stored) => {
                 report.done.add(file.size);
                 if self.is_watching {
@@ -258,7 +258,7 @@ impl Destination<'_> {
                 "too_old"
             }
             Ok(Sent::Gone) => return Ok(()),
-            Err(error) if concerns_all(&error) => return Err(error),
+            Err(error) if is_fatal(&error) => return Err(error),
             Err(error) if error.kind == Kind::File => {
                 self.failed(&error, report);
                 return Ok(());
@@ -270,7 +270,7 @@ impl Destination<'_> {
             }
         };
         if self.console.is_json() {
-            report.tell(self.console.object(&json_output::file(&key, &file.path, told)));
+            report.note_printed(self.console.object(&json_output::file(&key, &file.path, outcome)));
         }
         Ok(())
     }
@@ -326,9 +326,9 @@ impl Task {
 
     async fn put(&self, condition: Option<Condition>, share: &mut Share) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
-        let _ready = if is_large { Some(turn(&self.limits.large_ready).await) } else { None };
+        let _ready = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
         let value = Ready::of(Source::File(self.file.path.clone())).await?;
-        let _sending = if value.is_large() { Some(turn(&self.limits.large).await) } else { None };
+        let _sending = if value.is_large() { Some(acquire(&self.limits.large).await) } else { None };
         self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
     }
 
@@ -345,7 +345,7 @@ impl Task {
     /// Whether the file has the same bytes as the value that is there, which has the same size.
     async fn has_bytes_of(&self, there: &Item) -> Result<bool, Error> {
         let own = {
-            let _turn = turn(&self.limits.compared).await;
+            let _permit = acquire(&self.limits.compared).await;
             let path = self.file.path.clone();
             let own = spawn_blocking(move || File::open(path).and_then(hash_of)).await;
             own.expect("reading a file does not panic")
@@ -363,8 +363,8 @@ impl Task {
     }
 }
 
-async fn turn(places: &Semaphore) -> tokio::sync::SemaphorePermit<'_> {
-    places.acquire().await.expect("nobody closes it")
+async fn acquire(permits: &Semaphore) -> tokio::sync::SemaphorePermit<'_> {
+    permits.acquire().await.expect("nobody closes it")
 }
 
 fn is_gone(path: &Path) -> bool {

@@ -29,7 +29,7 @@ pub struct LocalFile {
 
 /// What a walk comes to.
 #[derive(Debug)]
-pub enum Met {
+pub enum Visited {
     File(LocalFile),
     /// A link, a device or a pipe.
     Skipped(PathBuf),
@@ -103,11 +103,11 @@ impl Walk {
 }
 
 impl Iterator for Walk {
-    type Item = Met;
+    type Item = Visited;
 
-    fn next(&mut self) -> Option<Met> {
+    fn next(&mut self) -> Option<Visited> {
         if let Some((path, error)) = self.failed.pop() {
-            return Some(Met::Failed(path, error));
+            return Some(Visited::Failed(path, error));
         }
         loop {
             let folder = self.folders.last_mut()?;
@@ -118,7 +118,7 @@ impl Iterator for Walk {
             let path = step.path.unwrap_or_else(|| folder.path.join(&step.name));
             let mut name = [&folder.name[..], step.name.as_bytes()].concat();
             let found = match step.sort {
-                Sort::Other => return Some(Met::Skipped(path)),
+                Sort::Other => return Some(Visited::Skipped(path)),
                 Sort::Folder => steps(&path).map(|left| {
                     name.push(b'/');
                     self.folders.push(Folder { path: path.clone(), name, left: in_order(left) });
@@ -129,17 +129,17 @@ impl Iterator for Walk {
                     meta.and_then(|meta| match meta.is_file() {
                         true => {
                             let (size, modified) = (meta.len(), meta.modified()?);
-                            Ok(Some(Met::File(LocalFile { name, path: path.clone(), size, modified })))
+                            Ok(Some(Visited::File(LocalFile { name, path: path.clone(), size, modified })))
                         }
-                        false => Ok(Some(Met::Skipped(path.clone()))),
+                        false => Ok(Some(Visited::Skipped(path.clone()))),
                     })
                 }
             };
             match found {
                 Ok(None) => {}
-                Ok(met) => return met,
+                Ok(visited) => return visited,
                 Err(error) if error.kind() == ErrorKind::NotFound && !step.is_named => {}
-                Err(error) => return Some(Met::Failed(path, error)),
+                Err(error) => return Some(Visited::Failed(path, error)),
             }
         }
     }
@@ -206,15 +206,14 @@ fn same_name(one: &Step, other: &Step) -> Error {
 mod tests {
     use super::*;
 
-    struct Scratch(PathBuf);
+    struct Scratch(tempfile::TempDir);
 
     impl Scratch {
         /// A directory with these files, each of which contains its own name.
-        fn with(name: &str, files: &[&str]) -> Scratch {
-            let dir = std::env::temp_dir().join(format!("rusty-kv-walk-{name}-{}", std::process::id()));
-            let _absent = std::fs::remove_dir_all(&dir);
+        fn with(files: &[&str]) -> Scratch {
+            let dir = tempfile::tempdir().unwrap();
             for file in files {
-                let path = dir.join(file);
+                let path = dir.path().join(file);
                 std::fs::create_dir_all(path.parent().unwrap()).unwrap();
                 std::fs::write(path, file).unwrap();
             }
@@ -223,41 +222,35 @@ mod tests {
 
         fn names(&self, named: &[&str]) -> Vec<String> {
             let named: Vec<PathBuf> =
-                named.iter().map(|path| format!("{}/{path}", self.0.display()).into()).collect();
+                named.iter().map(|path| format!("{}/{path}", self.0.path().display()).into()).collect();
             names(Walk::through(&named).unwrap())
         }
     }
 
-    impl Drop for Scratch {
-        fn drop(&mut self) {
-            let _best_effort = std::fs::remove_dir_all(&self.0);
-        }
-    }
-
     fn names(walk: Walk) -> Vec<String> {
-        walk.map(|met| match met {
-            Met::File(file) => {
+        walk.map(|visited| match visited {
+            Visited::File(file) => {
                 let written = std::fs::read_to_string(&file.path).unwrap();
                 assert_eq!(Path::new(&written).file_name(), file.path.file_name());
                 String::from_utf8(file.name).unwrap()
             }
-            Met::Skipped(path) => format!("skipped {}", path.file_name().unwrap().display()),
-            Met::Failed(path, _) => format!("failed {}", path.file_name().unwrap().display()),
+            Visited::Skipped(path) => format!("skipped {}", path.file_name().unwrap().display()),
+            Visited::Failed(path, _) => format!("failed {}", path.file_name().unwrap().display()),
         })
         .collect()
     }
 
     #[test]
     fn files_come_in_the_order_of_their_keys() {
-        let scratch = Scratch::with("order", &["a/b", "a-1", "a.jpg", "a/c/d", "a0", "B"]);
-        let found = names(Walk::within(&scratch.0, b"x/".to_vec()));
+        let scratch = Scratch::with(&["a/b", "a-1", "a.jpg", "a/c/d", "a0", "B"]);
+        let found = names(Walk::within(scratch.0.path(), b"x/".to_vec()));
         assert_eq!(found, ["x/B", "x/a-1", "x/a.jpg", "x/a/b", "x/a/c/d", "x/a0"]);
         assert!(found.is_sorted());
     }
 
     #[test]
     fn a_folder_keeps_its_name_unless_a_slash_follows() {
-        let scratch = Scratch::with("name", &["photos/1.jpg", "photos/sea/2.jpg", "3.jpg"]);
+        let scratch = Scratch::with(&["photos/1.jpg", "photos/sea/2.jpg", "3.jpg"]);
         assert_eq!(scratch.names(&["photos", "3.jpg"]), ["3.jpg", "photos/1.jpg", "photos/sea/2.jpg"]);
         for inside in ["photos/", "photos/.", "photos/sea/.."] {
             assert_eq!(scratch.names(&[inside]), ["1.jpg", "sea/2.jpg"], "{inside}");
@@ -267,24 +260,24 @@ mod tests {
 
     #[test]
     fn two_files_of_one_name_are_not_stored_over_each_other() {
-        let scratch = Scratch::with("twice", &["cam1/snap.jpg", "cam2/snap.jpg"]);
-        let both = ["cam1/snap.jpg", "cam2/snap.jpg"].map(|path| scratch.0.join(path));
+        let scratch = Scratch::with(&["cam1/snap.jpg", "cam2/snap.jpg"]);
+        let both = ["cam1/snap.jpg", "cam2/snap.jpg"].map(|path| scratch.0.path().join(path));
         let Err(error) = Walk::through(&both) else { panic!("one was dropped") };
         assert!(error.kind == Kind::Usage && error.message.contains("stored as snap.jpg"), "{error}");
     }
 
     #[test]
     fn links_are_followed_only_if_they_are_named() {
-        let scratch = Scratch::with("links", &["in/a", "out/b"]);
-        std::os::unix::fs::symlink("../out", scratch.0.join("in/folder")).unwrap();
-        std::os::unix::fs::symlink("..", scratch.0.join("in/round")).unwrap();
+        let scratch = Scratch::with(&["in/a", "out/b"]);
+        std::os::unix::fs::symlink("../out", scratch.0.path().join("in/folder")).unwrap();
+        std::os::unix::fs::symlink("..", scratch.0.path().join("in/round")).unwrap();
         assert_eq!(scratch.names(&["in"]), ["in/a", "skipped folder", "skipped round"]);
         assert_eq!(scratch.names(&["in/folder"]), ["folder/b"]);
     }
 
     #[test]
     fn what_is_not_there_is_told_and_the_rest_is_found() {
-        let scratch = Scratch::with("missing", &["a", "b"]);
+        let scratch = Scratch::with(&["a", "b"]);
         assert_eq!(scratch.names(&["a", "gone", "b", "b/"]), ["failed b", "failed gone", "a", "b"]);
     }
 }

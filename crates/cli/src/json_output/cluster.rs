@@ -4,7 +4,7 @@ use proto::v1::Role;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::{bytes, hex};
+use super::bytes;
 use client::{
     find::Seen,
     view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, UploadView, Verdict},
@@ -127,12 +127,12 @@ pub struct Member {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<u32>,
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
-    pub own: Option<OwnWords>,
+    pub own: Option<SelfReport>,
 }
 
 /// What a member reports about itself.
 #[derive(Serialize)]
-pub struct OwnWords {
+pub struct SelfReport {
     /// `follower`, `candidate` or `leader`.
     pub role: &'static str,
     pub term: u64,
@@ -241,7 +241,7 @@ impl From<&LostView> for Lost {
             shown
         };
         Lost {
-            hash: hex(&lost.hash),
+            hash: hex::encode(&lost.hash),
             keys: lost.keys.iter().map(|key| bytes("key", key)).collect(),
             uploads: lost.uploads.iter().map(upload).collect(),
         }
@@ -284,14 +284,14 @@ impl From<&MemberView> for Member {
             whole_index: member.whole_index,
             snapshot_under_way: member.snapshot_under_way,
             feature_level: member.feature_level,
-            own: member.status.as_ref().map(OwnWords::from),
+            own: member.status.as_ref().map(SelfReport::from),
         }
     }
 }
 
-impl From<&proto::v1::StatusResponse> for OwnWords {
-    fn from(status: &proto::v1::StatusResponse) -> OwnWords {
-        OwnWords {
+impl From<&proto::v1::StatusResponse> for SelfReport {
+    fn from(status: &proto::v1::StatusResponse) -> SelfReport {
+        SelfReport {
             role: role(status.role()),
             term: status.term,
             version: status.version.clone(),
@@ -306,7 +306,7 @@ impl From<&proto::v1::StatusResponse> for OwnWords {
             durable_index: status.durable_index,
             commit_index: status.commit_index,
             applied_index: status.applied_index,
-            state_hash: hex(&status.state_hash),
+            state_hash: hex::encode(&status.state_hash),
             blobs_missing: status.blobs_missing,
             insecure: status.insecure,
             closed: status.closed,

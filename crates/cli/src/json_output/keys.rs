@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::bytes;
-use crate::terminal::text::moment;
+use crate::terminal::text::timestamp;
 use client::{
     Item, Meta,
     watch::{KeyChanged, What},
@@ -87,14 +87,14 @@ pub fn entry(key: &[u8], meta: &Meta) -> Entry {
 }
 
 pub fn listed(item: &Item) -> Listed {
-    let time = item.written.and_then(|written| written.certain_ms()).map(moment);
+    let time = item.written.and_then(|written| written.certain_ms()).map(timestamp);
     Listed { entry: entry(&item.key, &item.meta), time }
 }
 
 pub fn key_change(kind: &'static str, change: &KeyChanged) -> KeyChange {
     let (size, time) = match &change.what {
         What::Put { meta, written, .. } => {
-            (Some(meta.size), written.and_then(|written| written.certain_ms()).map(moment))
+            (Some(meta.size), written.and_then(|written| written.certain_ms()).map(timestamp))
         }
         What::Deleted(_) => (None, None),
     };

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::bytes;
-use crate::terminal::text::moment;
+use crate::terminal::text::timestamp;
 use client::NewAccessKey;
 
 /// A bucket. A rule that it does not have is absent.
@@ -78,7 +78,7 @@ pub fn access_role(key: &v1::AccessKey) -> &'static str {
 }
 
 fn date(time: Option<&v1::WallTime>) -> Option<String> {
-    time.filter(|time| time.certain).map(|time| moment(time.ms))
+    time.filter(|time| time.certain).map(|time| timestamp(time.ms))
 }
 
 impl From<&v1::Bucket> for Bucket {

@@ -2,11 +2,9 @@
 
 pub mod access_key;
 pub mod age;
+pub mod escaped_key;
 pub mod given_token;
 pub mod local_path;
-pub mod look;
 pub mod missing;
 pub mod named;
-pub mod saved_text;
-pub mod shown;
 pub mod wildcard;

@@ -1,4 +1,4 @@
-//! Finds the node that is meant, by its name or by the beginning of its id. Pure.
+//! Finds the node that is meant, by its name or by the beginning of its id.
 //!
 //! - A name takes precedence over an id that begins the same way, because people choose names and nobody
 //!   chooses ids.
@@ -7,7 +7,11 @@
 //! - Two nodes with the same name are ambiguous, even if one of them is pending: a wiped board keeps its name
 //!   and gets a new id.
 
-use client::view::{ClusterView, short_id};
+use crate::{exit::Exit, terminal::console::Console};
+use client::{
+    Error, Kind,
+    view::{ClusterView, short_id},
+};
 
 /// Shortest beginning of an id that is accepted.
 const PREFIX_DIGITS: usize = 4;
@@ -28,13 +32,13 @@ pub struct Candidate {
 
 /// No node is meant, or more than one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Unclear {
+enum Unclear {
     Unknown,
     Ambiguous(Vec<Candidate>),
 }
 
 /// The node among these that `wanted` refers to.
-pub fn resolve(wanted: &str, among: &[Candidate]) -> Result<Candidate, Unclear> {
+fn resolve(wanted: &str, among: &[Candidate]) -> Result<Candidate, Unclear> {
     let mut named: Vec<&Candidate> =
         among.iter().filter(|candidate| !wanted.is_empty() && candidate.name == wanted).collect();
     if named.iter().any(|candidate| candidate.what != REMOVED) {
@@ -97,6 +101,27 @@ pub fn is_full_id(text: &str) -> bool {
 pub fn distinct_id(node_id: u64, among: impl IntoIterator<Item = u64>) -> String {
     let alike = among.into_iter().any(|other| other != node_id && short_id(other) == short_id(node_id));
     if alike { format!("{node_id:016x}") } else { short_id(node_id) }
+}
+
+/// The node that `wanted` refers to; `None` if there is none.
+pub fn meant(wanted: &str, among: &[Candidate]) -> Result<Option<Candidate>, Error> {
+    match resolve(wanted, among) {
+        Ok(candidate) => Ok(Some(candidate)),
+        Err(Unclear::Unknown) => Ok(None),
+        Err(Unclear::Ambiguous(candidates)) => {
+            let message = format!("\"{wanted}\" may be any of {}", list(&candidates));
+            Err(Error::new(Kind::Usage, message, "name it by more of its id"))
+        }
+    }
+}
+
+/// Reports that no node has this name, and which nodes there are.
+pub fn nobody(console: &Console, wanted: &str, among: &[Candidate]) -> Exit {
+    console.no("absent", &no_such(wanted, among))
+}
+
+pub fn no_such(wanted: &str, among: &[Candidate]) -> String {
+    format!("no node is called \"{wanted}\"; there are: {}", list(among))
 }
 
 #[cfg(test)]

@@ -23,8 +23,8 @@ impl Bar {
     }
 
     /// Prints something above the bar.
-    pub fn beside(&self, tell: impl FnOnce()) {
-        self.bar.suspend(tell);
+    pub fn beside(&self, notify: impl FnOnce()) {
+        self.bar.suspend(notify);
     }
 }
 

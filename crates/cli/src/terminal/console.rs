@@ -3,10 +3,20 @@
 use std::io::{ErrorKind, IsTerminal, Write, stderr, stdout};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use clap::ValueEnum;
+use proto::v1::Reason;
 use serde::Serialize;
+use serde_json::{Value, json};
 
-use crate::{args::Format, exit::Exit, json_output, terminal::escape::turns_text};
+use crate::{exit::Exit, terminal::escape::is_bidi_control};
 use client::{Error, Kind, standard};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    #[default]
+    Text,
+    Json,
+}
 
 pub struct Console {
     pub format: Format,
@@ -43,15 +53,15 @@ impl Console {
 
     /// Ends a check whose answer is its exit code. `told` is the result of printing the text that goes with
     /// it.
-    pub fn answer(&self, exit: Exit, told: Result<(), Error>) -> Result<Exit, Error> {
-        match told {
+    pub fn answer(&self, exit: Exit, printed: Result<(), Error>) -> Result<Exit, Error> {
+        match printed {
             // A caller that closes stdout wants only the exit code.
             Err(_) if standard::is_stdout_closed() => Ok(exit),
             Err(error) if exit != Exit::Done => {
                 self.fail(&error);
                 Ok(exit)
             }
-            told => told.map(|()| exit),
+            printed => printed.map(|()| exit),
         }
     }
 
@@ -77,7 +87,7 @@ impl Console {
     /// Prints why the answer is no.
     pub fn no(&self, kind: &str, text: &str) -> Exit {
         if self.is_json() {
-            say(&json_output::error(kind, &Error::new(Kind::Rejected, text, "")).to_string());
+            say(&error_json(kind, &Error::new(Kind::Rejected, text, "")).to_string());
         } else {
             say(&format!("rusty-kv: {text}"));
         }
@@ -91,7 +101,7 @@ impl Console {
             return exit;
         }
         if self.is_json() {
-            say(&json_output::error(kind_name(error.kind), error).to_string());
+            say(&error_json(kind_name(error.kind), error).to_string());
         } else if error.next.is_empty() {
             say(&format!("rusty-kv: {}", error.message));
         } else {
@@ -111,7 +121,7 @@ impl Console {
     }
 
     /// Whether a user reads stdout, and not a program.
-    pub fn is_for_people(&self) -> bool {
+    pub fn is_for_humans(&self) -> bool {
         !self.is_json() && stdout().is_terminal()
     }
 
@@ -130,9 +140,9 @@ fn is_plain() -> bool {
 /// Text from the network must not move the cursor or reverse the direction of the text. If stderr is closed,
 /// the text is dropped.
 fn say(text: &str) {
-    let is_harmful = |c: char| c.is_control() && c != '\n' || turns_text(c);
+    let is_harmful = |c: char| c.is_control() && c != '\n' || is_bidi_control(c);
     let harmless: String = text.chars().map(|c| if is_harmful(c) { '\u{fffd}' } else { c }).collect();
-    let _nobody_listens = writeln!(stderr().lock(), "{harmless}");
+    let _stderr_closed = writeln!(stderr().lock(), "{harmless}");
 }
 
 fn kind_name(kind: Kind) -> &'static str {
@@ -143,5 +153,29 @@ fn kind_name(kind: Kind) -> &'static str {
         Kind::Usage => "usage",
         Kind::File | Kind::OutputClosed => "file",
         Kind::Verification => "verification",
+    }
+}
+
+fn error_json(kind: &str, error: &Error) -> Value {
+    let mut fields = json!({"kind": kind, "message": error.message, "next": error.next});
+    if error.reason != Reason::Unspecified {
+        fields["reason"] = error.reason.as_str_name().into();
+    }
+    json!({"error": fields})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_names_its_reason_where_a_node_gave_one() {
+        let plain = Error::new(Kind::File, "m", "n");
+        assert_eq!(
+            error_json("file", &plain),
+            json!({"error": {"kind": "file", "message": "m", "next": "n"}})
+        );
+        let reasoned = plain.because(Reason::NoRoom);
+        assert_eq!(error_json("file", &reasoned)["error"]["reason"], "REASON_NO_ROOM");
     }
 }

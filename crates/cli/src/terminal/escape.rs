@@ -41,7 +41,7 @@ pub fn unescape(text: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Whether the character makes a terminal show text in another order.
-pub fn turns_text(c: char) -> bool {
+pub fn is_bidi_control(c: char) -> bool {
     matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

@@ -52,7 +52,7 @@ impl FilesBar {
         self.counts.all.store(files, Ordering::Relaxed);
         self.bar.set_style(style("{msg} {bytes}/{total_bytes} {bytes_per_sec} {eta} {wide_bar}"));
         self.bar.set_length(bytes);
-        self.tell();
+        self.update_message();
     }
 
     /// Begins a file of this size.
@@ -61,15 +61,15 @@ impl FilesBar {
     }
 
     /// Prints something above the bar.
-    pub fn beside<T>(&self, tell: impl FnOnce() -> T) -> T {
-        self.bar.suspend(tell)
+    pub fn beside<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.bar.suspend(print)
     }
 
     pub fn clear(&self) {
         self.bar.finish_and_clear();
     }
 
-    fn tell(&self) {
+    fn update_message(&self) {
         let (done, all) = (self.counts.done.load(Ordering::Relaxed), self.counts.all.load(Ordering::Relaxed));
         self.bar.set_message(match all {
             0 => counted(done, "file"),
@@ -92,6 +92,6 @@ impl Share {
     pub fn end(mut self) {
         self.moved(self.size);
         self.files.counts.done.fetch_add(1, Ordering::Relaxed);
-        self.files.tell();
+        self.files.update_message();
     }
 }

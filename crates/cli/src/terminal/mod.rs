@@ -5,7 +5,7 @@ pub mod bar;
 pub mod console;
 pub mod escape;
 pub mod files_bar;
-pub mod patience;
 pub mod quote;
+pub mod slow;
 pub mod spinner;
 pub mod text;

@@ -19,8 +19,8 @@ impl Spinner {
     }
 
     /// Prints something else above the line.
-    pub fn beside(&self, tell: impl FnOnce()) {
-        self.bar.suspend(tell);
+    pub fn beside(&self, notify: impl FnOnce()) {
+        self.bar.suspend(notify);
     }
 }
 

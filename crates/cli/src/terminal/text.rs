@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use client::view::short_id;
+use time::{UtcDateTime, macros::format_description};
 
 use super::escape::escape;
 
@@ -66,31 +67,11 @@ pub fn span(seconds: u64) -> String {
     unit.map_or_else(|| format!("{seconds}s"), |(length, unit)| format!("{}{unit}", seconds / length))
 }
 
-/// A moment in UTC, from milliseconds since 1970: `2026-12-20T09:38:12Z` (RFC 3339).
-pub fn moment(ms: u64) -> String {
-    let seconds = ms / 1_000;
-    let (year, month, day) = date(seconds / 86_400);
-    let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
-}
-
-/// Year, month and day of a day counted from 1970-01-01. The calculation lets years begin in March, so that a
-/// leap day is the last of its year.
-fn date(days: u64) -> (u64, u64, u64) {
-    const DAYS_TO_1970: u64 = 719_468;
-    const DAYS_OF_400_YEARS: u64 = 146_097;
-    let days = days + DAYS_TO_1970;
-    let (cycle, day) = (days / DAYS_OF_400_YEARS, days % DAYS_OF_400_YEARS);
-    let leap_days_before = |year: u64| year / 4 - year / 100;
-    // An estimate from the shortest year can only be too high, and by one at most.
-    let estimate = (day / 365).min(399);
-    let year = estimate - u64::from(365 * estimate + leap_days_before(estimate) > day);
-    let day = day - 365 * year - leap_days_before(year);
-    // From March on, five months always have 153 days.
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (year, month) = if month < 10 { (year, month + 3) } else { (year + 1, month - 9) };
-    (400 * cycle + year, month, day)
+/// Formats milliseconds since 1970 as RFC 3339 in UTC: `2026-12-20T09:38:12Z`. Saturates at the year 9999.
+pub fn timestamp(ms: u64) -> String {
+    let time = UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).unwrap_or(UtcDateTime::MAX);
+    let format = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z");
+    time.format(format).expect("a date and time has all these fields")
 }
 
 #[cfg(test)]
@@ -131,8 +112,8 @@ mod tests {
             (1_830_297_600, "2028-01-01T00:00:00Z"),
             (4_107_542_400, "2100-03-01T00:00:00Z"),
         ] {
-            assert_eq!(moment(seconds * 1_000 + 999), text);
+            assert_eq!(timestamp(seconds * 1_000 + 999), text);
         }
-        assert!(moment(u64::MAX).ends_with('Z'), "no clock is too wrong to be shown");
+        assert!(timestamp(u64::MAX).ends_with('Z'), "no clock is too wrong to be shown");
     }
 }

@@ -624,7 +624,7 @@ async fn converse(service: Service, mut requests: Streaming<v1::CallRequest>, an
     let state = service.0.clone();
     state.streams_open.fetch_add(1, Ordering::Relaxed);
     let held: Arc<Mutex<Vec<v1::CallResponse>>> = Arc::default();
-    let mut under_way = JoinSet::new();
+    let mut in_flight = JoinSet::new();
     while let Ok(Some(v1::CallRequest { tag, call })) = requests.message().await {
         let call = call.unwrap();
         // Calls get their orders as they arrive, whenever the orders are carried out.
@@ -645,7 +645,7 @@ async fn converse(service: Service, mut requests: Streaming<v1::CallRequest>, an
             _ => {}
         }
         let (service, answers, held) = (service.clone(), answers.clone(), held.clone());
-        under_way.spawn(async move {
+        in_flight.spawn(async move {
             let hold = matches!(order, Some(Order::HoldBack));
             let tag = if matches!(order, Some(Order::WrongTag)) { tag + 1_000 } else { tag };
             let answer = v1::CallResponse { tag, answer: Some(service.call_as(order, call).await) };

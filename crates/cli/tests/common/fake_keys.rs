@@ -35,11 +35,11 @@ impl Keys for Service {
         let v1::TransactRequest { conditions, writes, session } = request.into_inner();
         let stamp = self.0.stamped(session);
         let order = self.0.enter("transact").await?;
-        // The answer is kept in the form of those to other writes: the place of the condition is the size.
+        // The answer is kept in the form of those to other writes: the index of the condition is the size.
         let (result, meta) = self.0.once(stamp, || {
-            let place = conditions.iter().position(|condition| !self.0.is_true(condition));
-            if let Some(place) = place {
-                let meta = v1::Meta { size: place as u64, ..Default::default() };
+            let index = conditions.iter().position(|condition| !self.0.is_true(condition));
+            if let Some(index) = index {
+                let meta = v1::Meta { size: index as u64, ..Default::default() };
                 return (WriteResult::ConditionFalse, Some(meta));
             }
             let mut last = v1::Meta { modify_revision: 1, ..Default::default() };

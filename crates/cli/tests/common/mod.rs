@@ -10,25 +10,21 @@ mod fake_objects;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tempfile::TempDir;
 
 /// A user with an empty home directory, removed at the end.
 pub struct User {
     pub home: PathBuf,
+    _dir: TempDir,
 }
 
 impl User {
     pub fn new(name: &str) -> User {
-        static USERS: AtomicU32 = AtomicU32::new(0);
-        let number = USERS.fetch_add(1, Ordering::Relaxed);
-        let home =
-            std::env::temp_dir().join(format!("rusty-kv-client-{name}-{}-{number}", std::process::id()));
-        let _absent = std::fs::remove_dir_all(&home);
-        std::fs::create_dir(&home).unwrap();
-        User { home }
+        let dir = TempDir::with_prefix(format!("rusty-kv-{name}-")).unwrap();
+        User { home: dir.path().into(), _dir: dir }
     }
 
     /// The client, without the environment variables of the test.
@@ -60,12 +56,6 @@ impl User {
 
     pub fn spawn(&self, command: &mut Command) -> Child {
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
-    }
-}
-
-impl Drop for User {
-    fn drop(&mut self) {
-        let _best_effort = std::fs::remove_dir_all(&self.home);
     }
 }
 

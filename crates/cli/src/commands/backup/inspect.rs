@@ -7,13 +7,15 @@ use tokio::task::spawn_blocking;
 use crate::{
     backup::{
         catalog::Catalog,
+        retention::Summary,
         store::{Name, Store, Use},
-        verifying::verify,
+        verify::{Checked, verify},
     },
     exit::Exit,
-    json_output::{self, ListedBackup},
+    json_output::{BackupContents, ListedBackup, VerifiedBackup},
     terminal::{
         console::Console,
+        escape::escape,
         files_bar::FilesBar,
         text::{clean, counted, size, table},
     },
@@ -32,7 +34,7 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     let (catalog, policy) = read.await.expect("reading files does not panic")?;
     let protects = |name: &Name| policy.as_ref().is_some_and(|policy| policy.protects(name));
     let mut listed: Vec<_> =
-        catalog.backups.iter().map(|backup| ListedBackup::of(backup, protects(&backup.name))).collect();
+        catalog.backups.iter().map(|backup| listed_json(backup, protects(&backup.name))).collect();
     for (name, why) in &catalog.damaged {
         console.warn(&format!("backup {} cannot be used: {why}", name.number));
         listed.push(ListedBackup {
@@ -81,7 +83,7 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     let verified = verified.expect("reading files does not panic")?;
     bar.clear();
     if console.is_json() {
-        console.object(&json_output::VerifiedBackup::from(&verified))?;
+        console.object(&verified_json(&verified))?;
     }
     for damage in &verified.damage {
         console.warn(damage);
@@ -102,12 +104,44 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     for number in &verified.incomplete {
         console.warn(&format!("backup {number} is incomplete: it lacks values that were lost or too large"));
     }
-    if verified.moments == 0 {
+    if verified.backups == 0 {
         let next =
             "what they have is intact and can be restored; `rusty-kv backup DIR` names what is missing";
         return Err(Error::new(Kind::Verification, "all backups are incomplete", next));
     }
     let all = if verified.incomplete.is_empty() { "everything" } else { "everything else" };
-    console.message(&format!("{all} is whole: {}", verified.told()));
+    console.message(&format!("{all} is whole: {}", verified.summary()));
     Ok(Exit::Done)
+}
+
+fn listed_json(backup: &Summary, protected: bool) -> ListedBackup {
+    let contents = BackupContents {
+        time: backup.time.clone(),
+        cluster: backup.cluster.clone(),
+        cluster_id: backup.cluster_id.clone(),
+        prefix: escape(&backup.prefix),
+        keys: backup.keys,
+        bytes: backup.bytes,
+    };
+    let state = if backup.is_complete { "complete" } else { "incomplete" };
+    ListedBackup { number: backup.name.number, state, protected, contents: Some(contents) }
+}
+
+fn verified_json(verified: &Checked) -> VerifiedBackup {
+    let newest = verified.newest.as_ref();
+    VerifiedBackup {
+        result: match (verified.damage.is_empty() && newest.is_some(), verified.backups) {
+            (false, _) => "damaged",
+            (true, 0) => "incomplete",
+            (true, _) => "done",
+        },
+        backups: verified.backups,
+        incomplete: verified.incomplete.clone(),
+        number: newest.map(|(name, _)| name.number),
+        time: newest.map(|(_, manifest)| manifest.time.clone()),
+        keys: newest.map(|(_, manifest)| manifest.keys),
+        images: verified.blobs,
+        bytes: verified.bytes,
+        damage: verified.damage.clone(),
+    }
 }

@@ -16,25 +16,25 @@ use crate::{
         authority,
         catalog::POLICY_FILE,
         pass::Cause,
-        pruning::{Blocked, Pruned, Pruner},
+        prune::{Blocked, Pruned, Pruner},
         retention::Summary,
-        saving::{Saved, Saving},
+        save::{Saved, Saver},
         store::{Store, Use},
     },
     connect::connect,
     exit::Exit,
-    files::patient,
-    interrupt::unless_told,
+    files::with_transfer_timeout,
+    interrupt::unless_interrupted,
     json_output,
-    operands::look::formed,
+    local_node::socket,
     settings::Settings,
+    survey::formed,
     terminal::{
         console::Console,
         escape::escape,
         files_bar::FilesBar,
         text::{counted, rate, size},
     },
-    this_board::socket,
 };
 use client::{Client, ClusterId, Error, Kind, admission};
 use proto::v1::SavedAuthority;
@@ -50,7 +50,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         return inspect::list(args.dir, console).await;
     }
     umask(OTHERS);
-    let client = patient(connect(settings).await?);
+    let client = with_transfer_timeout(connect(settings).await?);
     let authority = if args.authority { Some(authority_of(&client, settings).await?) } else { None };
     let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
     let (dir, kept_prefix, begun) = (args.dir.clone(), prefix.clone(), Instant::now());
@@ -60,16 +60,10 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     });
     let (store, pruner) = opened.await.expect("reading files does not panic")?;
     let bar = FilesBar::new(console);
-    let saving = Saving {
-        client: &client,
-        store: store.clone(),
-        pruner: &pruner,
-        prefix: &prefix,
-        console,
-        bar: &bar,
-    };
+    let saver =
+        Saver { client: &client, store: store.clone(), pruner: &pruner, prefix: &prefix, console, bar: &bar };
     let mut freed = None;
-    let saved = unless_told(saving.save(&mut freed)).await?;
+    let saved = unless_interrupted(saver.save(&mut freed)).await?;
     bar.clear();
     let freed = freed.unwrap_or_default();
     if !freed.deleted.is_empty() {
@@ -103,22 +97,22 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             path.display()
         ));
     }
-    let cluster_id = saved.moment.cluster_id.clone();
+    let cluster_id = saved.manifest.cluster_id.clone();
     let pruned = spawn_blocking(move || pruner.prune(&cluster_id)).await;
     let mut pruned = pruned.expect("reading files does not panic").unwrap_or_else(|error| {
         console.warn(&format!("old files stay: {}", error.message));
         Pruned::default()
     });
-    console.message(&told(&saved, time));
+    console.message(&summary(&saved, time));
     if !pruned.deleted.is_empty() {
         console.message(&format!("deleted {}", named(&pruned.deleted)));
     }
     report_kept(&pruned, &store, console);
     if console.is_json() {
         pruned.deleted.splice(..0, freed.deleted);
-        console.object(&json_output::Backup::of(&saved, &pruned))?;
+        console.object(&to_json(&saved, &pruned))?;
     }
-    if saved.moment.keys == 0 && !prefix.is_empty() {
+    if saved.manifest.keys == 0 && !prefix.is_empty() {
         console.warn(&format!("this backup is empty: no key begins with \"{}\"", escape(&prefix)));
     }
     report_gaps(&saved, console).map(|()| Exit::Done)
@@ -173,9 +167,9 @@ fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
             }
         });
     }
-    let Saved { moment, name, .. } = saved;
-    if !moment.lost.is_empty() {
-        let images = counted(moment.lost.len() as u64, "image");
+    let Saved { manifest, name, .. } = saved;
+    if !manifest.lost.is_empty() {
+        let images = counted(manifest.lost.len() as u64, "image");
         let message = format!(
             "backup {} is incomplete: the cluster has lost {images}; all others are saved",
             name.number
@@ -183,7 +177,7 @@ fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
         let next = "`rusty-kv status` names them: upload them again, restore them from an older backup, or delete their keys";
         return Err(Error::new(Kind::Verification, message, next));
     }
-    if !moment.unsaved.is_empty() {
+    if !manifest.unsaved.is_empty() {
         let keys = counted(saved.gaps.len() as u64, "key");
         let message = format!("backup {} is incomplete: it lacks {keys}; all others are saved", name.number);
         let next = "use a larger disk or another file system (FAT32 ends at 4 GiB; ext4 and exFAT do not)";
@@ -207,17 +201,38 @@ async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAutho
     admission::saved_authority(&socket, time).await
 }
 
-fn told(saved: &Saved, time: Duration) -> String {
-    let (moment, written) = (&saved.moment, saved.written);
+fn summary(saved: &Saved, time: Duration) -> String {
+    let (manifest, written) = (&saved.manifest, saved.written);
     let rate = if written.bytes > 0 { format!(", {}", rate(written.bytes, time)) } else { String::new() };
     format!(
         "backup {} of \"{}\" from {}: {} ({}); new: {} ({}){rate}",
         saved.name.number,
-        escape(moment.cluster.as_bytes()),
-        moment.time,
-        counted(moment.keys, "key"),
-        size(moment.bytes),
+        escape(manifest.cluster.as_bytes()),
+        manifest.time,
+        counted(manifest.keys, "key"),
+        size(manifest.bytes),
         counted(written.files, "file"),
         size(written.bytes),
     )
+}
+
+fn to_json(saved: &Saved, pruned: &Pruned) -> json_output::Backup {
+    let numbers = |backups: &[Summary]| backups.iter().map(|backup| backup.name.number).collect();
+    json_output::Backup {
+        result: match (saved.manifest.is_complete(), saved.manifest.lost.is_empty()) {
+            (true, _) => "done",
+            (false, true) => "incomplete",
+            (false, false) => "lost",
+        },
+        number: saved.name.number,
+        time: saved.manifest.time.clone(),
+        revision: saved.manifest.revision,
+        keys: saved.manifest.keys,
+        bytes: saved.manifest.bytes,
+        new_files: saved.written.files,
+        new_bytes: saved.written.bytes,
+        missing: saved.gaps.iter().map(|gap| escape(&gap.key)).collect(),
+        pruned: numbers(&pruned.deleted),
+        protected: numbers(&pruned.protected),
+    }
 }

@@ -9,17 +9,17 @@ use tokio::{
 };
 
 use crate::{
-    commands::doctor::facts::{Cluster, NodeHere},
-    operands::look::{Words, everybody_or_own, left, to_own_cluster},
+    commands::doctor::facts::{Cluster, LocalNode},
+    local_node::own_node,
     settings::Settings,
-    this_board::own_node,
+    survey::{Surveyed, left, survey_all_or_local, to_own_cluster},
 };
 use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::ClusterView};
 
 /// Longest wait for what the nodes say of their clocks.
 const CLOCKS_MS: u64 = 2_000;
 
-pub async fn look(settings: &Settings, node: Option<&NodeHere>, time: Duration) -> Cluster {
+pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> Cluster {
     let was_named = settings.peers.is_some();
     let logins = Logins::of_user()
         .and_then(|logins| logins.matching(settings.cluster.as_deref()).ok())
@@ -37,9 +37,9 @@ pub async fn look(settings: &Settings, node: Option<&NodeHere>, time: Duration) 
         )
     };
     let deadline = Instant::now() + time;
-    match timeout(time, everybody_or_own(&settings)).await.unwrap_or_else(|_| Err(late())) {
-        Ok(Words { survey, reservation, client }) => {
-            let reservation = reservation.map(|reservation| reservation.told(&ClusterView::of(&survey)));
+    match timeout(time, survey_all_or_local(&settings)).await.unwrap_or_else(|_| Err(late())) {
+        Ok(Surveyed { survey, caveat, client }) => {
+            let caveat = caveat.map(|caveat| caveat.describe(&ClusterView::of(&survey)));
             let clocks = match client {
                 Some(client) => {
                     let time = left(deadline).min(Duration::from_millis(CLOCKS_MS));
@@ -47,10 +47,10 @@ pub async fn look(settings: &Settings, node: Option<&NodeHere>, time: Duration) 
                 }
                 None => Vec::new(),
             };
-            Cluster { survey: Ok(survey), reservation, login, was_named, unsynchronized: clocks }
+            Cluster { survey: Ok(survey), caveat, login, was_named, unsynchronized: clocks }
         }
         Err(error) => {
-            Cluster { survey: Err(error), reservation: None, login, was_named, unsynchronized: Vec::new() }
+            Cluster { survey: Err(error), caveat: None, login, was_named, unsynchronized: Vec::new() }
         }
     }
 }
@@ -88,8 +88,8 @@ async fn is_synchronized(peer: Peer, options: Options) -> Option<bool> {
 
 /// The settings for reaching the cluster of this machine's node. A running node reports its cluster. The disk
 /// of a stopped node tells where the other nodes were, and holds the node's credentials.
-fn by_node(settings: &Settings, node: &NodeHere) -> Option<Settings> {
-    if let Some(Ok(own)) = &node.word {
+fn by_node(settings: &Settings, node: &LocalNode) -> Option<Settings> {
+    if let Some(Ok(own)) = &node.status_reply {
         return Some(to_own_cluster(settings, own));
     }
     let config = node.config.as_ref()?.as_ref().ok().filter(|_| settings.peers.is_none())?;

@@ -33,8 +33,8 @@ const DIR: &str = "RUSTY_KV_MEASURED_DIR";
 const BUDGET: &str = "RUSTY_KV_MEASURED_FOR_MS";
 
 /// Lets a separate process measure, and waits for it no longer than `patience`.
-pub fn measure(dir: &Path, patience: Duration) -> Result<Syncs, NoSyncs> {
-    let budget = (patience / 4).min(Duration::from_millis(WRITING_MS));
+pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
+    let budget = (time_limit / 4).min(Duration::from_millis(WRITING_MS));
     let hidden = |why: String| {
         Err(NoSyncs::Hidden(Hidden { why: format!("cannot measure the disk: {why}"), next: String::new() }))
     };
@@ -45,9 +45,9 @@ pub fn measure(dir: &Path, patience: Duration) -> Result<Syncs, NoSyncs> {
     let start = Instant::now();
     let mut command = Command::new(own);
     command.arg("doctor").env(DIR, dir).env(BUDGET, budget.as_millis().to_string());
-    match ask_within(patience, &mut command) {
+    match ask_within(time_limit, &mut command) {
         Some(answer) => serde_json::from_str(&answer.stdout).unwrap_or_else(|_| hidden(answer.stderr)),
-        None if start.elapsed() >= patience => Err(NoSyncs::Hangs { waited_s: patience.as_secs() }),
+        None if start.elapsed() >= time_limit => Err(NoSyncs::Hangs { waited_s: time_limit.as_secs() }),
         None => hidden("this program does not start once more".into()),
     }
 }
@@ -98,10 +98,10 @@ fn nameless(dir: &Path) -> io::Result<File> {
 
 /// What a node's metrics report about its syncs; `None` if there were none yet.
 pub fn long_run(metrics: &str) -> Option<LongRun> {
-    let figure =
+    let metric =
         |name: String| metrics.lines().find_map(|line| line.strip_prefix(&name)?.trim().parse::<u64>().ok());
-    let syncs = figure(format!("{NODE_SYNCS}_count ")).filter(|syncs| *syncs > 0)?;
-    let within = figure(format!("{NODE_SYNCS}_bucket{{le=\"1\"}} "))?;
+    let syncs = metric(format!("{NODE_SYNCS}_count ")).filter(|syncs| *syncs > 0)?;
+    let within = metric(format!("{NODE_SYNCS}_bucket{{le=\"1\"}} "))?;
     Some(LongRun { syncs, longer_than_a_second: syncs.saturating_sub(within) })
 }
 
@@ -113,7 +113,8 @@ mod tests {
 
     #[test]
     fn measuring_leaves_nothing_behind() {
-        let dir = std::env::temp_dir().join(format!("rusty-kv-doctor-{}", std::process::id()));
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().join("data");
         fs::create_dir(&dir).unwrap();
         let syncs = measure_here(&dir, BUDGET).unwrap();
         assert!(syncs.median_ms <= syncs.longest_ms);

@@ -13,7 +13,7 @@ pub struct Facts {
     /// `None` if the system did not answer in time.
     pub machine: Option<Machine>,
     /// `None` if this machine has no node.
-    pub node: Option<NodeHere>,
+    pub node: Option<LocalNode>,
     pub cluster: Cluster,
     /// Every node that announces itself by mDNS; the error if none does.
     pub heard: Result<Vec<Seen>, Error>,
@@ -84,11 +84,11 @@ pub struct Wifi {
 
 /// The node of this machine.
 #[derive(Clone, Debug, Default)]
-pub struct NodeHere {
+pub struct LocalNode {
     /// `None` if systemd knows no such service.
     pub service: Option<Service>,
     /// The node's own report; `None` if only root may ask it.
-    pub word: Option<Result<StatusResponse, Error>>,
+    pub status_reply: Option<Result<StatusResponse, Error>>,
     /// The configuration in effect, or what is wrong with it; `None` if the node's program does not report
     /// it.
     pub config: Option<Result<Config, String>>,
@@ -101,10 +101,10 @@ pub struct NodeHere {
     pub large_files: Vec<(u64, String)>,
 }
 
-impl NodeHere {
+impl LocalNode {
     /// The free bytes of its disk, and how many the node needs.
     pub fn space(&self) -> Option<(u64, u64)> {
-        match (&self.word, &self.config) {
+        match (&self.status_reply, &self.config) {
             (Some(Ok(status)), _) => Some((status.free_bytes, status.low_mark_bytes)),
             (_, Some(Ok(config))) => config.free_bytes.zip(config.low_mark_bytes),
             _ => None,
@@ -169,7 +169,7 @@ pub struct Cluster {
     /// The answers of all nodes, or why no node was found.
     pub survey: Result<Survey, Error>,
     /// What the user should know about the survey besides its content.
-    pub reservation: Option<String>,
+    pub caveat: Option<String>,
     /// The logins of this user that may be meant, and what each one allows.
     pub login: Option<String>,
     /// Whether the nodes to ask were named, so that none had to be found.

@@ -47,10 +47,14 @@ fn read(path: impl AsRef<Path>) -> Option<String> {
 
 fn clock() -> Clock {
     let now_s = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let told = answer("timedatectl", &["show"]).unwrap_or_default();
+    let output = answer("timedatectl", &["show"]).unwrap_or_default();
     // The kernel forgets that the clock was set when systemd-timesyncd is restarted, but the file stays.
     let was_set = Path::new(SYNCHRONISED).exists().then_some(true);
-    Clock { now_s, is_synchronised: was_set.or(yes(&told, "NTPSynchronized")), is_kept: yes(&told, "NTP") }
+    Clock {
+        now_s,
+        is_synchronised: was_set.or(yes(&output, "NTPSynchronized")),
+        is_kept: yes(&output, "NTP"),
+    }
 }
 
 /// `settings` is the text of all settings files, in which the last value wins.
@@ -80,15 +84,15 @@ fn power_save(interface: String) -> Wifi {
         next: "sudo apt install iw".into(),
     };
     let saves_power =
-        answer("iw", &["dev", &interface, "get", "power_save"]).and_then(|told| saves_power(&told));
+        answer("iw", &["dev", &interface, "get", "power_save"]).and_then(|output| saves_power(&output));
     Wifi { interface, saves_power: saves_power.ok_or_else(hidden) }
 }
 
 /// The throttling bits of a Raspberry Pi. The firmware's own tool remembers what has happened since the
 /// start; the kernel's sensor shows only the present.
 fn throttled() -> Option<u32> {
-    let told = answer("vcgencmd", &["get_throttled"]).and_then(|told| bits(&told));
-    told.or_else(|| {
+    let output = answer("vcgencmd", &["get_throttled"]).and_then(|output| bits(&output));
+    output.or_else(|| {
         let sensors = fs::read_dir(SENSORS).ok()?.flatten().map(|entry| entry.path());
         let sensor = sensors
             .into_iter()
@@ -98,8 +102,8 @@ fn throttled() -> Option<u32> {
 }
 
 /// Reads `throttled=0x50005`, or the same number alone.
-fn bits(told: &str) -> Option<u32> {
-    let number = told.trim();
+fn bits(output: &str) -> Option<u32> {
+    let number = output.trim();
     let number = number.strip_prefix("throttled=").unwrap_or(number);
     u32::from_str_radix(number.trim_start_matches("0x"), 16).ok()
 }
@@ -111,8 +115,8 @@ fn features(cpuinfo: &str) -> std::collections::BTreeSet<String> {
     features.split_whitespace().map(str::to_owned).collect()
 }
 
-fn saves_power(told: &str) -> Option<bool> {
-    match told.trim().strip_prefix("Power save: ")? {
+fn saves_power(output: &str) -> Option<bool> {
+    match output.trim().strip_prefix("Power save: ")? {
         "on" => Some(true),
         "off" => Some(false),
         _ => None,
@@ -120,8 +124,8 @@ fn saves_power(told: &str) -> Option<bool> {
 }
 
 /// Whether the setting `name` is `yes`, as in `NTP=yes`; `None` if no line has it.
-fn yes(told: &str, name: &str) -> Option<bool> {
-    told.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix('=')? == "yes"))
+fn yes(output: &str, name: &str) -> Option<bool> {
+    output.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix('=')? == "yes"))
 }
 
 /// Whether a settings file sets `name` to `value`. A comment is not a setting.

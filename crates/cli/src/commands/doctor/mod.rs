@@ -1,7 +1,7 @@
 //! `doctor`: finds out what keeps this machine or its cluster from working well, and says what to do about
 //! it.
 //!
-//! - Everything is examined first, in parallel: `machine`, `node_here` with `disk`, `cluster`, and the nodes
+//! - Everything is examined first, in parallel: `machine`, `node` with `disk`, `cluster`, and the nodes
 //!   heard by mDNS. The result is [`facts::Facts`], from which `judge`, a pure function, derives findings.
 //!   `report` prints them.
 //! - Nothing is changed. What cannot be examined, for lack of rights, programs or time, is unknown and not a
@@ -15,7 +15,7 @@ mod finding;
 mod judge;
 mod large_files;
 mod machine;
-mod node_here;
+mod node;
 mod program;
 mod report;
 
@@ -26,12 +26,12 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{
     exit::Exit,
-    operands::look::left,
     settings::Settings,
+    survey::left,
     terminal::{console::Console, spinner::Spinner},
 };
 use client::{Error, find};
-use facts::{Facts, NodeHere};
+use facts::{Facts, LocalNode};
 use finding::State;
 
 /// Boards without power take up most of this time.
@@ -64,15 +64,15 @@ async fn look(settings: &Settings, time: Duration) -> Facts {
     let machine = timeout_at(deadline, spawn_blocking(machine::look));
     let heard = find::discover(None, time.min(Duration::from_millis(HEAR_MS)));
     let rest = async {
-        let mut node = node_here::look().await;
+        let mut node = node::look().await;
         let config = node.as_ref().and_then(|node| node.config.clone()?.ok());
         let full = config
             .clone()
-            .filter(|_| node.as_ref().and_then(NodeHere::space).is_some_and(|(free, low)| free < low));
+            .filter(|_| node.as_ref().and_then(LocalNode::space).is_some_and(|(free, low)| free < low));
         let large_files = full.map(|config| spawn_blocking(move || large_files::beside(&config.data_dir)));
         let disk = async {
             match config {
-                Some(config) => Some(node_here::look_at_disk(&config, left(deadline)).await),
+                Some(config) => Some(node::look_at_disk(&config, left(deadline)).await),
                 None => None,
             }
         };

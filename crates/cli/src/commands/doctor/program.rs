@@ -33,12 +33,12 @@ pub fn ask(command: &mut Command) -> Option<Answer> {
 }
 
 /// The same with another time limit.
-pub fn ask_within(patience: Duration, command: &mut Command) -> Option<Answer> {
+pub fn ask_within(time_limit: Duration, command: &mut Command) -> Option<Answer> {
     let path = std::env::var("PATH").map_or(SYSTEM_PATH.into(), |path| format!("{path}:{SYSTEM_PATH}"));
     let command = command.env("PATH", path).env("LC_ALL", "C");
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().ok()?;
-    let end = Instant::now() + patience;
+    let end = Instant::now() + time_limit;
     let status = loop {
         match child.try_wait().ok()? {
             Some(status) => break status,

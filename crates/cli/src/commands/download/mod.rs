@@ -20,12 +20,12 @@ use crate::{
         conclude,
         fetch::{Origin, Tasks},
         names::last_part,
-        patient,
-        report::{Deed, Report},
+        report::{Action, Report},
+        with_transfer_timeout,
     },
-    interrupt::unless_told,
+    interrupt::unless_interrupted,
     json_output,
-    operands::shown::meant,
+    operands::escaped_key::meant,
     settings::Settings,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, text::counted},
 };
@@ -109,7 +109,7 @@ fn own_name(key: &[u8]) -> Result<&Path, Error> {
 }
 
 async fn many(prefix: &[u8], folder: &Path, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let client = patient(connect(settings).await?);
+    let client = with_transfer_timeout(connect(settings).await?);
     let mut listing = client.list(prefix, b"", None).with_hashes();
     let Some(first) = listing.next_page().await? else {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
@@ -129,11 +129,11 @@ async fn many(prefix: &[u8], folder: &Path, settings: &Settings, console: &Conso
     }
     let (mut tasks, mut report) = (Tasks::new(), Report::default());
     let origin = Origin { client: &client, prefix, path: folder, console, bar: &bar };
-    let ended = unless_told(origin.fetch(first, listing, &mut tasks, &mut report)).await?;
+    let ended = unless_interrupted(origin.fetch(first, listing, &mut tasks, &mut report)).await?;
     // What is half written is removed.
     let _best_effort = timeout(Duration::from_millis(REMOVAL_MS), tasks.shutdown()).await;
     bar.clear();
-    let exit = conclude(ended, report, &Deed::Fetched(folder), console)?;
+    let exit = conclude(ended, report, &Action::Fetched(folder), console)?;
     let file = folder.join(folder.file_name().unwrap_or_default());
     if is_new && file.is_file() {
         console.message(&format!(

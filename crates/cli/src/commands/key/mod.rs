@@ -19,7 +19,7 @@ use crate::{
     },
 };
 use client::{Client, Error, Kind, NewAccessKey};
-use recipes::{Place, recipes};
+use recipes::{Scope, recipes};
 
 /// The bucket in the examples, if there is none.
 const SOME_BUCKET: &str = "photos";
@@ -48,17 +48,17 @@ pub async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result
         false => Some(Examples::find(&client, &request).await?),
     };
     let made = client.new_access_key(request).await?;
-    let told = match &examples {
+    let printed = match &examples {
         None => console.object(&json_output::NewKey::from(&made)),
         Some(examples) => show(&made, examples, console),
     };
     let id = &made.key.id;
-    let unheard = |error: Error| Error {
+    let not_printed = |error: Error| Error {
         message: format!("the access key {id} is made, but {}", error.message),
         next: format!("nobody has its secret: `rusty-kv key revoke {id}` removes it"),
         ..error
     };
-    told.map(|()| Exit::Done).map_err(unheard)
+    printed.map(|()| Exit::Done).map_err(not_printed)
 }
 
 /// `cams` means the bucket, and not all buckets whose names begin like this. `/cams` is the same, as in an
@@ -80,7 +80,7 @@ fn within_bucket(mut prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
 /// What the examples are about.
 struct Examples {
     /// `None` if the prefix is not text.
-    place: Option<Place>,
+    scope: Option<Scope>,
     /// Whether there is such a bucket.
     has_bucket: bool,
 }
@@ -94,17 +94,17 @@ impl Examples {
             bucket.rules.is_none_or(|rules| rules.keep_s == 0 && rules.when_full() == refuse)
         };
         let any = buckets.iter().find(keeps_all).map_or(SOME_BUCKET, |bucket| &bucket.name);
-        let Some(place) = Place::of(&request.prefix, any) else {
-            return Ok(Examples { place: None, has_bucket: false });
+        let Some(scope) = Scope::of(&request.prefix, any) else {
+            return Ok(Examples { scope: None, has_bucket: false });
         };
-        let has_bucket = buckets.iter().any(|bucket| bucket.name == place.bucket);
+        let has_bucket = buckets.iter().any(|bucket| bucket.name == scope.bucket);
         if !has_bucket || request.role() != v1::AccessRole::Read {
-            return Ok(Examples { place: Some(place), has_bucket });
+            return Ok(Examples { scope: Some(scope), has_bucket });
         }
         // Without an answer, the example is a little less exact.
-        let first = client.list(place.prefix().as_bytes(), b"", Some(LOOKED_AT_MAX)).next_page().await;
+        let first = client.list(scope.prefix().as_bytes(), b"", Some(LOOKED_AT_MAX)).next_page().await;
         let keys = first.iter().flatten().flatten().map(|item| &item.key[..]);
-        Ok(Examples { place: Some(place.with_camera(keys)), has_bucket })
+        Ok(Examples { scope: Some(scope.with_camera(keys)), has_bucket })
     }
 }
 
@@ -120,14 +120,14 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
              `network.http` in its configuration; {SOME_ADDRESS} stands for this address"
         ));
     }
-    let Some(place) = &examples.place else { return Ok(()) };
+    let Some(scope) = &examples.scope else { return Ok(()) };
     if !examples.has_bucket {
         console.message(&format!(
             "there is no such bucket yet: `rusty-kv bucket create {0}` makes {0}",
-            place.bucket
+            scope.bucket
         ));
     }
-    for recipe in recipes(made, address, place) {
+    for recipe in recipes(made, address, scope) {
         console.message(&format!("\n{}:", recipe.purpose));
         console.data(recipe.lines.as_bytes())?;
     }

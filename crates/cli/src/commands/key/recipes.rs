@@ -7,6 +7,7 @@
 //! In an open cluster anybody could have given the answer, so every part of it is quoted.
 
 use client::NewAccessKey;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::v1::{AccessKey, AccessRole};
 
 use crate::terminal::quote::quote;
@@ -16,11 +17,11 @@ const AUTHORITY_FILE: &str = "rusty-kv-ca.pem";
 /// Stands for a folder that is not known.
 const SOME_CAMERA: &str = "CAMERA/";
 /// How the names of pictures end.
-const PICTURES: [&str; 7] = ["avif", "gif", "heic", "jpeg", "jpg", "png", "webp"];
+const PICTURE_EXTENSIONS: [&str; 7] = ["avif", "gif", "heic", "jpeg", "jpg", "png", "webp"];
 
 /// What the access key opens, and what the examples use.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Scope {
     pub bucket: String,
     /// Empty, or ends with a slash.
     pub folder: String,
@@ -35,17 +36,17 @@ pub struct Recipe {
     pub lines: String,
 }
 
-impl Place {
+impl Scope {
     /// The place that an access key with this prefix opens; `any`: a bucket for one that opens all. `None` if
     /// the prefix is not a line of text, because most programs could not name such objects.
-    pub fn of(prefix: &[u8], any: &str) -> Option<Place> {
+    pub fn of(prefix: &[u8], any: &str) -> Option<Scope> {
         let prefix = str::from_utf8(prefix).ok().filter(|prefix| !prefix.contains(char::is_control))?;
         let (bucket, folder) = match prefix.split_once('/') {
             Some((bucket, folder)) => (bucket, folder),
             None => (any, ""),
         };
         let end = if folder.is_empty() || folder.ends_with('/') { "" } else { "/" };
-        Some(Place { bucket: bucket.into(), folder: format!("{folder}{end}"), camera: None })
+        Some(Scope { bucket: bucket.into(), folder: format!("{folder}{end}"), camera: None })
     }
 
     /// What all keys in it begin with.
@@ -54,10 +55,10 @@ impl Place {
     }
 
     /// The place, with the folder of the first picture among these keys.
-    pub fn with_camera<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> Place {
+    pub fn with_camera<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> Scope {
         let is_picture = |name: &str| {
-            let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
-            PICTURES.iter().any(|known| known.eq_ignore_ascii_case(ending))
+            let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
+            PICTURE_EXTENSIONS.iter().any(|known| known.eq_ignore_ascii_case(extension))
         };
         let folder = |key: &'a [u8]| {
             let path = str::from_utf8(key).ok()?.strip_prefix(&self.bucket)?.strip_prefix('/')?;
@@ -66,36 +67,36 @@ impl Place {
                 .filter(|folder| !folder.contains(char::is_control))
         };
         let camera = keys.into_iter().find_map(folder);
-        Place { camera, ..self }
+        Scope { camera, ..self }
     }
 }
 
 /// `address`: where a node serves HTTP.
-pub fn recipes(made: &NewAccessKey, address: &str, place: &Place) -> Vec<Recipe> {
-    let mut recipes = vec![curl(made, address, place)];
+pub fn recipes(made: &NewAccessKey, address: &str, scope: &Scope) -> Vec<Recipe> {
+    let mut recipes = vec![curl(made, address, scope)];
     let role = made.key.role();
     if role != AccessRole::Add {
-        recipes.push(rclone(made, address, place, role));
-        recipes.push(aws(made, address, place, role));
+        recipes.push(rclone(made, address, scope, role));
+        recipes.push(aws(made, address, scope, role));
     }
     recipes
 }
 
-fn curl(made: &NewAccessKey, address: &str, place: &Place) -> Recipe {
+fn curl(made: &NewAccessKey, address: &str, scope: &Scope) -> Recipe {
     let (scheme, trust) = match made.key.allow_http {
         true => ("http", String::new()),
         false => ("https", format!(" --cacert {AUTHORITY_FILE}")),
     };
-    let url = |folder: &str| format!("{scheme}://{address}/{}/{}", place.bucket, escape(folder));
+    let url = |folder: &str| format!("{scheme}://{address}/{}/{}", scope.bucket, escape(folder));
     let (what, fail, action) = match made.key.role() {
         AccessRole::Read => {
             // A bucket has a folder for each camera. Whoever opens one folder alone has named it for a camera.
-            let (what, folder) = match &place.camera {
-                None if place.folder.is_empty() => {
+            let (what, folder) = match &scope.camera {
+                None if scope.folder.is_empty() => {
                     ("fetch the newest picture of the folder CAMERA", SOME_CAMERA)
                 }
                 camera => {
-                    ("fetch the newest picture of a camera", camera.as_deref().unwrap_or(&place.folder))
+                    ("fetch the newest picture of a camera", camera.as_deref().unwrap_or(&scope.folder))
                 }
             };
             (what, "-f", format!("-o latest.jpg {}", quote(&(url(folder) + "latest"))))
@@ -104,10 +105,10 @@ fn curl(made: &NewAccessKey, address: &str, place: &Place) -> Recipe {
         AccessRole::Add => (
             "store a picture",
             "--fail-with-body",
-            format!("-F file=@picture.jpg {}", quote(&url(&place.folder))),
+            format!("-F file=@picture.jpg {}", quote(&url(&scope.folder))),
         ),
         _ => {
-            ("store a picture", "--fail-with-body", format!("-T picture.jpg {}", quote(&url(&place.folder))))
+            ("store a picture", "--fail-with-body", format!("-T picture.jpg {}", quote(&url(&scope.folder))))
         }
     };
     let before = match made.key.allow_http {
@@ -123,9 +124,9 @@ fn curl(made: &NewAccessKey, address: &str, place: &Place) -> Recipe {
     }
 }
 
-fn rclone(made: &NewAccessKey, address: &str, place: &Place, role: AccessRole) -> Recipe {
+fn rclone(made: &NewAccessKey, address: &str, scope: &Scope, role: AccessRole) -> Recipe {
     let remote = remote(&made.key);
-    let there = quote(&format!("{remote}:{}/{}", place.bucket, place.folder));
+    let there = quote(&format!("{remote}:{}/{}", scope.bucket, scope.folder));
     let (what, action) = match role {
         AccessRole::Read => ("list the objects", format!("ls {there}")),
         _ => ("copy a folder", format!("copy photos {there}")),
@@ -152,8 +153,8 @@ fn remote(key: &AccessKey) -> String {
     }
 }
 
-fn aws(made: &NewAccessKey, address: &str, place: &Place, role: AccessRole) -> Recipe {
-    let Place { bucket, folder, .. } = place;
+fn aws(made: &NewAccessKey, address: &str, scope: &Scope, role: AccessRole) -> Recipe {
+    let Scope { bucket, folder, .. } = scope;
     let there = quote(&format!("s3://{bucket}/{folder}"));
     let login = format!(
         "export AWS_ACCESS_KEY_ID={} AWS_SECRET_ACCESS_KEY={} AWS_DEFAULT_REGION=us-east-1\n",
@@ -179,9 +180,9 @@ fn aws(made: &NewAccessKey, address: &str, place: &Place, role: AccessRole) -> R
 
 /// A path as it stands in a URL.
 fn escape(path: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
-    let one = |byte: u8| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-    path.bytes().map(one).collect()
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+    utf8_percent_encode(path, RESERVED).to_string()
 }
 
 #[cfg(test)]
@@ -200,8 +201,8 @@ mod tests {
             ..AccessKey::default()
         };
         let made = NewAccessKey { key, secret: "S3cret".into(), addresses: vec![ADDRESS.into()] };
-        let place = Place::of(prefix.as_bytes(), "photos").unwrap();
-        recipes(&made, ADDRESS, &place).into_iter().map(|recipe| recipe.lines).collect()
+        let scope = Scope::of(prefix.as_bytes(), "photos").unwrap();
+        recipes(&made, ADDRESS, &scope).into_iter().map(|recipe| recipe.lines).collect()
     }
 
     #[test]
@@ -234,8 +235,8 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
     #[test]
     fn the_newest_picture_is_asked_for_where_pictures_are() {
         let camera = |prefix: &str, keys: &[&str]| {
-            let place = Place::of(prefix.as_bytes(), "photos").unwrap();
-            place.with_camera(keys.iter().map(|key| key.as_bytes())).camera
+            let scope = Scope::of(prefix.as_bytes(), "photos").unwrap();
+            scope.with_camera(keys.iter().map(|key| key.as_bytes())).camera
         };
         let keys = ["cams/about.txt", "cams/front door/1.JPG", "cams/yard/2.jpg"];
         assert_eq!(camera("cams/", &keys).as_deref(), Some("front door/"));
@@ -244,8 +245,8 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
 
         let key = AccessKey { role: AccessRole::Read.into(), ..AccessKey::default() };
         let made = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
-        let place = Place::of(b"cams/", "photos").unwrap().with_camera(keys.map(str::as_bytes));
-        assert!(recipes(&made, ADDRESS, &place)[0].lines.ends_with("/cams/front%20door/latest\n"));
+        let scope = Scope::of(b"cams/", "photos").unwrap().with_camera(keys.map(str::as_bytes));
+        assert!(recipes(&made, ADDRESS, &scope)[0].lines.ends_with("/cams/front%20door/latest\n"));
         assert!(lines(AccessRole::Read, "cams/front/", false).contains("/cams/front/latest\n"));
     }
 
@@ -277,7 +278,7 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
         assert!(text.contains("/cams/my%20cat%27s/\n"), "{text}");
         assert!(text.contains(r"'my_laptop:cams/my cat'\''s/'"), "{text}");
         for prefix in [&b"cams/\xff"[..], b"cams/\x1b[2J", b"cams/a\nb"] {
-            assert_eq!(Place::of(prefix, "photos"), None);
+            assert_eq!(Scope::of(prefix, "photos"), None);
         }
     }
 }

@@ -13,13 +13,13 @@ const PASSED_ON: [Signal; 6] =
 
 pub struct Signals {
     child: unix::Signal,
-    told: Vec<(Signal, unix::Signal)>,
+    streams: Vec<(Signal, unix::Signal)>,
 }
 
 pub enum Event {
     /// At least one child has ended.
     ChildEnded,
-    Told(Signal),
+    Received(Signal),
 }
 
 /// Whether this signal tells a program to end.
@@ -32,19 +32,19 @@ impl Signals {
         let failed = |error| Error::file("cannot wait for signals", error);
         let ignored = ignored(&fs::read_to_string("/proc/self/status").unwrap_or_default());
         let child = signal(SignalKind::child()).map_err(failed)?;
-        let mut told = Vec::new();
+        let mut streams = Vec::new();
         // What `nohup` or a shell had this program ignore, the command ignores, too. Listening would end that.
         for each in PASSED_ON.into_iter().filter(|each| ignored >> (each.as_raw() - 1) & 1 == 0) {
-            told.push((each, signal(SignalKind::from_raw(each.as_raw())).map_err(failed)?));
+            streams.push((each, signal(SignalKind::from_raw(each.as_raw())).map_err(failed)?));
         }
-        Ok(Signals { child, told })
+        Ok(Signals { child, streams })
     }
 
     pub async fn next(&mut self) -> Event {
         poll_fn(|cx| {
-            for (signal, arrivals) in &mut self.told {
+            for (signal, arrivals) in &mut self.streams {
                 if arrivals.poll_recv(cx).is_ready() {
-                    return Poll::Ready(Event::Told(*signal));
+                    return Poll::Ready(Event::Received(*signal));
                 }
             }
             self.child.poll_recv(cx).map(|_| Event::ChildEnded)
@@ -53,9 +53,9 @@ impl Signals {
     }
 
     /// Waits until this program is told to end.
-    pub async fn told_to_end(&mut self) -> Signal {
+    pub async fn interrupted(&mut self) -> Signal {
         loop {
-            if let Event::Told(signal) = self.next().await
+            if let Event::Received(signal) = self.next().await
                 && means_end(signal)
             {
                 return signal;

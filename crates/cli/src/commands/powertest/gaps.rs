@@ -9,7 +9,7 @@ const QUIET_MS: u64 = 1_000;
 /// Silences between answers.
 pub struct Gaps {
     last_answer: Instant,
-    told: bool,
+    reported: bool,
     /// Number of silences that were reported.
     pub count: u32,
     longest: Duration,
@@ -17,7 +17,7 @@ pub struct Gaps {
 
 impl Gaps {
     pub fn new(now: Instant) -> Gaps {
-        Gaps { last_answer: now, told: false, count: 0, longest: Duration::ZERO }
+        Gaps { last_answer: now, reported: false, count: 0, longest: Duration::ZERO }
     }
 
     /// Records an answer. Returns the length of the silence before it, if that silence was reported.
@@ -26,20 +26,20 @@ impl Gaps {
         self.longest = self.longest.max(gap);
         // The answers of several writers may not arrive in the order of their times.
         self.last_answer = self.last_answer.max(now);
-        std::mem::take(&mut self.told).then_some(gap)
+        std::mem::take(&mut self.reported).then_some(gap)
     }
 
     /// Whether a silence has just become long enough to report.
     pub fn has_begun(&mut self, now: Instant) -> bool {
-        let begun = !self.told && self.silence(now) >= Duration::from_millis(QUIET_MS);
-        self.told |= begun;
+        let begun = !self.reported && self.silence(now) >= Duration::from_millis(QUIET_MS);
+        self.reported |= begun;
         self.count += u32::from(begun);
         begun
     }
 
     /// The length of the present silence, if it was reported.
     pub fn present(&self, now: Instant) -> Option<Duration> {
-        self.told.then(|| self.silence(now))
+        self.reported.then(|| self.silence(now))
     }
 
     /// The longest silence, including the present one.

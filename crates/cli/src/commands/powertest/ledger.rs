@@ -263,43 +263,44 @@ mod tests {
 
     #[test]
     fn a_torn_last_line_is_no_damage() {
-        let whole = ledger();
+        let intact = ledger();
         let last = done("b", 2, 1, 15).line().len();
         for torn in 1..=last {
-            let history = History::parse(&whole[..whole.len() - torn]).unwrap().unwrap();
+            let history = History::parse(&intact[..intact.len() - torn]).unwrap().unwrap();
             assert_eq!(
                 (history.acknowledged, history.bytes),
-                (2, (whole.len() - last) as u64),
+                (2, (intact.len() - last) as u64),
                 "{torn} bytes are missing"
             );
         }
-        let zeros = [&whole[..], &[0; 30]].concat();
+        let zeros = [&intact[..], &[0; 30]].concat();
         assert_eq!(History::parse(&zeros).unwrap().unwrap().acknowledged, 3);
     }
 
     #[test]
     fn any_other_damage_is_told() {
-        let whole = ledger();
+        let intact = ledger();
         let first = Record::Ledger { id: 0xab, cluster: CLUSTER }.line().len();
         let last = done("b", 2, 1, 15).line().len();
         // The end of the second-last line is left out: without it the last two lines are one, which looks
         // like a damaged last line.
-        for at in 0..whole.len() - last - 1 {
-            let mut damaged = whole.clone();
+        for at in 0..intact.len() - last - 1 {
+            let mut damaged = intact.clone();
             damaged[at] ^= 1;
             let found = History::parse(&damaged).unwrap_err();
             assert_eq!(found == Damage::NoLedger, at < first, "byte {at}: {found:?}");
         }
-        let long_tail = [&whole[..], &[0; LINE_BYTES + 1]].concat();
+        let long_tail = [&intact[..], &[0; LINE_BYTES + 1]].concat();
         assert_eq!(History::parse(&long_tail), Err(Damage::Line(7)));
-        let missing_line = [&whole[..first], &whole[first + Record::Run(1).line().len()..]].concat();
+        let missing_line = [&intact[..first], &intact[first + Record::Run(1).line().len()..]].concat();
         assert_eq!(History::parse(&missing_line), Err(Damage::Line(2)));
         assert_eq!(History::parse(b"dear diary\n"), Err(Damage::NoLedger));
     }
 
     #[test]
     fn the_next_run_goes_on_behind_the_last_whole_line_and_alone() {
-        let path = std::env::temp_dir().join(format!("rusty-kv-ledger-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("ledger");
         let torn = ledger().len() - 5;
         fs::write(&path, &ledger()[..torn]).unwrap();
         let (mut ledger, history) = Ledger::open(&path).unwrap();
@@ -310,6 +311,5 @@ mod tests {
         drop(ledger);
         let history = History::read(&path).unwrap().unwrap();
         assert_eq!((history.runs, history.acknowledged), (3, 2));
-        fs::remove_file(&path).unwrap();
     }
 }

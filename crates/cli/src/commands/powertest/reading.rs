@@ -6,7 +6,7 @@ use proto::v1::Reason;
 
 use crate::{
     commands::powertest::{turn::Turn, verdict::Found},
-    operands::look::{LOOK_MS, everybody},
+    survey::{LOOK_MS, everybody},
 };
 use client::{Client, Error, Kind, Sink, view::ClusterView};
 

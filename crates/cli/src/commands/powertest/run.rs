@@ -22,12 +22,11 @@ use crate::{
         verdict::{Acknowledged, Found, Verdict, Wrong, judge},
     },
     exit::Exit,
-    json_output,
-    operands::look,
+    interrupted, json_output,
+    local_node::socket,
     settings::Settings,
+    survey,
     terminal::{console::Console, spinner::Spinner, text::counted},
-    this_board::socket,
-    told_to_end,
 };
 use client::{Client, Condition, Error, Kind, Source, Written, view::ClusterView};
 
@@ -72,15 +71,15 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
     tasks.spawn(test.clone().watch_boards());
     console.message("writing; pull a plug. Ctrl+C ends the test");
     let ended = tokio::select! {
-        ended = told_to_end_within(args.time) => ended,
+        ended = interrupted_or_elapsed(args.time) => ended,
         Some(ended) = tasks.join_next() => Err(ended.expect("a writer does not panic")),
-        () = test.tell(console) => Ok(()),
+        () = test.report(console) => Ok(()),
     };
     // The outcome of the writes under way is unknown, which the next run and `verify` can handle.
     tasks.shutdown().await;
     test.sum(&verify, console)?;
     ended?;
-    match test.course.lock().unwrap().wrong {
+    match test.progress.lock().unwrap().wrong {
         0 => Ok(Exit::Done),
         wrong => {
             let message = format!("{} did not hold what was acknowledged", counted(wrong, "key"));
@@ -97,10 +96,10 @@ struct Test {
     /// Replaced by a new one after a call without an answer.
     client: tokio::sync::Mutex<Client>,
     start: Instant,
-    course: Mutex<Course>,
+    progress: Mutex<Progress>,
 }
 
-struct Course {
+struct Progress {
     gaps: Gaps,
     acknowledged: u64,
     /// Number of keys that do not hold what was acknowledged.
@@ -148,7 +147,7 @@ impl Test {
         history.runs += 1;
         ledger.write(&Record::Run(history.runs))?;
         let start = Instant::now();
-        let course = Course {
+        let progress = Progress {
             gaps: Gaps::new(start),
             acknowledged: 0,
             wrong: 0,
@@ -157,7 +156,14 @@ impl Test {
             news: Vec::new(),
         };
         let (client, ledger) = (tokio::sync::Mutex::new(client), Mutex::new(ledger));
-        Ok(Test { history, settings: settings.clone(), ledger, client, start, course: Mutex::new(course) })
+        Ok(Test {
+            history,
+            settings: settings.clone(),
+            ledger,
+            client,
+            start,
+            progress: Mutex::new(progress),
+        })
     }
 
     fn keys(&self, names: impl Iterator<Item = String>, bytes: usize) -> Vec<Key> {
@@ -183,7 +189,7 @@ impl Test {
                 if self.is_final(&error) {
                     return error;
                 }
-                self.course.lock().unwrap().why = Some(error);
+                self.progress.lock().unwrap().why = Some(error);
                 self.reconnect(&client).await;
             }
         }
@@ -202,7 +208,7 @@ impl Test {
                     (Verdict::Fine, _) => Condition::Absent,
                     (verdict, _) => {
                         key.state = State::Wrong;
-                        self.course.lock().unwrap().found_wrong(&Wrong {
+                        self.progress.lock().unwrap().found_wrong(&Wrong {
                             key: full,
                             verdict,
                             last: key.last,
@@ -238,12 +244,12 @@ impl Test {
             let mut ledger = self.ledger.lock().unwrap();
             ledger.write(&Record::Done { name: name.into(), write }).map(|()| ledger.is_full())
         })?;
-        let mut course = self.course.lock().unwrap();
-        course.acknowledged += 1;
-        course.ledger_is_full |= is_full;
-        course.why = None;
-        if let Some(gap) = course.gaps.answered(now) {
-            course.news.push(format!(
+        let mut progress = self.progress.lock().unwrap();
+        progress.acknowledged += 1;
+        progress.ledger_is_full |= is_full;
+        progress.why = None;
+        if let Some(gap) = progress.gaps.answered(now) {
+            progress.news.push(format!(
                 "{}: writes are acknowledged again, after {:.1} s",
                 self.clock(now),
                 gap.as_secs_f32()
@@ -256,7 +262,7 @@ impl Test {
     /// acknowledged write a refusal is only a temporary state of the boards.
     fn is_final(&self, error: &Error) -> bool {
         let refused = matches!(error.kind, Kind::Rejected | Kind::Usage);
-        error.kind == Kind::File || refused && self.course.lock().unwrap().acknowledged == 0
+        error.kind == Kind::File || refused && self.progress.lock().unwrap().acknowledged == 0
     }
 
     /// Looks for the cluster again, unless another writer has already done so.
@@ -270,20 +276,24 @@ impl Test {
     }
 
     async fn watch_boards(self: Arc<Self>) -> Error {
-        let mut told = String::new();
+        let mut last = String::new();
         loop {
             let client = self.client.lock().await.clone();
-            let view = ClusterView::of(&client.survey(Duration::from_millis(look::LOOK_MS)).await);
-            if let Some(sentence) = boards::sentence(&view).filter(|sentence| *sentence != told) {
-                self.course.lock().unwrap().news.push(format!("{}: {sentence}", self.clock(Instant::now())));
-                told = sentence;
+            let view = ClusterView::of(&client.survey(Duration::from_millis(survey::LOOK_MS)).await);
+            if let Some(sentence) = boards::sentence(&view).filter(|sentence| *sentence != last) {
+                self.progress
+                    .lock()
+                    .unwrap()
+                    .news
+                    .push(format!("{}: {sentence}", self.clock(Instant::now())));
+                last = sentence;
             }
             sleep(Duration::from_millis(BOARDS_MS)).await;
         }
     }
 
     /// Reports what happens, until the ledger is full.
-    async fn tell(&self, console: &Console) {
+    async fn report(&self, console: &Console) {
         let spinner = Spinner::new(console);
         loop {
             sleep(Duration::from_millis(LOOK_MS)).await;
@@ -301,32 +311,32 @@ impl Test {
 
     /// The new messages, the status line, and whether the ledger is full.
     fn look(&self, now: Instant) -> (Vec<String>, String, bool) {
-        let mut course = self.course.lock().unwrap();
-        if course.gaps.has_begun(now) {
-            course.news.push(format!("{}: no write is acknowledged", self.clock(now)));
+        let mut progress = self.progress.lock().unwrap();
+        if progress.gaps.has_begun(now) {
+            progress.news.push(format!("{}: no write is acknowledged", self.clock(now)));
         }
-        let acknowledged = counted(course.acknowledged, "write");
-        let silence = course
+        let acknowledged = counted(progress.acknowledged, "write");
+        let silence = progress
             .gaps
             .present(now)
             .map(|silence| format!(", none for {} s", silence.as_secs()))
             .unwrap_or_default();
-        let why = course.why.as_ref().map(|error| format!(": {}", error.message)).unwrap_or_default();
+        let why = progress.why.as_ref().map(|error| format!(": {}", error.message)).unwrap_or_default();
         let line = format!("{}: {acknowledged} acknowledged{silence}{why}", self.clock(now));
-        (std::mem::take(&mut course.news), line, course.ledger_is_full)
+        (std::mem::take(&mut progress.news), line, progress.ledger_is_full)
     }
 
     fn sum(&self, verify: &str, console: &Console) -> Result<(), Error> {
-        let (course, now) = (self.course.lock().unwrap(), Instant::now());
+        let (progress, now) = (self.progress.lock().unwrap(), Instant::now());
         let (acknowledged, silences, longest) =
-            (course.acknowledged, course.gaps.count, course.gaps.longest(now));
+            (progress.acknowledged, progress.gaps.count, progress.gaps.longest(now));
         if console.is_json() {
             let longest_gap_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
             console.object(&json_output::PowertestRun {
                 acknowledged,
                 gaps: silences,
                 longest_gap_ms,
-                wrong: course.wrong,
+                wrong: progress.wrong,
             })?;
         }
         console.message(&format!(
@@ -346,14 +356,14 @@ impl Test {
     }
 }
 
-impl Course {
+impl Progress {
     fn found_wrong(&mut self, wrong: &Wrong) {
         self.wrong += 1;
         self.news.push(format!("{wrong}. The key is left as it is"));
     }
 }
 
-async fn told_to_end_within(time: Option<Duration>) -> Result<(), Error> {
+async fn interrupted_or_elapsed(time: Option<Duration>) -> Result<(), Error> {
     let timer = async {
         match time {
             Some(time) => sleep(time).await,
@@ -361,7 +371,7 @@ async fn told_to_end_within(time: Option<Duration>) -> Result<(), Error> {
         }
     };
     tokio::select! {
-        told = told_to_end() => told,
+        result = interrupted() => result,
         () = timer => Ok(()),
     }
 }

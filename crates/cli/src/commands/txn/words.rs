@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use crate::operands::saved_text::lookalike;
+use crate::encoding::lookalike;
 
 /// The words of one line, which may be longer than a line of the text.
 #[derive(Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use proto::v1::{Bucket, Reason, WhenFull};
 pub use plan::Dated;
 use plan::Space;
 
-use crate::operands::look::LOOK_MS;
+use crate::survey::LOOK_MS;
 use client::{Client, Error, Item, WallTime};
 
 /// The time of a file that is new in any case. It is never skipped, and never evicted for an old one.

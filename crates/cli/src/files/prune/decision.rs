@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::files::names::{Place, place_of};
+use crate::files::names::{Target, target_of};
 
 /// The folder that is mirrored. Paths are relative to it, and it may change between two calls.
 pub trait Source {
@@ -83,9 +83,9 @@ pub fn decide(source: &mut impl Source, name: &[u8], evidence: Evidence) -> Verd
 /// The first part of the key's path that is missing, or is a file instead of a folder or the reverse. The
 /// empty path if no file can have this name.
 fn first_missing(source: &mut impl Source, name: &[u8]) -> Result<PathBuf, Verdict> {
-    let (target, last) = match place_of(name) {
-        Ok(Place::File(path)) => (path, Entry::File),
-        Ok(Place::Folder(path)) => (path, Entry::Folder),
+    let (target, last) = match target_of(name) {
+        Ok(Target::File(path)) => (path, Entry::File),
+        Ok(Target::Folder(path)) => (path, Entry::Folder),
         Err(_) => return Ok(PathBuf::new()),
     };
     let mut path = PathBuf::new();

@@ -23,7 +23,7 @@ use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use crate::{
     files::{
         mounts::Mounts,
-        report::{Report, concerns_all},
+        report::{Report, is_fatal},
     },
     json_output,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, text::counted},
@@ -47,7 +47,7 @@ pub struct Mirror<'a> {
     pub folder: &'a Path,
     pub prefix: &'a [u8],
     pub history: &'a Arc<History>,
-    pub tells_each: bool,
+    pub reports_each: bool,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -120,15 +120,15 @@ impl Mirror<'_> {
         match result {
             Ok(Deleted::Done) => {
                 report.deleted += 1;
-                if self.tells_each {
+                if self.reports_each {
                     self.bar.beside(|| self.console.message(&format!("deleted {}", escape(&item.key))));
                 }
                 if self.console.is_json() {
-                    report.tell(self.console.object(&json_output::write(&item.key, "deleted", None)));
+                    report.note_printed(self.console.object(&json_output::write(&item.key, "deleted", None)));
                 }
             }
             Ok(Deleted::Absent | Deleted::ConditionFalse(_)) => {}
-            Err(error) if concerns_all(&error) => return Err(error),
+            Err(error) if is_fatal(&error) => return Err(error),
             Err(error) => {
                 report.fail(&error);
                 self.bar.beside(|| self.console.fail(&error));

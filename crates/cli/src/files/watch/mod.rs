@@ -10,7 +10,7 @@
 //! - Disks that are mounted in the folder later, and files and folders that become readable later, are found
 //!   within seconds.
 
-mod todo;
+mod queue;
 mod watcher;
 
 use std::fs::{metadata, symlink_metadata};
@@ -28,14 +28,14 @@ use crate::{
     files::{
         mounts::Table,
         prune::{Evidence, Held, History, Mirror, has_files},
-        report::{Deed, Report},
+        report::{Action, Report},
         send::Destination,
-        walk::{LocalFile, Met, Walk},
+        walk::{LocalFile, Visited, Walk},
     },
     terminal::{console::Console, files_bar::FilesBar},
 };
 use client::{Client, Error, Kind};
-use todo::Sign;
+use queue::Sign;
 use watcher::{Noted, Watcher, is_denied};
 
 /// How often the folder itself, the mounts in it and its unreadable paths are checked.
@@ -109,7 +109,7 @@ impl Watch<'_> {
                     .warn("it is another folder than before: nothing is deleted until you start this again");
             }
             tokio::select! {
-                ended = self.look_over(&noted, deletes) => return ended,
+                ended = self.scan(&noted, deletes) => return ended,
                 ended = self.follow(&noted, deletes) => return ended,
                 () = self.maintain(watcher, folder) => {}
             }
@@ -156,11 +156,11 @@ impl Watch<'_> {
     }
 
     /// Looks over the whole folder whenever that is due.
-    async fn look_over(&self, noted: &Arc<Noted>, deletes: bool) -> Result<(), Error> {
+    async fn scan(&self, noted: &Arc<Noted>, deletes: bool) -> Result<(), Error> {
         let mut outage = Outage { console: self.console, pause_ms: None };
         let mut last_refusal = None;
         loop {
-            noted.wait(|todo, now| todo.takes_whole(now).then_some(())).await;
+            noted.wait(|queue, now| queue.take_scan(now).then_some(())).await;
             let (mut held, mut report) = (Held::default(), Report::default());
             let within = Walk::within(self.folder, Vec::new());
             let mut looked = self.send(within, noted, &mut report).await;
@@ -169,11 +169,11 @@ impl Watch<'_> {
                     self.mirror(&FilesBar::hidden()).prune(b"", Evidence::None, &mut held, &mut report).await;
             }
             if !report.is_empty() {
-                self.console.message(&report.told(&Deed::Stored(self.prefix)));
+                self.console.message(&report.summary(&Action::Stored(self.prefix)));
             }
             if let Err(error) = looked {
                 let pause = outage.pause(error)?;
-                noted.change(|todo| todo.look_over(Instant::now() + pause));
+                noted.change(|queue| queue.scan(Instant::now() + pause));
                 continue;
             }
             outage.end();
@@ -190,14 +190,14 @@ impl Watch<'_> {
         let mut outage = Outage { console: self.console, pause_ms: None };
         let mut last_files = Vec::new();
         loop {
-            let due = noted.wait(|todo, now| Some(todo.take_due(now)).filter(|due| !due.is_empty())).await;
-            match self.bring(due.clone(), &mut last_files, noted, deletes).await {
+            let due = noted.wait(|queue, now| Some(queue.take_due(now)).filter(|due| !due.is_empty())).await;
+            match self.sync_paths(due.clone(), &mut last_files, noted, deletes).await {
                 Ok(()) => outage.end(),
                 Err(error) => {
                     let now = Instant::now();
                     let later = now + outage.pause(error)?;
-                    noted.change(|todo| {
-                        due.into_iter().for_each(|(path, sign)| todo.put_back(path, sign, now, later))
+                    noted.change(|queue| {
+                        due.into_iter().for_each(|(path, sign)| queue.put_back(path, sign, now, later))
                     });
                 }
             }
@@ -206,7 +206,7 @@ impl Watch<'_> {
 
     /// Brings the cluster up to date with these paths. `last_files` are those whose deletion left the folder
     /// empty; their keys go when it has files again.
-    async fn bring(
+    async fn sync_paths(
         &self,
         due: Vec<(PathBuf, Sign)>,
         last_files: &mut Vec<PathBuf>,
@@ -218,17 +218,17 @@ impl Watch<'_> {
             .await
             .expect("looking at files does not panic");
         let now = Instant::now();
-        noted.change(|todo| sorted.later.into_iter().for_each(|(path, sign)| todo.note(path, sign, now)));
+        noted.change(|queue| sorted.later.into_iter().for_each(|(path, sign)| queue.note(path, sign, now)));
         sorted.denied.into_iter().for_each(|path| noted.deny(path));
         if !sorted.files.is_empty() || !sorted.folders.is_empty() {
-            noted.change(|todo| {
-                last_files.drain(..).for_each(|path| todo.put_back(path, Sign::Removed, now, now))
+            noted.change(|queue| {
+                last_files.drain(..).for_each(|path| queue.put_back(path, Sign::Removed, now, now))
             });
         }
         // A file that cannot be stored is named, and tried again when it changes or becomes readable.
         let (mut held, mut report, bar) = (Held::default(), Report::default(), FilesBar::hidden());
         let mirror = self.mirror(&bar);
-        self.destination(&bar).send(sorted.files.into_iter().map(Met::File), &mut report).await?;
+        self.destination(&bar).send(sorted.files.into_iter().map(Visited::File), &mut report).await?;
         for path in &sorted.folders {
             let within = Walk::within(path, [&name_of(self.folder, path)[..], b"/"].concat());
             self.send(within, noted, &mut report).await?;
@@ -262,14 +262,16 @@ impl Watch<'_> {
     /// later.
     async fn send(&self, walk: Walk, noted: &Arc<Noted>, report: &mut Report) -> Result<(), Error> {
         let noted = noted.clone();
-        let at_rest = walk.filter(move |met| {
-            match met {
-                Met::File(file) if may_change(file.modified, Sign::Changed.pause(), SystemTime::now()) => {
-                    noted.change(|todo| todo.note_found(file.path.clone(), Instant::now()));
+        let at_rest = walk.filter(move |visited| {
+            match visited {
+                Visited::File(file)
+                    if may_change(file.modified, Sign::Changed.pause(), SystemTime::now()) =>
+                {
+                    noted.change(|queue| queue.note_found(file.path.clone(), Instant::now()));
                     return false;
                 }
-                Met::File(file) if is_denied(&file.path) => noted.deny(file.path.clone()),
-                Met::Failed(path, error) if error.kind() == ErrorKind::PermissionDenied => {
+                Visited::File(file) if is_denied(&file.path) => noted.deny(file.path.clone()),
+                Visited::Failed(path, error) if error.kind() == ErrorKind::PermissionDenied => {
                     noted.deny(path.clone())
                 }
                 _ => {}
@@ -285,7 +287,7 @@ impl Watch<'_> {
             folder: self.folder,
             prefix: self.prefix,
             history: self.history,
-            tells_each: true,
+            reports_each: true,
             console: self.console,
             bar,
         }
@@ -392,8 +394,8 @@ mod tests {
 
     #[test]
     fn paths_are_sorted_by_what_they_are_now() {
-        let dir = std::env::temp_dir().join(format!("rusty-kv-watch-{}", std::process::id()));
-        let _absent = std::fs::remove_dir_all(&dir);
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path().to_path_buf();
         std::fs::create_dir_all(dir.join("sea")).unwrap();
         let hour_ago = SystemTime::now() - Duration::from_secs(3_600);
         let now = SystemTime::now();
@@ -419,12 +421,11 @@ mod tests {
         assert_eq!(sorted.folders, [dir.join("sea")]);
         assert_eq!(sorted.gone, [(dir.join("sea/gone"), Sign::Ended)]);
         assert_eq!(sorted.later, [(dir.join("growing"), Sign::Changed)]);
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 
     #[test]
     fn only_a_missing_cluster_is_waited_for() {
-        let console = Console::new(crate::args::Format::Text, true);
+        let console = Console::new(crate::terminal::console::Format::Text, true);
         let mut outage = Outage { console: &console, pause_ms: None };
         let mut pause = |kind| outage.pause(Error::new(kind, "m", "")).map(|pause| pause.as_millis() as u64);
         assert_eq!(pause(Kind::NotExecuted), Ok(FIRST_PAUSE_MS));

@@ -24,7 +24,7 @@ use rustix::io::Errno;
 use tokio::sync::Notify;
 use tokio::time::sleep_until;
 
-use super::todo::{Sign, Todo};
+use super::queue::{Queue, Sign};
 use crate::files::mounts::Table;
 
 const POLL_MS: u64 = 10_000;
@@ -39,7 +39,7 @@ const SHARED: [u32; 8] =
 /// What is to be done, as the watcher notes it.
 #[derive(Default)]
 pub struct Noted {
-    todo: Mutex<Todo>,
+    queue: Mutex<Queue>,
     news: Notify,
     /// Files and folders that this user could not read.
     denied: Mutex<BTreeSet<PathBuf>>,
@@ -69,22 +69,22 @@ impl Noted {
         }
     }
 
-    pub fn change<T>(&self, change: impl FnOnce(&mut Todo) -> T) -> T {
-        let changed = change(&mut self.todo.lock().unwrap());
+    pub fn change<T>(&self, change: impl FnOnce(&mut Queue) -> T) -> T {
+        let changed = change(&mut self.queue.lock().unwrap());
         self.news.notify_waiters();
         changed
     }
 
     /// Waits until `take` finds something to do.
-    pub async fn wait<T>(&self, mut take: impl FnMut(&mut Todo, Instant) -> Option<T>) -> T {
+    pub async fn wait<T>(&self, mut take: impl FnMut(&mut Queue, Instant) -> Option<T>) -> T {
         loop {
             let news = self.news.notified();
             let next = {
-                let mut todo = self.todo.lock().unwrap();
-                if let Some(taken) = take(&mut todo, Instant::now()) {
+                let mut queue = self.queue.lock().unwrap();
+                if let Some(taken) = take(&mut queue, Instant::now()) {
                     return taken;
                 }
-                todo.next()
+                queue.next()
             };
             // What is due may be for somebody else to take, who is busy.
             let soon = Instant::now() + Duration::from_millis(PAUSE_MS);
@@ -138,7 +138,7 @@ impl Watcher {
             return self.restart().inspect_err(|_| self.noted.is_stale.store(true, Ordering::Relaxed));
         }
         let now = Instant::now();
-        self.noted.change(|todo| allowed.into_iter().for_each(|path| todo.note_found(path, now)));
+        self.noted.change(|queue| allowed.into_iter().for_each(|path| queue.note_found(path, now)));
         Ok(())
     }
 
@@ -173,7 +173,7 @@ impl Watcher {
             polled.iter().try_for_each(|folder| polling.watch(folder, RecursiveMode::Recursive))?;
             self.polling = Some(polling);
         }
-        self.noted.change(|todo| todo.look_over(Instant::now()));
+        self.noted.change(|queue| queue.scan(Instant::now()));
         Ok(())
     }
 
@@ -198,8 +198,8 @@ impl Watcher {
                 }
                 Ok(event) => {
                     if let Some(sign) = sign(event.kind, is_native) {
-                        noted.change(|todo| {
-                            event.paths.into_iter().for_each(|path| todo.note(path, sign, now))
+                        noted.change(|queue| {
+                            event.paths.into_iter().for_each(|path| queue.note(path, sign, now))
                         });
                     }
                 }
@@ -210,7 +210,7 @@ impl Watcher {
                     paths.into_iter().for_each(|path| noted.deny(path));
                 }
                 // Something was missed. Where a folder cannot be watched, a look at everything finds its files.
-                Err(_) => noted.change(|todo| todo.look_over(now + Duration::from_millis(POLL_MS))),
+                Err(_) => noted.change(|queue| queue.scan(now + Duration::from_millis(POLL_MS))),
             }
         }
     }

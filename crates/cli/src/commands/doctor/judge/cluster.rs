@@ -24,7 +24,7 @@ const BACKUP_OLD_S: u64 = 3 * DAY_S;
 const ALLOW_MDNS: &str = "sudo ufw allow 5353/udp";
 
 pub fn judge(facts: &Facts) -> Vec<Finding> {
-    let own = facts.node.as_ref().and_then(|node| node.word.as_ref()?.as_ref().ok());
+    let own = facts.node.as_ref().and_then(|node| node.status_reply.as_ref()?.as_ref().ok());
     if own.is_some_and(|status| status.cluster_id.is_empty()) {
         // The finding about the node already says this, and what to do.
         return vec![multicast(facts, &[])];
@@ -63,7 +63,7 @@ fn nowhere(facts: &Facts) -> Finding {
         Kind::Usage => Finding::unknown(check, &error.message, &error.next),
         // On a board, root needs no login, because root may ask the board's own node.
         _ if error.reason == Reason::Permission
-            && facts.node.as_ref().is_some_and(|node| node.word.is_none()) =>
+            && facts.node.as_ref().is_some_and(|node| node.status_reply.is_none()) =>
         {
             Finding::unknown(check, &error.message, "sudo rusty-kv doctor")
         }
@@ -74,18 +74,18 @@ fn nowhere(facts: &Facts) -> Finding {
 fn cluster(facts: &Facts, view: &ClusterView) -> Finding {
     const CHECK: &str = "cluster";
     const NEXT: &str = "rusty-kv status";
-    let reservation = facts.cluster.reservation.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
-    let told = |state: &str| format!("\"{}\" is {state}{reservation}", view.name);
+    let caveat = facts.cluster.caveat.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
+    let describe = |state: &str| format!("\"{}\" is {state}{caveat}", view.name);
     match &view.verdict {
         Verdict::Unavailable { why } => Finding::broken(
             CHECK,
-            told(&format!("unavailable: {}", why.join("; "))),
+            describe(&format!("unavailable: {}", why.join("; "))),
             "Writes fail meanwhile, and so may reads.",
             NEXT,
         ),
         Verdict::Degraded { can_lose, why } => {
             let advice = format!("It serves, and can lose {can_lose} more.");
-            Finding::attention(CHECK, told(&format!("degraded: {}", why.join("; "))), advice, NEXT)
+            Finding::attention(CHECK, describe(&format!("degraded: {}", why.join("; "))), advice, NEXT)
         }
         Verdict::Healthy { .. } if !view.lost.is_empty() => {
             let advice = format!(
@@ -95,13 +95,16 @@ fn cluster(facts: &Facts, view: &ClusterView) -> Finding {
             );
             Finding::attention(
                 CHECK,
-                told(&format!("healthy, but {} on any board that answers", lost::counted(view.lost.len()))),
+                describe(&format!(
+                    "healthy, but {} on any board that answers",
+                    lost::counted(view.lost.len())
+                )),
                 advice,
                 NEXT,
             )
         }
         Verdict::Healthy { can_lose } => {
-            Finding::ok(CHECK, told(&format!("healthy, and can lose {can_lose}")))
+            Finding::ok(CHECK, describe(&format!("healthy, and can lose {can_lose}")))
         }
     }
 }
@@ -192,7 +195,7 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> Finding {
     if let Some(node) = &facts.node
         && let Some(Ok(config)) = &node.config
     {
-        let is_closed = matches!(&node.word, Some(Ok(status)) if status.closed);
+        let is_closed = matches!(&node.status_reply, Some(Ok(status)) if status.closed);
         if !(if is_closed { config.mdns_when_closed } else { config.mdns }) {
             return Finding::ok(CHECK, "the node does without it, as it is configured");
         }
@@ -348,7 +351,7 @@ mod tests {
 
         let believes = |change: fn(&mut StatusResponse)| {
             let mut facts = facts.clone();
-            change(facts.node.as_mut().unwrap().word.as_mut().unwrap().as_mut().unwrap());
+            change(facts.node.as_mut().unwrap().status_reply.as_mut().unwrap().as_mut().unwrap());
             judge(&facts).iter().all(|finding| finding.check != "member")
         };
         assert!(believes(|own| own.cluster_id = vec![8; 16].into()), "another cluster was asked");
@@ -445,7 +448,7 @@ mod tests {
         assert_eq!(one("login", refused()).state, State::Broken);
         let as_ordinary_user = |facts: &mut Facts| {
             refused()(facts);
-            facts.node.as_mut().unwrap().word = None;
+            facts.node.as_mut().unwrap().status_reply = None;
         };
         assert_eq!(one("login", as_ordinary_user).next, "sudo rusty-kv doctor");
     }
@@ -453,7 +456,7 @@ mod tests {
     #[test]
     fn a_board_in_no_cluster_is_not_asked_for_one() {
         let findings = found(|facts| {
-            facts.node.as_mut().unwrap().word.as_mut().unwrap().as_mut().unwrap().cluster_id =
+            facts.node.as_mut().unwrap().status_reply.as_mut().unwrap().as_mut().unwrap().cluster_id =
                 Default::default()
         });
         assert_eq!(findings.iter().map(|finding| finding.check).collect::<Vec<_>>(), ["multicast"]);

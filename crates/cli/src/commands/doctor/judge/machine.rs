@@ -351,9 +351,12 @@ mod tests {
     fn a_journal_in_memory_is_told_where_a_node_writes_to_it() {
         let machine = Machine { journal_is_kept: Some(false), ..pi5() };
         let journal = |facts: &Facts| judge(facts).into_iter().find(|finding| finding.check == "journal");
-        let told = journal(&board(machine.clone())).unwrap();
-        assert!(told.detail.contains("memory") && told.next.contains("Storage=persistent"), "{told:?}");
-        assert_eq!(told.state, State::Ok, "the exit code stays 0");
+        let finding = journal(&board(machine.clone())).unwrap();
+        assert!(
+            finding.detail.contains("memory") && finding.next.contains("Storage=persistent"),
+            "{finding:?}"
+        );
+        assert_eq!(finding.state, State::Ok, "the exit code stays 0");
         assert_eq!(journal(&Facts { node: None, ..board(machine) }), None);
         assert_eq!(journal(&board(Machine { journal_is_kept: None, ..pi5() })), None);
     }

@@ -4,7 +4,7 @@ use proto::v1::{Role, StatusResponse};
 
 use crate::{
     commands::doctor::{
-        facts::{EXIT_CONFIG, Facts, NoSyncs, NodeHere, Service},
+        facts::{EXIT_CONFIG, Facts, LocalNode, NoSyncs, Service},
         finding::Finding,
     },
     commands::status::disk_usage,
@@ -22,17 +22,17 @@ const ABSENT: &str = "The others go on without this board, as long as a majority
 pub fn judge(facts: &Facts) -> Vec<Finding> {
     let Some(node) = &facts.node else { return Vec::new() };
     let service = node.service.as_ref().map(service);
-    [configuration(node), service, port(node), word(node), disk(node), room(node)]
+    [configuration(node), service, port(node), status_reply(node), disk(node), free_space(node)]
         .into_iter()
         .flatten()
         .collect()
 }
 
-fn runs(node: &NodeHere) -> bool {
-    matches!(node.word, Some(Ok(_))) || node.service.as_ref().is_some_and(Service::is_active)
+fn runs(node: &LocalNode) -> bool {
+    matches!(node.status_reply, Some(Ok(_))) || node.service.as_ref().is_some_and(Service::is_active)
 }
 
-fn configuration(node: &NodeHere) -> Option<Finding> {
+fn configuration(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "configuration";
     Some(match node.config.as_ref()? {
         Ok(config) => Finding::ok(CHECK, format!("the data is in {}", config.data_dir.display())),
@@ -105,9 +105,9 @@ fn service(service: &Service) -> Finding {
     }
 }
 
-fn port(node: &NodeHere) -> Option<Finding> {
+fn port(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "port";
-    match (&node.word, &node.config) {
+    match (&node.status_reply, &node.config) {
         (Some(Ok(status)), _) => Some(Finding::ok(CHECK, format!("the node listens at {}", status.port))),
         (_, Some(Ok(config))) if node.port_taken == Some(true) && !runs(node) => {
             let next = format!("sudo ss -ltnp 'sport = :{}'", config.port);
@@ -122,9 +122,9 @@ fn port(node: &NodeHere) -> Option<Finding> {
     }
 }
 
-fn word(node: &NodeHere) -> Option<Finding> {
+fn status_reply(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "node";
-    let status = match &node.word {
+    let status = match &node.status_reply {
         Some(Ok(status)) => status,
         None if runs(node) => {
             return Some(Finding::unknown(CHECK, "only root may ask it", "sudo rusty-kv doctor"));
@@ -177,7 +177,7 @@ fn position(status: &StatusResponse) -> String {
     }
 }
 
-fn disk(node: &NodeHere) -> Option<Finding> {
+fn disk(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "disk";
     let Some(disk) = &node.disk else {
         let why = "rusty-kvd does not tell where the data is: it is older than this command, or not here";
@@ -221,7 +221,7 @@ fn disk(node: &NodeHere) -> Option<Finding> {
 }
 
 /// Judges the free space by the node's own limits.
-fn room(node: &NodeHere) -> Option<Finding> {
+fn free_space(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "free space";
     let (free, low) = node.space()?;
     if free >= low {
@@ -232,7 +232,7 @@ fn room(node: &NodeHere) -> Option<Finding> {
                   minutes. rusty-kv list --long shows what the store holds; the command, what else is there.";
     let next = "sudo du -xh --max-depth=3 / | sort -h | tail -n 20";
     let mut found = format!("{}, and the node needs {}", size(free), size(low));
-    if let Some(Ok(status)) = &node.word
+    if let Some(Ok(status)) = &node.status_reply
         && let Some(usage) = status.disk_usage
     {
         found += &format!("; {}", disk_usage(usage));
@@ -253,7 +253,7 @@ mod tests {
     use crate::commands::doctor::judge::samples::{board, pi4, status};
     use client::{Error, Kind};
 
-    fn found(change: impl FnOnce(&mut NodeHere)) -> Vec<Finding> {
+    fn found(change: impl FnOnce(&mut LocalNode)) -> Vec<Finding> {
         let mut facts = board(pi4());
         change(facts.node.as_mut().unwrap());
         judge(&facts)
@@ -261,15 +261,15 @@ mod tests {
 
     /// The only finding that is not ok.
     #[track_caller]
-    fn only(change: impl FnOnce(&mut NodeHere)) -> Finding {
+    fn only(change: impl FnOnce(&mut LocalNode)) -> Finding {
         let mut findings = found(change);
         findings.retain(|finding| finding.state != State::Ok);
         assert_eq!(findings.len(), 1, "{findings:?}");
         findings.remove(0)
     }
 
-    fn stopped(node: &mut NodeHere, state: &str) {
-        node.word = Some(Err(Error::new(Kind::NotExecuted, "nobody answers", "")));
+    fn stopped(node: &mut LocalNode, state: &str) {
+        node.status_reply = Some(Err(Error::new(Kind::NotExecuted, "nobody answers", "")));
         node.service.as_mut().unwrap().state = state.into();
         node.port_taken = Some(false);
     }
@@ -342,7 +342,7 @@ mod tests {
         let says = |change: fn(&mut StatusResponse)| {
             let mut status = status(1);
             change(&mut status);
-            only(|node| node.word = Some(Ok(status)))
+            only(|node| node.status_reply = Some(Ok(status)))
         };
         assert_eq!(says(|status| status.suspect = "its log is shorter".into()).state, State::Broken);
         let alone = says(|status| status.cluster_id = Default::default());
@@ -359,7 +359,7 @@ mod tests {
                 next: "sudo rusty-kv doctor".into(),
             })))
         };
-        let findings = found(|node| (node.word, node.disk) = (None, hidden()));
+        let findings = found(|node| (node.status_reply, node.disk) = (None, hidden()));
         let unknown: Vec<_> = findings.iter().filter(|finding| finding.state == State::Unknown).collect();
         assert_eq!(unknown.len(), 2, "{findings:?}");
         assert!(unknown.iter().all(|finding| finding.next == "sudo rusty-kv doctor"));
@@ -392,7 +392,7 @@ mod tests {
 
     #[test]
     fn a_full_card_is_judged_by_the_nodes_own_marks_also_while_it_is_down() {
-        let full = only(|node| node.word.as_mut().unwrap().as_mut().unwrap().free_bytes = 300 << 20);
+        let full = only(|node| node.status_reply.as_mut().unwrap().as_mut().unwrap().free_bytes = 300 << 20);
         assert_eq!(full.detail, "300 MiB, and the node needs 1.0 GiB");
         let findings = found(|node| {
             stopped(node, "failed");
@@ -418,7 +418,9 @@ mod tests {
             ..Default::default()
         };
         let large_files = vec![(200 << 20, "/var/log/runaway.log".into())];
-        let finding = room(&NodeHere { word: Some(Ok(full)), large_files, ..NodeHere::default() }).unwrap();
+        let finding =
+            free_space(&LocalNode { status_reply: Some(Ok(full)), large_files, ..LocalNode::default() })
+                .unwrap();
         assert!(finding.detail.ends_with(
             "other files take 220 MiB and the store 3 MiB; large other files: /var/log/runaway.log (200 MiB)"
         ));

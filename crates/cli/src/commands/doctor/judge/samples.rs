@@ -3,7 +3,7 @@
 use proto::v1::{Member, Role, StatusResponse};
 
 use crate::commands::doctor::facts::{
-    Clock, Cluster, Config, Facts, Machine, NodeHere, Service, Syncs, Wifi,
+    Clock, Cluster, Config, Facts, LocalNode, Machine, Service, Syncs, Wifi,
 };
 use client::{Survey, find::Seen};
 
@@ -45,7 +45,7 @@ pub fn pi5() -> Machine {
 /// The facts about pi1, one of three healthy boards, as root sees them there.
 pub fn board(machine: Machine) -> Facts {
     let answers: Vec<_> = (1..=3).map(|n| (format!("10.0.0.{n}").parse().unwrap(), status(n))).collect();
-    let node = NodeHere {
+    let node = LocalNode {
         large_files: Vec::new(),
         service: Some(Service {
             state: "active".into(),
@@ -53,7 +53,7 @@ pub fn board(machine: Machine) -> Facts {
             starts_at_boot: true,
             ..Service::default()
         }),
-        word: Some(Ok(status(1))),
+        status_reply: Some(Ok(status(1))),
         config: Some(Ok(Config {
             data_dir: "/var/lib/rusty-kv".into(),
             port: 50051,
@@ -67,7 +67,7 @@ pub fn board(machine: Machine) -> Facts {
     };
     let cluster = Cluster {
         survey: Ok(Survey { answers, silent: Vec::new() }),
-        reservation: None,
+        caveat: None,
         login: None,
         was_named: false,
         unsynchronized: Vec::new(),

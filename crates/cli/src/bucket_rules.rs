@@ -1,17 +1,18 @@
-//! What a bucket loses at once when its rules change. Pure.
+//! What a bucket loses at once when its rules change.
 //!
 //! The cluster decides by itself what it deletes, and when. This tells the user beforehand, as exactly as the
 //! dates of the objects allow.
 
-use proto::v1::{BucketRules, WhenFull};
+use client::{Client, Error};
+use proto::v1::{self, BucketRules, WhenFull};
 
 /// An object, as far as rules look at it.
 #[derive(Clone, Copy, Debug)]
-pub struct Object {
-    pub revision: u64,
-    pub bytes: u64,
+struct Object {
+    revision: u64,
+    bytes: u64,
     /// Milliseconds since the last write; `None` if that is not certain.
-    pub age_ms: Option<u64>,
+    age_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,7 +30,7 @@ pub fn can_delete(rules: &BucketRules) -> bool {
 
 /// What goes when `rules` take the place of `old`. An object of uncertain age counts as too old if the new
 /// rules keep objects for a shorter time: without a synchronized clock, nothing proves that it is young.
-pub fn loss(mut objects: Vec<Object>, old: &BucketRules, rules: &BucketRules) -> Loss {
+fn loss(mut objects: Vec<Object>, old: &BucketRules, rules: &BucketRules) -> Loss {
     objects.sort_unstable_by_key(|object| object.revision);
     let is_shorter = rules.keep_s > 0 && (old.keep_s == 0 || rules.keep_s < old.keep_s);
     let mut left: u64 = objects.iter().map(|object| object.bytes).sum();
@@ -49,6 +50,41 @@ pub fn loss(mut objects: Vec<Object>, old: &BucketRules, rules: &BucketRules) ->
         }
     }
     loss
+}
+
+/// What the bucket would lose at once with these rules. `buckets`: all, as they are now.
+pub async fn loss_by(
+    client: &Client,
+    buckets: &[v1::Bucket],
+    name: &str,
+    rules: &BucketRules,
+) -> Result<Loss, Error> {
+    if !can_delete(rules) {
+        return Ok(Loss::default());
+    }
+    Ok(loss(objects(client, buckets, name).await?, &rules_of(buckets, name), rules))
+}
+
+pub fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
+    buckets.iter().find(|bucket| bucket.name == name).and_then(|bucket| bucket.rules).unwrap_or_default()
+}
+
+/// The objects of a bucket with their ages. One without a certain time counts from the day on which the
+/// cluster began to keep such times: that is when its first bucket was made.
+async fn objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<Vec<Object>, Error> {
+    let made = buckets.iter().filter_map(|bucket| bucket.created).filter(|made| made.certain);
+    let first_date = made.map(|made| made.ms).min();
+    let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
+    let mut objects = Vec::new();
+    while let Some(page) = listing.next_page().await? {
+        let now = listing.now().and_then(|now| now.certain_ms());
+        objects.extend(page.iter().map(|item| {
+            let written = item.written.and_then(|written| written.certain_ms()).or(first_date);
+            let age_ms = now.zip(written).map(|(now, written)| now.saturating_sub(written));
+            Object { revision: item.meta.modify_revision, bytes: item.meta.size, age_ms }
+        }));
+    }
+    Ok(objects)
 }
 
 #[cfg(test)]

@@ -17,12 +17,12 @@ use crate::{
     commands::{
         doctor::{
             disk,
-            facts::{Config, EXIT_CONFIG, LongRun, NoSyncs, NodeHere, Service, Syncs},
+            facts::{Config, EXIT_CONFIG, LocalNode, LongRun, NoSyncs, Service, Syncs},
             program::{answer, ask},
         },
         recover::program,
     },
-    this_board::socket,
+    local_node::socket,
 };
 use client::admission;
 
@@ -37,26 +37,26 @@ const LISTENS: &str = "0A";
 const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
 
 /// Everything except the speed of its disk.
-pub async fn look() -> Option<NodeHere> {
-    let word = async {
+pub async fn look() -> Option<LocalNode> {
+    let status_reply = async {
         let socket = socket::present()?;
         Some(admission::local_status(&socket, Duration::from_millis(ANSWER_MS)).await)
     };
-    let (word, service) = tokio::join!(word, spawn_blocking(service));
+    let (status_reply, service) = tokio::join!(status_reply, spawn_blocking(service));
     let service = service.expect("asking systemd does not panic");
-    let is_here = service.is_some() || socket::is_named() || matches!(word, Some(Ok(_)));
+    let is_here = service.is_some() || socket::is_named() || matches!(status_reply, Some(Ok(_)));
     if !is_here {
         return None;
     }
     let config = spawn_blocking(config).await.expect("asking rusty-kvd does not panic");
-    let port = match (&word, &config) {
+    let port = match (&status_reply, &config) {
         (Some(Ok(status)), _) => u16::try_from(status.port).ok(),
         (_, Some(Ok(config))) => Some(config.port),
         _ => None,
     };
-    Some(NodeHere {
+    Some(LocalNode {
         service,
-        word,
+        status_reply,
         config,
         port_taken: port.and_then(port_taken),
         disk: None,
@@ -69,11 +69,11 @@ pub async fn look() -> Option<NodeHere> {
 pub async fn look_at_disk(config: &Config, time: Duration) -> (Result<Syncs, NoSyncs>, Option<LongRun>) {
     let dir = config.data_dir.clone();
     let measuring = spawn_blocking(move || disk::measure(&dir, time));
-    let figures = timeout(time.min(Duration::from_millis(ANSWER_MS)), metrics(config.metrics.as_deref()));
-    let (measured, figures) = tokio::join!(measuring, figures);
+    let scraped = timeout(time.min(Duration::from_millis(ANSWER_MS)), metrics(config.metrics.as_deref()));
+    let (measured, scraped) = tokio::join!(measuring, scraped);
     (
         measured.expect("asking a program does not panic"),
-        figures.ok().flatten().and_then(|text| disk::long_run(&text)),
+        scraped.ok().flatten().and_then(|text| disk::long_run(&text)),
     )
 }
 
@@ -95,16 +95,16 @@ fn service() -> Option<Service> {
     Some(Service { lacks_disk: is_missing(&disk), ..service })
 }
 
-fn property<'a>(told: &'a str, name: &str) -> &'a str {
-    told.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
+fn property<'a>(output: &'a str, name: &str) -> &'a str {
+    output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap_or_default()
 }
 
 fn is_missing(disk: &str) -> bool {
     property(disk, "LoadState") == "loaded" && property(disk, "ActiveState") != "active"
 }
 
-fn parse_service(told: &str) -> Option<Service> {
-    let value = |name: &str| property(told, name);
+fn parse_service(output: &str) -> Option<Service> {
+    let value = |name: &str| property(output, name);
     (value("LoadState") == "loaded").then(|| Service {
         state: value("ActiveState").into(),
         detail: value("SubState").into(),
@@ -117,10 +117,10 @@ fn parse_service(told: &str) -> Option<Service> {
 }
 
 fn config() -> Option<Result<Config, String>> {
-    let told = ask(Command::new(program()?).arg("--describe-config"))?;
-    match told.exit_code {
-        Some(0) => toml::from_str(&told.stdout).ok().map(Ok),
-        Some(EXIT_CONFIG) => Some(Err(told.stderr.trim().into())),
+    let output = ask(Command::new(program()?).arg("--describe-config"))?;
+    match output.exit_code {
+        Some(0) => toml::from_str(&output.stdout).ok().map(Ok),
+        Some(EXIT_CONFIG) => Some(Err(output.stderr.trim().into())),
         // An earlier version, which does not know the option.
         _ => None,
     }
@@ -147,8 +147,8 @@ mod tests {
 
     #[test]
     fn a_service_is_there_only_if_its_unit_is() {
-        let told = "NRestarts=2\nExecMainStatus=78\nLoadState=loaded\nActiveState=failed\nSubState=failed\nUnitFileState=enabled\nStatusText=a=b\n";
-        let service = parse_service(told).unwrap();
+        let output = "NRestarts=2\nExecMainStatus=78\nLoadState=loaded\nActiveState=failed\nSubState=failed\nUnitFileState=enabled\nStatusText=a=b\n";
+        let service = parse_service(output).unwrap();
         assert_eq!(
             (service.state.as_str(), service.exit_code, service.restarts, service.says.as_str()),
             ("failed", 78, 2, "a=b")
@@ -174,9 +174,9 @@ mod tests {
 
     #[test]
     fn what_rusty_kvd_makes_of_its_configuration_is_understood_also_if_it_says_more() {
-        let told = "data_dir = '/var/lib/rusty-kv'\nport = 50051\ncluster_name = 'attic'\nmdns = \
+        let output = "data_dir = '/var/lib/rusty-kv'\nport = 50051\ncluster_name = 'attic'\nmdns = \
                     true\nmdns_when_closed = true\nnew = 1\n";
-        let config: Config = toml::from_str(told).unwrap();
+        let config: Config = toml::from_str(output).unwrap();
         assert_eq!((config.port, config.free_bytes), (50051, None));
     }
 }

@@ -1,4 +1,4 @@
-//! The cluster as it is now, and the node that an argument refers to.
+//! Asks all nodes for their status.
 
 use std::time::Duration;
 
@@ -6,14 +6,7 @@ use discovery::Peer;
 use proto::v1::StatusResponse;
 use tokio::time::{Instant, sleep};
 
-use crate::{
-    connect::reach,
-    exit::Exit,
-    operands::named::{self, Candidate, Unclear},
-    settings::Settings,
-    terminal::console::Console,
-    this_board::socket,
-};
+use crate::{connect::reach, local_node::socket, settings::Settings};
 use client::{
     Client, ClusterId, Error, Kind, Survey, admission, explain, matches_cluster, view::ClusterView,
 };
@@ -38,24 +31,24 @@ pub async fn formed(client: &Client) -> Result<ClusterView, Error> {
 }
 
 /// What the user should know about a view of the cluster besides its content.
-pub enum Reservation {
+pub enum Caveat {
     /// Other clusters answered as well.
     Several(Error),
     /// Only the node of this board was asked. The error says why.
-    OwnWord(Error),
+    LocalOnly(Error),
 }
 
-impl Reservation {
-    pub fn told(&self, view: &ClusterView) -> String {
+impl Caveat {
+    pub fn describe(&self, view: &ClusterView) -> String {
         match self {
-            Reservation::Several(error) => {
+            Caveat::Several(error) => {
                 let shown = view.id.map(|id| id.short()).unwrap_or_default();
                 format!(
                     "{}; this is \"{}\" ({shown}), every other command wants to be told which",
                     error.message, view.name
                 )
             }
-            Reservation::OwnWord(error) => format!(
+            Caveat::LocalOnly(error) => format!(
                 "this is what the node of this board knows; no other could be asked: {}",
                 error.message
             ),
@@ -64,26 +57,26 @@ impl Reservation {
 }
 
 /// What the nodes say of themselves.
-pub struct Words {
+pub struct Surveyed {
     pub survey: Survey,
-    pub reservation: Option<Reservation>,
+    pub caveat: Option<Caveat>,
     /// For further questions; `None` if only the node of this board was asked.
     pub client: Option<Client>,
 }
 
 /// The answers of all nodes. If no other node can be asked, root on a board gets what the board's own node
 /// knows.
-pub async fn everybody_or_own(settings: &Settings) -> Result<Words, Error> {
+pub async fn survey_all_or_local(settings: &Settings) -> Result<Surveyed, Error> {
     let found = match reach(settings).await {
         Err(error) if error.kind == Kind::NotExecuted && settings.peers.is_none() => {
             let survey = local_status(settings).await.ok_or_else(|| error.clone())?;
-            return Ok(Words { survey, reservation: Some(Reservation::OwnWord(error)), client: None });
+            return Ok(Surveyed { survey, caveat: Some(Caveat::LocalOnly(error)), client: None });
         }
         found => found?,
     };
     let survey = everybody(&found, settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS))).await?;
-    let reservation = found.ambiguity().filter(|_| settings.peers.is_some()).map(Reservation::Several);
-    Ok(Words { survey, reservation, client: Some(found) })
+    let caveat = found.ambiguity().filter(|_| settings.peers.is_some()).map(Caveat::Several);
+    Ok(Surveyed { survey, caveat, client: Some(found) })
 }
 
 async fn local_status(settings: &Settings) -> Option<Survey> {
@@ -99,7 +92,7 @@ async fn local_status(settings: &Settings) -> Option<Survey> {
 
 /// The cluster as its leader reports it. Waits for a leader until the deadline, because other nodes may know
 /// an old membership.
-pub async fn led(client: &Client, deadline: Instant) -> Result<ClusterView, Error> {
+pub async fn wait_for_leader(client: &Client, deadline: Instant) -> Result<ClusterView, Error> {
     let started = Instant::now();
     loop {
         let survey = client.survey(left(deadline).min(Duration::from_millis(LOOK_MS))).await;
@@ -121,27 +114,6 @@ pub fn to_own_cluster(settings: &Settings, own: &StatusResponse) -> Settings {
     let here = Peer { host: "127.0.0.1".into(), port: u16::try_from(own.port).unwrap_or_default() };
     let peers = settings.peers.clone().or_else(|| (!own.closed).then(|| vec![here]));
     Settings { peers, cluster: Some(own.cluster_name.clone()), ..settings.clone() }
-}
-
-/// The node that `wanted` refers to; `None` if there is none.
-pub fn meant(wanted: &str, among: &[Candidate]) -> Result<Option<Candidate>, Error> {
-    match named::resolve(wanted, among) {
-        Ok(candidate) => Ok(Some(candidate)),
-        Err(Unclear::Unknown) => Ok(None),
-        Err(Unclear::Ambiguous(candidates)) => {
-            let message = format!("\"{wanted}\" may be any of {}", named::list(&candidates));
-            Err(Error::new(Kind::Usage, message, "name it by more of its id"))
-        }
-    }
-}
-
-/// Reports that no node has this name, and which nodes there are.
-pub fn nobody(console: &Console, wanted: &str, among: &[Candidate]) -> Exit {
-    console.no("absent", &no_such(wanted, among))
-}
-
-pub fn no_such(wanted: &str, among: &[Candidate]) -> String {
-    format!("no node is called \"{wanted}\"; there are: {}", named::list(among))
 }
 
 /// Never zero, so that each step is tried at least once.

@@ -6,7 +6,7 @@ use super::{
     authority,
     catalog::{Catalog, POLICY_FILE},
     disk::open_uncached,
-    moment::Moment,
+    manifest::Manifest,
     record::{hash_of, records_of, size_of},
     store::{Kept, Name, Store},
 };
@@ -23,12 +23,12 @@ const NAMED_MAX: usize = 3;
 #[derive(Default)]
 pub struct Checked {
     /// Without those in `incomplete`.
-    pub moments: u64,
+    pub backups: u64,
     /// The numbers of backups that lack values which were too large for the disk, or lost in the cluster. That is no damage.
     pub incomplete: Vec<u64>,
     /// The newest one that can be read.
-    pub newest: Option<(Name, Moment)>,
-    pub images: u64,
+    pub newest: Option<(Name, Manifest)>,
+    pub blobs: u64,
     /// Bytes of all files that were read.
     pub bytes: u64,
     /// One sentence for each file that is damaged or missing.
@@ -44,28 +44,28 @@ struct Broken {
 pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
     let mut verified = Checked::default();
     let mut files = HashSet::new();
-    let mut images: HashMap<blake3::Hash, Option<Broken>> = HashMap::new();
-    for name in store.moments()?.into_iter().rev() {
-        verified.moments += 1;
-        let moment = match store.moment(&name)? {
-            Ok(moment) => moment,
+    let mut blobs: HashMap<blake3::Hash, Option<Broken>> = HashMap::new();
+    for name in store.manifests()?.into_iter().rev() {
+        verified.backups += 1;
+        let manifest = match store.manifest(&name)? {
+            Ok(manifest) => manifest,
             Err(why) => {
-                let path = store.path_of_moment(&name);
+                let path = store.manifest_path(&name);
                 verified.damage.push(format!("{} cannot be used: {why}", path.display()));
                 continue;
             }
         };
-        if !moment.is_complete() {
-            verified.moments -= 1;
+        if !manifest.is_complete() {
+            verified.backups -= 1;
             verified.incomplete.insert(0, name.number);
         }
-        for file in &moment.files {
+        for file in &manifest.files {
             let Ok(hash) = blake3::Hash::from_hex(file) else {
-                let path = store.path_of_moment(&name);
+                let path = store.manifest_path(&name);
                 verified.damage.push(format!("{} names a file that cannot be", path.display()));
                 continue;
             };
-            if !files.insert((hash, moment.is_complete())) {
+            if !files.insert((hash, manifest.is_complete())) {
                 continue;
             }
             let Some(lines) = store.keys(&hash) else {
@@ -83,16 +83,16 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
                     continue;
                 };
                 let Some(hash) = hash_of(&record) else { continue };
-                if moment.lacks(&hash) {
+                if manifest.lacks(&hash) {
                     continue;
                 }
-                let known = images.entry(hash).or_insert_with(|| {
+                let known = blobs.entry(hash).or_insert_with(|| {
                     let share = bar.begin(size_of(&record));
-                    let is_whole = store.is_image_whole(&hash);
+                    let is_intact = store.is_blob_intact(&hash);
                     share.end();
-                    verified.images += 1;
+                    verified.blobs += 1;
                     verified.bytes += record.size;
-                    (!is_whole).then(|| Broken { keys: Vec::new(), more: 0 })
+                    (!is_intact).then(|| Broken { keys: Vec::new(), more: 0 })
                 });
                 if let Some(broken) = known {
                     match broken.keys.len() {
@@ -102,12 +102,12 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
                 }
             }
         }
-        verified.newest.get_or_insert((name, moment));
+        verified.newest.get_or_insert((name, manifest));
     }
-    for (hash, broken) in images {
+    for (hash, broken) in blobs {
         let Some(Broken { keys, more }) = broken else { continue };
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        let path = store.path_of(Kept::Image, &hash);
+        let path = store.path_of(Kept::Blob, &hash);
         verified.damage.push(format!("{} is damaged or missing: {}{more}", path.display(), keys.join(", ")));
     }
     for file in store.files_in(authority::FOLDER)? {
@@ -126,12 +126,12 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
 }
 
 impl Checked {
-    pub fn told(&self) -> String {
+    pub fn summary(&self) -> String {
         let Some((name, newest)) = &self.newest else { return "there is no usable backup".into() };
         format!(
             "{} with {} ({}); the newest, {}, has {} of \"{}\" from {}",
-            counted(self.moments, "backup"),
-            counted(self.images, "image"),
+            counted(self.backups, "backup"),
+            counted(self.blobs, "image"),
             size(self.bytes),
             name.number,
             counted(newest.keys, "key"),

@@ -12,15 +12,15 @@ use proto::v1::{CompleteBackupRequest, Reason};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use super::{
-    moment::Moment,
+    manifest::Manifest,
     pass::{Cause, Gap, Pass},
-    pruning::{Pending, Pruned, Pruner},
+    prune::{Pending, Pruned, Pruner},
     store::{Name, Store, Written, is_full},
 };
 use crate::terminal::{
     console::Console,
     files_bar::FilesBar,
-    patience,
+    slow,
     text::{counted, size},
 };
 use client::{Client, Error, Kind, SnapshotError};
@@ -31,7 +31,7 @@ const FRUITLESS_MAX: u32 = 7;
 const ATTEMPTS_MAX: u32 = 50;
 const PAUSE_MS: u64 = 1_000;
 
-pub struct Saving<'a> {
+pub struct Saver<'a> {
     pub client: &'a Client,
     pub store: Arc<Store>,
     pub pruner: &'a Pruner,
@@ -43,7 +43,7 @@ pub struct Saving<'a> {
 /// A backup that is on the disk.
 pub struct Saved {
     pub name: Name,
-    pub moment: Moment,
+    pub manifest: Manifest,
     /// What was not in the folder before.
     pub written: Written,
     /// Empty if the backup is complete.
@@ -60,20 +60,20 @@ struct Attempts {
     too_large: HashSet<blake3::Hash>,
 }
 
-impl Saving<'_> {
+impl Saver<'_> {
     /// `freed`: set if the disk was full, also if the backup fails.
     pub async fn save(&self, freed: &mut Option<Pruned>) -> Result<Saved, Error> {
         let (mut attempts, mut is_second_look) = (Attempts::default(), false);
         loop {
-            let Pass { moment, needed, gaps, full, missing_bytes, .. } = self.pass(&mut attempts).await?;
+            let Pass { manifest, needed, gaps, full, missing_bytes, .. } = self.pass(&mut attempts).await?;
             let full = match full {
                 Some(error) => error,
                 // They may have been deleted meanwhile, on the nodes that had them.
-                None if !moment.lost.is_empty() && !std::mem::replace(&mut is_second_look, true) => {
-                    self.pause(&format!("{} not found", counted(moment.lost.len() as u64, "image"))).await;
+                None if !manifest.lost.is_empty() && !std::mem::replace(&mut is_second_look, true) => {
+                    self.pause(&format!("{} not found", counted(manifest.lost.len() as u64, "image"))).await;
                     continue;
                 }
-                None => match self.complete(moment.clone(), gaps).await {
+                None => match self.complete(manifest.clone(), gaps).await {
                     Err(error) if is_full(&error) => error,
                     saved => return saved,
                 },
@@ -81,7 +81,7 @@ impl Saving<'_> {
             if freed.is_some() {
                 return Err(self.disk_full(&full, missing_bytes));
             }
-            let (pruner, pending) = (self.pruner.clone(), Pending { moment, needed, missing_bytes });
+            let (pruner, pending) = (self.pruner.clone(), Pending { manifest, needed, missing_bytes });
             let pruned = spawn_blocking(move || pruner.free_space(&pending)).await;
             *freed = Some(pruned.expect("deleting files does not panic")?);
         }
@@ -91,9 +91,10 @@ impl Saving<'_> {
     async fn pass(&self, attempts: &mut Attempts) -> Result<Pass, Error> {
         loop {
             let wait = |text: &str| self.bar.beside(|| self.console.message(text));
-            let frozen = patience::answer(self.client.freeze_avoiding(&attempts.avoided), wait).await?;
-            let (node, before) = (frozen.node_id(), self.store.written());
-            match Pass::run(Arc::new(frozen), &self.store, self.prefix, &attempts.too_large, self.bar).await {
+            let snapshot = slow::with_notice(self.client.freeze_avoiding(&attempts.avoided), wait).await?;
+            let (node, before) = (snapshot.node_id(), self.store.written());
+            match Pass::run(Arc::new(snapshot), &self.store, self.prefix, &attempts.too_large, self.bar).await
+            {
                 Ok(pass) => {
                     let too_large = pass.gaps.iter().filter(|gap| gap.cause == Cause::TooLarge);
                     attempts.too_large.extend(too_large.map(|gap| gap.hash));
@@ -113,12 +114,12 @@ impl Saving<'_> {
         sleep(Duration::from_millis(PAUSE_MS)).await;
     }
 
-    async fn complete(&self, moment: Moment, gaps: Vec<Gap>) -> Result<Saved, Error> {
+    async fn complete(&self, manifest: Manifest, gaps: Vec<Gap>) -> Result<Saved, Error> {
         let store = self.store.clone();
-        let completed = spawn_blocking(move || store.complete(&moment).map(|name| (name, moment)));
-        let (name, moment) = completed.await.expect("writing a file does not panic")?;
-        if moment.is_complete() && self.prefix.is_empty() {
-            let (revision, keys, bytes) = (moment.revision, moment.keys, moment.bytes);
+        let completed = spawn_blocking(move || store.complete(&manifest).map(|name| (name, manifest)));
+        let (name, manifest) = completed.await.expect("writing a file does not panic")?;
+        if manifest.is_complete() && self.prefix.is_empty() {
+            let (revision, keys, bytes) = (manifest.revision, manifest.keys, manifest.bytes);
             let note = CompleteBackupRequest { revision, keys, bytes };
             if let Err(error) = self.client.complete_backup(note).await {
                 self.console.warn(&format!(
@@ -127,7 +128,7 @@ impl Saving<'_> {
                 ));
             }
         }
-        Ok(Saved { name, moment, written: self.store.written(), gaps })
+        Ok(Saved { name, manifest, written: self.store.written(), gaps })
     }
 
     fn disk_full(&self, error: &Error, missing_bytes: u64) -> Error {

@@ -5,15 +5,15 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// An election takes less.
-const PATIENCE: Duration = Duration::from_secs(3);
+const NOTICE_AFTER: Duration = Duration::from_secs(3);
 
 /// Calls `tell` if the first answer of the cluster takes long. The work goes on all the same.
-pub async fn answer<T>(work: impl Future<Output = T>, tell: impl FnOnce(&str)) -> T {
+pub async fn with_notice<T>(work: impl Future<Output = T>, notify: impl FnOnce(&str)) -> T {
     let mut work = std::pin::pin!(work);
-    match timeout(PATIENCE, &mut work).await {
+    match timeout(NOTICE_AFTER, &mut work).await {
         Ok(done) => done,
         Err(_) => {
-            tell("rusty-kv: the cluster does not answer yet; waiting for it");
+            notify("rusty-kv: the cluster does not answer yet; waiting for it");
             work.await
         }
     }

@@ -1,7 +1,7 @@
 //! What a watched folder still has to be looked at for. Pure: the time comes in as an argument.
 //!
 //! Invariants:
-//! - A file waits for a moment after its writer has closed it, but never longer than [`PATIENCE_MS`] if that
+//! - A file waits for a moment after its writer has closed it, but never longer than [`DELAY_MAX_MS`] if that
 //!   happens again and again. So one that is written under another name first is stored only under its last
 //!   one.
 //! - At most [`PATHS_MAX`] paths wait. Beyond that, the whole folder is looked over, and no path is
@@ -21,7 +21,7 @@ const QUIET_MS: u64 = 5_000;
 /// finished one, which nobody closes.
 const UNCLOSED_MS: u64 = 60_000;
 /// A log that is opened and closed for each line is stored in between.
-const PATIENCE_MS: u64 = 30_000;
+const DELAY_MAX_MS: u64 = 30_000;
 
 /// What is known of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,10 +37,10 @@ pub enum Sign {
 }
 
 #[derive(Default)]
-pub struct Todo {
+pub struct Queue {
     paths: BTreeMap<PathBuf, Waiting>,
     /// When the whole folder is to be looked over.
-    whole: Option<Instant>,
+    scan_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
@@ -61,7 +61,7 @@ impl Sign {
     }
 }
 
-impl Todo {
+impl Queue {
     pub fn note(&mut self, path: PathBuf, sign: Sign, now: Instant) {
         self.put(path, sign, now, now + sign.pause());
     }
@@ -84,7 +84,7 @@ impl Todo {
     fn put(&mut self, path: PathBuf, sign: Sign, now: Instant, due: Instant) {
         if self.paths.len() >= PATHS_MAX && !self.paths.contains_key(&path) {
             self.paths.clear();
-            self.look_over(due);
+            self.scan(due);
             return;
         }
         let new = Waiting { sign, first: now, due };
@@ -94,18 +94,18 @@ impl Todo {
             *waiting = new;
         }
         waiting.sign = sign;
-        let latest = waiting.first + Duration::from_millis(PATIENCE_MS);
+        let latest = waiting.first + Duration::from_millis(DELAY_MAX_MS);
         waiting.due = due.min(latest.max(now));
     }
 
     /// Looks over the whole folder at this time, or earlier if that was planned.
-    pub fn look_over(&mut self, due: Instant) {
-        self.whole = Some(self.whole.map_or(due, |planned| planned.min(due)));
+    pub fn scan(&mut self, due: Instant) {
+        self.scan_at = Some(self.scan_at.map_or(due, |planned| planned.min(due)));
     }
 
     /// Whether to look over the whole folder now.
-    pub fn takes_whole(&mut self, now: Instant) -> bool {
-        self.whole.take_if(|due| *due <= now).is_some()
+    pub fn take_scan(&mut self, now: Instant) -> bool {
+        self.scan_at.take_if(|due| *due <= now).is_some()
     }
 
     /// The paths that have waited long enough.
@@ -116,7 +116,7 @@ impl Todo {
 
     /// When there is something to do, as far as that is known.
     pub fn next(&self) -> Option<Instant> {
-        self.paths.values().map(|waiting| waiting.due).chain(self.whole).min()
+        self.paths.values().map(|waiting| waiting.due).chain(self.scan_at).min()
     }
 }
 
@@ -130,50 +130,50 @@ mod tests {
 
     #[test]
     fn a_file_is_due_soon_after_its_writer_has_closed_it() {
-        let (mut todo, start) = (Todo::default(), Instant::now());
-        todo.note("a".into(), Sign::Created, start);
-        todo.note_found("a".into(), start);
-        assert!(todo.take_due(start + ms(QUIET_MS)).is_empty(), "it is still being written");
-        todo.note("a".into(), Sign::Ended, start + ms(40_000));
+        let (mut queue, start) = (Queue::default(), Instant::now());
+        queue.note("a".into(), Sign::Created, start);
+        queue.note_found("a".into(), start);
+        assert!(queue.take_due(start + ms(QUIET_MS)).is_empty(), "it is still being written");
+        queue.note("a".into(), Sign::Ended, start + ms(40_000));
         let due = start + ms(40_000 + SETTLE_MS);
-        assert_eq!(todo.next(), Some(due));
-        assert_eq!(todo.take_due(due), [("a".into(), Sign::Ended)]);
-        assert_eq!(todo.next(), None);
+        assert_eq!(queue.next(), Some(due));
+        assert_eq!(queue.take_due(due), [("a".into(), Sign::Ended)]);
+        assert_eq!(queue.next(), None);
     }
 
     #[test]
     fn a_file_that_never_comes_to_rest_is_stored_in_between() {
-        let (mut todo, start) = (Todo::default(), Instant::now());
+        let (mut queue, start) = (Queue::default(), Instant::now());
         let mut now = start;
-        while now < start + ms(PATIENCE_MS) {
-            todo.note("log".into(), Sign::Ended, now);
-            assert!(todo.take_due(now).is_empty());
+        while now < start + ms(DELAY_MAX_MS) {
+            queue.note("log".into(), Sign::Ended, now);
+            assert!(queue.take_due(now).is_empty());
             now += ms(SETTLE_MS / 2);
         }
-        todo.note("log".into(), Sign::Ended, now);
-        assert_eq!(todo.take_due(now).len(), 1);
+        queue.note("log".into(), Sign::Ended, now);
+        assert_eq!(queue.take_due(now).len(), 1);
     }
 
     #[test]
     fn too_many_paths_become_one_look_at_the_whole_folder() {
-        let (mut todo, now) = (Todo::default(), Instant::now());
+        let (mut queue, now) = (Queue::default(), Instant::now());
         for number in 0..PATHS_MAX {
-            todo.note(number.to_string().into(), Sign::Ended, now);
+            queue.note(number.to_string().into(), Sign::Ended, now);
         }
-        assert!(!todo.takes_whole(now + ms(PATIENCE_MS)));
-        todo.note("one more".into(), Sign::Ended, now);
-        assert!(todo.take_due(now + ms(PATIENCE_MS)).is_empty());
-        assert!(!todo.takes_whole(now) && todo.takes_whole(now + ms(SETTLE_MS)));
-        assert!(!todo.takes_whole(now + ms(PATIENCE_MS)), "once");
+        assert!(!queue.take_scan(now + ms(DELAY_MAX_MS)));
+        queue.note("one more".into(), Sign::Ended, now);
+        assert!(queue.take_due(now + ms(DELAY_MAX_MS)).is_empty());
+        assert!(!queue.take_scan(now) && queue.take_scan(now + ms(SETTLE_MS)));
+        assert!(!queue.take_scan(now + ms(DELAY_MAX_MS)), "once");
     }
 
     #[test]
     fn what_waits_for_the_cluster_does_not_delay_a_newer_change() {
-        let (mut todo, now) = (Todo::default(), Instant::now());
-        todo.note("a".into(), Sign::Ended, now);
-        todo.put_back("a".into(), Sign::Ended, now, now + ms(20_000));
-        todo.put_back("b".into(), Sign::Ended, now, now + ms(20_000));
-        assert_eq!(todo.take_due(now + ms(SETTLE_MS)), [("a".into(), Sign::Ended)]);
-        assert_eq!(todo.next(), Some(now + ms(20_000)));
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        queue.note("a".into(), Sign::Ended, now);
+        queue.put_back("a".into(), Sign::Ended, now, now + ms(20_000));
+        queue.put_back("b".into(), Sign::Ended, now, now + ms(20_000));
+        assert_eq!(queue.take_due(now + ms(SETTLE_MS)), [("a".into(), Sign::Ended)]);
+        assert_eq!(queue.next(), Some(now + ms(20_000)));
     }
 }

@@ -22,18 +22,18 @@ pub enum Goal {
 
 /// How far the change has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Way {
-    Arrived,
+pub enum Progress {
+    Done,
     /// The change is under way and continues by itself; the text is for the user.
-    Going(String),
+    Running(String),
     /// No change that is under way leads to the goal.
-    Nowhere,
+    NotStarted,
 }
 
 impl Goal {
-    pub fn way(self, view: &ClusterView) -> Way {
+    pub fn progress(self, view: &ClusterView) -> Progress {
         if view.leader().is_none() {
-            return Way::Going("no leader answers".into());
+            return Progress::Running("no leader answers".into());
         }
         let arrived = match self {
             Goal::Member(id) => view.member(id).is_some(),
@@ -42,7 +42,7 @@ impl Goal {
             Goal::Gone(id) => view.member(id).is_none(),
         };
         if arrived {
-            return Way::Arrived;
+            return Progress::Done;
         }
         let learner = match self {
             Goal::Voter(id) => view.member(id).filter(|member| member.standing.will_vote()),
@@ -52,9 +52,9 @@ impl Goal {
             Goal::Member(_) | Goal::Gone(_) => None,
         };
         match learner {
-            Some(learner) => Way::Going(catching_up(learner)),
-            None if view.is_joint() => Way::Going("old and new voters agree on the change".into()),
-            None => Way::Nowhere,
+            Some(learner) => Progress::Running(catching_up(learner)),
+            None if view.is_joint() => Progress::Running("old and new voters agree on the change".into()),
+            None => Progress::NotStarted,
         }
     }
 }
@@ -139,34 +139,40 @@ mod tests {
     #[test]
     fn an_addition_has_arrived_when_the_node_votes_and_nobody_else_is_asked_any_more() {
         let goal = Goal::Voter(4);
-        assert_eq!(goal.way(&view(vec![voter(1)])), Way::Nowhere);
-        assert_eq!(goal.way(&view(vec![voter(1), learner(4, LearnerIntent::Stay, 0)])), Way::Nowhere);
-        let going = goal.way(&view(vec![voter(1), learner(4, LearnerIntent::Promote, 0)]));
-        assert_eq!(going, Way::Going("pi4 catches up (120 entries to go)".into()));
-        assert!(matches!(goal.way(&view(vec![old_half(voter(1)), voter(4)])), Way::Going(_)));
-        assert_eq!(goal.way(&view(vec![voter(1), voter(4)])), Way::Arrived);
+        assert_eq!(goal.progress(&view(vec![voter(1)])), Progress::NotStarted);
+        assert_eq!(
+            goal.progress(&view(vec![voter(1), learner(4, LearnerIntent::Stay, 0)])),
+            Progress::NotStarted
+        );
+        let going = goal.progress(&view(vec![voter(1), learner(4, LearnerIntent::Promote, 0)]));
+        assert_eq!(going, Progress::Running("pi4 catches up (120 entries to go)".into()));
+        assert!(matches!(goal.progress(&view(vec![old_half(voter(1)), voter(4)])), Progress::Running(_)));
+        assert_eq!(goal.progress(&view(vec![voter(1), voter(4)])), Progress::Done);
     }
 
     #[test]
     fn a_replacement_has_arrived_when_the_old_one_is_gone() {
         let goal = Goal::Replaced { old: 2, new: 4 };
         assert!(matches!(
-            goal.way(&view(vec![voter(1), voter(2), learner(4, LearnerIntent::Replace, 2)])),
-            Way::Going(_)
+            goal.progress(&view(vec![voter(1), voter(2), learner(4, LearnerIntent::Replace, 2)])),
+            Progress::Running(_)
         ));
         assert_eq!(
-            goal.way(&view(vec![voter(1), voter(2), learner(4, LearnerIntent::Replace, 1)])),
-            Way::Nowhere
+            goal.progress(&view(vec![voter(1), voter(2), learner(4, LearnerIntent::Replace, 1)])),
+            Progress::NotStarted
         );
         let leaving = Member { kind: MemberKind::Outgoing.into(), ..old_half(voter(2)) };
-        assert!(matches!(goal.way(&view(vec![old_half(voter(1)), leaving, voter(4)])), Way::Going(_)));
-        assert_eq!(goal.way(&view(vec![voter(1), voter(4)])), Way::Arrived);
+        assert!(matches!(
+            goal.progress(&view(vec![old_half(voter(1)), leaving, voter(4)])),
+            Progress::Running(_)
+        ));
+        assert_eq!(goal.progress(&view(vec![voter(1), voter(4)])), Progress::Done);
     }
 
     #[test]
     fn who_is_not_the_leader_proves_nothing() {
-        assert!(matches!(Goal::Gone(4).way(&ClusterView::of(&Survey::default())), Way::Going(_)));
-        assert_eq!(Goal::Gone(4).way(&view(vec![voter(1)])), Way::Arrived);
+        assert!(matches!(Goal::Gone(4).progress(&ClusterView::of(&Survey::default())), Progress::Running(_)));
+        assert_eq!(Goal::Gone(4).progress(&view(vec![voter(1)])), Progress::Done);
     }
 
     #[test]

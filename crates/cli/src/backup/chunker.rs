@@ -8,11 +8,11 @@ const KEYS_PER_FILE: u8 = 255;
 const FILE_MAX_BYTES: usize = 8 << 20;
 
 #[derive(Default)]
-pub struct Cutter {
+pub struct Chunker {
     lines: Vec<u8>,
 }
 
-impl Cutter {
+impl Chunker {
     /// Takes the line of the next key. Returns a file if it is complete.
     pub fn add(&mut self, key: &[u8], line: &[u8]) -> Option<Vec<u8>> {
         self.lines.extend_from_slice(line);
@@ -34,13 +34,13 @@ mod tests {
     use super::*;
 
     fn files(keys: impl Iterator<Item = u32>) -> BTreeSet<Vec<u8>> {
-        let mut cutter = Cutter::default();
+        let mut chunker = Chunker::default();
         let mut files = BTreeSet::new();
         for key in keys {
             let key = format!("cams/front/{key:06}");
-            files.extend(cutter.add(key.as_bytes(), format!("{key}\n").as_bytes()));
+            files.extend(chunker.add(key.as_bytes(), format!("{key}\n").as_bytes()));
         }
-        files.extend(cutter.finish());
+        files.extend(chunker.finish());
         files
     }
 
@@ -57,10 +57,10 @@ mod tests {
 
     #[test]
     fn long_lines_make_short_files() {
-        let mut cutter = Cutter::default();
+        let mut chunker = Chunker::default();
         let line = vec![b'v'; 90_000];
         let largest =
-            (0..2_000_u32).filter_map(|key| cutter.add(&key.to_be_bytes(), &line)).map(|file| file.len());
+            (0..2_000_u32).filter_map(|key| chunker.add(&key.to_be_bytes(), &line)).map(|file| file.len());
         assert!(largest.max().unwrap() < FILE_MAX_BYTES + line.len());
     }
 }

@@ -15,16 +15,16 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use super::{
     fence,
-    moment::Moment,
+    manifest::Manifest,
     order::{Order, ROUNDS},
     record::{hash_of, records_of, size_of},
     store::{Kept, Store},
 };
 use crate::{
-    commands::bucket::loss_by,
+    bucket_rules::loss_by,
     exit::Exit,
-    files::report::{Report, concerns_all},
-    terminal::{console::Console, escape::escape, files_bar::FilesBar, patience, text::counted},
+    files::report::{Report, is_fatal},
+    terminal::{console::Console, escape::escape, files_bar::FilesBar, slow, text::counted},
 };
 use client::{Client, Error, Kind};
 
@@ -32,14 +32,14 @@ use client::{Client, Error, Kind};
 const BATCH_RECORDS: usize = 64;
 const BATCH_BYTES: usize = 256 << 10;
 const BATCHES_MAX: usize = 4;
-const IMAGES_MAX: usize = 4;
+const BLOBS_MAX: usize = 4;
 /// Images that are put in order at a time. Each takes a few hundred bytes of memory.
 const ORDERED_MAX: usize = 200_000;
 
-pub struct Restoring<'a> {
+pub struct Restorer<'a> {
     pub client: &'a Client,
     pub store: Arc<Store>,
-    pub moment: &'a Moment,
+    pub manifest: &'a Manifest,
     pub prefix: &'a [u8],
     pub overwrite: bool,
     pub evicts_newer: bool,
@@ -52,12 +52,12 @@ type Batch = Vec<BackupRecord>;
 /// What became of a request.
 type Answered = (Batch, Result<Vec<RestoreResult>, Error>);
 
-impl Restoring<'_> {
+impl Restorer<'_> {
     /// Creates the buckets that are missing.
     pub async fn buckets(&self, report: &mut Report) -> Result<(), Error> {
         let wait = |text: &str| self.bar.beside(|| self.console.message(text));
-        let present = patience::answer(self.client.list_buckets(), wait).await?;
-        for bucket in &self.moment.buckets {
+        let present = slow::with_notice(self.client.list_buckets(), wait).await?;
+        for bucket in &self.manifest.buckets {
             let keys = format!("{}/", bucket.name).into_bytes();
             if !keys.starts_with(self.prefix) && !self.prefix.starts_with(&keys) {
                 continue;
@@ -96,7 +96,7 @@ impl Restoring<'_> {
     pub async fn access_keys(&self, revoked: &HashSet<String>) -> Result<u64, Error> {
         let present = self.client.list_access_keys().await?;
         let mut done = 0;
-        for key in &self.moment.access_keys {
+        for key in &self.manifest.access_keys {
             let is_present = present.iter().any(|known| known.id == key.id);
             // In the cluster of the backup, only a revocation removes a key. This also holds below feature
             // level 5, where the cluster does not remember revoked ids.
@@ -122,7 +122,7 @@ impl Restoring<'_> {
             return Ok(true);
         }
         let now_ms = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
-        match self.client.raise_fence(fence::floor(self.moment, now_ms)).await {
+        match self.client.raise_fence(fence::floor(self.manifest, now_ms)).await {
             Err(error) if matches!(error.reason, Reason::Busy | Reason::ProtocolVersion) => Ok(false),
             raised => raised.map(|()| true),
         }
@@ -130,11 +130,11 @@ impl Restoring<'_> {
 
     /// Known once a node has answered.
     fn is_same_cluster(&self) -> bool {
-        self.client.cluster().is_some_and(|id| id.to_string() == self.moment.cluster_id)
+        self.client.cluster().is_some_and(|id| id.to_string() == self.manifest.cluster_id)
     }
 
     pub async fn keys(&self, report: &mut Report) -> Result<(), Error> {
-        let files = &self.moment.files;
+        let files = &self.manifest.files;
         // The first round reports a damaged file.
         let records_of = async |file: usize| self.records(&files[file]).await.unwrap_or_default();
         let order =
@@ -150,11 +150,11 @@ impl Restoring<'_> {
     }
 
     async fn round(&self, order: &Order, round: u8, report: &mut Report) -> Result<(), Error> {
-        let mut images = Vec::new();
+        let mut blobs = Vec::new();
         let mut tasks: JoinSet<Answered> = JoinSet::new();
         let (mut batch, mut bytes) = (Batch::new(), 0);
         for (number, file) in
-            self.moment.files.iter().enumerate().filter(|(number, _)| order.reads(*number, round))
+            self.manifest.files.iter().enumerate().filter(|(number, _)| order.reads(*number, round))
         {
             let records = match self.records(file).await {
                 Ok(records) => records,
@@ -175,19 +175,19 @@ impl Restoring<'_> {
                 bytes += bytes_of(&record);
                 if !batch.is_empty() && (batch.len() == BATCH_RECORDS || bytes > BATCH_BYTES) {
                     bytes = bytes_of(&record);
-                    self.send(std::mem::take(&mut batch), &mut tasks, &mut images, report).await?;
+                    self.send(std::mem::take(&mut batch), &mut tasks, &mut blobs, report).await?;
                 }
                 batch.push(record);
             }
-            if images.len() >= ORDERED_MAX {
-                self.images(std::mem::take(&mut images), report).await?;
+            if blobs.len() >= ORDERED_MAX {
+                self.blobs(std::mem::take(&mut blobs), report).await?;
             }
         }
-        self.send(batch, &mut tasks, &mut images, report).await?;
+        self.send(batch, &mut tasks, &mut blobs, report).await?;
         while let Some(answered) = tasks.join_next().await {
-            self.settle(answered.expect("a request does not panic"), &mut images, report)?;
+            self.settle(answered.expect("a request does not panic"), &mut blobs, report)?;
         }
-        self.images(images, report).await
+        self.blobs(blobs, report).await
     }
 
     /// The wanted keys of a file.
@@ -211,7 +211,7 @@ impl Restoring<'_> {
         &self,
         batch: Batch,
         tasks: &mut JoinSet<Answered>,
-        images: &mut Batch,
+        blobs: &mut Batch,
         report: &mut Report,
     ) -> Result<(), Error> {
         if batch.is_empty() {
@@ -219,11 +219,11 @@ impl Restoring<'_> {
         }
         while tasks.len() >= BATCHES_MAX {
             if let Some(answered) = tasks.join_next().await {
-                self.settle(answered.expect("a request does not panic"), images, report)?;
+                self.settle(answered.expect("a request does not panic"), blobs, report)?;
             }
         }
         let client = self.client.clone();
-        let (expiry_time, overwrite) = (self.moment.expiry_time, self.overwrite);
+        let (expiry_time, overwrite) = (self.manifest.expiry_time, self.overwrite);
         tasks.spawn(async move {
             let request = RestoreKeysRequest { records: batch.clone(), expiry_time, overwrite };
             (batch, client.restore_keys(request).await)
@@ -234,52 +234,52 @@ impl Restoring<'_> {
     fn settle(
         &self,
         (batch, results): Answered,
-        images: &mut Batch,
+        blobs: &mut Batch,
         report: &mut Report,
     ) -> Result<(), Error> {
         for (record, result) in batch.into_iter().zip(results?) {
             match result {
-                RestoreResult::BytesWanted => images.push(record),
-                result => self.tell(&record, result, report),
+                RestoreResult::BytesWanted => blobs.push(record),
+                result => self.record_result(&record, result, report),
             }
         }
         Ok(())
     }
 
     /// Sends images, the oldest first.
-    async fn images(&self, mut images: Batch, report: &mut Report) -> Result<(), Error> {
-        images.sort_by_key(|record| record.written.map(|written| written.ms));
+    async fn blobs(&self, mut blobs: Batch, report: &mut Report) -> Result<(), Error> {
+        blobs.sort_by_key(|record| record.written.map(|written| written.ms));
         let mut tasks: JoinSet<(BackupRecord, Result<RestoreResult, Error>)> = JoinSet::new();
-        let mut images = images.into_iter();
+        let mut blobs = blobs.into_iter();
         loop {
-            while tasks.len() < IMAGES_MAX
-                && let Some(record) = images.next()
+            while tasks.len() < BLOBS_MAX
+                && let Some(record) = blobs.next()
             {
                 let (client, bar) = (self.client.clone(), self.bar.clone());
                 let (store, hash) = (self.store.clone(), hash_of(&record));
                 let header = Header {
                     record: Some(record.clone()),
-                    expiry_time: self.moment.expiry_time,
+                    expiry_time: self.manifest.expiry_time,
                     overwrite: self.overwrite,
                 };
                 tasks.spawn(async move {
                     let mut share = bar.begin(record.size);
                     let hash = hash.expect("only large values are images");
-                    let path = store.path_of(Kept::Image, &hash);
+                    let path = store.path_of(Kept::Blob, &hash);
                     let result =
                         client.restore_value(header, &path, &mut |moved, _| share.moved(moved)).await;
                     share.end();
                     match result {
-                        Err(error) if !concerns_all(&error) => (record, Err(cause(error, store, hash).await)),
+                        Err(error) if !is_fatal(&error) => (record, Err(cause(error, store, hash).await)),
                         result => (record, result),
                     }
                 });
             }
             let Some(ended) = tasks.join_next().await else { return Ok(()) };
             match ended.expect("a request does not panic") {
-                (record, Ok(result)) => self.tell(&record, result, report),
-                (_, Err(error)) if concerns_all(&error) => return Err(error),
-                (record, Err(_)) if hash_of(&record).is_some_and(|hash| self.moment.lacks(&hash)) => {
+                (record, Ok(result)) => self.record_result(&record, result, report),
+                (_, Err(error)) if is_fatal(&error) => return Err(error),
+                (record, Err(_)) if hash_of(&record).is_some_and(|hash| self.manifest.lacks(&hash)) => {
                     let message =
                         format!("{} does not come back: the backup could not save it", escape(&record.key));
                     self.fail(&Error::new(Kind::Verification, message, ""), report);
@@ -292,7 +292,7 @@ impl Restoring<'_> {
         }
     }
 
-    fn tell(&self, record: &BackupRecord, result: RestoreResult, report: &mut Report) {
+    fn record_result(&self, record: &BackupRecord, result: RestoreResult, report: &mut Report) {
         let key: &Bytes = &record.key;
         match result {
             RestoreResult::Done => report.done.add(size_of(record)),
@@ -323,9 +323,9 @@ impl Restoring<'_> {
 
 /// Why an image was not accepted. To the node, a damaged file looks like a fault of the transfer.
 async fn cause(error: Error, store: Arc<Store>, hash: blake3::Hash) -> Error {
-    let read = spawn_blocking(move || match store.is_image_whole(&hash) {
+    let read = spawn_blocking(move || match store.is_blob_intact(&hash) {
         true => error,
-        false => store.damaged(Kept::Image, &hash),
+        false => store.damaged(Kept::Blob, &hash),
     });
     read.await.expect("reading a file does not panic")
 }

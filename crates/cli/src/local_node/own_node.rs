@@ -19,11 +19,11 @@ use client::{ClusterId, Error, Kind, Login};
 /// A larger file was not written by the node.
 const FILE_BYTES: u64 = 64 * 1024;
 const PEERS_FILE: &str = "peers.toml";
-const PAPERS_FILE: &str = "papers.toml";
+const CREDENTIALS_FILE: &str = "papers.toml";
 
 /// A value that is not known is `None`.
 #[derive(Debug, Default)]
-pub struct OwnNode {
+pub struct StoppedNode {
     pub node_id: Option<u64>,
     pub name: String,
     pub cluster_name: Option<String>,
@@ -69,10 +69,10 @@ struct Remembered {
     addresses: Vec<String>,
 }
 
-impl OwnNode {
+impl StoppedNode {
     /// `program` is `rusty-kvd`. `data_dir` is the directory that it examines; `None` means the configured
     /// one.
-    pub async fn look(program: Option<PathBuf>, data_dir: Option<PathBuf>) -> OwnNode {
+    pub async fn look(program: Option<PathBuf>, data_dir: Option<PathBuf>) -> StoppedNode {
         if let Some(dir) = data_dir.as_deref().filter(|dir| !dir.is_dir()) {
             let message = format!("there is no directory {}", dir.display());
             let trouble = Error::new(
@@ -80,15 +80,15 @@ impl OwnNode {
                 message,
                 "name the one that the node of this machine keeps its data in with --data-dir",
             );
-            return OwnNode { trouble: Some(trouble), ..OwnNode::default() };
+            return StoppedNode { trouble: Some(trouble), ..StoppedNode::default() };
         }
         let looking = tokio::task::spawn_blocking(move || {
             let description = program.and_then(|program| describe(&program, data_dir.as_deref()));
             let dir = description.as_ref().map(|description| description.data_dir.clone()).or(data_dir);
-            let own = description.map(OwnNode::from).unwrap_or_default();
+            let own = description.map(StoppedNode::from).unwrap_or_default();
             let Some(dir) = dir else { return own };
             let (others, login) = remembered(&dir, own.cluster_name.as_deref().unwrap_or_default());
-            OwnNode { others, login, ..own }
+            StoppedNode { others, login, ..own }
         });
         looking.await.expect("looking at files does not panic")
     }
@@ -98,13 +98,15 @@ impl OwnNode {
     }
 }
 
-impl From<Description> for OwnNode {
-    fn from(told: Description) -> OwnNode {
-        let message = told.message.unwrap_or_default();
-        let trouble = match told.trouble.as_deref() {
+impl From<Description> for StoppedNode {
+    fn from(description: Description) -> StoppedNode {
+        let message = description.message.unwrap_or_default();
+        let trouble = match description.trouble.as_deref() {
             Some("in_use") => {
-                let message =
-                    format!("{} is in use: the node of this machine still runs", told.data_dir.display());
+                let message = format!(
+                    "{} is in use: the node of this machine still runs",
+                    description.data_dir.display()
+                );
                 Some(Error::new(
                     Kind::NotExecuted,
                     message,
@@ -114,12 +116,12 @@ impl From<Description> for OwnNode {
             Some("uninhabited") => Some(Error::new(Kind::File, message.clone(), "")),
             _ => None,
         };
-        OwnNode {
-            node_id: told.node_id.and_then(|id| u64::from_str_radix(&id, 16).ok()),
-            name: told.node_name,
-            cluster_name: told.cluster_name,
-            cluster_id: told.cluster_id.and_then(|id| ClusterId::from_hex(&id)),
-            last_index: told.last_index,
+        StoppedNode {
+            node_id: description.node_id.and_then(|id| u64::from_str_radix(&id, 16).ok()),
+            name: description.node_name,
+            cluster_name: description.cluster_name,
+            cluster_id: description.cluster_id.and_then(|id| ClusterId::from_hex(&id)),
+            last_index: description.last_index,
             others: Vec::new(),
             login: None,
             trouble,
@@ -142,7 +144,7 @@ fn describe(program: &Path, data_dir: Option<&Path>) -> Option<Description> {
 pub fn remembered(data_dir: &Path, cluster_name: &str) -> (Vec<Other>, Option<Login>) {
     let others = parse(&read(&data_dir.join(PEERS_FILE)));
     let peers = others.iter().flat_map(|other| &other.addresses).cloned().collect();
-    let login = Login::of_node(&read(&data_dir.join(PAPERS_FILE)), cluster_name, peers);
+    let login = Login::of_node(&read(&data_dir.join(CREDENTIALS_FILE)), cluster_name, peers);
     (others, login)
 }
 
@@ -180,9 +182,9 @@ mod tests {
 
     #[test]
     fn what_rusty_kvd_says_is_understood_also_if_it_says_more() {
-        let told = |text: &str| OwnNode::from(toml::from_str::<Description>(text).unwrap());
+        let parse = |text: &str| StoppedNode::from(toml::from_str::<Description>(text).unwrap());
         let id = "0a".repeat(16);
-        let own = told(&format!(
+        let own = parse(&format!(
             "data_dir = '/d'\nnode_name = 'pi1'\nnode_id = '00000000000000ff'\ncluster_name = \
              'attic'\ncluster_id = '{id}'\nlast_index = 7\nnew = 1"
         ));
@@ -191,13 +193,13 @@ mod tests {
             (Some(0xff), Some(7), Some(ClusterId([0x0a; 16])))
         );
         assert!(own.trouble.is_none());
-        let busy = told("data_dir = '/d'\ntrouble = 'in_use'\nmessage = 'm'").trouble.unwrap();
+        let busy = parse("data_dir = '/d'\ntrouble = 'in_use'\nmessage = 'm'").trouble.unwrap();
         assert!(busy.kind == Kind::NotExecuted && busy.message.contains("/d is in use"), "{busy}");
         assert_eq!(
-            told("data_dir = '/d'\ntrouble = 'uninhabited'\nmessage = 'm'").trouble.unwrap().kind,
+            parse("data_dir = '/d'\ntrouble = 'uninhabited'\nmessage = 'm'").trouble.unwrap().kind,
             Kind::File
         );
-        let damaged = told("data_dir = '/d'\ntrouble = 'unreadable'\nmessage = 'it is damaged'");
+        let damaged = parse("data_dir = '/d'\ntrouble = 'unreadable'\nmessage = 'it is damaged'");
         assert!(damaged.trouble.is_none() && damaged.obscure == "it is damaged", "rusty-kvd itself decides");
     }
 }

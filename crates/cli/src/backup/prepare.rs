@@ -13,7 +13,7 @@ use std::{
 use super::{
     disk::sync_folder,
     mounts,
-    store::{MOMENTS, names_in},
+    store::{MANIFESTS, names_in},
 };
 use crate::terminal::quote::quote;
 use client::{Error, Kind};
@@ -33,8 +33,8 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(cannot(error)),
         _ => {}
     }
-    let moments = dir.join(MOMENTS);
-    if moments.is_dir() {
+    let manifests = dir.join(MANIFESTS);
+    if manifests.is_dir() {
         return Ok(());
     }
     let is_foreign = |name: &String| !name.starts_with('.') && !OF_THE_DISK.contains(&name.as_str());
@@ -47,7 +47,7 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
         return Err(Error::new(Kind::File, message, next));
     }
     // After a power cut, images without `moments` would look like files of somebody else.
-    fs::create_dir(&moments).and_then(|()| sync_folder(dir)).map_err(cannot)?;
+    fs::create_dir(&manifests).and_then(|()| sync_folder(dir)).map_err(cannot)?;
     match sync_folder(&dir.join("..")) {
         // Then somebody else has made the folder for this user.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(()),
@@ -69,25 +69,25 @@ fn own_folder(dir: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::store::tests::folder;
+    use tempfile::tempdir;
 
     #[test]
     fn a_folder_with_other_files_is_refused_and_stays_as_it_is() {
-        let photos = folder("photos");
-        fs::create_dir_all(photos.0.join("new")).unwrap();
-        let error = prepare(&photos.0).unwrap_err();
-        let better = format!("{}-backup`", photos.0.display());
+        let photos = tempdir().unwrap();
+        fs::create_dir_all(photos.path().join("new")).unwrap();
+        let error = prepare(photos.path()).unwrap_err();
+        let better = format!("{}-backup`", photos.path().display());
         assert!(error.next.contains("rusty-kv backup ") && error.next.ends_with(&better), "{}", error.next);
-        assert_eq!(names_in(&photos.0).unwrap(), ["new"]);
+        assert_eq!(names_in(photos.path()).unwrap(), ["new"]);
     }
 
     #[test]
     fn an_empty_disk_and_an_earlier_backup_are_accepted() {
-        let disk = folder("disk");
-        fs::create_dir_all(disk.0.join("lost+found")).unwrap();
-        prepare(&disk.0).unwrap();
-        fs::create_dir(disk.0.join("new")).unwrap();
-        prepare(&disk.0).unwrap();
-        assert!(prepare(&disk.0.join("missing/home")).is_err(), "its disk may not be mounted");
+        let disk = tempdir().unwrap();
+        fs::create_dir_all(disk.path().join("lost+found")).unwrap();
+        prepare(disk.path()).unwrap();
+        fs::create_dir(disk.path().join("new")).unwrap();
+        prepare(disk.path()).unwrap();
+        assert!(prepare(&disk.path().join("missing/home")).is_err(), "its disk may not be mounted");
     }
 }

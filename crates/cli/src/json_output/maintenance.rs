@@ -3,11 +3,6 @@
 use serde::Serialize;
 
 use super::cluster::Lost;
-use crate::{
-    backup::{history::Older, pruning::Pruned, retention::Summary, saving::Saved, verifying::Checked},
-    files::report::Report,
-    terminal::escape::escape,
-};
 
 /// A backup that was made.
 #[derive(Serialize)]
@@ -198,78 +193,4 @@ pub struct Check {
     /// The next step; a command if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-}
-
-impl Backup {
-    pub fn of(saved: &Saved, pruned: &Pruned) -> Backup {
-        let numbers = |backups: &[Summary]| backups.iter().map(|backup| backup.name.number).collect();
-        Backup {
-            result: match (saved.moment.is_complete(), saved.moment.lost.is_empty()) {
-                (true, _) => "done",
-                (false, true) => "incomplete",
-                (false, false) => "lost",
-            },
-            number: saved.name.number,
-            time: saved.moment.time.clone(),
-            revision: saved.moment.revision,
-            keys: saved.moment.keys,
-            bytes: saved.moment.bytes,
-            new_files: saved.written.files,
-            new_bytes: saved.written.bytes,
-            missing: saved.gaps.iter().map(|gap| escape(&gap.key)).collect(),
-            pruned: numbers(&pruned.deleted),
-            protected: numbers(&pruned.protected),
-        }
-    }
-}
-
-impl ListedBackup {
-    pub fn of(backup: &Summary, protected: bool) -> ListedBackup {
-        let contents = BackupContents {
-            time: backup.time.clone(),
-            cluster: backup.cluster.clone(),
-            cluster_id: backup.cluster_id.clone(),
-            prefix: escape(&backup.prefix),
-            keys: backup.keys,
-            bytes: backup.bytes,
-        };
-        let state = if backup.is_complete { "complete" } else { "incomplete" };
-        ListedBackup { number: backup.name.number, state, protected, contents: Some(contents) }
-    }
-}
-
-impl From<&Checked> for VerifiedBackup {
-    fn from(verified: &Checked) -> VerifiedBackup {
-        let newest = verified.newest.as_ref();
-        VerifiedBackup {
-            result: match (verified.damage.is_empty() && newest.is_some(), verified.moments) {
-                (false, _) => "damaged",
-                (true, 0) => "incomplete",
-                (true, _) => "done",
-            },
-            backups: verified.moments,
-            incomplete: verified.incomplete.clone(),
-            number: newest.map(|(name, _)| name.number),
-            time: newest.map(|(_, moment)| moment.time.clone()),
-            keys: newest.map(|(_, moment)| moment.keys),
-            images: verified.images,
-            bytes: verified.bytes,
-            damage: verified.damage.clone(),
-        }
-    }
-}
-
-impl Restored {
-    pub fn of(report: &Report, older: &[Older]) -> Restored {
-        Restored {
-            result: if report.kept + report.too_old + report.failed == 0 { "done" } else { "incomplete" },
-            keys: report.done.files,
-            bytes: report.done.bytes,
-            unchanged: report.unchanged.files,
-            kept: report.kept,
-            too_old: report.too_old,
-            failed: report.failed,
-            older: older.iter().map(|older| older.number).collect(),
-        }
-    }
 }

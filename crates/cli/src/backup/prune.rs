@@ -6,7 +6,7 @@ use std::{collections::HashSet, sync::Arc};
 
 use super::{
     catalog::{Catalog, remember},
-    moment::Moment,
+    manifest::Manifest,
     record::{hash_of, records_of},
     retention::{Policy, Summary},
     store::{Kept, Name, Store, is_full},
@@ -24,12 +24,12 @@ pub struct Pruner {
 #[derive(Clone, Default)]
 pub struct Needed {
     pub keys: HashSet<blake3::Hash>,
-    pub images: HashSet<blake3::Hash>,
+    pub blobs: HashSet<blake3::Hash>,
 }
 
 /// A backup that does not fit on the disk.
 pub struct Pending {
-    pub moment: Moment,
+    pub manifest: Manifest,
     pub needed: Needed,
     /// The size of its files that are not there yet.
     pub missing_bytes: u64,
@@ -89,7 +89,7 @@ impl Pruner {
 
     /// Deletes now what would be deleted after the pending backup, except for the last complete one.
     pub fn free_space(&self, pending: &Pending) -> Result<Pruned, Error> {
-        self.run(&pending.moment.cluster_id, Some(pending))
+        self.run(&pending.manifest.cluster_id, Some(pending))
     }
 
     fn run(&self, cluster_id: &str, pending: Option<&Pending>) -> Result<Pruned, Error> {
@@ -112,7 +112,7 @@ impl Pruner {
             return Ok(Pruned { blocked: Some(Blocked::DamagedBackup), ..pruned });
         };
         // A moment goes before its files, so that there is never one that lacks any.
-        store.forget_moments(&expired)?;
+        store.delete_manifests(&expired)?;
         pruned.deleted = own().filter(|backup| expired.contains(&backup.name)).cloned().collect();
         store.sweep(|kind, hash| needed.has(kind, hash))?;
         unless_full(remember(store, &policy))?;
@@ -132,18 +132,18 @@ impl Pruner {
             let expired = policy.expired(&catalog.backups, cluster_id, successor);
             let mut needed = Needed::default();
             for name in catalog.names().iter().filter(|name| !expired.contains(name)) {
-                if !store.moment(name)?.is_ok_and(|moment| needed.add(store, &moment)) {
+                if !store.manifest(name)?.is_ok_and(|manifest| needed.add(store, &manifest)) {
                     return Ok(None);
                 }
             }
             if let Some(pending) = pending {
                 needed.keys.extend(&pending.needed.keys);
-                needed.images.extend(&pending.needed.images);
+                needed.blobs.extend(&pending.needed.blobs);
             }
             Ok(Some((expired, needed)))
         };
         let Some(pending) = pending else { return plan(None) };
-        let successor = Summary::of(Name { number: 0, file: String::new() }, &pending.moment);
+        let successor = Summary::of(Name { number: 0, file: String::new() }, &pending.manifest);
         let Some((expired, needed)) = plan(Some(&successor))? else { return Ok(None) };
         let freed = store.unneeded_bytes(|kind, hash| needed.has(kind, hash))?;
         // A backup does not go early for one that would not fit anyway.
@@ -161,14 +161,14 @@ fn unless_full(written: Result<(), Error>) -> Result<(), Error> {
 impl Needed {
     fn has(&self, kind: Kept, hash: &blake3::Hash) -> bool {
         match kind {
-            Kept::Image => self.images.contains(hash),
+            Kept::Blob => self.blobs.contains(hash),
             Kept::Keys => self.keys.contains(hash),
         }
     }
 
     /// Returns false if a file with keys is damaged.
-    fn add(&mut self, store: &Store, moment: &Moment) -> bool {
-        for file in &moment.files {
+    fn add(&mut self, store: &Store, manifest: &Manifest) -> bool {
+        for file in &manifest.files {
             let Ok(hash) = blake3::Hash::from_hex(file) else { return false };
             if !self.keys.insert(hash) {
                 continue;
@@ -176,7 +176,7 @@ impl Needed {
             let Some(lines) = store.keys(&hash) else { return false };
             for record in records_of(&lines) {
                 let Some(record) = record else { return false };
-                self.images.extend(hash_of(&record));
+                self.blobs.extend(hash_of(&record));
             }
         }
         true
@@ -188,25 +188,26 @@ mod tests {
     use proto::v1::FreezeResponse;
 
     use super::*;
-    use crate::backup::store::{Use, tests::folder};
+    use crate::backup::store::Use;
+    use tempfile::tempdir;
 
     #[test]
     fn a_new_cluster_of_the_same_name_deletes_its_own_old_backups_and_no_others() {
-        let folder = folder("prune");
-        let store = Arc::new(Store::open(&folder.0, Use::Write).unwrap());
+        let folder = tempdir().unwrap();
+        let store = Arc::new(Store::open(folder.path(), Use::Write).unwrap());
         let pruner = Pruner::open(store.clone(), Some(1), b"", &[]).unwrap();
         let save = |cluster: &str, key: &str| {
             let head = FreezeResponse { cluster_name: "home".into(), ..Default::default() };
-            let mut moment = Moment::begin(&head, cluster.into(), b"");
+            let mut manifest = Manifest::begin(&head, cluster.into(), b"");
             let file = store.keep_keys(format!("{{\"key\":\"{key}\",\"value\":\"\"}}\n").as_bytes()).unwrap();
-            moment.files.push(file.to_hex().to_string());
-            store.complete(&moment).unwrap();
+            manifest.files.push(file.to_hex().to_string());
+            store.complete(&manifest).unwrap();
             file
         };
         let (first, second) = (save("old", "a"), save("old", "b"));
         let (third, fourth) = (save("new", "c"), save("new", "d"));
         assert_eq!(pruner.prune("new").unwrap().others, 2);
-        let numbers: Vec<u64> = store.moments().unwrap().iter().map(|name| name.number).collect();
+        let numbers: Vec<u64> = store.manifests().unwrap().iter().map(|name| name.number).collect();
         assert_eq!(numbers, [1, 2, 4]);
         let is_there = [first, second, third, fourth].map(|file| store.keys(&file).is_some());
         assert_eq!(is_there, [true, true, false, true]);
@@ -214,14 +215,14 @@ mod tests {
 
     #[test]
     fn a_backup_goes_early_only_if_that_helps() {
-        let folder = folder("early");
-        let store = Arc::new(Store::open(&folder.0, Use::Write).unwrap());
-        let moment = Moment::begin(&FreezeResponse::default(), "own".into(), b"");
-        let (first, _) = (store.complete(&moment).unwrap(), store.complete(&moment).unwrap());
+        let folder = tempdir().unwrap();
+        let store = Arc::new(Store::open(folder.path(), Use::Write).unwrap());
+        let manifest = Manifest::begin(&FreezeResponse::default(), "own".into(), b"");
+        let (first, _) = (store.complete(&manifest).unwrap(), store.complete(&manifest).unwrap());
         let (fetched, orphan) = (store.keep_keys(b"fetched").unwrap(), store.keep_keys(b"orphan").unwrap());
         let free_space = |keep, missing_bytes| {
             let needed = Needed { keys: [fetched].into(), ..Needed::default() };
-            let pending = Pending { moment: moment.clone(), needed, missing_bytes };
+            let pending = Pending { manifest: manifest.clone(), needed, missing_bytes };
             let pruned =
                 Pruner::open(store.clone(), Some(keep), b"", &[]).unwrap().free_space(&pending).unwrap();
             pruned.deleted.into_iter().map(|backup| backup.name).collect::<Vec<_>>()

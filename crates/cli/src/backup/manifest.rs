@@ -6,7 +6,7 @@ use proto::v1::{self, WhenFull};
 use serde::{Deserialize, Serialize};
 
 use super::record::{bytes_of, text_of};
-use crate::terminal::text::moment;
+use crate::terminal::text::timestamp;
 
 /// Of this file and of the files in `keys`. A later format has another number, and old programs refuse it.
 pub const FORMAT: u32 = 1;
@@ -15,7 +15,7 @@ pub const FORMAT: u32 = 1;
 const FORMAT_UNSAVED: u32 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Moment {
+pub struct Manifest {
     pub format: u32,
     /// The name of the cluster. A new cluster may have the same one.
     pub cluster: String,
@@ -79,15 +79,15 @@ pub struct AccessKey {
     pub clock_certain: bool,
 }
 
-impl Moment {
+impl Manifest {
     /// As the cluster tells it; keys and files are still missing.
-    pub fn begin(head: &v1::FreezeResponse, cluster_id: String, only: &[u8]) -> Moment {
+    pub fn begin(head: &v1::FreezeResponse, cluster_id: String, only: &[u8]) -> Manifest {
         let (prefix, prefix_b64) = text_of(only);
-        Moment {
+        Manifest {
             format: FORMAT,
             cluster: head.cluster_name.clone(),
             cluster_id,
-            time: moment(head.time.unwrap_or_default().ms),
+            time: timestamp(head.time.unwrap_or_default().ms),
             time_ms: head.time.map(|time| time.ms),
             revision: head.revision,
             fence_offset: head.fence_offset,
@@ -123,13 +123,13 @@ impl Moment {
     pub fn encode(&self) -> Vec<u8> {
         let format = if self.unsaved.is_empty() { FORMAT } else { FORMAT_UNSAVED };
         let mut bytes =
-            serde_json::to_vec_pretty(&Moment { format, ..self.clone() }).expect("our own types are JSON");
+            serde_json::to_vec_pretty(&Manifest { format, ..self.clone() }).expect("our own types are JSON");
         bytes.push(b'\n');
         bytes
     }
 
     /// An error says why the file cannot be used.
-    pub fn decode(bytes: &[u8]) -> Result<Moment, String> {
+    pub fn decode(bytes: &[u8]) -> Result<Manifest, String> {
         #[derive(Deserialize)]
         struct Version {
             format: u32,
@@ -224,14 +224,14 @@ mod tests {
             access_keys: vec![secret.clone()],
             ..Default::default()
         };
-        let made = Moment::begin(&head, "c1".into(), b"cams/");
-        let read = Moment::decode(&made.encode()).unwrap();
+        let made = Manifest::begin(&head, "c1".into(), b"cams/");
+        let read = Manifest::decode(&made.encode()).unwrap();
         assert_eq!(read, made);
         assert_eq!((read.prefix(), read.access_keys[0].to_wire()), (b"cams/".to_vec(), secret));
         assert_eq!(Some(read.buckets[0].rules()), rules);
-        assert!(Moment::begin(&head, "c1".into(), b"").prefix().is_empty());
+        assert!(Manifest::begin(&head, "c1".into(), b"").prefix().is_empty());
 
         let later = String::from_utf8(made.encode()).unwrap().replace("\"format\": 1", "\"format\": 3");
-        assert!(Moment::decode(later.as_bytes()).unwrap_err().contains("later version"));
+        assert!(Manifest::decode(later.as_bytes()).unwrap_err().contains("later version"));
     }
 }

@@ -1,8 +1,6 @@
 //! `bucket create|set|list|delete`: names under which HTTP clients see keys, and how long they keep them. In
 //! a pipe, `list` prints one name a line.
 
-mod loss;
-
 use std::io::IsTerminal as _;
 
 use proto::v1::{self, BucketRules, WhenFull as Full};
@@ -10,6 +8,7 @@ use serde_json::json;
 
 use crate::{
     args::{BucketName, Limit, SetBucket, WhenFull},
+    bucket_rules::{Loss, can_delete, loss_by, rules_of},
     connect::connect,
     exit::Exit,
     json_output,
@@ -22,7 +21,6 @@ use crate::{
     },
 };
 use client::{Client, Error, Kind};
-use loss::{Loss, Object, can_delete, loss};
 
 /// Up to this number, `--keep 6m` may have been meant as months.
 const MONTHS_MAX: u64 = 36;
@@ -128,60 +126,25 @@ async fn set_rules(client: &Client, buckets: &[v1::Bucket], args: &SetBucket) ->
     client.set_bucket(&args.name, rules).await.map(Some)
 }
 
-/// What the bucket would lose at once with these rules. `buckets`: all, as they are now.
-pub async fn loss_by(
-    client: &Client,
-    buckets: &[v1::Bucket],
-    name: &str,
-    rules: &BucketRules,
-) -> Result<Loss, Error> {
-    if !can_delete(rules) {
-        return Ok(Loss::default());
-    }
-    Ok(loss(objects(client, buckets, name).await?, &rules_of(buckets, name), rules))
-}
-
-fn rules_of(buckets: &[v1::Bucket], name: &str) -> BucketRules {
-    buckets.iter().find(|bucket| bucket.name == name).and_then(|bucket| bucket.rules).unwrap_or_default()
-}
-
 async fn confirm(name: &str, goes: Loss) -> Result<bool, Error> {
-    let told = told(name, goes);
+    let summary = summary(name, goes);
     if !std::io::stdin().is_terminal() {
-        let message = format!("{told}, and there is no terminal to ask on");
+        let message = format!("{summary}, and there is no terminal to ask on");
         let next = match goes.uncertain {
             0 => "add --yes if you mean that",
             _ => "`rusty-kv doctor` says whether the clocks are synchronized; or add --yes if you mean that",
         };
         return Err(Error::new(Kind::Usage, message, next));
     }
-    ask(&format!("{told}; go on?")).await
+    ask(&format!("{summary}; go on?")).await
 }
 
-fn told(name: &str, goes: Loss) -> String {
+fn summary(name: &str, goes: Loss) -> String {
     let objects = format!("{} ({}) of {name}", counted(goes.objects, "object"), size(goes.bytes));
     match goes.uncertain {
         0 => format!("{objects} will be deleted now"),
         uncertain => format!("{objects} may be deleted soon (the age of {uncertain} is not certain)"),
     }
-}
-
-/// The objects of a bucket with their ages. One without a certain time counts from the day on which the
-/// cluster began to keep such times: that is when its first bucket was made.
-async fn objects(client: &Client, buckets: &[v1::Bucket], name: &str) -> Result<Vec<Object>, Error> {
-    let made = buckets.iter().filter_map(|bucket| bucket.created).filter(|made| made.certain);
-    let first_date = made.map(|made| made.ms).min();
-    let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
-    let mut objects = Vec::new();
-    while let Some(page) = listing.next_page().await? {
-        let now = listing.now().and_then(|now| now.certain_ms());
-        objects.extend(page.iter().map(|item| {
-            let written = item.written.and_then(|written| written.certain_ms()).or(first_date);
-            let age_ms = now.zip(written).map(|(now, written)| now.saturating_sub(written));
-            Object { revision: item.meta.modify_revision, bytes: item.meta.size, age_ms }
-        }));
-    }
-    Ok(objects)
 }
 
 impl SetBucket {
@@ -220,7 +183,7 @@ impl SetBucket {
 
 pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let buckets = connect(settings).await?.list_buckets().await?;
-    if console.is_for_people() && !buckets.is_empty() {
+    if console.is_for_humans() && !buckets.is_empty() {
         let head = ["NAME", "KEEP", "MAX", "WHEN FULL", "OBJECTS", "SIZE"];
         console.data(table(head, buckets.iter().map(row).collect()).as_bytes())?;
         return Ok(Exit::Done);

@@ -1,3 +1,0 @@
-//! Decisions about the cluster, based on what its nodes report.
-
-pub mod goal;
