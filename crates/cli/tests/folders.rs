@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use crate::common::fake::{Fake, Order, not_executed};
-use crate::common::{User, expect};
+use crate::common::{User, expect, fill_bucket};
 use proto::v1::Reason;
 use serde_json::{Value, json};
 
@@ -311,4 +311,30 @@ fn keys_are_copied_and_moved_inside_the_cluster() {
     node.order([Order::Obey, not_executed(Reason::Changed)]);
     run(&user, &node, &["move", "small", "end"], 0);
     assert_eq!(node.value(b"end").unwrap(), content("large"));
+}
+
+#[test]
+fn delete_keeps_renamed_files_that_are_too_old() {
+    let (user, node) = (User::new("sync-renamed"), Fake::start());
+    fill_bucket(&user, &node);
+    expect(user.shell(&node.addr, "mv dir/old dir/new; mv dir/new/2 dir/new/two; rm dir/gone"), 0);
+    let sync = ["sync", "dir", "x", "--delete", "--yes"];
+    let output = user.run(&[&sync[..], &["--addr", &node.addr]].concat());
+    assert_eq!(keys(&node), ["x/keep", "x/old/1", "x/old/2"]);
+    let (_, stderr) = expect(output, 7);
+    assert!(stderr.contains("skipped 2 old files") && stderr.contains("2 keys not deleted"), "{stderr}");
+    run(&user, &node, &[&sync[..], &["--evict-newer"]].concat(), 0);
+    assert_eq!(keys(&node), ["x/keep", "x/new/1", "x/new/two"]);
+}
+
+#[test]
+fn delete_keeps_renamed_files_whose_upload_fails() {
+    let (user, node) = (User::new("sync-rejected"), Fake::start());
+    fill(&user, &["dir/a", "dir/keep"]);
+    let prefix = "k".repeat(4_090);
+    run(&user, &node, &["sync", "dir", &prefix], 0);
+    fs::rename(user.home.join("dir/a"), user.home.join("dir/too-long-for-a-key")).unwrap();
+    let (_, stderr) = run(&user, &node, &["sync", "dir", &prefix, "--delete"], 5);
+    assert_eq!(keys(&node).len(), 2);
+    assert!(stderr.contains("1 key not deleted"), "{stderr}");
 }

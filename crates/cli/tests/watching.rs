@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use crate::common::fake::{Fake, not_executed};
-use crate::common::{User, expect, until};
+use crate::common::{User, expect, fill_bucket, until};
 use proto::v1::Reason;
 
 struct Watch {
@@ -196,5 +196,19 @@ fn disks_come_and_go_below_the_folder() {
     inside("touch -d yesterday dir/disk/4");
     stored(&node, "x/disk/4");
     assert!(["x/disk/1", "x/disk/2", "x/disk/stray"].iter().all(|key| node.value(key.as_bytes()).is_some()));
+    end(&user, &node, child);
+}
+
+#[test]
+fn watch_keeps_renamed_files_that_are_too_old() {
+    let (user, node) = (User::new("watch-renamed"), Fake::start());
+    fill_bucket(&user, &node);
+    let child = watch(&user, &node, &["--delete"]);
+    child.says("stored 0 files");
+    expect(user.shell(&node.addr, "mv dir/old dir/new"), 0);
+    child.says("2 keys not deleted");
+    fs::remove_file(user.home.join("dir/gone")).unwrap();
+    deleted(&node, "x/gone");
+    assert!(node.value(b"x/old/1").is_some() && node.value(b"x/old/2").is_some());
     end(&user, &node, child);
 }

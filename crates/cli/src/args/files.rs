@@ -68,7 +68,8 @@ pub struct Sync {
     /// Also delete the keys below PREFIX/ whose files are not in the folder
     ///
     /// Keys stay where the folder looks like an unplugged disk: a folder without files, a mount point without
-    /// its disk, or a link to nothing. The command counts them and exits with 7.
+    /// its disk, or a link to nothing. They also stay if their files may have been renamed to files that were not
+    /// uploaded. The command counts them and exits with 7.
     #[arg(long)]
     pub delete: bool,
     /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk

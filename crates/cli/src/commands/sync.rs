@@ -55,6 +55,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         is_only_new: false,
         evicts_newer: args.evict_newer,
         is_watching: false,
+        unstored: args.delete.then_some(&history.unstored),
         console,
         bar: &bar,
     };

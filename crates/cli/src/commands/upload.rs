@@ -113,6 +113,7 @@ async fn many(
         is_only_new,
         evicts_newer,
         is_watching: false,
+        unstored: None,
         console,
         bar: &bar,
     };

@@ -25,6 +25,7 @@ use crate::{
         by_age::{ByAge, Candidate},
         present::Present,
         report::{Report, is_fatal},
+        unstored::Unstored,
         walk::{LocalFile, Visited},
     },
     json_output,
@@ -69,6 +70,8 @@ pub struct Destination<'a> {
     pub evicts_newer: bool,
     /// Files are stored as they appear, so each one is reported, and not only all together.
     pub is_watching: bool,
+    /// Records the files that are not stored, if keys will be deleted afterwards.
+    pub unstored: Option<&'a Unstored>,
     pub console: &'a Console,
     pub bar: &'a FilesBar,
 }
@@ -228,6 +231,9 @@ impl Destination<'_> {
             Visited::File(file) => return Some(file),
             Visited::Skipped(path) => report.skip(path),
             Visited::Failed(path, error) => {
+                if let Some(unstored) = self.unstored {
+                    unstored.add_unreadable(&path);
+                }
                 self.failed(&Error::file(format!("cannot read {}", path.display()), error), report);
             }
         }
@@ -235,6 +241,11 @@ impl Destination<'_> {
     }
 
     fn settle(&self, (key, file, result): Done, report: &mut Report) -> Result<(), Error> {
+        match (self.unstored, &result) {
+            (None, _) => {}
+            (Some(unstored), Ok(Sent::Stored | Sent::Unchanged | Sent::Gone)) => unstored.remove(&file),
+            (Some(unstored), Ok(Sent::Kept | Sent::TooOld) | Err(_)) => unstored.add(&file),
+        }
         let outcome = match result {
             Ok(Sent::Stored) => {
                 report.done.add(file.size);

@@ -67,6 +67,15 @@ pub fn expect(output: Output, code: i32) -> (Vec<u8>, String) {
     (output.stdout, stderr)
 }
 
+/// Fills the bucket `x`, which deletes its oldest objects, from `dir/old`, whose files are a week old.
+pub fn fill_bucket(user: &User, node: &fake::Fake) {
+    let line = "mkdir -p dir/old; cd dir; echo > keep; echo deleted > gone; \
+            for n in 1 2; do head -c 400 /dev/zero > old/$n; done; touch -d '7 days ago' * old/*; \
+            rusty-kv sync . x/ && rusty-kv bucket create x --max 1kB --when-full delete-oldest";
+    expect(user.shell(&node.addr, line), 0);
+    node.state.objects.lock().unwrap().usage.bytes = 809;
+}
+
 /// Waits until something is so. The limit only ends a test that fails.
 #[track_caller]
 pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {

@@ -33,6 +33,8 @@ pub enum Verdict {
     Delete,
     /// The file was not found, but may exist, because of what is at this path.
     Hold(PathBuf, Doubt),
+    /// The file may have moved to this path, which was not uploaded.
+    Renamed(PathBuf),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,6 +5,7 @@
 //!   cannot be read, the keys are held back and counted; the other keys are still deleted.
 //! - Keys that were held back for an empty folder stay so while the command runs, even if files appear in it:
 //!   a camera goes on writing to the mount point.
+//! - A key stays if its file may have been renamed to one that was not uploaded ([`Unstored`]).
 //! - A key that was written after it was listed stays.
 
 mod decision;
@@ -24,6 +25,7 @@ use crate::{
     files::{
         mounts::Mounts,
         report::{Report, is_fatal},
+        unstored::Unstored,
     },
     json_output,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, text::counted},
@@ -52,16 +54,23 @@ pub struct Mirror<'a> {
     pub bar: &'a FilesBar,
 }
 
-/// What the command has seen of the disks since its start.
+/// What the command has seen of the disks and files since its start.
 pub struct History {
     pub mounts: Mutex<Mounts>,
+    pub unstored: Unstored,
     /// The folders that were found empty, each with the newest revision among the keys that were held back.
     emptied: Mutex<BTreeMap<PathBuf, u64>>,
 }
 
-/// How many keys were held back, for each path and reason.
+/// The keys that were held back.
 #[derive(Default)]
-pub struct Held(BTreeMap<(PathBuf, Doubt), u64>);
+pub struct Held {
+    /// How many, for each path and reason.
+    doubts: BTreeMap<(PathBuf, Doubt), u64>,
+    /// How many more may have been renamed to a file that is not stored, and one such file.
+    pub renamed: u64,
+    successor: Option<PathBuf>,
+}
 
 impl Mirror<'_> {
     /// Deletes the keys at and below `within`, a path in the folder, whose files are missing.
@@ -87,7 +96,11 @@ impl Mirror<'_> {
             for (item, verdict) in judged.expect("looking at files does not panic") {
                 match verdict {
                     Verdict::Keep => {}
-                    Verdict::Hold(path, doubt) => *held.0.entry((path, doubt)).or_default() += 1,
+                    Verdict::Renamed(path) => {
+                        held.renamed += 1;
+                        held.successor.get_or_insert(path);
+                    }
+                    Verdict::Hold(path, doubt) => *held.doubts.entry((path, doubt)).or_default() += 1,
                     Verdict::Delete => {
                         while deleting.len() >= DELETES_MAX {
                             self.settle(deleting.join_next().await, report)?;
@@ -140,7 +153,11 @@ impl Mirror<'_> {
 
 impl History {
     pub fn begin() -> Arc<History> {
-        Arc::new(History { mounts: Mutex::new(Mounts::read()), emptied: Mutex::default() })
+        Arc::new(History {
+            mounts: Mutex::new(Mounts::read()),
+            unstored: Unstored::default(),
+            emptied: Mutex::default(),
+        })
     }
 
     fn judge(
@@ -156,6 +173,11 @@ impl History {
             let mut verdict = decide(&mut source, name, evidence);
             if evidence == Evidence::None {
                 verdict = self.recall(Path::new(OsStr::from_bytes(name)), item.meta.modify_revision, verdict);
+            }
+            if verdict == Verdict::Delete
+                && let Some(path) = self.unstored.successor_of(name, item.meta.size)
+            {
+                verdict = Verdict::Renamed(path);
             }
             (item, verdict)
         };
@@ -185,11 +207,32 @@ impl History {
 
 impl Held {
     pub fn keys(&self) -> u64 {
-        self.0.values().sum()
+        self.doubts.values().sum()
     }
 
     /// Says how many keys were held back, why, and how to go on. `None` if there are none.
     pub fn refusal(&self, folder: &Path, prefix: &[u8]) -> Option<Error> {
+        match (self.unplugged(folder, prefix), self.unstored()) {
+            (Some(one), Some(other)) => Some(Error::new(
+                Kind::File,
+                format!("{}; {}", one.message, other.message),
+                format!("{}\n  {}", one.next, other.next),
+            )),
+            (one, other) => one.or(other),
+        }
+    }
+
+    fn unstored(&self) -> Option<Error> {
+        let path = escape(self.successor.as_ref()?.as_os_str().as_bytes());
+        let keys = counted(self.renamed, "key");
+        let message = format!(
+            "{keys} not deleted, because files that were not uploaded may be renamed copies, such as {path}"
+        );
+        let next = "fix what prevents the upload and sync again, or remove the keys with `rusty-kv delete`";
+        Some(Error::new(Kind::File, message, next))
+    }
+
+    fn unplugged(&self, folder: &Path, prefix: &[u8]) -> Option<Error> {
         let reason = |((path, doubt), keys): (&(PathBuf, Doubt), &u64)| {
             let why = match doubt {
                 Doubt::Empty => "is empty",
@@ -200,11 +243,11 @@ impl Held {
             let path: PathBuf = folder.join(path).components().collect();
             format!("{} {why} ({})", escape(path.as_os_str().as_bytes()), counted(*keys, "key"))
         };
-        let mut reasons: Vec<String> = self.0.iter().take(NAMED_MAX).map(reason).collect();
-        if self.0.len() > NAMED_MAX {
-            reasons.push(format!("and {} more", self.0.len() - NAMED_MAX));
+        let mut reasons: Vec<String> = self.doubts.iter().take(NAMED_MAX).map(reason).collect();
+        if self.doubts.len() > NAMED_MAX {
+            reasons.push(format!("and {} more", self.doubts.len() - NAMED_MAX));
         }
-        let readable = self.0.iter().filter(|((_, doubt), _)| *doubt != Doubt::Unreadable);
+        let readable = self.doubts.iter().filter(|((_, doubt), _)| *doubt != Doubt::Unreadable);
         let next = match readable.map(|(_, keys)| keys).sum() {
             0 => "check the disk and the permissions; keys stay while their files cannot be looked up".into(),
             keys => format!(
@@ -216,6 +259,6 @@ impl Held {
         };
         let (keys, reasons) = (counted(self.keys(), "key"), reasons.join(", "));
         let message = format!("{keys} not deleted, because an unplugged disk looks like this: {reasons}");
-        (!self.0.is_empty()).then(|| Error::new(Kind::File, message, next))
+        (!self.doubts.is_empty()).then(|| Error::new(Kind::File, message, next))
     }
 }

@@ -219,7 +219,12 @@ impl Watch<'_> {
             .expect("looking at files does not panic");
         let now = Instant::now();
         noted.change(|queue| sorted.later.into_iter().for_each(|(path, sign)| queue.note(path, sign, now)));
-        sorted.denied.into_iter().for_each(|path| noted.deny(path));
+        for path in sorted.denied {
+            if deletes {
+                self.history.unstored.add_unreadable(&path);
+            }
+            noted.deny(path);
+        }
         if !sorted.files.is_empty() || !sorted.folders.is_empty() {
             noted.change(|queue| {
                 last_files.drain(..).for_each(|path| queue.put_back(path, Sign::Removed, now, now))
@@ -238,13 +243,13 @@ impl Watch<'_> {
         }
         // In reverse, so that the files of a folder come before it.
         for (path, sign) in sorted.gone.into_iter().rev() {
-            let (name, before) = (name_of(self.folder, &path), (report.deleted, held.keys()));
+            let (name, before) = (name_of(self.folder, &path), (report.deleted, held.keys(), held.renamed));
             if sign == Sign::Removed {
                 mirror.prune(&name, Evidence::Observed, &mut held, &mut report).await?;
             }
             if held.keys() > before.1 {
                 last_files.push(path);
-            } else if report.deleted == before.0 {
+            } else if report.deleted == before.0 && held.renamed == before.2 {
                 mirror.prune(&name, Evidence::None, &mut held, &mut report).await?;
             }
         }
@@ -300,6 +305,7 @@ impl Watch<'_> {
             is_only_new: false,
             evicts_newer: false,
             is_watching: true,
+            unstored: self.deletes.then_some(&self.history.unstored),
             console: self.console,
             bar,
         }

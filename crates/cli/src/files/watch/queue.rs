@@ -15,6 +15,8 @@ use std::time::{Duration, Instant};
 const PATHS_MAX: usize = 10_000;
 /// How long after the end of a file it is stored: a program that renames it does so at once.
 const SETTLE_MS: u64 = 500;
+/// The two events of a rename are noted within this time.
+const RENAME_MS: u64 = 250;
 /// How long nothing has changed in a file whose end nobody tells.
 const QUIET_MS: u64 = 5_000;
 /// The same for a file that is new, and whose end the kernel would tell. It may be a second name of a
@@ -110,7 +112,13 @@ impl Queue {
 
     /// The paths that have waited long enough.
     pub fn take_due(&mut self, now: Instant) -> Vec<(PathBuf, Sign)> {
-        let due = self.paths.extract_if(.., |_, waiting| waiting.due <= now);
+        // The new name of a renamed file must be uploaded before its old key is deleted.
+        let has_removal =
+            self.paths.values().any(|waiting| waiting.sign == Sign::Removed && waiting.due <= now);
+        let early = now + Duration::from_millis(if has_removal { RENAME_MS } else { 0 });
+        let due = self.paths.extract_if(.., |_, waiting| {
+            waiting.due <= if waiting.sign == Sign::Ended { early } else { now }
+        });
         due.map(|(path, waiting)| (path, waiting.sign)).collect()
     }
 
@@ -175,5 +183,13 @@ mod tests {
         queue.put_back("b".into(), Sign::Ended, now, now + ms(20_000));
         assert_eq!(queue.take_due(now + ms(SETTLE_MS)), [("a".into(), Sign::Ended)]);
         assert_eq!(queue.next(), Some(now + ms(20_000)));
+    }
+
+    #[test]
+    fn both_names_of_a_rename_are_due_together() {
+        let (mut queue, now) = (Queue::default(), Instant::now());
+        queue.note("old".into(), Sign::Removed, now);
+        queue.note("new".into(), Sign::Ended, now + ms(1));
+        assert_eq!(queue.take_due(now + ms(SETTLE_MS)).len(), 2);
     }
 }
