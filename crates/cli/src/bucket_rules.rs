@@ -1,7 +1,7 @@
 //! What a bucket loses at once when its rules change.
 //!
-//! The cluster decides by itself what it deletes, and when. This tells the user beforehand, as exactly as the
-//! dates of the objects allow.
+//! The cluster decides by itself what it deletes, and when. This predicts it, as exactly as the dates of the
+//! objects allow.
 
 use client::{Client, Error};
 use proto::v1::{self, BucketRules, WhenFull};
@@ -28,8 +28,8 @@ pub fn can_delete(rules: &BucketRules) -> bool {
     rules.keep_s > 0 || rules.max_bytes > 0 && rules.when_full() == WhenFull::DeleteOldest
 }
 
-/// What goes when `rules` take the place of `old`. An object of uncertain age counts as too old if the new
-/// rules keep objects for a shorter time: without a synchronized clock, nothing proves that it is young.
+/// What is deleted when `rules` replace `old`. An object of uncertain age counts as too old if the new rules
+/// keep objects for a shorter time: without a synchronized clock, nothing proves that it is young.
 fn loss(mut objects: Vec<Object>, old: &BucketRules, rules: &BucketRules) -> Loss {
     objects.sort_unstable_by_key(|object| object.revision);
     let is_shorter = rules.keep_s > 0 && (old.keep_s == 0 || rules.keep_s < old.keep_s);

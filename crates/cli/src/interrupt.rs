@@ -4,7 +4,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use client::Error;
 
-/// Waits until the program is told to end.
+/// Waits for SIGINT or SIGTERM.
 pub async fn interrupted() -> Result<(), Error> {
     let mut terminated =
         signal(SignalKind::terminate()).map_err(|error| Error::file("cannot wait for signals", error))?;
@@ -15,7 +15,7 @@ pub async fn interrupted() -> Result<(), Error> {
     Ok(())
 }
 
-/// The result of some work; `None` if the program was told to end before it was done.
+/// The result of some work; `None` if it was interrupted.
 pub async fn unless_interrupted<T>(work: impl Future<Output = T>) -> Result<Option<T>, Error> {
     tokio::select! {
         done = work => Ok(Some(done)),

@@ -6,7 +6,7 @@
 //! 16 digits for a node id, 32 for a cluster id, 64 for a hash. A field whose value is not known is absent.
 //!
 //! The objects are in one file for each subject: `keys`, `objects` (buckets and access keys), `cluster` and
-//! `upkeep`.
+//! `maintenance`.
 //!
 //! | command | stdout |
 //! |---|---|
@@ -18,7 +18,7 @@
 //! | `delete` | one [`Write`] per key; with `--prefix` one `{"prefix" or "prefix_b64", "deleted", "kept"}` |
 //! | `txn` | one `{"result": "done", "revision"}`, or `{"result": "condition_false", "line", "key" or "key_b64"}` with the first condition that does not hold |
 //! | `list` | one [`Listed`] per line |
-//! | `watch` | one [`KeyChange`] per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been told; the changes after that revision follow |
+//! | `watch` | one [`KeyChange`] per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
 //! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`]; with `--list` one [`ListedBackup`] per line |
 //! | `restore` | one [`Restored`], at its end |
 //! | `bucket create`, `set` | one `{"result": "done" or "unchanged", "name"}` |

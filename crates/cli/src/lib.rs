@@ -95,7 +95,7 @@ fn explain_stopped_node(error: Error, settings: &Settings) -> Error {
         return error;
     }
     let message =
-        format!("the node of this board is stopped, and root comes in through it ({})", error.message);
+        format!("the node of this board is stopped, and root logs in through it ({})", error.message);
     Error { message, next: socket::START.into(), ..error }
 }
 

@@ -1,4 +1,4 @@
-//! Images of which no board has a whole copy: how to say so, and how not to wait for them in vain.
+//! Blobs without an intact copy on any board: messages, and downloads that give up early.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering},
@@ -17,22 +17,22 @@ use client::{
     view::{ClusterView, MemberView},
 };
 
-/// What to do about an image if no board is off.
-pub const NEXT: &str = "upload it again, bring it back from a backup (`rusty-kv restore DIR`), or delete it";
-/// How long to wait for the first byte before the boards are asked whether they have lost the image.
+/// What to do about a lost blob if no board is off.
+pub const NEXT: &str = "upload it again, restore it from a backup (`rusty-kv restore DIR`), or delete it";
+/// How long to wait for the first byte before the boards are asked whether they have lost the blob.
 const FIRST_BYTE_WAIT: Duration = Duration::from_secs(2);
 
-/// `2 images have no whole copy`.
-pub fn counted(images: usize) -> String {
-    match images {
-        1 => "1 image has no whole copy".into(),
-        images => format!("{images} images have no whole copy"),
+/// `2 files have no intact copy`.
+pub fn counted(blobs: usize) -> String {
+    match blobs {
+        1 => "1 file has no intact copy".into(),
+        blobs => format!("{blobs} files have no intact copy"),
     }
 }
 
-/// Writes a key's value to `sink`, as [`Client::download`] does, which goes on trying for as long as a board may
-/// come back with the image. This ends sooner if all boards are there and have lost it. `tell` says for which
-/// boards it waits.
+/// Writes a key's value to `sink`, as [`Client::download`] does, which goes on trying for as long as a board
+/// may come back with the blob. Fails early if all boards are up and have lost it. `notify` reports which
+/// boards it waits for.
 pub async fn download(
     client: &Client,
     key: &[u8],
@@ -105,10 +105,10 @@ fn names(members: &[&MemberView]) -> String {
 /// `silent`: the boards that do not answer.
 fn no_copy(silent: &[&MemberView]) -> Error {
     let (message, next) = match silent {
-        [] => ("no board has a whole copy of this image", NEXT.into()),
+        [] => ("no board has an intact copy of this file", NEXT.into()),
         silent => {
-            let next = format!("start {}, which may have one; else {NEXT}", names(silent));
-            ("no board that answers has a whole copy of this image", next)
+            let next = format!("start {}, which may have one; otherwise {NEXT}", names(silent));
+            ("no board that answers has an intact copy of this file", next)
         }
     };
     Error::new(Kind::NotExecuted, message, next).because(Reason::BlobMissing)

@@ -24,9 +24,9 @@ pub enum Goal {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {
     Done,
-    /// The change is under way and continues by itself; the text is for the user.
+    /// The change is in progress; the text is for the user.
     Running(String),
-    /// No change that is under way leads to the goal.
+    /// No change in progress leads to the goal.
     NotStarted,
 }
 
@@ -65,7 +65,7 @@ pub fn catching_up(learner: &MemberView) -> String {
     match (learner.is_silent(), learner.snapshot_under_way, learner.lag) {
         (true, ..) => format!("{label} does not answer; it catches up once it does"),
         (_, true, _) => format!("{label} fetches a snapshot"),
-        (_, _, Some(0)) => format!("{label} has all entries and fetches images"),
+        (_, _, Some(0)) => format!("{label} has all entries and is fetching files"),
         (_, _, Some(1)) => format!("{label} catches up (1 entry to go)"),
         (_, _, Some(lag)) => format!("{label} catches up ({lag} entries to go)"),
         (_, _, None) => format!("{label} catches up"),
@@ -77,14 +77,14 @@ pub fn becomes(member: &MemberView, view: &ClusterView) -> Option<String> {
     match member.standing {
         Standing::Learner(Intent::Promote) => Some("becomes a voter once it has caught up".into()),
         Standing::Learner(Intent::Replace(old)) => {
-            Some(format!("takes the place of {} once it has caught up", clean(&view.label(old))))
+            Some(format!("replaces {} once it has caught up", clean(&view.label(old))))
         }
-        Standing::Outgoing => Some("is no voter any more once the change is done".into()),
+        Standing::Outgoing => Some("stops voting once the change is done".into()),
         Standing::Learner(Intent::Stay) => predecessor(&member.name, &view.members).map(|old| {
             let (old, new) = (short_id(old.node_id), short_id(member.node_id));
             format!(
-                "takes the place of {old} by itself once that has been silent for ten minutes; at once: \
-                 rusty-kv member replace {old} {new}"
+                "replaces {old} automatically once that has been unreachable for ten minutes; to do it \
+                 now: rusty-kv member replace {old} {new}"
             )
         }),
         Standing::Voter => None,
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn an_addition_has_arrived_when_the_node_votes_and_nobody_else_is_asked_any_more() {
+    fn addition_is_done_after_joint_consensus() {
         let goal = Goal::Voter(4);
         assert_eq!(goal.progress(&view(vec![voter(1)])), Progress::NotStarted);
         assert_eq!(
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_the_leader_proves_nothing() {
+    fn only_the_leader_is_trusted() {
         assert!(matches!(Goal::Gone(4).progress(&ClusterView::of(&Survey::default())), Progress::Running(_)));
         assert_eq!(Goal::Gone(4).progress(&view(vec![voter(1)])), Progress::Done);
     }
@@ -183,7 +183,7 @@ mod tests {
             catching_up(view(vec![voter(1), learner]).member(4).unwrap())
         };
         assert_eq!(text(|learner| learner.snapshot_under_way = true), "pi4 fetches a snapshot");
-        assert_eq!(text(|learner| learner.lag = Some(0)), "pi4 has all entries and fetches images");
+        assert_eq!(text(|learner| learner.lag = Some(0)), "pi4 has all entries and is fetching files");
         assert_eq!(
             text(|learner| learner.last_contact_ms = None),
             "pi4 does not answer; it catches up once it does"

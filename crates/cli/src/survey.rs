@@ -44,7 +44,7 @@ impl Caveat {
             Caveat::Several(error) => {
                 let shown = view.id.map(|id| id.short()).unwrap_or_default();
                 format!(
-                    "{}; this is \"{}\" ({shown}), every other command wants to be told which",
+                    "{}; this is \"{}\" ({shown}), and every other command needs --cluster",
                     error.message, view.name
                 )
             }
@@ -56,7 +56,7 @@ impl Caveat {
     }
 }
 
-/// What the nodes say of themselves.
+/// The status of all nodes.
 pub struct Surveyed {
     pub survey: Survey,
     pub caveat: Option<Caveat>,

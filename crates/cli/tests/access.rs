@@ -63,7 +63,7 @@ fn a_new_access_key_is_data_and_what_it_is_for_is_said_beside_it() {
 }
 
 #[test]
-fn whoever_has_no_node_that_serves_http_is_told_how_to_get_one_and_sees_the_lines() {
+fn key_new_explains_missing_http() {
     let (user, node) = (User::new("no-http"), Fake::start());
     let (stdout, stderr) = run(&user, &node, &["key", "new", "camera", "--prefix", "/cams"], 0);
     assert!(stdout.contains(" https://HOST:PORT/cams/\n"), "{stdout}");

@@ -48,7 +48,7 @@ fn keys_are_listed_and_deleted_by_their_age() {
 }
 
 #[test]
-fn nothing_is_older_for_a_node_that_tells_no_times() {
+fn age_filter_needs_timestamps() {
     let (user, node) = (User::new("ages-old"), Fake::start());
     ten_days(&node);
     *node.state.clock.lock().unwrap() = None;

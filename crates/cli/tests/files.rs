@@ -29,7 +29,7 @@ fn what_is_named_after_stdout_is_written_where_stdout_is() {
 }
 
 #[test]
-fn a_pipe_gets_all_bytes_or_it_is_told() {
+fn pipe_gets_all_bytes_or_an_error() {
     let (user, node) = (User::new("pipe"), Fake::start());
     node.insert(b"large", &LARGE);
     let line = "mkfifo pipe; cat pipe > copy & rusty-kv download large pipe && wait";
@@ -134,7 +134,7 @@ fn a_full_disk_behind_stdout_keeps_no_key_from_being_deleted() {
 }
 
 #[test]
-fn whether_a_condition_held_is_told_also_without_stdout() {
+fn condition_result_needs_no_stdout() {
     let (user, node) = (User::new("condition"), Fake::start());
     for exit in [7, 1] {
         expect(user.shell(&node.addr, "rusty-kv -o json set lock me --if-absent >&-"), exit);

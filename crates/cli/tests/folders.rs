@@ -67,7 +67,7 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
 
     calls(&node);
     let (_, stderr) = run(&user, &node, &args, 0);
-    assert!(stderr.contains("stored 0 files") && stderr.contains("4 had the same bytes already"), "{stderr}");
+    assert!(stderr.contains("stored 0 files") && stderr.contains("4 unchanged"), "{stderr}");
     assert_eq!(calls(&node), ["list", "list_buckets"]);
 
     fs::write(user.home.join("a.jpg"), "A.jpg").unwrap();
@@ -79,7 +79,7 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
 }
 
 #[test]
-fn a_node_that_tells_no_hashes_is_asked_for_small_values() {
+fn compares_values_without_hashes() {
     let (user, node) = (User::new("upload-old"), Fake::start());
     *node.state.clock.lock().unwrap() = None;
     fill(&user, &["p/1", "p/2", "p/large"]);
@@ -111,7 +111,7 @@ fn what_cannot_be_stored_is_named_and_the_rest_is_stored() {
     assert_eq!(keys(&node), [format!("{prefix}/a")]);
     assert!(stderr.contains("rusty-kv: cannot read missing: No such file"), "{stderr}");
     assert!(stderr.contains("p/much-too-long-a-name is not stored: the key has"), "{stderr}");
-    assert!(stderr.contains("; 2 failed, as said above; 2 skipped, which are links or devices"), "{stderr}");
+    assert!(stderr.contains("; 2 failed (see above); 2 skipped, which are links or devices"), "{stderr}");
 
     let (_, stderr) = run(&user, &node, &["upload", "missing", "--to", "x"], 7);
     assert!(stderr.contains("cannot read missing"), "{stderr}");
@@ -124,13 +124,13 @@ fn a_key_that_is_there_can_be_left_alone() {
     node.insert(b"x/a", b"other");
     node.insert(b"x/b", b"p/b");
     let (_, stderr) = run(&user, &node, &["upload", "p/", "--to", "x", "--if-absent"], 1);
-    assert!(stderr.contains("x/a is there with other bytes and stays"), "{stderr}");
+    assert!(stderr.contains("x/a exists with a different value, and is kept"), "{stderr}");
     assert_eq!(node.value(b"x/a").unwrap(), b"other");
     assert_eq!(node.value(b"x/c").unwrap(), b"p/c");
 }
 
 #[test]
-fn whoever_ends_it_is_told_what_was_stored() {
+fn interrupt_prints_a_summary() {
     let (user, node) = (User::new("upload-int"), Fake::start());
     fill(&user, &["p/1", "p/2", "p/large"]);
     // The listing, two small files, and the large one.
@@ -172,7 +172,7 @@ fn everything_below_a_prefix_is_written_to_a_folder_and_only_there() {
 
     calls(&node);
     let (_, stderr) = run(&user, &node, &args, 7);
-    assert!(stderr.contains("wrote 0 files") && stderr.contains("3 had the same bytes already"), "{stderr}");
+    assert!(stderr.contains("wrote 0 files") && stderr.contains("3 unchanged"), "{stderr}");
     assert_eq!(calls(&node), ["list"]);
     run(&user, &node, &["download", "nothing/", "new"], 1);
     assert!(!user.home.join("new").exists());
@@ -228,7 +228,7 @@ fn a_mirror_distrusts_unplugged_disks() {
     let (_, stderr) = run(&user, &node, &sync, 7);
     assert_eq!(keys(&node), ["x/moved/5", "x/one/.DS_Store", "x/one/1", "x/one/sub/2", "x/two/3"]);
     for part in
-        ["; 1 deleted", "3 keys not deleted", "dir/one is empty (1 key)", "dir/moved is a link to nothing"]
+        ["; 1 deleted", "3 keys not deleted", "dir/one is empty (1 key)", "dir/moved is a dangling link"]
     {
         assert!(stderr.contains(part), "{stderr}");
     }

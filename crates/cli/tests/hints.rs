@@ -1,11 +1,11 @@
-//! What people type by mistake, and whether the line that they are told can be typed instead.
+//! What people type by mistake, and whether the suggested command can be typed instead.
 
 use std::fs;
 
 use crate::common::fake::Fake;
 use crate::common::{User, expect};
 
-/// Runs a line of shell, and returns what the user is told.
+/// Runs a line of shell, and returns stderr.
 #[track_caller]
 fn stderr_of(user: &User, node: &Fake, line: &str, code: i32) -> String {
     expect(user.shell(&node.addr, line), code).1
@@ -37,7 +37,7 @@ fn a_file_stored_under_the_name_of_a_folder_can_be_put_into_it() {
 }
 
 #[test]
-fn whoever_names_the_file_first_is_told_the_same_command_the_other_way_round() {
+fn swapped_arguments_get_a_hint() {
     let (user, node) = (User::new("swapped"), Fake::start());
     fs::write(user.home.join("beach.jpg"), "image").unwrap();
     fs::create_dir(user.home.join("sea")).unwrap();
@@ -70,7 +70,7 @@ fn a_folder_alone_is_stored_below_a_prefix_of_its_name() {
     fs::write(user.home.join("photos/1.jpg"), "image").unwrap();
     for line in ["rusty-kv upload photos", "rusty-kv upload photos/"] {
         let said = stderr_of(&user, &node, line, 2);
-        assert_eq!(line_of(&said, "say where to: "), "rusty-kv upload photos/ --to photos/");
+        assert_eq!(line_of(&said, "give a destination: "), "rusty-kv upload photos/ --to photos/");
     }
     stderr_of(&user, &node, "rusty-kv upload photos/ --to photos/", 0);
     assert_eq!(keys(&node), ["photos/1.jpg"]);
@@ -102,7 +102,7 @@ fn a_folder_without_its_slash_is_found() {
 }
 
 #[test]
-fn a_bucket_is_told_from_a_folder_in_it() {
+fn bucket_name_with_slash_gets_a_hint() {
     let (user, node) = (User::new("bucket-names"), Fake::start());
     let missing = stderr_of(&user, &node, "rusty-kv bucket set cams --keep 30d", 1);
     assert!(missing.contains("`rusty-kv bucket create cams` with the same options"), "{missing}");

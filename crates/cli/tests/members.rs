@@ -59,7 +59,7 @@ fn a_learner_is_added_at_once_and_promoted_later() {
     let change_json = |change: &str, result: &str| json!({"change": change, "result": result, "node_id": id, "name": "pi4"});
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "promote", "pi4"]), 5);
     assert!(
-        stderr.contains("pi4 is no member yet") && stderr.contains("rusty-kv member add pi4"),
+        stderr.contains("pi4 is not a member yet") && stderr.contains("rusty-kv member add pi4"),
         "{stderr}"
     );
     assert_eq!(run(&["add", "pi4", "--learner"]), change_json("add", "done"));
@@ -86,7 +86,7 @@ fn adding_a_learner_that_stays_promotes_it_and_one_on_its_way_is_waited_for() {
 }
 
 #[test]
-fn who_does_not_wait_is_told_what_will_happen() {
+fn no_wait_reports_next_step() {
     let (user, leader) = (User::new("nowait"), leader());
     let (stdout, _) =
         expect(user.run(&["--addr", &leader.addr, "-o", "json", "member", "add", "pi4", "--no-wait"]), 0);
@@ -161,7 +161,7 @@ fn refusals_end_as_the_node_means_them() {
 }
 
 #[test]
-fn a_change_that_begins_a_moment_later_is_tried_again() {
+fn temporarily_refused_change_is_retried() {
     let (user, leader) = (User::new("again"), leader());
     leader.order([Reason::Busy, Reason::NoLeader, Reason::Busy].map(not_executed));
     expect(user.run(&["--addr", &leader.addr, "member", "add", "pi4"]), 0);
@@ -194,14 +194,14 @@ fn who_is_meant_must_be_clear() {
 }
 
 #[test]
-fn a_wiped_board_takes_its_own_place_by_its_name() {
+fn wiped_board_replaces_itself_by_name() {
     let (user, leader) = (User::new("replace"), leader());
     leader.state.identity.lock().unwrap().pending[0].name = "pi2".into();
     let replace = |old: &str, new: &str, code| {
         expect(user.run(&["--addr", &leader.addr, "member", "replace", old, new]), code).1
     };
     let stderr = replace("pi2", "pi2", 0);
-    assert!(stderr.contains("votes in the place of pi2"), "{stderr}");
+    assert!(stderr.contains("is the replacement for pi2"), "{stderr}");
     let address = "10.0.0.4:50051".to_string();
     assert_eq!(changes(&leader), [Change::Replace(ReplaceMember { old_id: PI2, new_id: NEW, address })]);
 
@@ -217,8 +217,8 @@ fn a_wiped_board_takes_its_own_place_by_its_name() {
 }
 
 #[test]
-fn only_a_voter_has_a_place_to_be_taken() {
-    let (user, leader) = (User::new("learners-place"), leader());
+fn only_voters_can_be_replaced() {
+    let (user, leader) = (User::new("replace-learner"), leader());
     with_member(&leader, |members| members[2] = member(PI3, "pi3", MemberKind::Learner, ""));
     for new in ["pi2", "pi4"] {
         let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "replace", "pi3", new]), 5);
@@ -228,7 +228,7 @@ fn only_a_voter_has_a_place_to_be_taken() {
 }
 
 #[test]
-fn a_board_that_was_removed_is_told_to_be_wiped_and_leaves_its_name_to_the_new_one() {
+fn removed_board_must_be_wiped() {
     let (user, leader) = (User::new("ghost"), leader());
     let ghost = Pending {
         node_id: PI3 + 1,
@@ -254,8 +254,8 @@ fn a_board_that_was_removed_is_told_to_be_wiped_and_leaves_its_name_to_the_new_o
 }
 
 #[test]
-fn a_new_node_on_a_dead_voters_board_is_offered_its_place() {
-    let (user, leader) = (User::new("place"), leader());
+fn suggests_replacing_a_dead_voter() {
+    let (user, leader) = (User::new("successor"), leader());
     let list = |lines: &[&str]| {
         let (stdout, _) = expect(user.run(&["--addr", &leader.addr, "member", "list"]), 0);
         let text = String::from_utf8(stdout).unwrap();
@@ -266,8 +266,8 @@ fn a_new_node_on_a_dead_voters_board_is_offered_its_place() {
     list(&["rusty-kv member add 44440000"]);
     with_member(&leader, |members| members[1].last_contact_ms = Some(60_000));
     list(&[
-        "to give it the place of pi2: rusty-kv member replace 22220000 44440000",
-        "or, to have one voter more once pi2 is back: rusty-kv member add 44440000",
+        "to replace pi2: rusty-kv member replace 22220000 44440000",
+        "or, to add a voter once pi2 is back: rusty-kv member add 44440000",
     ]);
     leader.state.identity.lock().unwrap().pending[0].earlier_id = PI3;
     list(&["rusty-kv member replace 33330000 44440000"]);
@@ -317,7 +317,7 @@ fn a_learner_that_died_before_it_was_heard_is_called_by_its_id() {
         );
     }
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "remove", "4444"]), 0);
-    assert!(stderr.contains("44440000 is no member"), "{stderr}");
+    assert!(stderr.contains("44440000 is not a member"), "{stderr}");
 }
 
 #[test]
@@ -332,12 +332,12 @@ fn a_removal_that_weakens_the_cluster_wants_to_be_meant() {
         "{stderr}"
     );
     assert_eq!(changes(&leader), []);
-    assert!(remove(&["pi3", "--yes"], 0).contains("pi3 is no member"));
+    assert!(remove(&["pi3", "--yes"], 0).contains("pi3 is not a member"));
     assert!(remove(&["pi3"], 1).contains("no node is called \"pi3\"; there are: pi1"));
     assert!(remove(&[""], 1).contains("no node is called \"\""));
     assert!(
         remove(&[&format!("{PI3:016x}")], 0)
-            .contains("3333000000000000 is no member already; the members are pi1")
+            .contains("3333000000000000 is already removed; the members are pi1")
     );
     remove(&["2222", "--yes"], 0);
     let stderr = remove(&["pi1", "--yes"], 5);
@@ -390,7 +390,7 @@ fn the_lead_goes_to_the_best_fit_also_if_the_answer_is_lost() {
 }
 
 #[test]
-fn a_lead_that_nobody_takes_over_is_told_at_the_deadline() {
+fn transfer_times_out() {
     let (user, leader) = (User::new("keeps"), leader());
     let _follower = follower_of(&leader);
     let args = ["--addr", &leader.addr, "--timeout", "2s", "leader", "transfer", "pi3"];
@@ -412,7 +412,7 @@ fn a_lead_given_away_to_nobody_is_missed() {
 }
 
 #[test]
-fn a_voter_alone_is_told_at_once_that_nobody_can_take_over() {
+fn transfer_needs_another_voter() {
     let (user, leader) = (User::new("alone"), leader());
     with_member(&leader, |members| members.truncate(1));
     with_member(&leader, |members| members.push(member(PI3, "pi3", MemberKind::Learner, "")));

@@ -81,7 +81,7 @@ fn a_terminal_gets_a_heading_and_nothing_that_harms_it() {
 }
 
 #[test]
-fn who_finds_nothing_is_told_why() {
+fn empty_listing_is_explained() {
     let (user, node) = (User::new("nothing"), Fake::start());
     let stderr_of = |args: &[&str]| {
         let (stdout, stderr) = expect(user.run(&[&["--addr", &node.addr], args].concat()), 0);
@@ -126,5 +126,8 @@ fn two_files_of_a_wildcard_are_not_a_key_and_a_file() {
     expect(user.shell(&node.addr, cameras), 2);
     std::fs::write(user.home.join("d.jpg"), "third").unwrap();
     let (_, stderr) = expect(user.shell(&node.addr, "rusty-kv upload *.jpg"), 2);
-    assert!(stderr.contains("say where to: rusty-kv upload a.jpg 'b c.jpg' d.jpg --to photos/"), "{stderr}");
+    assert!(
+        stderr.contains("give a destination: rusty-kv upload a.jpg 'b c.jpg' d.jpg --to photos/"),
+        "{stderr}"
+    );
 }

@@ -43,7 +43,7 @@ fn two_clusters_behind_one_list_of_addresses_are_refused_by_every_command() {
         let (stdout, _) = expect(user.run(&["--addr", &both, "status"]), 0);
         assert!(String::from_utf8(stdout).unwrap().contains("warning: 2 clusters are in sight"));
 
-        // A user who says which cluster is meant is served; the name is enough only if it tells them apart.
+        // A user who says which cluster is meant is served; the name is enough only if it is unique.
         expect(user.run(&["--addr", &both, "--cluster", "cdcd", "set", "k", "v"]), 0);
         assert_eq!((leader.calls().len(), other.calls().len()), (0, 1));
         expect(
@@ -87,7 +87,7 @@ fn every_node_that_answers_cuts_its_log() {
     let (stdout, stderr) = expect(user.run(&["--addr", &leader.addr, "compact"]), 0);
     assert!(stdout.is_empty(), "stdout is for data");
     for part in [
-        "pi1: freed 900 entries, the log begins behind 1000",
+        "pi1: freed 900 entries, the log starts after 1000",
         "pi2: freed 900",
         "not asked, because it does not answer: pi3",
     ] {
@@ -143,7 +143,7 @@ fn a_node_may_be_stopped_only_while_all_others_are_well() {
 }
 
 #[test]
-fn status_tells_of_changes_suspects_alarms_and_lost_values() {
+fn status_reports_changes_and_faults() {
     let (user, leader) = (User::new("status"), leader());
     let follower = follower_of(&leader);
     leader.state.looks_to_catch_up.store(1_000, Ordering::Relaxed);
@@ -156,7 +156,7 @@ fn status_tells_of_changes_suspects_alarms_and_lost_values() {
             lag: Some(7),
             ..learner
         });
-        identity.membership_change = "pi4 takes the place of pi3".into();
+        identity.membership_change = "pi4 replaces pi3".into();
         identity.alarm = "its state differs at index 1024".into();
         identity.blobs_lost = vec![proto::v1::LostBlob {
             hash: vec![0xcd; 32].into(),
@@ -174,10 +174,10 @@ fn status_tells_of_changes_suspects_alarms_and_lost_values() {
     for part in [
         "pi2 is suspect: its log ends at 3",
         "pi1 raises an alarm: its state differs",
-        "membership change under way: pi4 takes the place of pi3",
-        "pi4 takes the place of pi3 once it has caught up; pi4 catches up (7 entries to go)",
-        "a whole copy of the image cdcdcdcd, stored under cam/1, \\xff, a part of the unfinished upload 17 of \
-         cam/film",
+        "membership change in progress: pi4 replaces pi3",
+        "pi4 replaces pi3 once it has caught up; pi4 catches up (7 entries to go)",
+        "an intact copy of the file cdcdcdcd, stored under cam/1, \\xff, a part of the unfinished upload \
+         17 of cam/film",
     ] {
         assert!(text.contains(part), "{part}: {text}");
     }
@@ -191,7 +191,7 @@ fn status_tells_of_changes_suspects_alarms_and_lost_values() {
             "uploads": [{"key": "cam/film", "upload": 17}],
         }])
     );
-    assert_eq!(status["change"], "pi4 takes the place of pi3");
+    assert_eq!(status["change"], "pi4 replaces pi3");
     let named = |name: &str| {
         status["members"].as_array().unwrap().iter().find(|member| member["name"] == name).unwrap().clone()
     };

@@ -85,7 +85,7 @@ fn a_writer_notices_a_loss_and_leaves_it_for_whoever_verifies() {
 }
 
 #[test]
-fn a_write_whose_outcome_nobody_told_is_no_loss_whether_or_not_it_took_effect() {
+fn unknown_outcome_is_not_a_loss() {
     let (user, node) = (User::new("powertest-unknown"), Fake::start());
     let args = [
         "powertest",
@@ -124,7 +124,7 @@ fn a_write_whose_outcome_nobody_told_is_no_loss_whether_or_not_it_took_effect() 
 }
 
 #[test]
-fn a_test_ends_well_when_it_is_told_to_and_its_keys_go_when_it_is_over() {
+fn stops_on_signal_and_cleans_up() {
     let (user, node) = (User::new("powertest-ends"), Fake::start());
     let mut command = user.command(&["powertest", "run", "--ledger", "ledger", "--addr", &node.addr]);
     for signal in ["-TERM", "-INT"] {
@@ -157,7 +157,7 @@ fn silence_and_other_clusters_say_nothing_about_losses() {
     assert!(keys(&other).is_empty());
     node.kill();
     let (_, stderr) = expect(verify(&user, &node, &["--timeout", "600ms"]), 3);
-    assert!(stderr.contains("nothing is known of losses yet"), "{stderr}");
+    assert!(stderr.contains("it is not known yet whether anything was lost"), "{stderr}");
 }
 
 #[test]

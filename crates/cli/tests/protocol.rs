@@ -105,7 +105,7 @@ fn a_read_whose_answer_is_lost_is_put_to_another_node() {
 
 #[test]
 fn the_node_says_what_became_of_a_write() {
-    let (user, node) = (User::new("told"), Fake::start());
+    let (user, node) = (User::new("errors"), Fake::start());
     node.order([Order::Answer(refusal(Outcome::Rejected, Reason::Malformed, ""))]);
     expect(user.run(&["--addr", &node.addr, "set", "k", "v"]), 5);
     node.order([Order::Nonsense]);
@@ -138,8 +138,8 @@ fn a_board_without_power_does_not_eat_the_deadline() {
 }
 
 #[test]
-fn strangers_are_not_used() {
-    let user = User::new("strangers");
+fn foreign_nodes_are_not_used() {
+    let user = User::new("foreign");
     let node = Fake::start();
     let (_, stderr) = expect(user.run(&["--addr", &node.addr, "--cluster", "shed", "set", "k", "v"]), 5);
     assert!(stderr.contains("belongs to cluster \"home\" (abababab"), "{stderr}");
@@ -374,7 +374,7 @@ fn bytes_that_were_wrong_once_are_fetched_again() {
 }
 
 #[test]
-fn a_key_written_during_its_download_is_downloaded_anew() {
+fn download_restarts_after_overwrite() {
     let (user, node) = (User::new("changed"), Fake::start());
     node.insert(b"k", &big());
     let changed = || Order::Answer(refusal(Outcome::NotExecuted, Reason::Changed, ""));
@@ -459,7 +459,7 @@ fn keys_are_deleted_by_prefix() {
 }
 
 #[test]
-fn json_tells_revisions_and_carries_any_value() {
+fn json_has_revisions_and_any_value() {
     let (user, node) = (User::new("jsondata"), Fake::start());
     let run = |args: &[&str]| {
         let (stdout, stderr) = expect(user.run(&[&["--addr", &node.addr, "-o", "json"], args].concat()), 0);

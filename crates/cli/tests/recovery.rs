@@ -86,7 +86,7 @@ fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
     assert_eq!(String::from_utf8(stdout).unwrap(), "did: --recover-accept-loss attic --data-dir my data\n");
     assert!(stderr.contains("42, this machine (stopped)"), "{stderr}");
     assert!(stderr.contains("only these hold, acknowledged or not: pi3\n"), "{stderr}");
-    assert!(stderr.contains("No node in reach holds more"), "{stderr}");
+    assert!(stderr.contains("No reachable node holds more"), "{stderr}");
 
     let (stdout, _) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic", "-o", "json"]), 0);
     let printed: Value = serde_json::from_slice(stdout.split(|byte| *byte == b'\n').next().unwrap()).unwrap();
@@ -124,7 +124,7 @@ fn addresses_given_by_hand_do_not_hide_a_majority_that_answers() {
 }
 
 #[test]
-fn a_node_that_runs_and_a_directory_that_is_not_there_are_told_before_anything_else() {
+fn running_node_and_missing_directory_fail_first() {
     let user = User::new("runs");
     let program = describing(&user, "data_dir = '/d'\ntrouble = 'in_use'\nmessage = 'locked'");
     let (_, stderr) = expect(recovers(&program, &user, "127.0.0.1:1", &["--yes", "attic"]), 7);

@@ -98,7 +98,7 @@ async fn writes_at_the_same_time_have_different_sessions_and_one_given_up_keeps_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_that_was_forgotten_before_the_write_is_replaced_at_the_index_told() {
+async fn expired_session_is_replaced() {
     let node = Fake::start();
     let client = client(&[&node], TIMEOUT).await;
     client.set(b"k", "v", None).await.unwrap();
@@ -113,7 +113,7 @@ async fn a_session_that_was_forgotten_before_the_write_is_replaced_at_the_index_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_an_attempt_in_doubt_a_forgotten_session_tells_nothing() {
+async fn expired_session_leaves_outcome_unknown() {
     let node = Fake::start();
     let client = client(&[&node], TIMEOUT).await;
     for doubt in [Order::LoseAnswer, in_doubt()] {

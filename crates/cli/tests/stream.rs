@@ -181,7 +181,7 @@ async fn what_a_node_at_its_limit_does_not_take_is_not_executed() {
     client.set(b"k", "v", None).await.unwrap();
     node.order([Order::StopReading]);
     let mut calls = JoinSet::new();
-    // Far more than flow control lets through, and more than the calls that may be under way.
+    // Far more than flow control lets through, and more than the calls that may be in flight.
     for number in 0..2_000_u32 {
         let client = client.clone();
         calls.spawn(async move {

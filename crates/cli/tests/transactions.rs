@@ -13,10 +13,7 @@ fn a_transaction_from_stdin_takes_effect_once_though_its_answer_was_lost() {
     let text = b"if anna value 10\nif b\xffn absent\nset anna 7\nset b\xffn ' 3'\n";
     let args = ["--addr", &node.addr, "txn", "-"];
     let (stdout, stderr) = expect(user.run_with_input(&args, text), 0);
-    assert!(
-        stdout.is_empty() && stderr.starts_with("done together: 2 sets, 0 deletes; revision "),
-        "{stderr}"
-    );
+    assert!(stdout.is_empty() && stderr.starts_with("committed: 2 sets, 0 deletes; revision "), "{stderr}");
     assert_eq!((node.value(b"anna").unwrap(), node.value(b"b\xffn").unwrap()), (b"7".into(), b" 3".into()));
     assert_eq!(node.calls(), ["transact", "transact"]);
     assert_eq!(node.stamps()[0], node.stamps()[1], "both attempts are the same write");

@@ -1,4 +1,4 @@
-//! The commands that save the whole cluster and bring it back.
+//! The commands that back up and restore the cluster.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use super::{Bytes, bytes};
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv backup [OPTIONS] <DIR>")]
 pub struct Backup {
-    /// The directory of the backup; what it has already is not fetched again
+    /// The backup directory; data that it already holds is not downloaded again
     pub dir: PathBuf,
     /// Save only keys that begin with this
     #[arg(long, value_parser = bytes(), conflicts_with_all = ["verify", "list"])]
@@ -16,11 +16,12 @@ pub struct Backup {
     /// time, at first 7]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = ["verify", "list"])]
     pub keep: Option<u32>,
-    /// Make a backup, and end the protection of backup N, which stays because its successor had under half its keys
+    /// Make a backup, and release backup N, which is protected because the next one had less than half its
+    /// keys
     #[arg(long, value_name = "N", conflicts_with_all = ["verify", "list"])]
     pub release: Vec<u64>,
-    /// Save the private keys of a closed cluster's authorities as well, so that a new cluster can go on with its
-    /// logins; only root on a board can
+    /// Also save the private keys of a closed cluster's certificate authorities, so that a new cluster can
+    /// accept its logins; requires root on a board
     #[arg(long, conflicts_with_all = ["verify", "list"])]
     pub authority: bool,
     /// Read a backup from its disk and check that it is intact, without asking the cluster
@@ -34,21 +35,21 @@ pub struct Backup {
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv restore [OPTIONS] <DIR>")]
 pub struct Restore {
-    /// The directory of the backup
+    /// The backup directory
     pub dir: PathBuf,
-    /// Bring back only keys that begin with this
+    /// Restore only keys that begin with this
     #[arg(long, value_parser = bytes())]
     pub prefix: Option<Bytes>,
-    /// Bring back an older backup, by its number in `rusty-kv backup --list DIR` [default: the newest]
+    /// Restore an older backup, by its number in `rusty-kv backup --list DIR` [default: the newest]
     #[arg(long, value_name = "N")]
     pub number: Option<u64>,
-    /// Replace keys that have other bytes now; otherwise they stay, and are named
+    /// Replace keys whose values differ from the backup; by default they are kept and listed
     #[arg(long)]
     pub overwrite: bool,
-    /// Also bring back old files for which a full bucket with delete-oldest deletes newer ones
+    /// Restore old files even if a full bucket with delete-oldest then deletes newer ones
     #[arg(long)]
     pub evict_newer: bool,
-    /// Bring back the access keys as well, with their secrets; revoked ones stay revoked
+    /// Also restore the access keys, with their secrets; revoked ones stay revoked
     #[arg(long)]
     pub access_keys: bool,
 }

@@ -18,15 +18,15 @@ Examples:
 pub struct Upload {
     /// With --to, files and folders; else the key and the file to store under it, or - for stdin
     ///
-    /// A folder goes in whole and keeps its name; with a slash at its end, only what is in it goes in. Links
-    /// and devices in a folder are skipped. What is there with the same bytes is not sent again, so the same
-    /// command goes on after an interruption.
+    /// A folder is uploaded recursively under its own name; with a trailing slash, only its contents are.
+    /// Links and devices in a folder are skipped. Unchanged files are not sent again, so the same command
+    /// resumes after an interruption.
     #[arg(value_parser = bytes(), required = true, value_name = "FILE")]
     pub words: Vec<Bytes>,
-    /// Store each file under its own name, below this
+    /// Store each file under its own name, below this prefix
     #[arg(long, value_name = "PREFIX/", value_parser = bytes(), conflicts_with = "if_revision")]
     pub to: Option<Bytes>,
-    /// Also store old files for which a full bucket with delete-oldest deletes newer ones
+    /// Upload old files even if a full bucket with delete-oldest then deletes newer ones
     #[arg(long, requires = "to")]
     pub evict_newer: bool,
     #[command(flatten)]
@@ -37,13 +37,13 @@ pub struct Upload {
 #[command(override_usage = "rusty-kv download [OPTIONS] <KEY> [FILE]\n       \
                       rusty-kv download [OPTIONS] <PREFIX/> <DIR>")]
 pub struct Download {
-    /// The key to read; with a slash at its end, everything below it
+    /// The key to read; with a trailing slash, all keys below it
     #[arg(value_parser = bytes())]
     pub key: Bytes,
     /// The file or folder to write to, or - for stdout [default: the last part of the key, in this folder]
     ///
-    /// Nothing is written outside of the folder, nor through links in it. Files that have the same bytes
-    /// already are not fetched again.
+    /// Nothing is written outside of the folder, nor through links in it. Unchanged files are not downloaded
+    /// again.
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
 }
@@ -51,25 +51,25 @@ pub struct Download {
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv sync [OPTIONS] <DIR> <PREFIX/>")]
 pub struct Sync {
-    /// The folder on this machine; only what is in it is stored, not its name
+    /// The local folder; its own name does not become part of the keys
     #[arg(value_name = "DIR")]
     pub folder: PathBuf,
-    /// Where its files go
+    /// The prefix to store its files under
     #[arg(value_name = "PREFIX/", value_parser = bytes())]
     pub prefix: Bytes,
-    /// Go on until Ctrl+C, and store each file once its writer has closed it
+    /// Keep running until Ctrl+C, and store each file once its writer has closed it
     ///
     /// While the cluster is unavailable, the files wait in the folder, however long it takes.
     #[arg(long)]
     pub watch: bool,
-    /// Also store old files for which a full bucket with delete-oldest deletes newer ones
+    /// Upload old files even if a full bucket with delete-oldest then deletes newer ones
     #[arg(long, conflicts_with = "watch")]
     pub evict_newer: bool,
     /// Also delete the keys below PREFIX/ whose files are not in the folder
     ///
     /// Keys stay where the folder looks like an unplugged disk: a folder without files, a mount point without
-    /// its disk, or a link to nothing. They also stay if their files may have been renamed to files that were not
-    /// uploaded. The command counts them and exits with 7.
+    /// its disk, or a dangling link. They also stay if their files may have been renamed to files that were
+    /// not uploaded. The command counts them and exits with 7.
     #[arg(long)]
     pub delete: bool,
     /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk
@@ -79,13 +79,13 @@ pub struct Sync {
 
 #[derive(clap::Args)]
 pub struct Copy {
-    /// The key; with a slash at its end, everything below it. For local files there are upload and download
+    /// The key; with a trailing slash, all keys below it. For local files there are upload and download
     #[arg(value_parser = bytes())]
     pub from: Bytes,
-    /// The new key; with a slash at its end, the name stays and this comes before it
+    /// The new key; with a trailing slash, a prefix for the old name
     #[arg(value_parser = bytes())]
     pub to: Bytes,
-    /// Go on even if a full bucket with delete-oldest then deletes some of these keys, or newer ones
+    /// Proceed even if a full bucket with delete-oldest then deletes some of these keys, or newer ones
     #[arg(long)]
     pub evict_newer: bool,
 }

@@ -12,10 +12,10 @@ pub enum Bucket {
     /// Create a bucket; the keys that begin with its name and a slash are its objects
     #[command(override_usage = "rusty-kv bucket create [OPTIONS] <NAME>")]
     Create(SetBucket),
-    /// Say how long a bucket keeps its objects, and how many; what is not given stays as it is
+    /// Set a bucket's age and size limits; options that are omitted keep their values
     #[command(override_usage = "rusty-kv bucket set [OPTIONS] <NAME>")]
     Set(SetBucket),
-    /// List the buckets, on a terminal with their rules, and what those with rules hold
+    /// List the buckets; on a terminal, also their rules and usage
     List,
     /// Delete a bucket, which must be empty
     #[command(override_usage = "rusty-kv bucket delete [OPTIONS] <NAME>")]
@@ -58,7 +58,7 @@ pub enum Limit {
 pub enum WhenFull {
     /// They are refused
     Refuse,
-    /// The oldest objects are deleted to make room
+    /// The oldest objects are deleted to free space
     DeleteOldest,
 }
 
@@ -92,7 +92,7 @@ pub enum Key {
     New(NewKey),
     /// List the access keys; their secrets cannot be shown again
     List,
-    /// Revoke an access key, so that it opens nothing any more
+    /// Revoke an access key, so that it no longer grants access
     Revoke(RevokeKey),
 }
 

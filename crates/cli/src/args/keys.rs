@@ -1,4 +1,4 @@
-//! The commands that watch, change and guard keys together.
+//! The commands that watch keys, change them atomically, and take locks.
 
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
@@ -11,13 +11,13 @@ const LEASE_MAX: Duration = Duration::from_secs(3_600);
 const LOCK_HELP: &str = "\
 Waits for the lock as long as it takes; with --timeout, `lock` gives up after that time.
 
-The lock is held until the command and what it has started have ended. `lock` waits for background processes, but
-not for daemons; `elect` ends both.
+The lock is held until the command and its child processes have exited. `lock` waits for background processes, but
+not for daemons; `elect` terminates both.
 
 RUSTY_KV_FENCE in the environment of the command is a number that grows each time that the lock is taken.
 
 Exit codes: that of the command, or
- 124  the lock was lost, and the command was ended
+ 124  the lock was lost, and the command was terminated
  125  the command never ran";
 
 #[derive(clap::Args)]
@@ -30,8 +30,8 @@ pub struct Watch {
     /// `current` [default: from now on]
     #[arg(long, value_name = "REVISION")]
     pub from: Option<u64>,
-    /// Run this command with a shell for each change; RUSTY_KV_TYPE, RUSTY_KV_KEY and RUSTY_KV_REVISION in its
-    /// environment tell what has changed
+    /// Run this command with a shell for each change; RUSTY_KV_TYPE, RUSTY_KV_KEY and RUSTY_KV_REVISION in
+    /// its environment describe the change
     #[arg(long, value_name = "COMMAND")]
     pub exec: Option<OsString>,
 }
@@ -50,7 +50,7 @@ pub struct Lock {
     /// The name of the lock, 1 to 256 bytes
     #[arg(value_parser = parse_lock_name)]
     pub name: String,
-    /// How long the lock stays if this machine falls silent, 5s to 1h [default: 30s]
+    /// How long the lock is held after this machine stops responding, 5s to 1h [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = parse_lease)]
     pub ttl: Option<Duration>,
     /// The command to run while the lock is held

@@ -51,7 +51,7 @@ const GLOBAL: &str = "Global options";
     name = "rusty-kv",
     bin_name = "rusty-kv",
     version,
-    about = "Stores keys and images on a cluster of small boards",
+    about = "Stores keys and files on a cluster of small boards",
     after_help = AFTER_HELP,
     max_term_width = 120
 )]
@@ -69,7 +69,7 @@ pub struct Global {
     /// [default: found by mDNS]
     #[arg(long, global = true, value_name = "HOST", env = "RUSTY_KV_ADDR")]
     pub addr: Option<String>,
-    /// The cluster to use if several are in sight: its name or the beginning of its id
+    /// The cluster to use if several are found: its name or a prefix of its id
     #[arg(long, global = true, value_name = "NAME", env = "RUSTY_KV_CLUSTER")]
     pub cluster: Option<String>,
     /// How long to try; for uploads and downloads, how long to wait without progress [default: 10s; 30s
@@ -102,33 +102,33 @@ pub enum Verb {
     Upload(Upload),
     /// Write a value, or everything below a prefix, to files, which appear only once they are verified
     Download(Download),
-    /// Store what is new in a folder, once or as it appears
+    /// Upload the new and changed files of a folder, once or continuously
     Sync(Sync),
     /// Copy keys inside the cluster
     #[command(visible_alias = "cp")]
     Copy(Copy),
-    /// Give keys another name
+    /// Rename keys
     #[command(visible_alias = "mv")]
     Move(Copy),
     /// Print the changes of keys as they happen
     Watch(Watch),
-    /// Change several keys at once, if all conditions hold, or none
+    /// Change several keys atomically, if all conditions hold
     Txn(Txn),
     /// Run a command while this machine holds a lock
     Lock(Lock),
-    /// Run a command on one machine at a time, and again wherever the lock goes
+    /// Keep a command running on one machine at a time, with failover
     #[command(override_usage = "rusty-kv elect [OPTIONS] <NAME> -- <COMMAND>...")]
     Elect(Lock),
-    /// Save everything in the cluster as it is at one moment, or check a backup
+    /// Save a consistent snapshot of the cluster, or check a backup
     Backup(Backup),
-    /// Bring back keys, images and buckets from a backup
+    /// Restore keys, files and buckets from a backup
     Restore(Restore),
-    /// Read every image and value now, and replace damaged copies
+    /// Verify all stored files and values now, and repair damaged copies
     Scrub,
-    /// Create, list and delete buckets, in which HTTP clients see keys, and say how long they keep them
+    /// Manage the buckets in which HTTP clients see keys, and their retention rules
     #[command(subcommand)]
     Bucket(Bucket),
-    /// Create, list and revoke access keys, by which the cluster knows its HTTP clients
+    /// Create, list and revoke the access keys of HTTP clients
     #[command(subcommand)]
     Key(Key),
     /// Print a link that opens the page with the pictures in a browser
@@ -137,7 +137,7 @@ pub enum Verb {
     Status(Status),
     /// Show every node that mDNS sees
     Discover,
-    /// Examine this machine, its node and the cluster, and say what to do
+    /// Diagnose this machine, its node and the cluster, and suggest fixes
     Doctor,
     /// Wait until the cluster serves requests
     Wait(Wait),
@@ -149,7 +149,7 @@ pub enum Verb {
     Leader(Leader),
     /// Remove log entries that the nodes no longer need
     Compact(Compact),
-    /// Exit with 0 if the cluster goes on serving while a node is stopped, else with 10
+    /// Exit with 0 if the cluster keeps serving while a node is stopped, else with 10
     CanStop(CanStop),
     /// Create a cluster, join one or recover one
     #[command(subcommand)]
@@ -192,7 +192,8 @@ pub struct RunPowertest {
     /// Stop after this time [default: on Ctrl+C]
     #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
     pub time: Option<Duration>,
-    /// Most small values to write per second; two images of 96 KiB per second are written as well
+    /// Maximum number of small values to write per second; two large values of 96 KiB per second are written
+    /// as well
     #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub rate: u32,
     /// Run even on a machine that runs a node
@@ -213,8 +214,8 @@ pub struct VerifyPowertest {
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv login [OPTIONS] <TOKEN>")]
 pub struct Login {
-    /// The token that `rusty-kv token new --client` printed, or - to read it from stdin, so that no process
-    /// list shows it
+    /// The token that `rusty-kv token new --client` printed, or - to read it from stdin, to keep it out of
+    /// the process list
     pub token: String,
 }
 
@@ -224,7 +225,7 @@ pub enum Token {
     New(NewToken),
     /// List the tokens; their secrets cannot be shown again
     Show,
-    /// Revoke a token, so that it admits nobody any more
+    /// Revoke a token, so that it can no longer be used
     Revoke(RevokeToken),
 }
 
@@ -283,7 +284,7 @@ pub struct RevokeToken {
     pub id: String,
 }
 
-/// NODE is a node's name or the beginning of its id.
+/// NODE is a node's name or a prefix of its id.
 #[derive(Subcommand)]
 pub enum Member {
     /// List the members, and the nodes that wait to become one
@@ -292,16 +293,16 @@ pub enum Member {
     Add(AddMember),
     /// Make a learner a voter once it has caught up
     Promote(PromoteMember),
-    /// Put another node in the place of a voter, which need not be up
+    /// Replace a voter, which may be down, with another node
     Replace(ReplaceMember),
-    /// Remove a node from the cluster for good; its id can never be used again
+    /// Remove a node from the cluster permanently; its id can never be used again
     Remove(RemoveMember),
 }
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv member add [OPTIONS] <NODE>")]
 pub struct AddMember {
-    /// A pending node or a learner, by its name or the beginning of its id
+    /// A pending node or a learner, by its name or a prefix of its id
     pub node: String,
     /// Add it as a learner, which receives all data but does not vote until it is promoted
     #[arg(long)]
@@ -313,7 +314,7 @@ pub struct AddMember {
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv member promote [OPTIONS] <NODE>")]
 pub struct PromoteMember {
-    /// A learner, by its name or the beginning of its id
+    /// A learner, by its name or a prefix of its id
     pub node: String,
     #[command(flatten)]
     pub waiting: Waiting,
@@ -322,7 +323,7 @@ pub struct PromoteMember {
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv member replace [OPTIONS] <OLD> <NEW>")]
 pub struct ReplaceMember {
-    /// A voter, by its name or the beginning of its id
+    /// A voter, by its name or a prefix of its id
     pub old: String,
     /// A pending node or a learner
     pub new: String,
@@ -333,7 +334,7 @@ pub struct ReplaceMember {
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv member remove [OPTIONS] <NODE>")]
 pub struct RemoveMember {
-    /// A member, by its name or the beginning of its id
+    /// A member, by its name or a prefix of its id
     pub node: String,
     /// Do not ask for confirmation
     #[arg(short, long)]
@@ -360,13 +361,13 @@ pub enum Leader {
 
 #[derive(clap::Args)]
 pub struct Transfer {
-    /// A voter, by its name or the beginning of its id [default: the most suitable one]
+    /// A voter, by its name or a prefix of its id [default: the most suitable one]
     pub node: Option<String>,
 }
 
 #[derive(clap::Args)]
 pub struct Compact {
-    /// Only this node, by its name or the beginning of its id
+    /// Only this node, by its name or a prefix of its id
     #[arg(long)]
     pub node: Option<String>,
 }
@@ -374,7 +375,7 @@ pub struct Compact {
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv can-stop [OPTIONS] [NODE]")]
 pub struct CanStop {
-    /// A member, by its name or the beginning of its id [default: the node of this board]
+    /// A member, by its name or a prefix of its id [default: the node of this board]
     pub node: Option<String>,
 }
 
@@ -395,8 +396,8 @@ pub struct CreateCluster {
     /// Boards that join become voters until there are this many
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=7))]
     pub voters: u32,
-    /// Go on with the authorities of an earlier cluster, saved in this file by `rusty-kv backup --authority`: its
-    /// logins stay valid
+    /// Reuse the certificate authorities of an earlier cluster, saved in this file by `rusty-kv backup
+    /// --authority`: its logins stay valid
     #[arg(long, value_name = "FILE")]
     pub authority: Option<PathBuf>,
     /// The node's own socket [default: the one of its service]
@@ -408,7 +409,7 @@ pub struct CreateCluster {
 #[command(override_usage = "rusty-kv cluster join [OPTIONS] <TOKEN>")]
 pub struct JoinCluster {
     /// The token that `rusty-kv cluster create` or `rusty-kv token new` printed, or - to read it from stdin,
-    /// so that no process list shows it; members are found by mDNS, or at --addr
+    /// to keep it out of the process list; members are found by mDNS, or at --addr
     pub token: String,
     /// The node's own socket [default: the one of its service]
     #[arg(long, value_name = "PATH", env = "RUSTY_KV_SOCKET")]
@@ -424,7 +425,7 @@ pub struct Recover {
     /// Confirm with the cluster's name instead of being asked for it
     #[arg(short, long, value_name = "NAME")]
     pub yes: Option<String>,
-    /// Recover even if another node in reach holds more than the node of this machine; the difference is lost
+    /// Recover even if another reachable node has more data than this machine's node; the difference is lost
     #[arg(long)]
     pub even_if_behind: bool,
     /// The data directory of this machine's node [default: as configured for rusty-kvd]
@@ -535,7 +536,7 @@ pub struct Wait {
     /// Until a linearizable read succeeds
     #[arg(long, group = "until")]
     pub ready: bool,
-    /// Until every member is up and well
+    /// Until every member is up and healthy
     #[arg(long, group = "until")]
     pub healthy: bool,
 }
@@ -570,9 +571,10 @@ pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
             let _stderr_closed = error.print();
             return Exit::Usage;
         }
-        let told = standard::stdout().and_then(|_| error.print()).and_then(|()| stdout().flush());
+        let printed = standard::stdout().and_then(|_| error.print()).and_then(|()| stdout().flush());
         let console = Console::new(Format::Text, false);
-        told.map_or_else(|error| console.fail(&Error::file("cannot write to stdout", error)), |()| Exit::Done)
+        printed
+            .map_or_else(|error| console.fail(&Error::file("cannot write to stdout", error)), |()| Exit::Done)
     })
 }
 

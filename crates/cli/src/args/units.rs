@@ -24,7 +24,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 /// deleted after 30 seconds was meant to stay for 30 days.
 pub fn parse_age(text: &str) -> Result<Duration, String> {
     if split(text).1.is_empty() {
-        return Err(format!("write the unit, too, for instance {AGE_EXAMPLES}"));
+        return Err(format!("add a unit, for example {AGE_EXAMPLES}"));
     }
     match parse_ms(text, AGE_EXAMPLES)? {
         ms if ms > AGE_MAX_MS => Err("it must be at most 36525d".into()),
@@ -40,12 +40,12 @@ fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
         "m" => 60 * SECOND_MS,
         "h" => 3_600 * SECOND_MS,
         "d" => DAY_MS,
-        _ if number.is_empty() => return Err(format!("write for instance {examples}")),
-        _ => return Err(format!("`{unit}` is no unit; write for instance {examples}")),
+        _ if number.is_empty() => return Err(format!("use for example {examples}")),
+        _ => return Err(format!("`{unit}` is not a unit; use for example {examples}")),
     };
-    let number: u32 = number.parse().map_err(|_| format!("write for instance {examples}"))?;
+    let number: u32 = number.parse().map_err(|_| format!("use for example {examples}"))?;
     match u64::from(number) * ms_each {
-        0 => Err("it must be more than nothing".into()),
+        0 => Err("it must be greater than zero".into()),
         ms => Ok(ms),
     }
 }
@@ -55,7 +55,7 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     let (number, unit) = split(text);
     let bytes_each: u64 = match unit.to_ascii_lowercase().as_str() {
         "b" => 1,
-        "" => return Err("write the unit, too, for instance 500MB or 20GiB".into()),
+        "" => return Err("add a unit, for example 500MB or 20GiB".into()),
         "kb" => 1_000,
         "mb" => 1_000_000,
         "gb" => 1_000_000_000,
@@ -64,12 +64,12 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
         "m" | "mib" => 1 << 20,
         "g" | "gib" => 1 << 30,
         "t" | "tib" => 1 << 40,
-        _ => return Err(format!("`{unit}` is no unit; write for instance 500MB or 20GiB")),
+        _ => return Err(format!("`{unit}` is not a unit; use for example 500MB or 20GiB")),
     };
-    let number: u64 = number.parse().map_err(|_| "write for instance 500MB or 20GiB".to_string())?;
+    let number: u64 = number.parse().map_err(|_| "use for example 500MB or 20GiB".to_string())?;
     match number.checked_mul(bytes_each) {
-        None => Err("no disk is so large".into()),
-        Some(0) => Err("it must be more than nothing".into()),
+        None => Err("the size is too large".into()),
+        Some(0) => Err("it must be greater than zero".into()),
         Some(bytes) => Ok(bytes),
     }
 }

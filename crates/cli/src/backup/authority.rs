@@ -48,7 +48,9 @@ fn path(id: &[u8]) -> PathBuf {
 /// Writes the file, which replaces that of an earlier backup of the same cluster. Returns its path.
 pub fn write(store: &Store, saved: &SavedAuthority) -> Result<PathBuf, Error> {
     let id = trust::Authority::from_der(&saved.certificate, &saved.key)
-        .map_err(|why| Error::new(Kind::Verification, format!("the node gave no authority: {why}"), ""))?
+        .map_err(|why| {
+            Error::new(Kind::Verification, format!("the node returned an invalid authority: {why}"), "")
+        })?
         .cluster_id();
     let disk = OnDisk {
         format: FORMAT,
@@ -75,7 +77,7 @@ pub fn read(file: &Path) -> Result<SavedAuthority, Error> {
     let bytes =
         fs::read(file).map_err(|error| Error::file(format!("cannot read {}", file.display()), error))?;
     decode(&bytes).map_err(|why| {
-        let message = format!("{} has no authority: {why}", file.display());
+        let message = format!("{} contains no valid authority: {why}", file.display());
         Error::new(Kind::Verification, message, "name a file in DIR/authorities of a backup")
     })
 }
@@ -83,7 +85,7 @@ pub fn read(file: &Path) -> Result<SavedAuthority, Error> {
 fn decode(bytes: &[u8]) -> Result<SavedAuthority, String> {
     let disk: OnDisk = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if disk.format != FORMAT {
-        return Err(format!("it has the format {}, which a later version wrote", disk.format));
+        return Err(format!("it has format {}, which requires a newer version", disk.format));
     }
     if disk.clone().with_hash().hash != disk.hash {
         return Err("it is damaged".into());

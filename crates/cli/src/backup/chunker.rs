@@ -1,6 +1,6 @@
-//! Cuts the keys of a backup into files, so that a new key changes one file and not all behind it.
+//! Cuts the keys of a backup into files, so that a new key changes one file and not all that follow.
 //!
-//! A file ends behind a key whose hash says so, whatever its neighbours are.
+//! A file ends after a key whose hash says so, whatever its neighbours are.
 
 /// One key in so many ends a file.
 const KEYS_PER_FILE: u8 = 255;

@@ -1,4 +1,4 @@
-//! The file that finishes a backup: what one moment had, and which files have its keys.
+//! The manifest of a backup: the snapshot's metadata, and the files that hold its keys.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ pub struct Manifest {
     pub cluster: String,
     #[serde(default)]
     pub cluster_id: String,
-    /// By the clock of the node that froze the moment.
+    /// By the clock of the node that took the snapshot.
     pub time: String,
     /// The same in milliseconds since 1970; earlier versions did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -44,7 +44,7 @@ pub struct Manifest {
     pub access_keys: Vec<AccessKey>,
     /// Hashes of the files with the keys, in the order of the keys.
     pub files: Vec<String>,
-    /// Hashes of images whose bytes no node had.
+    /// Hashes of blobs whose bytes no node had.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub lost: BTreeSet<String>,
     /// Hashes of values that were too large for the disk.
@@ -80,7 +80,7 @@ pub struct AccessKey {
 }
 
 impl Manifest {
-    /// As the cluster tells it; keys and files are still missing.
+    /// From the snapshot's header; keys and files are still missing.
     pub fn begin(head: &v1::FreezeResponse, cluster_id: String, only: &[u8]) -> Manifest {
         let (prefix, prefix_b64) = text_of(only);
         Manifest {
@@ -136,7 +136,7 @@ impl Manifest {
         }
         let version: Version = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if ![FORMAT, FORMAT_UNSAVED].contains(&version.format) {
-            return Err(format!("it has the format {}, which a later version wrote", version.format));
+            return Err(format!("it has format {}, which requires a newer version", version.format));
         }
         serde_json::from_slice(bytes).map_err(|error| error.to_string())
     }
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_comes_back_from_its_file_and_one_of_a_later_format_is_refused() {
+    fn round_trips_and_rejects_newer_formats() {
         let created = Some(v1::WallTime { ms: 7, certain: true });
         let role = v1::AccessRole::Add.into();
         let key = v1::AccessKey {

@@ -1,4 +1,4 @@
-//! Backups in a folder: `saving` writes them, `verifying` proves them, and `restoring` brings them back.
+//! Backups in a folder: `save` writes them, `verify` checks them, and `restore` restores them.
 //!
 //! | name in the folder | contents |
 //! |---|---|
@@ -7,16 +7,16 @@
 //! | `moments/000012-DATE-HASH.json` | a backup ([`manifest`]): buckets, access keys, and the hashes of its files in `keys` |
 //! | `authorities/ID.json` | only with `--authority`: the private keys of the cluster's authorities ([`authority`]) |
 //! | `retention.json` | how many backups stay, and which ones are protected ([`retention`]) |
-//! | `new/` | images on their way; what an interrupted backup left there is used by the next one |
+//! | `new/` | blobs being downloaded; what an interrupted backup left there is used by the next one |
 //!
 //! Promises:
 //! - Files never change, except `retention.json` and those in `authorities`, and what has not changed in the
 //!   cluster has the same files. So the next backup writes only what is new, and `rsync` and `restic` copy only
 //!   that.
-//! - A moment gets its name last, once everything that it names is on the disk. So a disk that is pulled in the
-//!   middle still has all earlier moments.
-//! - Nothing but files with such names is ever deleted, and only once no moment needs them. Moments of another
-//!   cluster are never deleted.
+//! - A manifest gets its name last, once everything that it names is on the disk. So a disk that is pulled in
+//!   the middle still has all earlier backups.
+//! - Nothing but files with such names is ever deleted, and only once no manifest needs them. Backups of
+//!   another cluster are never deleted.
 
 pub mod authority;
 pub mod catalog;

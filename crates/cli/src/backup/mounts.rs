@@ -43,7 +43,8 @@ fn check_as(dir: &Path, is_new: bool) -> Result<(), Error> {
         Some(Missing::Listed(point)) => (
             format!("the disk of {} is not mounted at {}", dir.display(), point.display()),
             format!(
-                "plug it in and run `sudo mount {}`; if it is gone for good, remove its line from /etc/fstab",
+                "plug it in and run `sudo mount {}`; if it is no longer used, remove its line from \
+                 /etc/fstab",
                 shell(&point)
             ),
         ),

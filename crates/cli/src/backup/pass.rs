@@ -23,7 +23,7 @@ use super::{
 use crate::terminal::{escape::escape, files_bar::FilesBar};
 use client::{Error, SnapshotError};
 
-/// Images that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
+/// Blobs that are fetched at a time: enough for a Wi-Fi, and few enough for a slow disk to write.
 const BLOBS_MAX: usize = 8;
 
 pub struct Pass {
@@ -159,7 +159,7 @@ impl Pass {
         tasks: &mut JoinSet<(blake3::Hash, BackupRecord, Result<Fetched, SnapshotError>)>,
     ) -> Result<(), SnapshotError> {
         let Some(ended) = tasks.join_next().await else { return Ok(()) };
-        let (hash, record, fetched) = ended.expect("fetching an image does not panic");
+        let (hash, record, fetched) = ended.expect("fetching a blob does not panic");
         match fetched? {
             Fetched::Saved => {}
             Fetched::Not(cause) => self.add_gap(hash, record, cause),
@@ -199,7 +199,7 @@ async fn fetch(
     match (downloaded, sink.failure()) {
         (Ok(()), _) => share.end(),
         (Err(SnapshotError::Missing(error)), _) => {
-            log::debug!(key:% = escape(&record.key), error:% = error; "an image is not found");
+            log::debug!(key:% = escape(&record.key), error:% = error; "blob not found");
             return Ok(Fetched::Not(Cause::Lost));
         }
         (Err(_), Some(ErrorKind::FileTooLarge)) => return Ok(Fetched::Not(Cause::TooLarge)),

@@ -27,7 +27,7 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
     // Only the last folder is made: above it, a disk may be missing that belongs there.
     match fs::create_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let message = format!("cannot make {}: the folder above it is not there", dir.display());
+            let message = format!("cannot create {}: its parent folder does not exist", dir.display());
             return Err(Error::new(Kind::File, message, "is the disk plugged in and mounted?"));
         }
         Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(cannot(error)),
@@ -39,14 +39,14 @@ pub fn prepare(dir: &Path) -> Result<(), Error> {
     }
     let is_foreign = |name: &String| !name.starts_with('.') && !OF_THE_DISK.contains(&name.as_str());
     if names_in(dir).map_err(cannot)?.iter().any(is_foreign) {
-        let message = format!("{} has other files and is no backup", dir.display());
+        let message = format!("{} contains other files and is not a backup", dir.display());
         let next = format!(
             "a backup needs a folder of its own: `rusty-kv backup {}`",
             quote(&own_folder(dir).display().to_string())
         );
         return Err(Error::new(Kind::File, message, next));
     }
-    // After a power cut, images without `moments` would look like files of somebody else.
+    // After a power cut, blobs without `moments` would look like files of somebody else.
     fs::create_dir(&manifests).and_then(|()| sync_folder(dir)).map_err(cannot)?;
     match sync_folder(&dir.join("..")) {
         // Then somebody else has made the folder for this user.

@@ -73,7 +73,7 @@ impl Pruner {
                     return Err(Error::new(
                         Kind::Usage,
                         message,
-                        "`rusty-kv backup --list DIR` shows which are",
+                        "`rusty-kv backup --list DIR` shows the protected ones",
                     ));
                 }
             }
@@ -111,7 +111,7 @@ impl Pruner {
         let Some((expired, needed)) = self.plan(&policy, &catalog, cluster_id, pending)? else {
             return Ok(Pruned { blocked: Some(Blocked::DamagedBackup), ..pruned });
         };
-        // A moment goes before its files, so that there is never one that lacks any.
+        // A manifest is deleted before its files, so that no manifest refers to a missing file.
         store.delete_manifests(&expired)?;
         pruned.deleted = own().filter(|backup| expired.contains(&backup.name)).cloned().collect();
         store.sweep(|kind, hash| needed.has(kind, hash))?;

@@ -28,7 +28,7 @@ struct Line {
     /// When the value was written, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     written_ms: Option<u64>,
-    /// The clock that told this was not synchronized.
+    /// The clock that gave this time was not synchronized.
     #[serde(skip_serializing_if = "is_default")]
     clock_uncertain: bool,
     /// Names and values of the headers that HTTP clients get.
@@ -40,7 +40,7 @@ struct Line {
     /// `md5` is that of the MD5s of so many parts.
     #[serde(skip_serializing_if = "is_default")]
     parts: u32,
-    /// When the key is deleted, by the same time as `expiry_time` of the moment.
+    /// When the key is deleted, by the same time as the manifest's `expiry_time`.
     #[serde(skip_serializing_if = "is_default")]
     expires: u64,
 }
@@ -74,7 +74,7 @@ pub fn records_of(file: &[u8]) -> impl Iterator<Item = Option<v1::BackupRecord>>
     file.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).map(record_of)
 }
 
-/// The key that a line tells of; `None` if it is no such line.
+/// Parses a line; `None` if it is invalid.
 fn record_of(line: &[u8]) -> Option<v1::BackupRecord> {
     let line: Line = serde_json::from_slice(line).ok()?;
     let is_large = line.hash.is_some();
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_comes_back_from_its_line_whatever_its_bytes_are() {
+    fn records_round_trip() {
         let small = v1::BackupRecord {
             key: b"garden/\"gate\"\n".to_vec().into(),
             value: b"open\0".to_vec().into(),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_such_line_is_no_key() {
+    fn rejects_invalid_lines() {
         for line in [
             "",
             "{}",

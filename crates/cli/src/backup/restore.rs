@@ -1,8 +1,8 @@
-//! Brings a moment back into a cluster, new or running.
+//! Restores a backup into a cluster, new or running.
 //!
 //! - Buckets come first, with their rules. So the age of what they get counts from now.
 //!   A rule that would delete files that are there is not set.
-//! - Small values follow in the order of their keys, and then images, the oldest first. Buckets that delete their
+//! - Small values follow in the order of their keys, and then blobs, the oldest first. Buckets that delete their
 //!   oldest files get all of them by age, and none that would evict newer ones (`order`).
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
 //! - A revoked access key stays revoked, and the fences of locks never fall.
@@ -33,7 +33,7 @@ const BATCH_RECORDS: usize = 64;
 const BATCH_BYTES: usize = 256 << 10;
 const BATCHES_MAX: usize = 4;
 const BLOBS_MAX: usize = 4;
-/// Images that are put in order at a time. Each takes a few hundred bytes of memory.
+/// Blobs that are put in order at a time. Each takes a few hundred bytes of memory.
 const ORDERED_MAX: usize = 200_000;
 
 pub struct Restorer<'a> {
@@ -71,7 +71,7 @@ impl Restorer<'_> {
                 Some(had) if had == wanted => {}
                 Some(_) if !self.overwrite => {
                     self.console.warn(&format!(
-                        "the bucket {} has other rules now, which stay without --overwrite",
+                        "the bucket {} has different rules now; --overwrite replaces them",
                         bucket.name
                     ));
                 }
@@ -80,8 +80,8 @@ impl Restorer<'_> {
                     files => {
                         report.ends_with(Exit::No);
                         self.console.warn(&format!(
-                            "the bucket {0} does not get the rules of the backup, which would delete {1} of it; \
-                             `rusty-kv bucket set --help` shows how to set them yourself",
+                            "the bucket {0} does not get the rules of the backup, which would delete {1} \
+                             in it; `rusty-kv bucket set --help` shows how to set them yourself",
                             bucket.name,
                             counted(files, "file")
                         ));
@@ -107,8 +107,8 @@ impl Restorer<'_> {
                     done += 1;
                     continue;
                 }
-                (true, true) => "has another secret or other rights now, and stays",
-                (true, false) => "was revoked, and stays revoked; `rusty-kv key new` makes another",
+                (true, true) => "has a different secret or different rights now, and is kept",
+                (true, false) => "was revoked, and stays revoked; `rusty-kv key new` creates a new one",
             };
             self.console.warn(&format!("the access key {} {why}", key.id));
         }
@@ -193,8 +193,8 @@ impl Restorer<'_> {
     /// The wanted keys of a file.
     async fn records(&self, file: &str) -> Result<Batch, Error> {
         let hash = blake3::Hash::from_hex(file).map_err(|_| {
-            let message = format!("the backup names a file that cannot be: {}", escape(file.as_bytes()));
-            Error::new(Kind::Verification, message, "`--number` names another backup")
+            let message = format!("the backup refers to an invalid file name: {}", escape(file.as_bytes()));
+            Error::new(Kind::Verification, message, "choose another backup with `--number`")
         })?;
         let (store, prefix) = (self.store.clone(), self.prefix.to_vec());
         let read = spawn_blocking(move || {
@@ -203,7 +203,7 @@ impl Restorer<'_> {
         });
         read.await.expect("reading a file does not panic").ok_or_else(|| {
             let error = self.store.damaged(Kept::Keys, &hash);
-            Error { message: format!("some hundred keys do not come back: {}", error.message), ..error }
+            Error { message: format!("a few hundred keys were not restored: {}", error.message), ..error }
         })
     }
 
@@ -246,7 +246,7 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    /// Sends images, the oldest first.
+    /// Sends blobs, the oldest first.
     async fn blobs(&self, mut blobs: Batch, report: &mut Report) -> Result<(), Error> {
         blobs.sort_by_key(|record| record.written.map(|written| written.ms));
         let mut tasks: JoinSet<(BackupRecord, Result<RestoreResult, Error>)> = JoinSet::new();
@@ -264,7 +264,7 @@ impl Restorer<'_> {
                 };
                 tasks.spawn(async move {
                     let mut share = bar.begin(record.size);
-                    let hash = hash.expect("only large values are images");
+                    let hash = hash.expect("only large values are blobs");
                     let path = store.path_of(Kept::Blob, &hash);
                     let result =
                         client.restore_value(header, &path, &mut |moved, _| share.moved(moved)).await;
@@ -281,11 +281,11 @@ impl Restorer<'_> {
                 (_, Err(error)) if is_fatal(&error) => return Err(error),
                 (record, Err(_)) if hash_of(&record).is_some_and(|hash| self.manifest.lacks(&hash)) => {
                     let message =
-                        format!("{} does not come back: the backup could not save it", escape(&record.key));
+                        format!("{} was not restored: the backup could not save it", escape(&record.key));
                     self.fail(&Error::new(Kind::Verification, message, ""), report);
                 }
                 (record, Err(error)) => {
-                    let message = format!("{} does not come back: {}", escape(&record.key), error.message);
+                    let message = format!("{} was not restored: {}", escape(&record.key), error.message);
                     self.fail(&Error { kind: Kind::Verification, message, ..error }, report);
                 }
             }
@@ -299,17 +299,17 @@ impl Restorer<'_> {
             RestoreResult::Unchanged => report.unchanged.add(size_of(record)),
             RestoreResult::Kept => {
                 report.keep();
-                let text = format!("{} has other bytes now, and stays", escape(key));
+                let text = format!("{} has a different value now, and is kept", escape(key));
                 self.bar.beside(|| self.console.no("condition_false", &text));
             }
             RestoreResult::BucketFull => {
-                let message = format!("{} does not come back: its bucket is full", escape(key));
+                let message = format!("{} was not restored: its bucket is full", escape(key));
                 let bucket = key.split(|byte| *byte == b'/').next().unwrap_or_default();
-                let next = format!("`rusty-kv bucket set {} --max SIZE` gives it more", escape(bucket));
+                let next = format!("`rusty-kv bucket set {} --max SIZE` raises its limit", escape(bucket));
                 self.fail(&Error::new(Kind::NotExecuted, message, next), report);
             }
             RestoreResult::Unspecified | RestoreResult::BytesWanted => {
-                let message = format!("{} does not come back: the answer is not understood", escape(key));
+                let message = format!("{} was not restored: unexpected response", escape(key));
                 self.fail(&Error::new(Kind::Unknown, message, "update rusty-kv-cli"), report);
             }
         }
@@ -321,7 +321,7 @@ impl Restorer<'_> {
     }
 }
 
-/// Why an image was not accepted. To the node, a damaged file looks like a fault of the transfer.
+/// Why a blob was not accepted. To the node, a damaged file looks like a fault of the transfer.
 async fn cause(error: Error, store: Arc<Store>, hash: blake3::Hash) -> Error {
     let read = spawn_blocking(move || match store.is_blob_intact(&hash) {
         true => error,
@@ -330,7 +330,7 @@ async fn cause(error: Error, store: Arc<Store>, hash: blake3::Hash) -> Error {
     read.await.expect("reading a file does not panic")
 }
 
-/// Room that a record takes in a request.
+/// The size of a record in a request.
 fn bytes_of(record: &BackupRecord) -> usize {
     const ALL_BUT_BYTES: usize = 128;
     let headers =

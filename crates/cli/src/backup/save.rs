@@ -1,8 +1,8 @@
-//! Writes one moment of the cluster to a folder, in as many [passes](super::pass) as that takes.
+//! Writes a snapshot of the cluster to a folder, in as many [passes](super::pass) as that takes.
 //!
-//! - If the moment ends before everything is read, because its node stops, needs the space or cannot read its
-//!   state, a newer one is begun, on another node if this one made no progress. What is in the folder by then is
-//!   not fetched again. The number of attempts is bounded.
+//! - If the snapshot expires before everything is read, because its node stops, needs the space or cannot
+//!   read its state, a newer one is begun, on another node if this one made no progress. What is in the
+//!   folder by then is not fetched again. The number of attempts is bounded.
 //! - If the disk is full, expired backups are deleted once, and the backup is tried again.
 //! - The cluster learns only of complete backups of all keys.
 
@@ -70,7 +70,7 @@ impl Saver<'_> {
                 Some(error) => error,
                 // They may have been deleted meanwhile, on the nodes that had them.
                 None if !manifest.lost.is_empty() && !std::mem::replace(&mut is_second_look, true) => {
-                    self.pause(&format!("{} not found", counted(manifest.lost.len() as u64, "image"))).await;
+                    self.pause(&format!("{} not found", counted(manifest.lost.len() as u64, "file"))).await;
                     continue;
                 }
                 None => match self.complete(manifest.clone(), gaps).await {
@@ -110,7 +110,7 @@ impl Saver<'_> {
     }
 
     async fn pause(&self, why: &str) {
-        self.bar.beside(|| self.console.message(&format!("going on at a newer moment: {why}")));
+        self.bar.beside(|| self.console.message(&format!("retrying with a newer snapshot: {why}")));
         sleep(Duration::from_millis(PAUSE_MS)).await;
     }
 
@@ -123,7 +123,7 @@ impl Saver<'_> {
             let note = CompleteBackupRequest { revision, keys, bytes };
             if let Err(error) = self.client.complete_backup(note).await {
                 self.console.warn(&format!(
-                    "the backup is complete, but the cluster does not know of it: {}",
+                    "the backup is complete, but the cluster could not record it: {}",
                     error.message
                 ));
             }

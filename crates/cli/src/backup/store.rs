@@ -1,6 +1,6 @@
 //! The files of a backup's folder.
 //!
-//! Invariant: what has its final name in `images` or `keys` is whole and on the disk. New files wait in `new`
+//! Invariant: what has its final name in `images` or `keys` is intact and durable. New files wait in `new`
 //! and are synced some hundred at a time, because waiting for each one takes very long on a USB stick.
 //!
 //! Each file and folder gets an `fsync`: `syncfs` does nothing on ntfs-3g, and sends no flush on FAT. It still
@@ -37,7 +37,7 @@ pub const MANIFESTS: &str = "moments";
 /// New files are synced and get their names after so many, or so many bytes.
 const WAITING_MAX: usize = 256;
 const WAITING_MAX_BYTES: u64 = 1 << 30;
-/// Digits of the hash in the name of a moment's file.
+/// Digits of the hash in the name of a manifest.
 const CHECK_DIGITS: usize = 16;
 
 pub struct Store {
@@ -75,7 +75,7 @@ pub enum Kept {
     Keys,
 }
 
-/// The name of a moment's file.
+/// The name of a manifest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
     /// Grows with each backup in this folder, whatever the clocks say.
@@ -111,8 +111,8 @@ impl Store {
         };
         // Some network file systems have no locks.
         if flock(&lock, operation) == Err(Errno::WOULDBLOCK) {
-            let message = format!("another rusty-kv uses the backup {} now", dir.display());
-            return Err(Error::new(Kind::NotExecuted, message, "try again when it has ended"));
+            let message = format!("another rusty-kv process is using the backup {}", dir.display());
+            return Err(Error::new(Kind::NotExecuted, message, "try again when it has finished"));
         }
         let store = Store {
             file_max_bytes: disk::file_max_bytes(dir),
@@ -146,16 +146,16 @@ impl Store {
         self.dir.join(MANIFESTS).join(&name.file)
     }
 
-    /// Whether an image is there, or on its way to its name.
+    /// Whether a blob is there, or on its way to its name.
     pub fn has_blob(&self, hash: &blake3::Hash, size: u64) -> bool {
         let has_size =
             |path: PathBuf| fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.len() == size);
-        // An image that waits for nothing was cut short between its last byte and `keep`.
+        // A blob that waits for nothing was cut short between its last byte and `keep`.
         let waits = || self.waiting().files.contains(&(Kept::Blob, *hash));
         has_size(self.path_of(Kept::Blob, hash)) || has_size(self.new_path(Kept::Blob, hash)) && waits()
     }
 
-    /// Where a new image is written to. It counts only after [`Store::keep`].
+    /// Where a new blob is written to. It counts only after [`Store::keep`].
     pub async fn blob(&self, hash: &blake3::Hash) -> Result<Sink<'static>, Error> {
         let sink = self.folder.sink(&Path::new(NEW).join(&hash.to_hex()[..]), None).await;
         sink.map_err(|error| if self.folder.is_full() { error.because(Reason::NoRoom) } else { error })
@@ -174,7 +174,7 @@ impl Store {
         if is_much { self.settle() } else { Ok(()) }
     }
 
-    /// Stores a file with keys, unless it is there and whole. Returns its hash.
+    /// Stores a file with keys, unless it is there and intact. Returns its hash.
     pub fn keep_keys(&self, bytes: &[u8]) -> Result<blake3::Hash, Error> {
         let hash = blake3::hash(bytes);
         let waits = self.waiting().files.contains(&(Kept::Keys, hash));
@@ -248,7 +248,7 @@ impl Store {
         Ok(name)
     }
 
-    /// Writes a file that later backups replace. Returns its whole path.
+    /// Writes a file that later backups replace. Returns its full path.
     pub fn replace(&self, path: &Path, bytes: &[u8]) -> Result<PathBuf, Error> {
         let path = self.dir.join(path);
         self.publish("replacement", &path, bytes).map_err(|error| self.failed("write to", error))?;
@@ -276,7 +276,7 @@ impl Store {
         sync_folder(&self.dir)
     }
 
-    /// The whole paths of the files in a folder; none if there is no such folder.
+    /// The full paths of the files in a folder; none if there is no such folder.
     pub fn files_in(&self, folder: &str) -> Result<Vec<PathBuf>, Error> {
         let folder = self.dir.join(folder);
         let names = names_in(&folder).map_err(|error| self.failed("read", error))?;
@@ -291,13 +291,13 @@ impl Store {
         Ok(manifests)
     }
 
-    /// Reads a moment. The inner error says what is wrong with it.
+    /// Reads a manifest. The inner error says what is wrong with it.
     pub fn manifest(&self, name: &Name) -> Result<Result<Manifest, String>, Error> {
         let bytes = self.contents(&self.manifest_path(name));
         let bytes = bytes.map_err(|error| self.failed("read", error))?;
         Ok(match name.file.contains(&blake3::hash(&bytes).to_hex()[..CHECK_DIGITS]) {
             true => Manifest::decode(&bytes),
-            false => Err("its bytes do not have the hash in its name".into()),
+            false => Err("its contents do not match the hash in its name".into()),
         })
     }
 
@@ -306,7 +306,7 @@ impl Store {
         self.contents(&self.path_of(Kept::Keys, hash)).ok().filter(|bytes| blake3::hash(bytes) == *hash)
     }
 
-    /// Whether an image is there and has its hash.
+    /// Whether a blob is there and has its hash.
     pub fn is_blob_intact(&self, hash: &blake3::Hash) -> bool {
         open_uncached(&self.path_of(Kept::Blob, hash))
             .and_then(hash_of)
@@ -317,7 +317,7 @@ impl Store {
     pub fn damaged(&self, kind: Kept, hash: &blake3::Hash) -> Error {
         let message = format!("{} is damaged or missing", self.path_of(kind, hash).display());
         let dir = self.quoted();
-        Error::new(Kind::Verification, message, format!("`rusty-kv backup --verify {dir}` names all damage"))
+        Error::new(Kind::Verification, message, format!("`rusty-kv backup --verify {dir}` lists all damage"))
     }
 
     /// Deletes backups durably, but not their files.
@@ -364,7 +364,7 @@ impl Store {
         Ok(paths)
     }
 
-    /// Uses the images that an interrupted backup has left, as far as they are whole, and removes the rest.
+    /// Uses the blobs that an interrupted backup has left, if they are intact, and removes the rest.
     fn recover_leftovers(&self) -> io::Result<()> {
         for name in names_in(&self.dir.join(NEW))? {
             let path = self.dir.join(NEW).join(&name);
@@ -379,7 +379,7 @@ impl Store {
         Ok(())
     }
 
-    /// Only the name of an image is a hash and nothing else, so [`Store::recover_leftovers`] knows it.
+    /// Only the name of a blob is a hash and nothing else, so [`Store::recover_leftovers`] knows it.
     fn new_path(&self, kind: Kept, hash: &blake3::Hash) -> PathBuf {
         let extension = if kind == Kept::Keys { ".keys" } else { "" };
         self.dir.join(NEW).join(format!("{}{extension}", hash.to_hex()))
@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_goes_on_after_one_that_ended_before_its_files_had_their_names() {
+    fn resumes_an_interrupted_backup() {
         let folder = tempdir().unwrap();
         let store = Store::open(folder.path(), Use::Write).unwrap();
         let blob = receive(&store);
@@ -502,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_counts_only_once_it_was_kept() {
+    fn blob_counts_only_once_kept() {
         let folder = tempdir().unwrap();
         let store = Store::open(folder.path(), Use::Write).unwrap();
         let blob = receive(&store);

@@ -17,7 +17,7 @@ use crate::terminal::{
 };
 use client::Error;
 
-/// Keys that are named for each damaged image.
+/// Keys that are named for each damaged blob.
 const NAMED_MAX: usize = 3;
 
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub struct Checked {
     pub damage: Vec<String>,
 }
 
-/// An image that is damaged or missing, with some of the keys that have it.
+/// A blob that is damaged or missing, with some of the keys that have it.
 struct Broken {
     keys: Vec<String>,
     more: u64,
@@ -62,7 +62,7 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
         for file in &manifest.files {
             let Ok(hash) = blake3::Hash::from_hex(file) else {
                 let path = store.manifest_path(&name);
-                verified.damage.push(format!("{} names a file that cannot be", path.display()));
+                verified.damage.push(format!("{} refers to an invalid file name", path.display()));
                 continue;
             };
             if !files.insert((hash, manifest.is_complete())) {
@@ -70,16 +70,17 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
             }
             let Some(lines) = store.keys(&hash) else {
                 let path = store.path_of(Kept::Keys, &hash);
-                verified
-                    .damage
-                    .push(format!("{} is damaged or missing, with some hundred keys", path.display()));
+                verified.damage.push(format!(
+                    "{} is damaged or missing, which affects a few hundred keys",
+                    path.display()
+                ));
                 continue;
             };
             verified.bytes += lines.len() as u64;
             for record in records_of(&lines) {
                 let Some(record) = record else {
                     let path = store.path_of(Kept::Keys, &hash);
-                    verified.damage.push(format!("a key in {} cannot be understood", path.display()));
+                    verified.damage.push(format!("a key in {} cannot be parsed", path.display()));
                     continue;
                 };
                 let Some(hash) = hash_of(&record) else { continue };
@@ -118,7 +119,7 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
     }
     if Catalog::read(store)?.policy(store)?.is_none() {
         verified.damage.push(format!(
-            "{POLICY_FILE} is damaged, so no backup is deleted; delete it, and give --keep again"
+            "{POLICY_FILE} is damaged, so no backup is deleted; delete it, and pass --keep again"
         ));
     }
     verified.damage.sort();
@@ -131,7 +132,7 @@ impl Checked {
         format!(
             "{} with {} ({}); the newest, {}, has {} of \"{}\" from {}",
             counted(self.backups, "backup"),
-            counted(self.blobs, "image"),
+            counted(self.blobs, "file"),
             size(self.bytes),
             name.number,
             counted(newest.keys, "key"),

@@ -55,8 +55,8 @@ pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> 
             "created {name}; its objects are the keys that begin with {name}/, and `rusty-kv key new NAME \
              --prefix {name}/` gives access to them over HTTP"
         ),
-        false if has_changed => format!("{name} was there already, and has other rules now"),
-        false => format!("{name} was there already"),
+        false if has_changed => format!("{name} already exists; its rules were updated"),
+        false => format!("{name} already exists"),
     });
     Ok(Exit::Done)
 }
@@ -64,7 +64,7 @@ pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> 
 pub async fn set(args: SetBucket, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     if !args.has_rules() {
         let next = "add --keep TIME, --max SIZE or --when-full refuse|delete-oldest";
-        return Err(Error::new(Kind::Usage, "nothing is to be changed", next));
+        return Err(Error::new(Kind::Usage, "no rule was given", next));
     }
     let name = &args.name;
     let client = connect(settings).await?;
@@ -72,11 +72,14 @@ pub async fn set(args: SetBucket, settings: &Settings, console: &Console) -> Res
     if !buckets.iter().any(|bucket| bucket.name == *name) {
         let next = match own_part(name) {
             Some(bucket) => {
-                format!("its name has no slash, and rules are for a whole bucket: write {}", clean(bucket))
+                format!(
+                    "bucket names have no slash, and rules apply to a whole bucket: use {}",
+                    clean(bucket)
+                )
             }
             None => format!(
-                "`rusty-kv bucket list` shows all, and `rusty-kv bucket create {}` with the same options makes \
-                 it",
+                "`rusty-kv bucket list` shows all, and `rusty-kv bucket create {}` with the same options \
+                 creates it",
                 quote(&clean(name))
             ),
         };
@@ -118,7 +121,8 @@ async fn set_rules(client: &Client, buckets: &[v1::Bucket], args: &SetBucket) ->
         }
         // The listing and the questions can take minutes, and the request replaces all rules.
         if rules_of(&client.list_buckets().await?, &args.name) != old {
-            let message = format!("somebody changed the rules of {} meanwhile; these stay", args.name);
+            let message =
+                format!("the rules of {} were changed concurrently, and are left as they are", args.name);
             let next = "`rusty-kv bucket list` shows them; then repeat the command";
             return Err(Error::new(Kind::Rejected, message, next));
         }
@@ -129,14 +133,14 @@ async fn set_rules(client: &Client, buckets: &[v1::Bucket], args: &SetBucket) ->
 async fn confirm(name: &str, goes: Loss) -> Result<bool, Error> {
     let summary = summary(name, goes);
     if !std::io::stdin().is_terminal() {
-        let message = format!("{summary}, and there is no terminal to ask on");
+        let message = format!("{summary}, and there is no terminal to confirm on");
         let next = match goes.uncertain {
-            0 => "add --yes if you mean that",
-            _ => "`rusty-kv doctor` says whether the clocks are synchronized; or add --yes if you mean that",
+            0 => "add --yes to confirm",
+            _ => "`rusty-kv doctor` says whether the clocks are synchronized; or add --yes to confirm",
         };
         return Err(Error::new(Kind::Usage, message, next));
     }
-    ask(&format!("{summary}; go on?")).await
+    ask(&format!("{summary}; continue?")).await
 }
 
 fn summary(name: &str, goes: Loss) -> String {
@@ -157,7 +161,7 @@ impl SetBucket {
         let Some(Limit::To(seconds)) = self.keep else { return None };
         let minutes = seconds / 60;
         (seconds.is_multiple_of(60) && minutes <= MONTHS_MAX).then(|| {
-            format!("objects will be deleted after {}, not months; go on?", counted(minutes, "minute"))
+            format!("objects will be deleted after {}, not months; continue?", counted(minutes, "minute"))
         })
     }
 
@@ -195,7 +199,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
         }
     }
     if buckets.is_empty() {
-        console.message("there are no buckets yet; `rusty-kv bucket create NAME` makes one");
+        console.message("there are no buckets yet; `rusty-kv bucket create NAME` creates one");
     }
     Ok(Exit::Done)
 }
@@ -249,7 +253,7 @@ pub async fn delete(args: BucketName, settings: &Settings, console: &Console) ->
         let next = match own_part(&name) {
             Some(_) => {
                 let folder = quote(&clean(&name));
-                format!("`rusty-kv delete --prefix {folder}` deletes the keys that begin like this")
+                format!("`rusty-kv delete --prefix {folder}` deletes the keys with this prefix")
             }
             None => "`rusty-kv bucket list` shows all".into(),
         };

@@ -108,13 +108,12 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
     done(console, begun.changed, &begun)?;
     console.message(match begun.changed {
         true => {
-            "a new authority is trusted beside the old one. Every login that is used from now on learns of \
-             it by itself. When all that matter have \
-             been used: `rusty-kv ca rotate --finish`"
+            "a new authority is trusted in addition to the old one. Each login picks it up the next time \
+             it is used. Once all logins that you need have been used: `rusty-kv ca rotate --finish`"
         }
         false => {
-            "a new authority is trusted beside the old one already; `rusty-kv ca rotate --finish` drops \
-                  the old one"
+            "a new authority is already trusted in addition to the old one; `rusty-kv ca rotate --finish` \
+             drops the old one"
         }
     });
     Ok(Exit::Done)
@@ -125,7 +124,8 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
     let [newest, _old] = &found.authorities[..] else {
         done(console, false, &found)?;
         console.message(
-            "only one authority is trusted: there is nothing to finish. `rusty-kv ca rotate` begins",
+            "only one authority is trusted: there is nothing to finish. `rusty-kv ca rotate` starts a \
+             rotation",
         );
         return Ok(Exit::Done);
     };
@@ -137,8 +137,8 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
     let dropped = step(client, RotationStep::Drop).await?;
     done(console, dropped.changed, &dropped)?;
     console.message(
-        "the old authority is trusted no more. Tokens made before are void (`rusty-kv token new`); a login \
-         that was not used meanwhile needs a new token",
+        "the old authority is no longer trusted. Earlier tokens are invalid (`rusty-kv token new`); a \
+         login that was not used meanwhile needs a new token",
     );
     Ok(Exit::Done)
 }
@@ -164,10 +164,9 @@ async fn until_all(
             return Ok(());
         }
         if Instant::now() >= deadline {
-            let message = format!("not every node has heard of the new authority: {}", missing.join(", "));
-            let advice = "start those, or take them out (`rusty-kv member remove`), and run this again; with \
-                          --force those that do not answer are \
-                          left behind, and must be wiped and join anew";
+            let message = format!("some nodes do not have the new authority yet: {}", missing.join(", "));
+            let advice = "start or remove them (`rusty-kv member remove`), and run this again; --force skips \
+                 nodes that do not answer, which must then be wiped and join again";
             return Err(Error::new(Kind::NotExecuted, message, advice));
         }
         sleep(Duration::from_millis(PAUSE_MS)).await;
@@ -188,7 +187,7 @@ async fn until_own_login_lasts(newest: &[u8], timeout: Duration, settings: &Sett
         if Instant::now() >= deadline {
             return Err(Error::new(
                 Kind::NotExecuted,
-                "this login is not of the new authority yet",
+                "this login has no certificate from the new authority yet",
                 "try again in a few seconds",
             ));
         }
@@ -208,7 +207,7 @@ fn standing(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String
     match &member.status {
         None => "does not answer".into(),
         Some(status) if status.authorities != wanted.authorities => {
-            "is not up to date yet; look again in a few seconds".into()
+            "is not up to date yet; check again in a few seconds".into()
         }
         Some(status) => format!("trusts them, shows {}…", short(&status.shown_authority)),
     }

@@ -20,7 +20,7 @@ use crate::{
 };
 use client::{ClusterId, Error, Kind, admission, matches_cluster};
 
-/// Time to find a member, and for an election or a membership change that is under way.
+/// Time to find a member, and for an election or a membership change in progress.
 const JOIN_TIMEOUT_S: u64 = 60;
 const CREATE_TIMEOUT_S: u64 = 30;
 
@@ -56,14 +56,14 @@ pub async fn create(args: CreateCluster, settings: &Settings, console: &Console)
     console.message(&match made.created {
         true => {
             format!(
-                "cluster \"{}\" is made of this board alone. Run the line above on the others within a \
-                     day, as root",
+                "cluster \"{}\" was created with this board as its only member. Run the line above on the \
+                 others within a day, as root",
                 made.cluster_name
             )
         }
         false => format!(
-            "this board belongs to cluster \"{}\" already; `rusty-kv token new` lets others \
-                          in",
+            "this board belongs to cluster \"{}\" already; `rusty-kv token new` creates a token for other \
+             boards",
             made.cluster_name
         ),
     });
@@ -90,7 +90,7 @@ pub async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> 
     }
     console.message(&match joined.joined {
         true => format!(
-            "this board belongs to cluster \"{}\" now; it becomes a voter by itself where one is wanted",
+            "this board belongs to cluster \"{}\" now; it becomes a voter automatically if one is needed",
             joined.cluster_name
         ),
         false => format!("this board belongs to cluster \"{}\" already", joined.cluster_name),
@@ -122,7 +122,10 @@ async fn own_node(named: Option<&Path>, settings: &Settings) -> Result<TrustClie
     };
     Err(Error::new(
         Kind::Usage,
-        format!("the node of this board is of cluster \"{name}\", not of \"{wanted}\"; nothing was changed"),
+        format!(
+            "the node of this board belongs to cluster \"{name}\", not to \"{wanted}\"; nothing was \
+             changed"
+        ),
         next,
     ))
 }
@@ -136,10 +139,6 @@ async fn within<T>(
     match timeout(bound, answer).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => Err(admission::refused(&status)),
-        Err(_) => Err(Error::new(
-            Kind::NotExecuted,
-            "no answer in time",
-            "run the command again: it goes on where it was",
-        )),
+        Err(_) => Err(Error::new(Kind::NotExecuted, "no answer in time", "run the command again to resume")),
     }
 }

@@ -49,7 +49,7 @@ pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> R
         }
         match done {
             Ok(done) => console.message(&format!(
-                "{}: freed {}, the log begins behind {}",
+                "{}: freed {}, the log starts after {}",
                 member.label,
                 counted_entries(done.freed_entries),
                 done.mark_index

@@ -45,7 +45,7 @@ impl Action {
 pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let (from, to) = (args.from.0, args.to.0);
     if to.is_empty() {
-        return Err(Error::new(Kind::Usage, "the new key is empty", "name it, or what it begins with"));
+        return Err(Error::new(Kind::Usage, "the new key is empty", "give a key or a prefix"));
     }
     local_path::check_copy(if action == Action::Move { "move" } else { "copy" }, &from, &to)?;
     local_path::warn_of_prefix(&to, console);
@@ -82,12 +82,12 @@ async fn many(
     console: &Console,
 ) -> Result<Exit, Error> {
     if to.starts_with(from) {
-        let message = format!("{} lies in {}", escape(to), escape(from));
+        let message = format!("{} is inside {}", escape(to), escape(from));
         return Err(Error::new(Kind::Usage, message, "keys cannot be copied to where they are copied from"));
     }
     // With `photos/photos/`, a key that has just arrived could replace one that is still to be moved.
     if from.starts_with(to) {
-        let message = format!("{} lies in {}, so names could collide", escape(from), escape(to));
+        let message = format!("{} is inside {}, so names could collide", escape(from), escape(to));
         return Err(Error::new(Kind::Usage, message, "move it to a folder elsewhere first"));
     }
     let client = with_transfer_timeout(connect(settings).await?);
@@ -196,6 +196,6 @@ async fn one(
             Deleted::ConditionFalse(_) => {}
         }
     }
-    let message = format!("{} is written again and again", escape(from));
+    let message = format!("{} keeps changing", escape(from));
     Err(Error::new(Kind::NotExecuted, message, "try again when nobody writes to it").because(Reason::Changed))
 }

@@ -22,17 +22,17 @@ use crate::{
 };
 use client::{Client, Condition, Deleted, Error, Kind};
 
-/// Most deletes by prefix that are under way at a time.
+/// Maximum number of concurrent deletes.
 const IN_FLIGHT: usize = 16;
 
 pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let condition = args.condition.condition();
     if condition.is_some() && (args.prefix.is_some() || args.keys.len() != 1) {
-        return Err(usage("a condition goes with exactly one key", "delete the keys one by one"));
+        return Err(usage("a condition requires exactly one key", "delete the keys one by one"));
     }
     let selection = Selection::of(&args.ages);
     if selection.is_needed() && args.prefix.is_none() {
-        return Err(usage("an age selects among the keys of a prefix", "add --prefix PREFIX"));
+        return Err(usage("selecting by age requires a prefix", "add --prefix PREFIX"));
     }
     let Some(prefix) = &args.prefix else {
         let client = connect(settings).await?;
@@ -51,10 +51,10 @@ pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Res
         return if exit == Exit::Done { printed.map(|()| exit) } else { console.answer(exit, printed) };
     };
     if prefix.0.is_empty() && !args.all {
-        return Err(usage("an empty prefix means every key there is", "add --all if you mean that"));
+        return Err(usage("an empty prefix matches every key", "add --all to confirm"));
     }
     if !args.yes && !std::io::stdin().is_terminal() {
-        return Err(usage("there is no terminal to ask on", "add --yes to delete without being asked"));
+        return Err(usage("there is no terminal to confirm on", "add --yes to delete without being asked"));
     }
     delete_selected(&connect(settings).await?, &prefix.0, selection, args.yes, console).await
 }
@@ -113,7 +113,11 @@ async fn delete_selected(
         "{} with \"{}\"{}",
         if count == 1 { "1 key begins".into() } else { format!("{count} keys begin") },
         escape(prefix),
-        if selection.is_needed() { " and have this age" } else { "" }
+        match (selection.is_needed(), count) {
+            (false, _) => "",
+            (true, 1) => " and has this age",
+            (true, _) => " and have this age",
+        }
     );
     if count > 0
         && !yes
@@ -137,7 +141,7 @@ async fn delete_selected(
         console.object(&object)?;
     }
     let kept =
-        if tally.kept > 0 { format!(", {} written meanwhile are kept", tally.kept) } else { String::new() };
+        if tally.kept > 0 { format!("; kept {} written meanwhile", tally.kept) } else { String::new() };
     if count == 0 && !selection.is_needed() {
         return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(prefix))));
     }

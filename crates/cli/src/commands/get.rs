@@ -136,7 +136,7 @@ pub fn absent(key: &[u8], console: &Console) -> Exit {
 }
 
 fn binary(key: &[u8], size: u64) -> Error {
-    let message = format!("{} is no text ({}), and stdout is a terminal", escape(key), counted(size, "byte"));
+    let message = format!("{} is binary ({}), and stdout is a terminal", escape(key), counted(size, "byte"));
     Error::new(
         Kind::Usage,
         message,

@@ -100,7 +100,7 @@ fn leads(view: &ClusterView, result: &str, text: &str, console: &Console) -> Res
 
 fn still(view: &ClusterView) -> Error {
     let message = format!(
-        "{} leads still: the other node has not taken over",
+        "{} is still the leader: the other node has not taken over",
         view.label(view.leader_id.unwrap_or_default())
     );
     Error::new(

@@ -112,7 +112,7 @@ fn nothing(prefix: &[u8], is_after: bool) -> String {
         Some(wildcard) => {
             let plain = String::from_utf8_lossy(&prefix[..wildcard]);
             let plain = if plain.is_empty() { String::new() } else { format!(" {}", quote(&plain)) };
-            format!("{found}; `rusty-kv list{plain}` shows all that begin like this, without a wildcard")
+            format!("{found}; `rusty-kv list{plain}` shows all keys with this prefix, without a wildcard")
         }
         None => found,
     }

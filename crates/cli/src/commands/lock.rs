@@ -65,12 +65,12 @@ enum Leftovers {
 
 /// How the command ended.
 enum End {
-    /// By itself, or after one of the signals that tell a program to end.
+    /// By itself, or after a termination signal.
     Ended {
         code: u8,
         stop_signal: Option<Signal>,
     },
-    /// `told`: this program was told to end before that.
+    /// `interrupted`: a termination signal arrived before the lock was lost.
     Lost {
         interrupted: bool,
     },
@@ -119,7 +119,7 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
         };
         let begun = Instant::now();
         match run(&args, lock, Leftovers::End, &mut signals, console).await {
-            // What ends by the signal that it was sent has done as it was told.
+            // Dying from the forwarded signal is a clean shutdown.
             End::Ended { code, stop_signal: Some(signal) } if i32::from(code) == 128 + signal.as_raw() => {
                 return Ok(Exit::Done);
             }
@@ -129,7 +129,7 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
                     pause = AGAIN_MIN;
                 }
                 console.warn(&format!(
-                    "rusty-kv: {} ended with {code}; this machine tries again in {} s",
+                    "rusty-kv: {} exited with {code}; this machine tries again in {} s",
                     shown(&args.command),
                     pause.as_secs()
                 ));
@@ -242,13 +242,15 @@ async fn run(
             };
             let Some(code) = code else {
                 console.warn(&format!(
-                    "rusty-kv: the cluster does not confirm any more that this machine holds {name}, so {} is \
-                     ended",
+                    "rusty-kv: the cluster no longer confirms that this machine holds {name}, so {} is \
+                     terminated",
                     shown(&args.command)
                 ));
                 if !program.end(lock.expired()).await {
-                    console
-                        .warn("rusty-kv: a part of the command cannot be ended, and may run beside others");
+                    console.warn(
+                        "rusty-kv: some processes of the command cannot be killed, and may overlap \
+                             with the next holder",
+                    );
                 }
                 return End::Lost { interrupted: stop_signal.is_some() };
             };

@@ -2,8 +2,8 @@
 //!
 //! - If the requested state already holds, the command says so and succeeds, so that scripts can repeat it.
 //!   This does not apply to a name that no node has: a node that is gone is recognised only by its full id.
-//! - A change is accepted first and completed later. Each command waits for the completion, unless it is told
-//!   not to. After the deadline the change still continues.
+//! - A change is accepted first and completed later. Each command waits for the completion, except with
+//!   `--no-wait`. After the deadline the change still continues.
 
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -29,7 +29,7 @@ use proto::v1::Reason;
 
 /// Catching up takes as long as a board's disk and network need.
 const DEFAULT_MS: u64 = 300_000;
-/// How long an accepted change may not be visible yet, because the list of members may be a moment old.
+/// How long an accepted change may not be visible yet, because the list of members may be slightly stale.
 const UNSEEN_MS: u64 = 5_000;
 /// With fewer voters, the cluster cannot lose one.
 const SAFE_VOTERS: usize = 3;
@@ -57,8 +57,8 @@ pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console
     let members = named::members(&work.view);
     let Some(node) = meant(&args.node, &members)? else {
         if let Some(pending) = meant(&args.node, &named::pending(&work.view))? {
-            let message = format!("{} is no member yet", work.label(pending.node_id));
-            let next = format!("to let it in: rusty-kv member add {}", args.node);
+            let message = format!("{} is not a member yet", work.label(pending.node_id));
+            let next = format!("to add it: rusty-kv member add {}", args.node);
             return Err(Error::new(Kind::Rejected, message, next).because(Reason::NotAMember));
         }
         return Ok(nobody(console, &args.node, &members));
@@ -92,11 +92,9 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
     let votes = voters.contains(&new);
     let Some(old) = meant(&args.old, &voters)? else {
         if let Some(learner) = meant(&args.old, &learners)? {
-            let message = format!(
-                "{} is a learner, and only a voter's place can be taken",
-                work.label(learner.node_id)
-            );
-            return Err(Error::new(Kind::Rejected, message, "to take it out: rusty-kv member remove NODE")
+            let message =
+                format!("{} is a learner, and only a voter can be replaced", work.label(learner.node_id));
+            return Err(Error::new(Kind::Rejected, message, "to remove it: rusty-kv member remove NODE")
                 .because(Reason::NotAMember));
         }
         if !votes || !named::is_full_id(&args.old) {
@@ -107,14 +105,14 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
     };
     if votes && !work.view.is_joint() {
         let message = format!(
-            "{} is a voter itself and cannot take the place of {}",
+            "{} is a voter itself and cannot replace {}",
             work.label(new.node_id),
             work.label(old.node_id)
         );
         return Err(Error::new(
             Kind::Rejected,
             message,
-            "to have one voter less: rusty-kv member remove OLD",
+            "to reduce the number of voters: rusty-kv member remove OLD",
         ));
     }
     let (old_id, new_id) = (old.node_id, new.node_id);
@@ -123,7 +121,7 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
         .member(new_id)
         .is_some_and(|member| member.standing == Standing::Learner(Intent::Replace(old_id)));
     let change = (!in_progress && !votes).then_some(Change::Replace { old_id, new_id, address: new.address });
-    let state = format!("votes in the place of {}", work.label(old_id));
+    let state = format!("is the replacement for {}", work.label(old_id));
     let card = work.left_behind(old_id);
     let exit =
         work.apply("replace", new_id, change, Goal::Replaced { old: old_id, new: new_id }, state).await?;
@@ -149,7 +147,7 @@ pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) 
             })?;
         }
         console.message(&format!(
-            "{} is no member already; the members are {}",
+            "{} is already removed; the members are {}",
             args.node,
             named::list(&members)
         ));
@@ -183,8 +181,8 @@ pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) 
         if !std::io::stdin().is_terminal() {
             return Err(Error::new(
                 Kind::Usage,
-                format!("{what}; there is no terminal to ask on"),
-                "add --yes if you mean that",
+                format!("{what}; there is no terminal to confirm on"),
+                "add --yes to confirm",
             ));
         }
         if !ask(&format!("{what}; remove it?")).await? {
@@ -199,7 +197,7 @@ pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) 
             node_id,
             Some(Change::Remove { node_id }),
             Goal::Gone(node_id),
-            "is no member".into(),
+            "is not a member".into(),
         )
         .await?;
     card.into_iter().for_each(|text| console.message(&text));
@@ -212,7 +210,7 @@ fn refuse_removed(node: &Candidate) -> Result<(), Error> {
         return Ok(());
     }
     let message = format!(
-        "{} was removed from this cluster, and an id never comes back",
+        "{} was removed from this cluster, and its id cannot be used again",
         named::list(std::slice::from_ref(node))
     );
     Err(Error::new(Kind::Rejected, message, "wipe its board: it then has a new id").because(Reason::Removed))
@@ -253,8 +251,8 @@ impl<'a> Work<'a> {
             format!("the card of {} still holds the key of the cluster's authority", self.label(node_id));
         self.view.closed.then(|| {
             format!(
-                "{card}. If it has left your hands: `rusty-kv ca rotate`, and `rusty-kv ca rotate \
-                     --finish` at once; else erase it"
+                "{card}. If you no longer have it: `rusty-kv ca rotate`, and `rusty-kv ca rotate \
+                 --finish` immediately; otherwise erase it"
             )
         })
     }
@@ -277,8 +275,8 @@ impl<'a> Work<'a> {
                 return Ok(Exit::Done);
             }
             if !self.waits {
-                print("under_way", "the change is under way already")?;
-                self.console.message(&format!("{label}: the change is under way already"));
+                print("under_way", "the change is already in progress")?;
+                self.console.message(&format!("{label}: the change is already in progress"));
                 return Ok(Exit::Done);
             }
             return self.wait_for(verb, node_id, goal, &state, "done", None).await;
@@ -304,7 +302,8 @@ impl<'a> Work<'a> {
         let done = matches!(changed.stage, Stage::Done | Stage::Unchanged);
         if changed.stage == Stage::Done || !self.waits {
             self.print_json(verb, node_id, &label, if done { "done" } else { "under_way" }, &changed.next)?;
-            let next = if changed.next.is_empty() { "the rest follows by itself" } else { &changed.next };
+            let next =
+                if changed.next.is_empty() { "the change continues automatically" } else { &changed.next };
             let text = if done { format!("{label} {state}") } else { format!("{label}: {next}") };
             self.console.message(&text);
             return Ok(Exit::Done);
@@ -384,15 +383,16 @@ impl<'a> Work<'a> {
 }
 
 fn not_yet(label: &str, state: &str, how_far: &str, time: Duration) -> Error {
-    let message = format!("after {} s it is not yet so that {label} {state}: {how_far}", time.as_secs_f32());
-    let next = "the change goes on by itself: `rusty-kv member list` shows how far it is, and the same \
-                command waits on";
+    let message =
+        format!("timed out after {} s waiting until {label} {state}: {how_far}", time.as_secs_f32());
+    let next = "the change continues: `rusty-kv member list` shows its progress, and the same command waits \
+         for it again";
     Error::new(Kind::NotExecuted, message, next)
 }
 
 fn given_up(label: &str) -> Error {
     let message = format!(
-        "the change of {label} was taken, and the leader shows nothing of it: another change came in between"
+        "the change of {label} was accepted, but the leader does not show it: another change superseded it"
     );
     Error::new(Kind::NotExecuted, message, "look at `rusty-kv member list`, then try again")
 }

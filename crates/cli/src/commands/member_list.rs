@@ -32,7 +32,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
         console.data(report(&view).as_bytes())?;
     }
     if view.leader().is_none() {
-        console.message("no leader answers; the list may be old");
+        console.message("no leader answers; the list may be stale");
     }
     Ok(Exit::Done)
 }
@@ -54,7 +54,7 @@ fn report(view: &ClusterView) -> String {
         );
     }
     if let Some(change) = &view.change {
-        text += &format!("change under way: {}\n", clean(change));
+        text += &format!("change in progress: {}\n", clean(change));
     }
     for member in &view.members {
         text += &becomes(member, view)
@@ -75,7 +75,7 @@ fn to_type(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> String) -
         return String::new();
     }
     if view.closed {
-        return "  to let it in, run there what `rusty-kv token new` prints: rusty-kv cluster join TOKEN\n"
+        return "  to add it, run there what `rusty-kv token new` prints: rusty-kv cluster join TOKEN\n"
             .into();
     }
     let new = id(node.node_id);
@@ -91,12 +91,11 @@ fn to_type(node: &PendingView, view: &ClusterView, id: impl Fn(u64) -> String) -
         _ => ("a dead voter".into(), "OLD".into(), "all are back".into()),
     };
     format!(
-        "  to give it the place of {whose}: rusty-kv member replace {old} {new}\n  \
-         or, to have one voter more once {when}: {add}"
+        "  to replace {whose}: rusty-kv member replace {old} {new}\n  or, to add a voter once {when}: {add}"
     )
 }
 
-/// What a node that is no member is called. One that was removed does not wait for anything.
+/// What a node that is not a member is called. One that was removed does not wait for anything.
 pub fn state_of(node: &PendingView) -> &'static str {
     if node.removed { "outside" } else { "pending" }
 }
@@ -176,8 +175,8 @@ NAME  ID        ADDRESS         KIND          LAG  WHOLE  CONTACT
 pi1   00000001  10.0.0.1:50051  voter, leads  0    40     0 ms
 pi2   00000002  10.0.0.2:50051  voter         20   40     35 ms
 pi3   00000003  10.0.0.3:50051  learner       30   40     35 ms
-change under way: pi3 catches up
-pi3 takes the place of pi2 once it has caught up
+change in progress: pi3 catches up
+pi3 replaces pi2 once it has caught up
 pending: pi4 (0000000400000001) at 10.0.0.4:50051: waits
   rusty-kv member add 0000000400000001
 pending: pi4 (0000000400000002) at 10.0.0.4:50051: waits

@@ -30,7 +30,7 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
         return Ok(Exit::Done);
     }
     let Some((link, others)) = made.links.split_first() else {
-        let message = "the node that answered made no link";
+        let message = "the node that answered returned no link";
         return Err(Error::new(Kind::NotExecuted, message, "try again at another node, with --addr"));
     };
     console.data(format!("{}\n", clean(link)).as_bytes())?;

@@ -44,7 +44,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     let own = StoppedNode::look(program(), args.data_dir.clone()).await;
     let survey = look(settings, &own).await?;
     if survey.silent.iter().any(|(_, miss)| matches!(miss, NodeError::Foreign(Reason::Removed, _))) {
-        let message = "the node of this machine was removed from its cluster, which goes on without it";
+        let message = "the node of this machine was removed from its cluster, which continues without it";
         return Err(Error::new(Kind::Rejected, message, explain::next_step(Kind::Rejected, Reason::Removed))
             .because(Reason::Removed));
     }
@@ -92,7 +92,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
 
 fn unasked() -> Error {
     usage(
-        "there is no terminal to ask on",
+        "there is no terminal to confirm on",
         "if you accept the loss that this command shows, add --yes and the cluster's name",
     )
 }
@@ -204,14 +204,13 @@ fn further(nodes: &[Remnant], own: &StoppedNode) -> Option<Error> {
     let other = furthest(nodes).filter(|(_, index)| *index > here);
     let (other, index) = other?;
     let message = format!(
-        "{} reaches further ({index}) than the node of this machine ({here}): what lies between would be \
-         lost",
+        "{} has a longer log ({index}) than the node of this machine ({here}): the difference would be lost",
         other.label
     );
     Some(Error::new(
         Kind::Rejected,
         message,
-        "do this on its machine; or add --even-if-behind if that cannot be",
+        "do this on its machine; or add --even-if-behind if that is not possible",
     ))
 }
 
@@ -261,18 +260,22 @@ fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
         .map(|node| clean(&node.label))
         .collect();
     if !silent.is_empty() {
-        let one = if hidden { " (one of them may be the node of this machine, whose data stay)" } else { "" };
-        text += &format!("Lost is what only these hold, acknowledged or not: {}{one}\n", silent.join(", "));
+        let one =
+            if hidden { " (one of them may be the node of this machine, whose data is kept)" } else { "" };
+        text += &format!(
+            "Data that only these nodes hold is lost, acknowledged or not: {}{one}\n",
+            silent.join(", ")
+        );
     }
     match furthest(nodes) {
         Some((node, index)) if node.reach.is_here() && answers => {
-            text += &format!("No node in reach holds more than the one of this machine ({index}).\n");
+            text += &format!("No reachable node holds more than the one of this machine ({index}).\n");
         }
         Some((node, index)) if !node.reach.is_here() => {
             let label = clean(&node.label);
             text += &format!(
-                "Do this on the node that reaches furthest: {label} ({index}). What lies behind its end is \
-                 lost, too.\n"
+                "Do this on the node with the longest log: {label} ({index}). Any later entries are lost, \
+                 too.\n"
             );
         }
         _ => {}
@@ -280,8 +283,8 @@ fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
     if own.last_index.is_none() {
         let why = if own.obscure.is_empty() { String::new() } else { format!(" ({})", clean(&own.obscure)) };
         text += &format!(
-            "How far the node of this machine reaches is not known here{why}: compare it yourself before you \
-             go on.\n"
+            "The last log index of this machine's node is unknown{why}: compare it yourself before you \
+             continue.\n"
         );
     }
     let (voters, up) = answering(view);
@@ -291,7 +294,7 @@ fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
              that first.\n"
         );
     }
-    text + "All other nodes must then be started anew, with empty data directories."
+    text + "All other nodes must then be restarted with empty data directories."
 }
 
 async fn run(name: &str, data_dir: Option<&Path>, console: &Console) -> Result<Exit, Error> {
@@ -314,7 +317,7 @@ async fn run(name: &str, data_dir: Option<&Path>, console: &Console) -> Result<E
     let ended = ended.map_err(|error| Error::file(format!("cannot run {}", program.display()), error))?;
     match ended.code() {
         Some(0) => console.message("rusty-kvd has done its work; start the node of this machine now"),
-        Some(code) => console.warn(&format!("rusty-kv: rusty-kvd ended with exit code {code}")),
+        Some(code) => console.warn(&format!("rusty-kv: rusty-kvd exited with code {code}")),
         None => console.warn("rusty-kv: rusty-kvd was killed"),
     }
     Ok(match ended.code() {

@@ -67,8 +67,8 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         // A cluster that has just formed may have reached its feature level meanwhile.
         if !has_fences && !restorer.fences().await? {
             console.warn(
-                "the fencing numbers of locks may be lower than before, because some nodes are of an earlier \
-                 version or off; upgrade or start them, and run this command again",
+                "the fencing numbers of locks may be lower than before, because some nodes run an older \
+                 version or are off; upgrade or start them, and run this command again",
             );
         }
         Ok::<(), Error>(())
@@ -76,7 +76,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let ended = unless_interrupted(work).await?;
     bar.clear();
     let mut text = format!(
-        "backup {} from {}: {} ({}) came back",
+        "backup {} from {}: {} ({}) restored",
         name.number,
         manifest.time,
         counted(report.done.files, "key"),
@@ -90,17 +90,17 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
             text.push_str(&format!("; {count} {what}"));
         }
     };
-    add(report.unchanged.files, "had the same bytes already");
-    add(report.kept, "kept with other bytes: --overwrite replaces them");
+    add(report.unchanged.files, "unchanged");
+    add(report.kept, "kept with a different value: --overwrite replaces them");
     add(report.too_old, "too old for their bucket");
-    add(report.failed, "failed, as said above");
+    add(report.failed, "failed (see above)");
     if access_keys > 0 {
         text.push_str(&format!("; {} valid again", counted(access_keys, "access key")));
     }
-    // Whoever restores everything on new boards would otherwise learn it from the cameras.
+    // Otherwise a user who restores onto new boards only notices when the cameras fail.
     if !args.access_keys && prefix.is_empty() && !manifest.access_keys.is_empty() {
         let count = counted(manifest.access_keys.len() as u64, "access key");
-        text.push_str(&format!("; --access-keys brings back {count}, too"));
+        text.push_str(&format!("; --access-keys also restores {count}"));
     }
     match ended {
         Some(Ok(())) => {
@@ -123,11 +123,11 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         }
         Some(Err(error)) if report.is_empty() => Err(error),
         Some(Err(error)) => {
-            console.message(&format!("{text}; the same command goes on from there"));
+            console.message(&format!("{text}; run the same command again to resume"));
             report.ended_by(error, console)
         }
         None => {
-            console.warn(&format!("rusty-kv: interrupted: {text}; the same command goes on from there"));
+            console.warn(&format!("rusty-kv: interrupted: {text}; run the same command again to resume"));
             Ok(Exit::Interrupted)
         }
     }
@@ -185,11 +185,11 @@ fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Ma
             Error::new(Kind::Usage, message, format!("add --prefix {}", quote(&only)))
         }
         (None, Some(number)) => {
-            let next = format!("these are there: {}", numbers(store)?);
+            let next = format!("available: {}", numbers(store)?);
             Error::new(Kind::File, format!("there is no backup {number}"), next)
         }
         (None, None) => {
-            Error::new(Kind::File, "there is no complete backup yet", "`rusty-kv backup DIR` makes one")
+            Error::new(Kind::File, "there is no complete backup yet", "`rusty-kv backup DIR` creates one")
         }
     })
 }

@@ -1,4 +1,4 @@
-//! `scrub`: each board reads all its images and its database, and replaces damaged copies.
+//! `scrub`: each board reads all its blobs and its database, and replaces damaged copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -25,7 +25,7 @@ use client::{
     view::{ClusterView, LostView, MemberView, UploadView},
 };
 
-/// Images without a whole copy that are printed.
+/// Blobs without an intact copy that are printed.
 const LOST_MAX: usize = 20;
 
 pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -44,9 +44,9 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
                 if done.not_repaired > 0 {
                     exit = Exit::Verification;
                 }
-                for image in done.named {
-                    let names: &mut BTreeSet<String> = lost.entry(image.hash).or_default();
-                    names.extend(image.keys.iter().map(|key| escape(key)));
+                for blob in done.named {
+                    let names: &mut BTreeSet<String> = lost.entry(blob.hash).or_default();
+                    names.extend(blob.keys.iter().map(|key| escape(key)));
                 }
                 for part in &done.parts {
                     let names = lost.entry(part.hash.clone()).or_default();
@@ -64,9 +64,9 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
     }
     if !lost.is_empty() && !console.is_json() {
         console.warn(
-            "no board that answers has a whole copy of these images. If a board is off, start it. Else upload \
-             them again, bring them back from a backup (`rusty-kv restore DIR`), or delete them; until then \
-             their damaged copies stay:",
+            "no board that answers has an intact copy of these files. If a board is off, start it. \
+             Otherwise upload them again, restore them from a backup (`rusty-kv restore DIR`), or delete \
+             them; until then their damaged copies are kept:",
         );
         for (hash, names) in lost.iter().take(LOST_MAX) {
             let names: Vec<&str> = names.iter().map(|name| &name[..]).collect();
@@ -123,7 +123,7 @@ fn summary(done: &ScrubNowResponse) -> String {
     let database = done.database_bytes.map(|bytes| format!(" and the database ({})", size(bytes)));
     let read = format!(
         "{} read ({}){}",
-        counted(done.images, "image"),
+        counted(done.images, "file"),
         size(done.bytes),
         database.unwrap_or_default()
     );
@@ -139,9 +139,9 @@ fn summary(done: &ScrubNowResponse) -> String {
         (damaged, repaired) => format!(", {damaged} damaged, {repaired} of them repaired"),
     };
     match done.not_repaired {
-        0 if repaired.is_empty() => format!("{read}, all well"),
+        0 if repaired.is_empty() => format!("{read}, all intact"),
         0 => format!("{read}{repaired}"),
-        left => format!("{read}{repaired}, {left} without a whole copy"),
+        left => format!("{read}{repaired}, {left} without an intact copy"),
     }
 }
 
@@ -178,12 +178,12 @@ mod tests {
             let all = ScrubNowResponse { images: 3, bytes: 3 << 20, ..Default::default() };
             summary(&ScrubNowResponse { damaged, repaired, not_repaired, ..all })
         };
-        assert_eq!(found(0, 0, 0), "3 images read (3 MiB), all well");
-        assert_eq!(found(2, 2, 0), "3 images read (3 MiB), 2 damaged and repaired");
+        assert_eq!(found(0, 0, 0), "3 files read (3 MiB), all intact");
+        assert_eq!(found(2, 2, 0), "3 files read (3 MiB), 2 damaged and repaired");
         // Another copy had been found damaged before.
         assert_eq!(
             found(2, 1, 2),
-            "3 images read (3 MiB), 2 damaged, 1 of them repaired, 2 without a whole copy"
+            "3 files read (3 MiB), 2 damaged, 1 of them repaired, 2 without an intact copy"
         );
     }
 }

@@ -90,7 +90,7 @@ async fn store_for(
     match client.put_for(key, source, condition, ttl).await? {
         Transacted::Done { revision } => {
             let printed = if console.is_json() {
-                // The answer tells only the revision. By now the key may be gone, or have another value.
+                // The response has only the revision. By now the key may be gone, or have another value.
                 let now = client.get(key).await.ok().flatten().map(meta_of);
                 let mut object = json_output::bytes("key", key);
                 object

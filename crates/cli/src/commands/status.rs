@@ -21,7 +21,7 @@ use client::{
     view::{ClusterView, LostView, MemberView, UploadView, Verdict, short_id},
 };
 
-/// Most keys that are named with a lost image.
+/// Maximum number of keys shown with a lost blob.
 const LOST_KEYS_SHOWN: usize = 3;
 /// What to do about a lost part of an upload if no board is off.
 const NEXT_OF_UPLOAD: &str = "send this part again, or abort the upload";
@@ -54,7 +54,7 @@ fn report(view: &ClusterView, colours: bool) -> String {
     // The exit code of `--check` is about the boards. What is lost has its own words, in the first line.
     let but = match view.lost.len() {
         0 => String::new(),
-        images => format!(", but {}", lost::counted(images)),
+        blobs => format!(", but {}", lost::counted(blobs)),
     };
     let mut text = format!("cluster {}{id}: {}{but}\n", clean(&view.name), verdict(&view.verdict, colours));
     let (Verdict::Degraded { why, .. } | Verdict::Unavailable { why }) = &view.verdict else {
@@ -84,7 +84,7 @@ fn details(view: &ClusterView) -> String {
         );
     }
     if let Some(change) = &view.change {
-        text += &format!("membership change under way: {}\n", clean(change));
+        text += &format!("membership change in progress: {}\n", clean(change));
     }
     for member in &view.members {
         let Some(becomes) = becomes(member, view) else { continue };
@@ -138,8 +138,8 @@ fn lost_image(lost: &LostView) -> String {
     let part_of: String = uploads.map(|upload| format!(", a part of {upload}")).collect();
     let next = if keys.is_empty() && !lost.uploads.is_empty() { NEXT_OF_UPLOAD } else { lost::NEXT };
     format!(
-        "warning: no board that answers has a whole copy of the image {hash}{stored}{part_of}; if a board is \
-         off, start it; else {next}"
+        "warning: no board that answers has an intact copy of the file {hash}{stored}{part_of}; if a \
+         board is off, start it; otherwise {next}"
     )
 }
 

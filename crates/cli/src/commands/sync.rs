@@ -96,14 +96,14 @@ async fn found(settings: &Settings, console: &Console) -> Result<Client, Error> 
 
 fn check(folder: &Path, prefix: &[u8]) -> Result<(), Error> {
     if prefix.is_empty() {
-        return Err(Error::new(Kind::Usage, "the prefix is empty", "say where to, for instance photos/"));
+        return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example photos/"));
     }
     let shown = quote(&folder.to_string_lossy());
     match std::fs::metadata(folder) {
         Ok(meta) if meta.is_dir() => Ok(()),
         Ok(_) => {
             let next = format!("to store one file: rusty-kv upload {shown} --to {}", quote(&escape(prefix)));
-            Err(Error::new(Kind::Usage, format!("{shown} is no folder"), next))
+            Err(Error::new(Kind::Usage, format!("{shown} is not a folder"), next))
         }
         Err(error) => {
             let next = "the folder of this machine comes first; to fetch from the cluster: rusty-kv download \

@@ -41,7 +41,7 @@ pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Resu
         false => join_line(&made.token, console),
     };
     console.data(line.as_bytes())?;
-    console.message(&format!("`rusty-kv token revoke {id}` ends it"));
+    console.message(&format!("`rusty-kv token revoke {id}` revokes it"));
     Ok(Exit::Done)
 }
 
@@ -79,7 +79,7 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
         }
         let left = token
             .left_s
-            .map_or("for ever".to_owned(), |left| format!("{} left", age(left.saturating_mul(1_000))));
+            .map_or("forever".to_owned(), |left| format!("{} left", age(left.saturating_mul(1_000))));
         let uses = token
             .uses_left
             .map_or("any number of uses".to_owned(), |uses| format!("{} left", counted(uses.into(), "use")));

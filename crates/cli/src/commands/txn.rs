@@ -39,13 +39,13 @@ pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Ex
             };
             // A key to delete may not have been there.
             let (sets, deletes) = (counted(steps.sets, "set"), counted(steps.deletes, "delete"));
-            console.message(&format!("done together: {sets}, {deletes}; revision {revision}"));
+            console.message(&format!("committed: {sets}, {deletes}; revision {revision}"));
             let not_printed =
                 |error: Error| Error { message: format!("all is written, but {}", error.message), ..error };
             printed.map(|()| Exit::Done).map_err(not_printed)
         }
-        Transacted::ConditionFalse { place } => {
-            let (line, key) = &steps.conditions[place];
+        Transacted::ConditionFalse { place: index } => {
+            let (line, key) = &steps.conditions[index];
             let mut object = json_output::bytes("key", key);
             object.extend([("result".into(), json!("condition_false")), ("line".into(), json!(line))]);
             let printed = if console.is_json() { console.object(&object) } else { Ok(()) };

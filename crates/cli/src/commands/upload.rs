@@ -67,7 +67,7 @@ fn one(key: &Path, file: &Path) -> Result<Source, Error> {
 }
 
 /// Said after a file was stored under a key that looks like a folder. Keys of this kind are allowed, because
-/// programs for S3 make them, but people rarely mean one.
+/// S3 clients create them, but people rarely mean one.
 fn no_folder(key: &Path, file: &Path) -> String {
     let prefix = key.to_string_lossy();
     let name = quote(&prefix);
@@ -76,8 +76,8 @@ fn no_folder(key: &Path, file: &Path) -> String {
         false => wildcard::many(&[file], &prefix),
     };
     format!(
-        "{name} is a key of its own and no folder; to store the file below it instead:\n  {line} && rusty-kv \
-         delete {name}"
+        "{name} is a key, not a folder; to store the file below it instead:\n  {line} && rusty-kv delete \
+         {name}"
     )
 }
 
@@ -90,11 +90,7 @@ async fn many(
     console: &Console,
 ) -> Result<Exit, Error> {
     if prefix.is_empty() {
-        return Err(Error::new(
-            Kind::Usage,
-            "the prefix is empty",
-            "say where to, for instance --to photos/",
-        ));
+        return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example --to photos/"));
     }
     if paths.iter().any(|path| path == Path::new("-")) {
         let message = "stdin has no name of its own";

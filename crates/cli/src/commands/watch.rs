@@ -90,7 +90,7 @@ async fn follow(
     }
 }
 
-/// Asks the cluster for a key now and then, which it can tell only with a majority.
+/// Asks the cluster for a key now and then, which only succeeds with a majority.
 async fn question(client: &Client, prefix: &[u8], presence: &Presence<'_>) -> Infallible {
     let mut client = client.clone();
     client.options.timeout = QUESTION_TIMEOUT;
@@ -107,7 +107,7 @@ async fn question(client: &Client, prefix: &[u8], presence: &Presence<'_>) -> In
     }
 }
 
-/// Prints what a watch tells.
+/// Prints the events of a watch.
 async fn print_changes(
     mut watch: client::watch::Watch,
     commands: Option<&(Commands, OsString)>,
@@ -207,8 +207,8 @@ fn too_old(begin_after: u64, console: &Console) -> Exit {
     let message = match begin_after {
         0 => "too much has changed while the keys were listed; begin again: --from 0".into(),
         _ => format!(
-            "no node knows all changes since then any more; --from {begin_after} tells those after revision \
-             {begin_after}, and --from 0 begins with the keys as they are"
+            "no node has all changes since then any more; --from {begin_after} reports those after \
+             revision {begin_after}, and --from 0 begins with the keys as they are"
         ),
     };
     if console.is_json() {
@@ -233,7 +233,7 @@ async fn reader_gone() {
     }
 }
 
-/// A command is told the key only, and large values would take memory while it waits.
+/// A command only gets the key, and large values would take memory while it waits.
 fn without_value(mut change: KeyChanged) -> KeyChanged {
     if let What::Put { value, .. } = &mut change.what {
         *value = None;

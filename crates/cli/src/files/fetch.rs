@@ -2,7 +2,7 @@
 //!
 //! Promises:
 //! - Nothing is written outside of the folder ([`Folder`]).
-//! - A file that has the same bytes already is not fetched. So the same command goes on after an
+//! - A file that has the same bytes already is not fetched. So the same command resumes after an
 //!   interruption.
 //! - Keys that cannot be files are named, and the others are fetched.
 //! - All files are on the disk before the command says that it is done.
@@ -29,7 +29,7 @@ use crate::{
 };
 use client::{Client, Error, Folder, Found, Item, Kind};
 
-/// Files under way at a time. The small ones share one connection.
+/// Maximum number of files in flight. The small ones share one connection.
 const FILES_MAX: usize = 64;
 /// Files above 64 KiB that are fetched at a time: enough for a Wi-Fi, and few enough for a slow card to
 /// write.
@@ -37,7 +37,7 @@ const LARGE_MAX: usize = 8;
 /// Files that are read at a time to compare them with what is there.
 const COMPARED_MAX: usize = 4;
 
-/// The files under way. Whoever gives up waits until they are removed.
+/// The downloads in flight. A caller that aborts them must wait until they are removed.
 pub type Tasks = JoinSet<Done>;
 
 pub struct Done {
@@ -54,17 +54,17 @@ enum Got {
     Gone,
 }
 
-/// What all files under way share.
+/// What all files in flight share.
 struct Shared {
-    /// The turns of large files.
+    /// Permits for large files.
     large: Semaphore,
-    /// The turns of files that are read to compare them.
+    /// Permits for files that are read to compare them.
     compared: Semaphore,
     /// Says what is waited for. The first time is enough: other files wait for the same boards.
     notify: Box<dyn Fn(&str) + Send + Sync>,
 }
 
-/// Where files come from and go to, and who is told.
+/// Where files come from and go to, and where progress is reported.
 pub struct Origin<'a> {
     pub client: &'a Client,
     pub prefix: &'a [u8],
@@ -77,7 +77,7 @@ pub struct Origin<'a> {
 struct PathMapper {
     folder: Arc<Folder>,
     files: Files,
-    /// Names in lower case, if the folder does not tell capital letters from small ones.
+    /// Names in lower case, if the folder is case-insensitive.
     names: HashSet<String>,
 }
 
@@ -201,9 +201,7 @@ impl PathMapper {
             return Err("another key is a file where this one needs a folder".into());
         }
         if self.folder.ignores_case() && !self.names.insert(path.to_string_lossy().to_lowercase()) {
-            return Err(
-                "another key differs only in capital letters, which this disk does not tell apart".into()
-            );
+            return Err("another key differs only in case, which this file system ignores".into());
         }
         Ok(Some(path))
     }

@@ -31,10 +31,10 @@ use client::{Client, Error};
 use report::{Action, Report};
 use walk::{Visited, Walk};
 
-/// Said after everything that ends early.
-const GO_ON: &str = "the same command goes on from there";
+/// Appended to the summary when a command stops early.
+const GO_ON: &str = "run the same command again to resume";
 
-/// Every file may take as long as a large one, because an election must not stop them all.
+/// Gives every request the timeout of a large transfer, because an election must not stop them all.
 pub fn with_transfer_timeout(mut client: Client) -> Client {
     client.options.timeout = client.options.stall;
     client

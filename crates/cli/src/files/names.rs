@@ -11,11 +11,11 @@ use std::path::PathBuf;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
     File(PathBuf),
-    /// Programs for S3 make keys that end in a slash, to show a folder that is still empty.
+    /// S3 clients create keys that end in a slash, to show a folder that is still empty.
     Folder(PathBuf),
 }
 
-/// The place of a key, given without the prefix of the folder. An error says why there is none.
+/// The local path of a key, given without the prefix of the folder. An error says why there is none.
 pub fn target_of(name: &[u8]) -> Result<Target, &'static str> {
     let (parts, is_folder) = match name.strip_suffix(b"/") {
         Some(parts) => (parts, true),

@@ -14,7 +14,7 @@ use crate::{
 use client::{Error, Kind};
 use proto::v1::Reason;
 
-/// Whoever repeats a command after "not executed" should first know of damage, which stays.
+/// Damage ranks above "not executed", because a retry does not fix it.
 const WORST_FIRST: [Exit; 7] =
     [Exit::Unknown, Exit::Verification, Exit::NotExecuted, Exit::Rejected, Exit::File, Exit::Usage, Exit::No];
 
@@ -150,19 +150,19 @@ impl Report {
                 text.push_str(&format!("; {count} {what}"));
             }
         };
-        add(self.unchanged.files, "had the same bytes already");
-        add(self.kept, "were there with other bytes and stay");
+        add(self.unchanged.files, "unchanged");
+        add(self.kept, "kept with a different value");
         add(self.too_old, "too old for the bucket");
         add(self.deleted, "deleted");
-        add(self.failed, "failed, as said above");
+        add(self.failed, "failed (see above)");
         if let Some(first) = &self.skipped_first {
-            add(self.skipped, &format!("skipped, which are links or devices, such as {}", first.display()));
+            add(self.skipped, &format!("skipped (links or devices), such as {}", first.display()));
         }
         text
     }
 }
 
-/// Whether an error will meet all other files, too. Then it is better to stop and say so.
+/// Whether an error would also hit all remaining files, so that the command should stop.
 pub fn is_fatal(error: &Error) -> bool {
     match (error.kind, error.reason) {
         (Kind::NotExecuted, Reason::BlobMissing | Reason::Changed | Reason::HashMismatch) => false,
@@ -200,8 +200,8 @@ mod tests {
         report.fail(&error(Kind::File, Reason::Unspecified));
         assert_eq!(
             report.summary(&Action::Fetched(Path::new("out"))),
-            "wrote 2 files (3 MiB) to out; 1 had the same bytes already; 1 failed, as said above; 2 skipped, \
-             which are links or devices, such as photos/link"
+            "wrote 2 files (3 MiB) to out; 1 unchanged; 1 failed (see above); 2 skipped (links or \
+             devices), such as photos/link"
         );
     }
 

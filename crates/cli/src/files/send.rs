@@ -1,9 +1,10 @@
 //! Stores many files, several at a time.
 //!
 //! Promises:
-//! - What is there with the same bytes is not sent, unless the cluster has lost it. So the same command goes on after an interruption.
-//! - One bad file does not keep the others from being stored. If an error will meet all of them, no further
-//!   one is begun, and the files under way are finished.
+//! - What is there with the same bytes is not sent, unless the cluster has lost it. So the same command
+//!   resumes after an interruption.
+//! - One bad file does not keep the others from being stored. If an error affects all of them, no further one
+//!   is started, and the files in flight are finished.
 //! - A bucket that deletes its oldest files gets them in the order of their age, and none that would evict newer
 //!   ones (`by_age`).
 //! - Memory use is bounded, however many files there are.
@@ -41,7 +42,7 @@ use client::{
 };
 use proto::v1::Reason;
 
-/// Files under way at a time. The small ones share one connection and one sync of each card's log.
+/// Maximum number of files in flight. The small ones share one connection and one sync of each card's log.
 const FILES_MAX: usize = 128;
 /// Files above 64 KiB that are sent at a time. A node takes eight. Each waits for the cards to sync it, and
 /// they sync several in hardly more time than one.
@@ -60,7 +61,7 @@ const BUSY_TRIES: u32 = 20;
 /// Time limit for asking the nodes which values are lost.
 const SURVEY_MS: u64 = 1_000;
 
-/// Where files go, and who is told.
+/// Where files go, and where progress is reported.
 pub struct Destination<'a> {
     pub client: &'a Client,
     pub prefix: &'a [u8],
@@ -260,7 +261,7 @@ impl Destination<'_> {
             }
             Ok(Sent::Kept) => {
                 report.keep();
-                let text = format!("{} is there with other bytes and stays", escape(&key));
+                let text = format!("{} exists with a different value, and is kept", escape(&key));
                 self.bar.beside(|| self.console.message(&text));
                 "condition_false"
             }
@@ -361,11 +362,11 @@ impl Task {
             let own = spawn_blocking(move || File::open(path).and_then(hash_of)).await;
             own.expect("reading a file does not panic")
         };
-        // Whoever sends the file will find out what is wrong with it.
+        // The upload will report the error.
         let Ok(own) = own else { return Ok(false) };
         match there.hash {
             Some(hash) => Ok(hash == own),
-            // Nodes of earlier versions tell no hashes of small values.
+            // Nodes of earlier versions return no hashes of small values.
             None => Ok(match self.client.get(&self.key).await? {
                 Some(Value::Inline(_, value)) => own == *blake3::hash(&value).as_bytes(),
                 _ => false,

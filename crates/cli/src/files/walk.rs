@@ -149,7 +149,7 @@ impl Iterator for Walk {
 fn look_at(path: &Path) -> io::Result<Vec<Step>> {
     let meta = metadata(path)?;
     if !meta.is_dir() && !meta.is_file() {
-        return Err(io::Error::new(ErrorKind::InvalidInput, "it is no file and no folder"));
+        return Err(io::Error::new(ErrorKind::InvalidInput, "it is neither a file nor a folder"));
     }
     let sort = if meta.is_dir() { Sort::Folder } else { Sort::File };
     match own_name(path) {
@@ -199,7 +199,7 @@ fn same_name(one: &Step, other: &Step) -> Error {
         word(other),
         quote(&one.name.to_string_lossy())
     );
-    Error::new(Kind::Usage, message, "name the folders that they lie in, or store them one after the other")
+    Error::new(Kind::Usage, message, "name their parent folders, or store them one after the other")
 }
 
 #[cfg(test)]
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_told_and_the_rest_is_found() {
+    fn missing_paths_do_not_stop_the_walk() {
         let scratch = Scratch::with(&["a", "b"]);
         assert_eq!(scratch.names(&["a", "gone", "b", "b/"]), ["failed b", "failed gone", "a", "b"]);
     }

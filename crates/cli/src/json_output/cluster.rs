@@ -25,14 +25,14 @@ pub struct Status {
     pub can_lose: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader_id: Option<String>,
-    /// The feature level in force, which all members understand. 0: as in the first release; buckets and
-    /// access keys need 1.
+    /// The active feature level, which all members understand. 0: as in the first release; buckets and access
+    /// keys need 1.
     pub feature_level: u32,
     pub members: Vec<Member>,
     pub pending: Vec<Pending>,
     pub warnings: Vec<String>,
     pub waits: Vec<String>,
-    /// The membership change under way, as text for people.
+    /// The membership change in progress, as text for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<String>,
     /// Large values that no voter holds.
@@ -58,7 +58,7 @@ pub struct Members {
     pub leader_id: Option<String>,
     pub members: Vec<Member>,
     pub pending: Vec<Pending>,
-    /// The membership change under way, as text for people.
+    /// The membership change in progress, as text for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<String>,
 }
@@ -66,13 +66,13 @@ pub struct Members {
 /// The result of a membership change.
 #[derive(Serialize)]
 pub struct Change {
-    /// `done`, `unchanged` (the requested state already held) or `under_way` (only with `--no-wait`: the rest
-    /// follows by itself).
+    /// `done`, `unchanged` (the requested state already held) or `under_way` (only with `--no-wait`: the
+    /// change continues automatically).
     pub result: &'static str,
     /// `add`, `promote`, `replace` or `remove`.
     pub change: &'static str,
-    /// The node that was added, promoted or removed, or that takes the other's place; absent if no node has
-    /// this name.
+    /// The node that was added, promoted or removed, or that replaces the other; absent if no node has this
+    /// name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_id: Option<String>,
     pub name: String,
@@ -101,12 +101,12 @@ pub struct Member {
     pub name: String,
     pub addresses: Vec<String>,
     pub voter: bool,
-    /// `voter`, `learner` or `outgoing` (a voter until the change under way is done).
+    /// `voter`, `learner` or `outgoing` (a voter until the change in progress is done).
     pub kind: &'static str,
     /// Only for a learner: `stay`, `promote` or `replace`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intent: Option<&'static str>,
-    /// Only for a learner that is to take a voter's place: the id of that voter.
+    /// Only for a learner that will replace a voter: the id of that voter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replaces: Option<String>,
     pub reachable: bool,
@@ -190,7 +190,7 @@ pub struct Pending {
     /// Whether it was a member and has been removed. Its id can never be used again, but its board can join
     /// under a new id.
     pub removed: bool,
-    /// The silent voter whose place it most likely should take.
+    /// The unreachable voter that it most likely should replace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub earlier_id: Option<String>,
 }

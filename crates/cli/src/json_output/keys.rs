@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_told_only_if_it_is_certain() {
+    fn uncertain_time_is_omitted() {
         let item = |written| Item { key: b"k"[..].into(), meta: META, written, hash: None };
         let entry = r#""key":"k","create_revision":3,"modify_revision":5,"size":2"#;
         let written = WallTime { ms: 1_798_761_599_000, is_certain: true };
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_tells_of_the_key_where_there_is_one() {
+    fn write_includes_metadata_if_any() {
         assert_eq!(text(write(b"k", "absent", None)), r#"{"key":"k","result":"absent"}"#);
         assert_eq!(
             text(write(b"k", "done", Some(&META))),

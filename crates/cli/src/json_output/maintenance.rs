@@ -1,4 +1,4 @@
-//! Care for the data: examinations, backups, recovery and tests.
+//! Maintenance: checks, backups, recovery and tests.
 
 use serde::Serialize;
 
@@ -7,12 +7,12 @@ use super::cluster::Lost;
 /// A backup that was made.
 #[derive(Serialize)]
 pub struct Backup {
-    /// `done`, or `lost` if images are missing whose bytes no node has, or else `incomplete` if values were too
+    /// `done`, or `lost` if blobs are missing whose bytes no node has, or else `incomplete` if values were too
     /// large for the disk.
     pub result: &'static str,
     /// Grows with each backup in the same directory.
     pub number: u64,
-    /// The moment that it shows, and the last revision that it includes.
+    /// The time of its snapshot, and the last revision that it includes.
     pub time: String,
     pub revision: u64,
     pub keys: u64,
@@ -92,7 +92,7 @@ pub struct Restored {
     pub older: Vec<u64>,
 }
 
-/// What a node found when it read all its images, or why it did not.
+/// What a node found when it read all its blobs, or why it did not.
 #[derive(Serialize)]
 pub struct Scrubbed {
     pub node_id: String,
@@ -106,9 +106,9 @@ pub struct Scrubbed {
     pub database_damaged: bool,
     pub damaged: u64,
     pub repaired: u64,
-    /// Images of which the node has no whole copy.
+    /// Blobs of which the node has no intact copy.
     pub not_repaired: u64,
-    /// Some of these images.
+    /// Some of these blobs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<Lost>,
     #[serde(skip_serializing_if = "Option::is_none")]

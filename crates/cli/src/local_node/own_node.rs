@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_rusty_kvd_says_is_understood_also_if_it_says_more() {
+    fn description_allows_unknown_fields() {
         let parse = |text: &str| StoppedNode::from(toml::from_str::<Description>(text).unwrap());
         let id = "0a".repeat(16);
         let own = parse(&format!(

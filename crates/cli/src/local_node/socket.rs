@@ -21,7 +21,7 @@ pub fn path(named: Option<&Path>) -> Result<PathBuf, Error> {
         if is_missing_service() {
             return Error::new(Kind::NotExecuted, "the node of this board is stopped", START);
         }
-        let message = "no node of this board is found";
+        let message = "no node was found on this board";
         Error::new(
             Kind::NotExecuted,
             message,

@@ -59,7 +59,7 @@ impl Selection {
     pub fn remark(&self) -> Option<String> {
         let (was, it_was) = if self.unknown == 1 { ("was", "it was") } else { ("were", "they were") };
         let why = match self.limits {
-            None => "the board that was asked does not know the time for certain, and so no age".into(),
+            None => "the board that was asked has no synchronized clock, so ages are unknown".into(),
             Some(_) => format!(
                 "it is not certain when {it_was} written, because the clock of a board was not synchronized \
                  then, or the cluster did not keep such times yet"
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_told_apart_by_their_age() {
+    fn selects_by_age() {
         let aged = |s: u64| item(Some(WallTime { ms: NOW.ms - s * 1_000, is_certain: true }));
         for (older, newer, age, is_meant) in [
             (Some(60), None, 61, true),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_certain_time_is_neither_and_is_counted() {
+    fn uncertain_times_are_skipped_and_counted() {
         let wrong = Some(WallTime { ms: 7, is_certain: false });
         for (written, now) in [(None, Some(NOW)), (wrong, Some(NOW)), (Some(NOW), wrong), (Some(NOW), None)] {
             for mut selection in [selection(Some(1), None), selection(None, Some(1))] {

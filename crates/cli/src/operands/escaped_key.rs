@@ -22,8 +22,8 @@ pub async fn meant_alone(client: &Client, given: Vec<u8>) -> Result<Vec<u8>, Err
         (true, true) => {
             let (shown, own) = (escape(&key), escape(&given));
             let message = format!(
-                "two keys may be meant by {shown}: one has this very name, and list shows the other one like \
-                 this"
+                "two keys may be meant by {shown}: one has exactly this name, and list shows the other \
+                 one like this"
             );
             let next = format!(
                 "the first: delete {}; for the second type its bytes, as the shell's $'...' does",

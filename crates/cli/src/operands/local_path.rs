@@ -1,5 +1,5 @@
-//! Words that stand where a key belongs, but look like a path on this machine. Tools for S3 take both in the
-//! same place; this program does not.
+//! Words that stand where a key belongs, but look like a path on this machine. S3 clients accept either as an
+//! argument; this program does not.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;

@@ -1,4 +1,4 @@
-//! Finds the node that is meant, by its name or by the beginning of its id.
+//! Finds the node that is meant, by its name or by a prefix of its id.
 //!
 //! - A name takes precedence over an id that begins the same way, because people choose names and nobody
 //!   chooses ids.
@@ -110,7 +110,7 @@ pub fn meant(wanted: &str, among: &[Candidate]) -> Result<Option<Candidate>, Err
         Err(Unclear::Unknown) => Ok(None),
         Err(Unclear::Ambiguous(candidates)) => {
             let message = format!("\"{wanted}\" may be any of {}", list(&candidates));
-            Err(Error::new(Kind::Usage, message, "name it by more of its id"))
+            Err(Error::new(Kind::Usage, message, "give more digits of its id"))
         }
     }
 }
@@ -154,14 +154,14 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_there_is_not_guessed() {
+    fn unknown_names_are_not_guessed() {
         for wanted in ["", "pi", "PI1", "777", "77770000000000040", "pi3"] {
             assert_eq!(meant(wanted), Err(Unclear::Unknown), "{wanted}");
         }
     }
 
     #[test]
-    fn who_was_removed_does_not_compete_for_its_name_and_is_found_by_its_id() {
+    fn removed_node_yields_its_name() {
         let mut board = board();
         board[1].what = REMOVED;
         let meant = |wanted: &str, board: &[Candidate]| {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_name_is_shown_by_its_id_and_not_meant_by_nothing() {
+    fn nameless_node_is_shown_by_id() {
         let nameless = [candidate(0xb661_e14b_0000_0001, "", "learner")];
         assert_eq!(list(&nameless), "b661e14b (learner)");
         assert_eq!(resolve("", &nameless), Err(Unclear::Unknown));

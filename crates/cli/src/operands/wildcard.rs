@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::terminal::quote::quote;
 use client::{Error, Kind};
 
-/// Most names that an example repeats.
+/// Maximum number of names in an example.
 const NAMES_MAX: usize = 4;
 /// Stands in examples for the prefix that the user has not named.
 const SOME_PREFIX: &str = "photos/";
@@ -47,12 +47,12 @@ pub fn no_prefix(words: &[&Path]) -> Error {
             let name = folder.file_name().map(|name| format!("{}/", name.to_string_lossy()));
             let line = contents(folder, name.as_deref().unwrap_or(SOME_PREFIX));
             let message = "upload needs a prefix to store the files of a folder below";
-            return Error::new(Kind::Usage, message, format!("say where to: {line}"));
+            return Error::new(Kind::Usage, message, format!("give a destination: {line}"));
         }
         [_] => "upload needs the key to store the file under, or a prefix",
         _ => "several files are stored below a prefix, each under its own name",
     };
-    Error::new(Kind::Usage, message, format!("say where to: {}", many(words, SOME_PREFIX)))
+    Error::new(Kind::Usage, message, format!("give a destination: {}", many(words, SOME_PREFIX)))
 }
 
 /// The line that stores a file under this key.

@@ -51,8 +51,8 @@ impl Console {
         !self.reader_gone.load(Ordering::Relaxed)
     }
 
-    /// Ends a check whose answer is its exit code. `told` is the result of printing the text that goes with
-    /// it.
+    /// Ends a check whose answer is its exit code. `printed` is the result of printing the text that goes
+    /// with it.
     pub fn answer(&self, exit: Exit, printed: Result<(), Error>) -> Result<Exit, Error> {
         match printed {
             // A caller that closes stdout wants only the exit code.
@@ -72,14 +72,14 @@ impl Console {
         self.data(&line)
     }
 
-    /// Tells the user that something is done.
+    /// Prints a status message, unless the output is quiet or JSON.
     pub fn message(&self, text: &str) {
         if !self.quiet && !self.is_json() {
             say(text);
         }
     }
 
-    /// Tells the user what they must know before they decide.
+    /// Prints a warning, even with `--quiet`.
     pub fn warn(&self, text: &str) {
         say(text);
     }

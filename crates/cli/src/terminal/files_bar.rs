@@ -38,7 +38,7 @@ impl FilesBar {
         FilesBar { bar, counts: Arc::default() }
     }
 
-    /// For files of which each is told by itself.
+    /// For files that are reported individually.
     pub fn hidden() -> FilesBar {
         FilesBar { bar: ProgressBar::hidden(), counts: Arc::default() }
     }

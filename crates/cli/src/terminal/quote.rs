@@ -1,4 +1,4 @@
-//! Quotes words in commands that the user is told to type.
+//! Quotes words in suggested commands.
 
 /// The word, quoted so that a shell takes it for one word and expands nothing in it.
 pub fn quote(word: &str) -> String {

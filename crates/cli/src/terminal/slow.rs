@@ -1,4 +1,4 @@
-//! Says that a command waits for the cluster, if that takes longer than a user sits still.
+//! Shows a notice while a command waits for a slow cluster.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tokio::time::timeout;
 /// An election takes less.
 const NOTICE_AFTER: Duration = Duration::from_secs(3);
 
-/// Calls `tell` if the first answer of the cluster takes long. The work goes on all the same.
+/// Calls `notify` if the cluster is slow to respond, and keeps waiting.
 pub async fn with_notice<T>(work: impl Future<Output = T>, notify: impl FnOnce(&str)) -> T {
     let mut work = std::pin::pin!(work);
     match timeout(NOTICE_AFTER, &mut work).await {

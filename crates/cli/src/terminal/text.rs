@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_has_its_date() {
+    fn timestamps_are_rfc3339() {
         for (seconds, text) in [
             (0, "1970-01-01T00:00:00Z"),
             (951_782_399, "2000-02-28T23:59:59Z"),

@@ -41,7 +41,7 @@ pub enum Order {
     Obey,
     /// Answers at once with this.
     Answer(Status),
-    /// Tells the test that the request has arrived, and then stays silent.
+    /// Notifies the test that the request has arrived, and then stays silent.
     Hang,
     /// The same, but once the end of an upload has arrived.
     HangAtEnd,
@@ -55,9 +55,9 @@ pub enum Order {
     HoldBack,
     /// On a stream: answers with a tag that no call has.
     WrongTag,
-    /// On a stream: ends the stream, whatever is under way, and tells the test.
+    /// On a stream: ends the stream, whatever is in flight, and notifies the test.
     EndStream,
-    /// On a stream: leaves the call and everything after it unread, and tells the test.
+    /// On a stream: leaves the call and everything after it unread, and notifies the test.
     StopReading,
     /// Executes a write or a membership change, and loses the answer.
     LoseAnswer,

@@ -1,4 +1,4 @@
-//! What the test node tells of many keys, and how it copies one.
+//! How the test node lists keys, and how it copies one.
 
 use proto::v1::{self, Outcome, Reason, WriteResult, list_response::Item};
 use tonic::Status;
@@ -9,7 +9,7 @@ use super::fake::{State, refusal};
 pub const CLOCK: v1::WallTime = v1::WallTime { ms: 1_798_761_599_000, certain: true };
 
 impl State {
-    /// The keys that a listing asks for. A node without a clock is of an earlier version: it tells neither
+    /// The keys that a listing asks for. A node without a clock is of an earlier version: it returns neither
     /// times nor hashes.
     pub fn items(&self, request: &v1::ListRequest) -> Vec<Item> {
         let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };

@@ -78,7 +78,7 @@ impl objects_server::Objects for Service {
         let order = self.0.enter("delete_bucket").await?;
         let name = request.into_inner().name;
         if self.0.data.lock().unwrap().keys().any(|key| key.starts_with(format!("{name}/").as_bytes())) {
-            // There is no reason for this in the protocol, so the text alone tells it.
+            // There is no reason for this in the protocol, so only the message explains it.
             return Err(Status::invalid_argument(format!("the bucket {name} is not empty")));
         }
         let deleted = self.0.objects.lock().unwrap().buckets.remove(&name).is_some();

@@ -22,7 +22,7 @@ use crate::{
 };
 use client::{Error, Kind};
 
-/// Digits of a cluster's id that tell clusters of the same name apart.
+/// Digits of a cluster's id that distinguish clusters of the same name.
 const ID_DIGITS: usize = 8;
 
 pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
@@ -52,7 +52,7 @@ pub async fn list(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
         console.data(table(head, listed.iter().map(row).collect()).as_bytes())?;
     }
     console.message(&match policy.and_then(|policy| policy.keep) {
-        _ if listed.is_empty() => "there is no backup yet; `rusty-kv backup DIR` makes one".into(),
+        _ if listed.is_empty() => "there is no backup yet; `rusty-kv backup DIR` creates one".into(),
         Some(keep) => {
             format!("the directory keeps {}, and protected ones", counted(keep.into(), "complete backup"))
         }
@@ -94,9 +94,9 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
             None => "there is no usable backup".into(),
         };
         let next = match verified.damage.is_empty() {
-            true => "`rusty-kv backup DIR` makes one",
+            true => "`rusty-kv backup DIR` creates one",
             false => {
-                "delete the damaged files; the next `rusty-kv backup` writes again what the cluster still has"
+                "delete the damaged files; the next `rusty-kv backup` rewrites what the cluster still has"
             }
         };
         return Err(Error::new(Kind::Verification, message, next));
@@ -106,11 +106,11 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     }
     if verified.backups == 0 {
         let next =
-            "what they have is intact and can be restored; `rusty-kv backup DIR` names what is missing";
+            "what they have is intact and can be restored; `rusty-kv backup DIR` lists what is missing";
         return Err(Error::new(Kind::Verification, "all backups are incomplete", next));
     }
     let all = if verified.incomplete.is_empty() { "everything" } else { "everything else" };
-    console.message(&format!("{all} is whole: {}", verified.summary()));
+    console.message(&format!("{all} is intact: {}", verified.summary()));
     Ok(Exit::Done)
 }
 

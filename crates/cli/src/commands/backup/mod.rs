@@ -1,4 +1,4 @@
-//! `backup`: writes one moment of the cluster to a folder, or checks what is there.
+//! `backup`: writes a snapshot of the cluster to a folder, or checks what is there.
 
 mod inspect;
 
@@ -70,9 +70,8 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         console.warn(&format!("the disk was full; deleted {}", named(&freed.deleted)));
     }
     let Some(saved) = saved else {
-        console.warn(
-            "rusty-kv: interrupted; the same command goes on from there, and earlier backups are whole",
-        );
+        console
+            .warn("rusty-kv: interrupted; run the same command again to resume; earlier backups are intact");
         return Ok(Exit::Interrupted);
     };
     let saved = saved.inspect_err(|_| report_kept(&freed, &store, console))?;
@@ -83,8 +82,8 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     });
     if let (None, Some(path)) = (&authority, outdated) {
         console.warn(&format!(
-            "{} has an authority that `ca rotate` has replaced: a cluster made with it would accept the logins of \
-             that time. Save the present one with --authority, or delete the file",
+            "{} has an authority that `ca rotate` has replaced: a cluster made with it would accept the \
+             logins of that time. Save the current one with --authority, or delete the file",
             path.display()
         ));
     }
@@ -100,7 +99,7 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
     let cluster_id = saved.manifest.cluster_id.clone();
     let pruned = spawn_blocking(move || pruner.prune(&cluster_id)).await;
     let mut pruned = pruned.expect("reading files does not panic").unwrap_or_else(|error| {
-        console.warn(&format!("old files stay: {}", error.message));
+        console.warn(&format!("old files were not deleted: {}", error.message));
         Pruned::default()
     });
     console.message(&summary(&saved, time));
@@ -132,9 +131,9 @@ fn report_kept(pruned: &Pruned, store: &Store, console: &Console) {
     }
     for backup in &pruned.protected {
         console.warn(&format!(
-            "backup {number} from {} has {}, and the next one had less than half as many, so it is protected\n  \
-             if keys were lost: `rusty-kv restore {dir} --number {number}`; to let it go: `rusty-kv backup {dir} \
-             --release {number}`",
+            "backup {number} from {} has {}, and the next one had less than half as many, so it is \
+             protected\n  if keys were lost: `rusty-kv restore {dir} --number {number}`; to release it: \
+             `rusty-kv backup {dir} --release {number}`",
             backup.time,
             counted(backup.keys, "key"),
             number = backup.name.number,
@@ -143,15 +142,16 @@ fn report_kept(pruned: &Pruned, store: &Store, console: &Console) {
     let Some(blocked) = pruned.blocked else { return };
     console.warn(&match blocked {
         Blocked::DamagedBackup => format!(
-            "an older backup in {dir} is damaged, so nothing is deleted there; `rusty-kv backup --verify {dir}` \
-             names the damage"
+            "an older backup in {dir} is damaged, so nothing is deleted there; `rusty-kv backup --verify \
+             {dir}` lists the damage"
         ),
         Blocked::DamagedPolicy => format!(
-            "{POLICY_FILE} in {dir} is damaged, so nothing is deleted there; delete that file, and give --keep again"
+            "{POLICY_FILE} in {dir} is damaged, so nothing is deleted there; delete that file, and pass \
+             --keep again"
         ),
         Blocked::UnknownKeep => format!(
-            "{dir} has more backups than the default and does not remember how many to keep, so all stay; say it \
-             once: `rusty-kv backup {dir} --keep N`"
+            "{dir} has more backups than the default and does not remember how many to keep, so all are \
+             kept; set the number once: `rusty-kv backup {dir} --keep N`"
         ),
     });
 }
@@ -161,7 +161,7 @@ fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
     for gap in &saved.gaps {
         let key = escape(&gap.key);
         console.warn(&match gap.cause {
-            Cause::Lost => format!("{key} is in the backup without its bytes: no node has them"),
+            Cause::Lost => format!("{key} is in the backup without its value: no node has it"),
             Cause::TooLarge => {
                 format!("{key} is not saved: {} is too large for a file on this disk", size(gap.size))
             }
@@ -169,18 +169,20 @@ fn report_gaps(saved: &Saved, console: &Console) -> Result<(), Error> {
     }
     let Saved { manifest, name, .. } = saved;
     if !manifest.lost.is_empty() {
-        let images = counted(manifest.lost.len() as u64, "image");
+        let blobs = counted(manifest.lost.len() as u64, "file");
         let message = format!(
-            "backup {} is incomplete: the cluster has lost {images}; all others are saved",
+            "backup {} is incomplete: the cluster has lost {blobs}; all others are saved",
             name.number
         );
-        let next = "`rusty-kv status` names them: upload them again, restore them from an older backup, or delete their keys";
+        let next = "`rusty-kv status` lists them: upload them again, restore them from an older backup, or \
+             delete their keys";
         return Err(Error::new(Kind::Verification, message, next));
     }
     if !manifest.unsaved.is_empty() {
         let keys = counted(saved.gaps.len() as u64, "key");
         let message = format!("backup {} is incomplete: it lacks {keys}; all others are saved", name.number);
-        let next = "use a larger disk or another file system (FAT32 ends at 4 GiB; ext4 and exFAT do not)";
+        let next = "use a larger disk or another file system (FAT32 limits files to 4 GiB; ext4 and exFAT do \
+             not)";
         return Err(Error::new(Kind::File, message, next));
     }
     Ok(())
@@ -191,8 +193,8 @@ async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAutho
     let (socket, time) = (socket::path(None)?, settings.options().timeout);
     let own = admission::local_status(&socket, time).await?;
     if ClusterId::from_wire(&own.cluster_id) != formed(client).await?.id {
-        let message =
-            "the node of this board is of another cluster, and only a board's own node gives its authority";
+        let message = "the node of this board belongs to another cluster, and the authority can only be read from \
+             the local node";
         return Err(Error::new(Kind::Usage, message, "run this on a board of the cluster, without --addr"));
     }
     if !own.closed {

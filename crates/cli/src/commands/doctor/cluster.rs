@@ -72,7 +72,7 @@ async fn unsynchronized(client: &Client, survey: &Survey, time: Duration) -> Vec
     found
 }
 
-/// A node tells its time with each page of a listing, so a cluster without keys tells nothing.
+/// A node reports its time with each page of a listing, so this is unknown in a cluster without keys.
 async fn is_synchronized(peer: Peer, options: Options) -> Option<bool> {
     let own = options.login.as_ref().map(|login| login.readable_key()).unwrap_or_default();
     let client = Client::connect(Targets::Given(vec![peer]), options).await.ok()?;
@@ -87,7 +87,7 @@ async fn is_synchronized(peer: Peer, options: Options) -> Option<bool> {
 }
 
 /// The settings for reaching the cluster of this machine's node. A running node reports its cluster. The disk
-/// of a stopped node tells where the other nodes were, and holds the node's credentials.
+/// of a stopped node holds the last addresses of the other nodes, and the node's credentials.
 fn by_node(settings: &Settings, node: &LocalNode) -> Option<Settings> {
     if let Some(Ok(own)) = &node.status_reply {
         return Some(to_own_cluster(settings, own));

@@ -6,8 +6,8 @@
 //! - A separate process writes. On a disk that hangs it cannot even be killed, and any program that it were
 //!   part of would hang with it.
 //! - Not included: the cost of rare stalls, which such a short test misses. The node counts them, and its
-//!   figures are used as well (`LongRun`). On btrfs a file without a name is hardly synced, so there only the
-//!   node's own figures are right.
+//!   metrics are used as well (`LongRun`). On btrfs a file without a name is hardly synced, so there only the
+//!   node's own metrics are accurate.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -32,7 +32,7 @@ const WRITING_MS: u64 = 2_000;
 const DIR: &str = "RUSTY_KV_MEASURED_DIR";
 const BUDGET: &str = "RUSTY_KV_MEASURED_FOR_MS";
 
-/// Lets a separate process measure, and waits for it no longer than `patience`.
+/// Lets a separate process measure, and waits for it no longer than `time_limit`.
 pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
     let budget = (time_limit / 4).min(Duration::from_millis(WRITING_MS));
     let hidden = |why: String| {
@@ -48,7 +48,7 @@ pub fn measure(dir: &Path, time_limit: Duration) -> Result<Syncs, NoSyncs> {
     match ask_within(time_limit, &mut command) {
         Some(answer) => serde_json::from_str(&answer.stdout).unwrap_or_else(|_| hidden(answer.stderr)),
         None if start.elapsed() >= time_limit => Err(NoSyncs::Hangs { waited_s: time_limit.as_secs() }),
-        None => hidden("this program does not start once more".into()),
+        None => hidden("cannot start the measuring process".into()),
     }
 }
 

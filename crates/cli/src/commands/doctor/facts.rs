@@ -27,7 +27,7 @@ pub struct Hidden {
     pub next: String,
 }
 
-/// Why there are no figures for a disk's writes.
+/// Why there are no timings for a disk's writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NoSyncs {
     Hidden(Hidden),

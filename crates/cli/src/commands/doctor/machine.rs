@@ -80,7 +80,7 @@ fn wifi() -> Vec<Wifi> {
 
 fn power_save(interface: String) -> Wifi {
     let hidden = || Hidden {
-        why: "no program here tells whether it saves power".into(),
+        why: "no installed program reports whether it saves power".into(),
         next: "sudo apt install iw".into(),
     };
     let saves_power =

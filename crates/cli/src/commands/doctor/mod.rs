@@ -45,7 +45,7 @@ pub async fn doctor(settings: &Settings, console: &Console) -> Result<Exit, Erro
         return Ok(Exit::Done);
     }
     let spinner = Spinner::new(console);
-    spinner.say("looking at this machine, its network and the cluster");
+    spinner.say("checking this machine, its network and the cluster");
     let facts = look(settings, settings.timeout.unwrap_or(Duration::from_millis(TIME_MS))).await;
     drop(spinner);
     let findings = judge::judge(&facts);

@@ -126,7 +126,7 @@ fn config() -> Option<Result<Config, String>> {
     }
 }
 
-/// `None` if the kernel does not tell.
+/// `None` if the kernel does not report it.
 fn port_taken(port: u16) -> Option<bool> {
     let tables: Vec<String> =
         TABLES.iter().filter_map(|table| std::fs::read_to_string(Path::new(table)).ok()).collect();
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_listens_takes_a_port() {
+    fn only_listeners_take_a_port() {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue\n   \
                      0: 00000000:C383 00000000:0000 0A 00000000:00000000 00:00000000\n   \
                      1: 0100007F:C350 0100007F:C383 01 00000000:00000000 00:00000000\n";
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_rusty_kvd_makes_of_its_configuration_is_understood_also_if_it_says_more() {
+    fn config_allows_unknown_fields() {
         let output = "data_dir = '/var/lib/rusty-kv'\nport = 50051\ncluster_name = 'attic'\nmdns = \
                     true\nmdns_when_closed = true\nnew = 1\n";
         let config: Config = toml::from_str(output).unwrap();

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_fails_hangs_or_is_not_there_has_no_answer() {
+    fn failing_programs_give_no_answer() {
         assert_eq!(answer("sh", &["-c", "echo yes"]).as_deref(), Some("yes"));
         assert_eq!(answer("sh", &["-c", "echo no; exit 1"]), None);
         assert_eq!(answer("no-such-program", &[]), None);

@@ -82,7 +82,7 @@ fn sum(findings: &[Finding]) -> String {
     let count = |state| findings.iter().filter(|finding| finding.state == state).count();
     let unknown = match count(State::Unknown) {
         0 => String::new(),
-        some => format!("; {some} could not be looked at"),
+        some => format!("; {some} could not be checked"),
     };
     match (count(State::Broken), count(State::Attention)) {
         (0, 0) => format!("nothing needs attention{unknown}"),
@@ -122,12 +122,12 @@ mod tests {
     }
 
     #[test]
-    fn the_sum_tells_what_is_left_to_do() {
+    fn summary_counts_findings() {
         let broken = Finding::broken("a", "", "", "");
         assert_eq!(sum(&[Finding::ok("a", "")]), "nothing needs attention");
         assert_eq!(
             sum(&[Finding::unknown("a", "", ""), broken]),
-            "1 broken, 0 warnings; 1 could not be looked at"
+            "1 broken, 0 warnings; 1 could not be checked"
         );
     }
 }

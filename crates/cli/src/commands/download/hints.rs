@@ -40,7 +40,7 @@ impl Asked<'_> {
             return Error { next, ..error };
         }
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty() && !folder.exists());
-        let next = folder.map(|folder| format!("make the folder first: mkdir -p {}", word(folder)));
+        let next = folder.map(|folder| format!("create the folder first: mkdir -p {}", word(folder)));
         Error { next: next.unwrap_or(error.next), ..error }
     }
 

@@ -1,4 +1,4 @@
-//! `key new|list|revoke`: access keys, by which the cluster knows its HTTP clients.
+//! `key new|list|revoke`: the access keys of HTTP clients.
 
 mod recipes;
 
@@ -54,7 +54,7 @@ pub async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result
     };
     let id = &made.key.id;
     let not_printed = |error: Error| Error {
-        message: format!("the access key {id} is made, but {}", error.message),
+        message: format!("the access key {id} was created, but {}", error.message),
         next: format!("nobody has its secret: `rusty-kv key revoke {id}` removes it"),
         ..error
     };
@@ -88,7 +88,7 @@ struct Examples {
 impl Examples {
     async fn find(client: &Client, request: &v1::NewAccessKeyRequest) -> Result<Examples, Error> {
         let buckets = client.list_buckets().await?;
-        // Whoever follows the lines may begin a backup.
+        // The examples may start a backup, so prefer a bucket that deletes nothing.
         let refuse = v1::WhenFull::Refuse;
         let keeps_all = |bucket: &&v1::Bucket| {
             bucket.rules.is_none_or(|rules| rules.keep_s == 0 && rules.when_full() == refuse)
@@ -111,8 +111,9 @@ impl Examples {
 fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(), Error> {
     let id = clean(&made.key.id);
     console.data(format!("id      {id}\nsecret  {}\n", clean(&made.secret)).as_bytes())?;
-    console
-        .message(&format!("the secret is not shown again; `rusty-kv key revoke {id}` ends the access key"));
+    console.message(&format!(
+        "the secret is not shown again; `rusty-kv key revoke {id}` revokes the access key"
+    ));
     let address = made.addresses.first().map_or(SOME_ADDRESS, String::as_str);
     if made.addresses.is_empty() {
         console.message(&format!(
@@ -123,7 +124,7 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
     let Some(scope) = &examples.scope else { return Ok(()) };
     if !examples.has_bucket {
         console.message(&format!(
-            "there is no such bucket yet: `rusty-kv bucket create {0}` makes {0}",
+            "there is no such bucket yet: `rusty-kv bucket create {0}` creates {0}",
             scope.bucket
         ));
     }
@@ -143,7 +144,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
         console.data(table(head, keys.iter().map(row).collect()).as_bytes())?;
     }
     if keys.is_empty() {
-        console.message("there are no access keys yet; `rusty-kv key new NAME` makes one");
+        console.message("there are no access keys yet; `rusty-kv key new NAME` creates one");
     }
     Ok(Exit::Done)
 }

@@ -25,8 +25,8 @@ pub struct Scope {
     pub bucket: String,
     /// Empty, or ends with a slash.
     pub folder: String,
-    /// The same for a folder with pictures directly in it; `None` if none is known. The nodes tell the newest
-    /// picture only of such a folder.
+    /// The same for a folder with pictures directly in it; `None` if none is known. The nodes serve the
+    /// newest picture only of such a folder.
     pub camera: Option<String>,
 }
 
@@ -37,8 +37,8 @@ pub struct Recipe {
 }
 
 impl Scope {
-    /// The place that an access key with this prefix opens; `any`: a bucket for one that opens all. `None` if
-    /// the prefix is not a line of text, because most programs could not name such objects.
+    /// The scope of an access key with this prefix; `any`: a bucket for one that opens all. `None` if the
+    /// prefix is not a line of text, because most programs could not name such objects.
     pub fn of(prefix: &[u8], any: &str) -> Option<Scope> {
         let prefix = str::from_utf8(prefix).ok().filter(|prefix| !prefix.contains(char::is_control))?;
         let (bucket, folder) = match prefix.split_once('/') {
@@ -54,7 +54,7 @@ impl Scope {
         format!("{}/{}", self.bucket, self.folder)
     }
 
-    /// The place, with the folder of the first picture among these keys.
+    /// The scope, with the folder of the first picture among these keys.
     pub fn with_camera<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> Scope {
         let is_picture = |name: &str| {
             let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);

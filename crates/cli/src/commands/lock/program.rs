@@ -99,7 +99,7 @@ impl Program {
 
     /// Asks all processes of the command to end.
     pub fn terminate(&self) {
-        // Who is stopped has to go on to notice the signal.
+        // A stopped process must continue to receive the signal.
         self.signal_all(&[Signal::TERM, Signal::CONT]);
     }
 

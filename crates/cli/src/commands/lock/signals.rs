@@ -1,4 +1,4 @@
-//! What this program is told while a command runs for it.
+//! The signals that this program receives while the command runs.
 
 use std::{fs, future::poll_fn, task::Poll};
 
@@ -22,7 +22,7 @@ pub enum Event {
     Received(Signal),
 }
 
-/// Whether this signal tells a program to end.
+/// Whether this is a termination signal.
 pub fn means_end(signal: Signal) -> bool {
     !matches!(signal, Signal::USR1 | Signal::USR2)
 }
@@ -52,7 +52,7 @@ impl Signals {
         .await
     }
 
-    /// Waits until this program is told to end.
+    /// Waits for a termination signal.
     pub async fn interrupted(&mut self) -> Signal {
         loop {
             if let Event::Received(signal) = self.next().await

@@ -25,11 +25,11 @@ const MARK: &str = "RUSTYKV_JOB_";
 const ROUNDS_MAX: u32 = 100;
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Strikes when it is dropped, unless it was dismissed.
+/// Kills the job when it is dropped, unless it was dismissed.
 pub struct Watchdog(Child);
 
 impl Watchdog {
-    /// Guards all processes that `job` will start.
+    /// Covers all processes that `job` will start.
     pub fn start(job: &mut Command) -> io::Result<Watchdog> {
         let id = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
         let name = format!("{MARK}{id:016X}");

@@ -6,7 +6,7 @@ use client::view::{ClusterView, Verdict};
 /// are up and still catching up.
 pub fn sentence(view: &ClusterView) -> Option<String> {
     if matches!(view.verdict, Verdict::Healthy { .. }) {
-        return Some("all boards are up and well".into());
+        return Some("all boards are up and healthy".into());
     }
     let silent: Vec<&str> = view
         .members

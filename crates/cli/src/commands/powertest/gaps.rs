@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_silence_is_told_once_and_its_end_with_its_length() {
+    fn reports_each_gap_once() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let mut gaps = Gaps::new(start);

@@ -10,7 +10,7 @@
 //! - Only one run writes at a time, because it locks the file.
 //! - A ledger belongs to one cluster and has its own keys, under its id, so two ledgers do not affect each
 //!   other.
-//! - The run ends when the file reaches [`LEDGER_BYTES`]. Only the writes under way can exceed this size.
+//! - The run ends when the file reaches [`LEDGER_BYTES`]. Only the writes in flight can exceed this size.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -86,11 +86,11 @@ impl History {
         let shown = path.display();
         History::parse(&bytes).map_err(|damage| match damage {
             Damage::NoLedger => {
-                Error::new(Kind::File, format!("{shown} is no ledger of a powertest"), "name another file")
+                Error::new(Kind::File, format!("{shown} is not a powertest ledger"), "name another file")
             }
             Damage::Line(line) => Error::new(
                 Kind::File,
-                format!("the ledger {shown} is damaged in line {line}: what it tells cannot be relied on"),
+                format!("the ledger {shown} is damaged in line {line}, so it cannot be trusted"),
                 "check this machine's disk, and begin a new ledger",
             ),
         })
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ledger_tells_the_last_write_to_each_key() {
+    fn records_last_write_per_key() {
         let history = History::parse(&ledger()).unwrap().unwrap();
         assert_eq!((history.runs, history.acknowledged, history.cluster), (2, 3, CLUSTER));
         assert_eq!(history.last["a"], Acknowledged { turn: Turn { run: 1, count: 2 }, revision: 12 });
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_damage_is_told() {
+    fn detects_other_damage() {
         let intact = ledger();
         let first = Record::Ledger { id: 0xab, cluster: CLUSTER }.line().len();
         let last = done("b", 2, 1, 15).line().len();
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_run_goes_on_behind_the_last_whole_line_and_alone() {
+    fn resumes_after_last_intact_line() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("ledger");
         let torn = ledger().len() - 5;

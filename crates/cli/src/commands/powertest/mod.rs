@@ -16,8 +16,8 @@
 //! By the same condition each write finds out whether the previous one is still there, so the next write does
 //! not hide a loss. A key with a loss is left as it is, for `verify` and for finding the cause.
 //!
-//! Not included: deletes. An absent key has no revision, so a late attempt to create it could not be told
-//! apart from a delete that was lost.
+//! Not included: deletes. An absent key has no revision, so a late attempt to create it could not be
+//! distinguished from a delete that was lost.
 
 mod boards;
 mod gaps;

@@ -1,4 +1,4 @@
-//! `powertest run`: writes until it is told to stop, whatever happens to the cluster.
+//! `powertest run`: writes until it is interrupted, whatever happens to the cluster.
 //!
 //! Some writers write small values, and one writes images, which are stored on the cards in another way. Each
 //! has its own keys and writes to them in turn. A writer that gets no answer looks for the cluster again,
@@ -45,8 +45,8 @@ const BOARDS_MS: u64 = 1_000;
 pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let verify = format!("rusty-kv powertest verify {}", args.ledger.display());
     if !args.here_anyway && socket::present().is_some() {
-        let message = "this machine runs a node: a ledger here would go with its power, and could not tell \
-                       what the node has lost";
+        let message = "this machine runs a node: a ledger here would lose power with it, and could not show what \
+             the node has lost";
         return Err(Error::new(
             Kind::Usage,
             message,
@@ -75,7 +75,7 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
         Some(ended) = tasks.join_next() => Err(ended.expect("a writer does not panic")),
         () = test.report(console) => Ok(()),
     };
-    // The outcome of the writes under way is unknown, which the next run and `verify` can handle.
+    // The outcome of the writes in flight is unknown, which the next run and `verify` can handle.
     tasks.shutdown().await;
     test.sum(&verify, console)?;
     ended?;
@@ -341,7 +341,7 @@ impl Test {
         }
         console.message(&format!(
             "{} acknowledged in {}; the longest time without one was {:.1} s\nonce all boards are up and \
-             well: {verify}",
+             healthy: {verify}",
             counted(acknowledged, "write"),
             self.clock(now),
             longest.as_secs_f32()

@@ -66,7 +66,7 @@ mod tests {
     const TURN: Turn = Turn { run: 2, count: 31 };
 
     #[test]
-    fn a_value_tells_its_turn() {
+    fn value_encodes_its_turn() {
         for len in [100, 100_000] {
             assert_eq!(Turn::of("a/b", &TURN.value("a/b", len)), Some(TURN));
         }

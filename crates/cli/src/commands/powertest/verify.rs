@@ -24,7 +24,7 @@ use crate::{
 use client::{Client, Error, Kind};
 use proto::v1::Reason;
 
-/// Keys read at a time; an image of each may be in memory.
+/// Keys read at a time; a blob of each may be in memory.
 const READS: usize = 8;
 
 pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -33,7 +33,7 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
         let next = format!("write first: `rusty-kv powertest run --ledger {shown}`");
         return Err(Error::new(
             Kind::Usage,
-            format!("{shown} tells of no acknowledged write: there is nothing to verify"),
+            format!("{shown} records no acknowledged write: there is nothing to verify"),
             next,
         ));
     };
@@ -60,7 +60,7 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
         let unread = unread
             .map(|error| format!("\n  and not all could be read: {}", error.message))
             .unwrap_or_default();
-        let message = format!("{count} do not hold what was acknowledged:{}{unread}", lines.concat());
+        let message = format!("{count} did not hold what was acknowledged:{}{unread}", lines.concat());
         return Err(Error::new(Kind::Verification, message, next));
     }
     console.message(&format!("{}, none lost", counted(history.acknowledged, "acknowledged write")));
@@ -76,7 +76,7 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
     })
 }
 
-/// Returns the wrong keys, and why some keys could not be read. An image that is on no board in reach does
+/// Returns the wrong keys, and why some keys could not be read. A blob that is on no board in reach does
 /// not hide the loss of another key.
 async fn compare(client: &Client, history: &History) -> (Vec<Wrong>, Option<Error>) {
     let (mut reading, mut wrong, mut unread) = (JoinSet::new(), Vec::new(), None);
@@ -122,7 +122,9 @@ fn no_answer(error: Error) -> Error {
     if error.kind != Kind::NotExecuted {
         return error;
     }
-    let next =
-        format!("nothing is known of losses yet; switch on all boards and verify again. {}", error.next);
+    let next = format!(
+        "it is not known yet whether anything was lost; switch on all boards and verify again. {}",
+        error.next
+    );
     Error { next, ..error }
 }

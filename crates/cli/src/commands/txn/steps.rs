@@ -34,7 +34,7 @@ impl Steps {
         let (lines, odd) = lines(text);
         if lines.len() > LINES_MAX && odd.is_none() {
             let message = format!("the transaction has {} lines; at most {LINES_MAX}", lines.len());
-            return Err(Error::new(Kind::Rejected, message, "make several of it"));
+            return Err(Error::new(Kind::Rejected, message, "split it into several"));
         }
         let not_utf8 = lines.iter().find(|line| line.words.iter().any(|word| is_legacy_text(word)));
         let not_utf8 = not_utf8.map(|line| line.number);
@@ -64,7 +64,7 @@ impl Steps {
                 [b"set", _, value] => transaction.set(key, value.to_vec()),
                 [b"delete", _] => transaction.delete(key),
                 [b"if" | b"set" | b"delete", ..] => return Err(wrong("it has too few or too many words")),
-                [word, ..] => return Err(wrong(&format!("\"{}\" is no step", beginning(word)))),
+                [word, ..] => return Err(wrong(&format!("\"{}\" is not a valid step", beginning(word)))),
                 [] => unreachable!("a line has words"),
             };
             check(number, key, value)?;
@@ -72,7 +72,7 @@ impl Steps {
             if words[0] == b"if" {
                 steps.conditions.push((number, key.to_vec()));
             } else if let Some(before) = written.insert(key.to_vec(), number) {
-                return Err(wrong(&format!("{} is written in line {before} already", escape(key))));
+                return Err(wrong(&format!("{} is already written in line {before}", escape(key))));
             } else if words[0] == b"set" {
                 steps.sets += 1;
             } else {
@@ -87,7 +87,7 @@ impl Steps {
         }
         if bytes > BYTES_MAX {
             let message = format!("keys and values have {bytes} bytes together; at most {BYTES_MAX}");
-            return Err(Error::new(Kind::Rejected, message, "make several transactions of it")
+            return Err(Error::new(Kind::Rejected, message, "split it into several transactions")
                 .because(Reason::ValueSize));
         }
         Ok(steps)
@@ -150,18 +150,18 @@ mod tests {
             ("\nset a", Kind::Usage, "line 2: it has too few or too many words"),
             ("set a b c", Kind::Usage, "line 1: it has too few or too many words"),
             ("if a gone", Kind::Usage, "line 1: it has too few or too many words"),
-            ("put a b", Kind::Usage, "line 1: \"put\" is no step"),
+            ("put a b", Kind::Usage, "line 1: \"put\" is not a valid step"),
             ("if a revision x", Kind::Usage, "line 1: a revision is a number"),
             (
                 "set a b\nif c absent",
                 Kind::Usage,
                 "line 2: conditions come first, before whatever is written",
             ),
-            ("set a b\ndelete c\ndelete a", Kind::Usage, "line 3: a is written in line 1 already"),
+            ("set a b\ndelete c\ndelete a", Kind::Usage, "line 3: a is already written in line 1"),
             ("if a absent", Kind::Usage, "the transaction writes nothing"),
             ("# nothing", Kind::Usage, "the transaction writes nothing"),
             ("set 'a", Kind::Usage, "line 1: the quote is not closed"),
-            ("put a b\nset 'a", Kind::Usage, "line 1: \"put\" is no step"),
+            ("put a b\nset 'a", Kind::Usage, "line 1: \"put\" is not a valid step"),
             ("if a absent\nset 'a", Kind::Usage, "line 2: the quote is not closed"),
             ("set '' b", Kind::Rejected, "line 1: the key has 0 bytes"),
             (&format!("set a {long}"), Kind::Rejected, "line 1: the value has 65537 bytes; at most 64 KiB"),
@@ -171,7 +171,7 @@ mod tests {
             assert_eq!((error.kind, &error.message[..]), (kind, message));
         }
         let zeros = Steps::parse(&vec![0; 300_000]).unwrap_err();
-        assert_eq!(zeros.message, format!("line 1: \"{}...\" is no step", "\\x00".repeat(16)));
+        assert_eq!(zeros.message, format!("line 1: \"{}...\" is not a valid step", "\\x00".repeat(16)));
         let large: String = (0..17).map(|key| format!("set {key} {}\n", &long[2..])).collect();
         assert_eq!(Steps::parse(large.as_bytes()).unwrap_err().reason, Reason::ValueSize);
     }

@@ -1,8 +1,8 @@
 //! Decides whether a key may be deleted. Pure: all facts come from a [`Source`].
 //!
-//! A key is deleted only if its file is missing, and the place where it is missing does not look like an
-//! unplugged disk. A missing folder is an ordinary deletion. A folder without files is not, because that is
-//! what a disk leaves behind.
+//! A key is deleted only if its file is missing, and its location does not look like an unplugged disk. A
+//! missing folder is an ordinary deletion. A folder without files is not, because that is what a disk leaves
+//! behind.
 
 use std::path::{Path, PathBuf};
 

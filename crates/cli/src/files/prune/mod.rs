@@ -37,13 +37,13 @@ use local::Local;
 pub use local::has_files;
 
 const DELETES_MAX: usize = 64;
-/// Most folders that a message names.
+/// Maximum number of folders in a message.
 const NAMED_MAX: usize = 5;
 
 /// A delete that has ended.
 type Done = (Result<Deleted, Error>, Item);
 
-/// What is mirrored, and who is told.
+/// What is mirrored, and where progress is reported.
 pub struct Mirror<'a> {
     pub client: &'a Client,
     pub folder: &'a Path,
@@ -237,7 +237,7 @@ impl Held {
             let why = match doubt {
                 Doubt::Empty => "is empty",
                 Doubt::Unmounted => "is not mounted, or was mounted or unmounted meanwhile",
-                Doubt::DanglingLink => "is a link to nothing",
+                Doubt::DanglingLink => "is a dangling link",
                 Doubt::Unreadable => "cannot be read",
             };
             let path: PathBuf = folder.join(path).components().collect();

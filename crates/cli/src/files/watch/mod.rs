@@ -2,11 +2,11 @@
 //!
 //! Promises:
 //! - A file is stored soon after its writer has closed it, or after it was renamed into the folder. It does
-//!   not wait for a look over the whole folder that is under way.
+//!   not wait for a running scan of the whole folder.
 //! - While the cluster is unavailable, the files wait in the folder, and this program remembers a limited
-//!   number of them. If there are more, or if the kernel has missed some, the whole folder is looked over.
+//!   number of them. If there are more, or if the kernel has missed some, the whole folder is scanned.
 //! - If the folder vanishes, as with an unplugged disk, nothing is deleted, and the watch goes on when it is
-//!   back. If another folder has taken its place, files are stored, and none is deleted.
+//!   back. If another folder has replaced it, files are stored, and none is deleted.
 //! - Disks that are mounted in the folder later, and files and folders that become readable later, are found
 //!   within seconds.
 
@@ -54,7 +54,7 @@ pub struct Watch<'a> {
     pub console: &'a Console,
 }
 
-/// An outage of the cluster, of which the user is told once.
+/// An outage of the cluster, which is reported once.
 struct Outage<'a> {
     console: &'a Console,
     pause_ms: Option<u64>,
@@ -72,7 +72,7 @@ struct Sorted {
 }
 
 impl Watch<'_> {
-    /// Ends only with an error that waiting does not mend.
+    /// Ends only with a permanent error.
     pub async fn run(&self) -> Result<(), Error> {
         let first = identity(self.folder).await;
         // Most likely the disk is not mounted yet. A service manager starts the command again.
@@ -102,11 +102,11 @@ impl Watch<'_> {
                 }
             };
             self.announce(&watcher);
-            // A program that writes to the place of an unplugged disk makes a folder that is not empty.
+            // A program that writes to the mount point of an unplugged disk leaves a folder that is not
+            // empty.
             let deletes = self.deletes && first == Some(folder);
             if self.deletes && !deletes {
-                self.console
-                    .warn("it is another folder than before: nothing is deleted until you start this again");
+                self.console.warn("the folder was replaced: nothing is deleted until you start this again");
             }
             tokio::select! {
                 ended = self.scan(&noted, deletes) => return ended,
@@ -114,7 +114,7 @@ impl Watch<'_> {
                 () = self.maintain(watcher, folder) => {}
             }
             self.console.warn(&format!(
-                "{} is gone or was replaced; nothing is deleted, and the watch goes on when it is there",
+                "{} is gone or was replaced; nothing is deleted, and the watch resumes when it is back",
                 self.folder.display()
             ));
         }
@@ -124,7 +124,7 @@ impl Watch<'_> {
         let folder = self.folder.display();
         self.console.message(&match watcher.polls_because {
             None => format!("watching {folder}; Ctrl+C ends this"),
-            Some(why) => format!("looking at {folder} every few seconds, because {why}; Ctrl+C ends this"),
+            Some(why) => format!("polling {folder} every few seconds, because {why}; Ctrl+C ends this"),
         });
     }
 
@@ -155,7 +155,7 @@ impl Watch<'_> {
         }
     }
 
-    /// Looks over the whole folder whenever that is due.
+    /// Scans the whole folder whenever that is due.
     async fn scan(&self, noted: &Arc<Noted>, deletes: bool) -> Result<(), Error> {
         let mut outage = Outage { console: self.console, pause_ms: None };
         let mut last_refusal = None;
@@ -253,7 +253,7 @@ impl Watch<'_> {
                 mirror.prune(&name, Evidence::None, &mut held, &mut report).await?;
             }
         }
-        // A folder may have taken the place of a file or of another folder.
+        // A folder may have replaced a file or another folder.
         for path in &sorted.folders {
             mirror.prune(&name_of(self.folder, path), Evidence::None, &mut held, &mut report).await?;
         }
@@ -339,7 +339,7 @@ impl Outage<'_> {
 /// Device, inode and creation time of a folder. The inode of a removed folder is reused at once.
 type Identity = (u64, u64, Option<SystemTime>);
 
-/// The folder that lies at this path now. Another one, such as the place where a disk was mounted, has other
+/// The folder that lies at this path now. Another one, such as the bare mount point of a disk, has other
 /// numbers.
 async fn identity(folder: &Path) -> Option<Identity> {
     let folder = folder.to_path_buf();
@@ -367,7 +367,7 @@ fn sort(folder: &Path, due: Vec<(PathBuf, Sign)>, now: SystemTime) -> Sorted {
                 sorted.denied.push(path);
                 continue;
             }
-            // The next look over the whole folder reports it.
+            // The next scan of the whole folder reports it.
             Err(_) => continue,
         };
         let modified = meta.modified().unwrap_or(SystemTime::UNIX_EPOCH);

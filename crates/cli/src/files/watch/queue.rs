@@ -1,26 +1,24 @@
-//! What a watched folder still has to be looked at for. Pure: the time comes in as an argument.
+//! The pending work of a watched folder. Pure: the time comes in as an argument.
 //!
 //! Invariants:
 //! - A file waits for a moment after its writer has closed it, but never longer than [`DELAY_MAX_MS`] if that
 //!   happens again and again. So one that is written under another name first is stored only under its last
 //!   one.
-//! - At most [`PATHS_MAX`] paths wait. Beyond that, the whole folder is looked over, and no path is
-//!   forgotten.
+//! - At most [`PATHS_MAX`] paths wait. Beyond that, the whole folder is scanned, and no path is forgotten.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// Most paths that wait, a few MiB together.
+/// Maximum number of paths that wait, a few MiB together.
 const PATHS_MAX: usize = 10_000;
 /// How long after the end of a file it is stored: a program that renames it does so at once.
 const SETTLE_MS: u64 = 500;
 /// The two events of a rename are noted within this time.
 const RENAME_MS: u64 = 250;
-/// How long nothing has changed in a file whose end nobody tells.
+/// How long a file must be unchanged if no close event is expected.
 const QUIET_MS: u64 = 5_000;
-/// The same for a file that is new, and whose end the kernel would tell. It may be a second name of a
-/// finished one, which nobody closes.
+/// The same for a new file. Its close event may never come, because it may be a hard link to a finished file.
 const UNCLOSED_MS: u64 = 60_000;
 /// A log that is opened and closed for each line is stored in between.
 const DELAY_MAX_MS: u64 = 30_000;
@@ -32,7 +30,7 @@ pub enum Sign {
     Ended,
     /// The kernel has reported that it was deleted or moved away, which an unplugged disk does not cause.
     Removed,
-    /// It was written to, and nobody will tell when that ends.
+    /// It was written to, and no close event will follow.
     Changed,
     /// It is new, and its writer will probably close it.
     Created,
@@ -41,7 +39,7 @@ pub enum Sign {
 #[derive(Default)]
 pub struct Queue {
     paths: BTreeMap<PathBuf, Waiting>,
-    /// When the whole folder is to be looked over.
+    /// When the whole folder is to be scanned.
     scan_at: Option<Instant>,
 }
 
@@ -100,12 +98,12 @@ impl Queue {
         waiting.due = due.min(latest.max(now));
     }
 
-    /// Looks over the whole folder at this time, or earlier if that was planned.
+    /// Scans the whole folder at this time, or earlier if that was planned.
     pub fn scan(&mut self, due: Instant) {
         self.scan_at = Some(self.scan_at.map_or(due, |planned| planned.min(due)));
     }
 
-    /// Whether to look over the whole folder now.
+    /// Whether to scan the whole folder now.
     pub fn take_scan(&mut self, now: Instant) -> bool {
         self.scan_at.take_if(|due| *due <= now).is_some()
     }
@@ -163,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_paths_become_one_look_at_the_whole_folder() {
+    fn overflow_triggers_a_scan() {
         let (mut queue, now) = (Queue::default(), Instant::now());
         for number in 0..PATHS_MAX {
             queue.note(number.to_string().into(), Sign::Ended, now);

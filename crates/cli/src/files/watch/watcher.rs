@@ -1,8 +1,8 @@
 //! Notices what happens in a folder and the folders in it.
 //!
-//! The kernel tells when the writer of a file has closed it. On disks of other machines it does not hear of
-//! their writers, and it watches a limited number of folders. There the folder is looked at again and again,
-//! and a file counts as written once it has come to rest.
+//! inotify reports when a writer closes a file, but it misses remote writers on network file systems, and the
+//! number of watches is limited. In those cases the folder is polled, and a file counts as complete once it
+//! stops changing.
 //!
 //! The kernel does not report that a disk was mounted, or that a folder that it could not watch has become
 //! readable. [`Watcher::maintain`] checks for both.
@@ -29,7 +29,8 @@ use crate::files::mounts::Table;
 
 const POLL_MS: u64 = 10_000;
 const PAUSE_MS: u64 = 100;
-/// Most paths that wait to become readable. Beyond that, the whole folder is scanned every [`RESCAN_MS`].
+/// Maximum number of paths that wait to become readable. Beyond that, the whole folder is scanned every
+/// [`RESCAN_MS`].
 const DENIED_MAX: usize = 1_000;
 const RESCAN_MS: u64 = 600_000;
 /// File systems whose files other machines may write: 9p, AFS, Ceph, CIFS, FUSE, NFS, SMB and SMB2.
@@ -56,7 +57,7 @@ pub struct Watcher {
     /// The mounts in the folder when the watches were set up, and the time of that.
     mounts: Table,
     begun: Instant,
-    /// Why the whole folder has to be looked at again and again, if that is so.
+    /// Why the whole folder has to be polled, if it does.
     pub polls_because: Option<&'static str>,
 }
 
@@ -153,7 +154,7 @@ impl Watcher {
                 Ok(native) => self.native = Some(native),
                 Err(error) if is_limit(&error) => {
                     self.polls_because =
-                        Some("the kernel watches no more folders (fs.inotify.max_user_watches)");
+                        Some("the kernel's watch limit is reached (fs.inotify.max_user_watches)");
                 }
                 Err(error) => return Err(error),
             }
@@ -246,7 +247,7 @@ fn sign(event: EventKind, is_native: bool) -> Option<Sign> {
         | EventKind::Modify(ModifyKind::Name(_))
         | EventKind::Remove(_) => Some(Sign::Ended),
         EventKind::Create(CreateKind::File) => Some(Sign::Created),
-        // Only a watcher that looks again and again tells of these.
+        // Only the polling watcher reports these.
         EventKind::Create(_) | EventKind::Modify(_) => Some(Sign::Changed),
         _ => None,
     }

@@ -89,8 +89,8 @@ fn cluster(facts: &Facts, view: &ClusterView) -> Finding {
         }
         Verdict::Healthy { .. } if !view.lost.is_empty() => {
             let advice = format!(
-                "A board that is off may have one: start it. Else, for each image: {}. The command names the \
-                 keys.",
+                "If a board is off, start it: it may have a copy. Otherwise, for each file: {}. The \
+                 command lists the keys.",
                 lost::NEXT
             );
             Finding::attention(
@@ -112,8 +112,8 @@ fn cluster(facts: &Facts, view: &ClusterView) -> Finding {
 /// What fills the disk of another board.
 fn full_disk(member: &MemberView) -> Option<Finding> {
     let (label, usage) = (&member.label, member.status.as_ref()?.disk_usage?);
-    let found = format!("{label} is short of it: {}", disk_usage(usage));
-    let advice = "It takes no new data. On that board, the command names the largest other files.";
+    let found = format!("{label} is low on space: {}", disk_usage(usage));
+    let advice = "It accepts no new data. On that board, the command lists the largest other files.";
     Some(Finding::attention("free space", found, advice, format!("on {label}: sudo rusty-kv doctor")))
 }
 
@@ -133,16 +133,16 @@ fn backup(survey: &Survey) -> Option<Finding> {
 
 /// A node that was removed while it had no contact still believes that it is a member.
 ///
-/// Only its own cluster can tell, through a leader whose term is not older than the node's, because following
-/// the advice deletes the node's data.
+/// Only its own cluster is trusted on this, through a leader whose term is not older than the node's, because
+/// following the advice deletes the node's data.
 fn removed(own: &StatusResponse, view: &ClusterView) -> Option<Finding> {
     let is_own = view.id.is_some() && view.id == ClusterId::from_wire(&own.cluster_id);
     let leader = view.leader().filter(|_| is_own && view.member(own.node_id).is_none())?;
     leader.status.as_ref().filter(|status| status.term >= own.term)?;
-    let advice = "Its id never comes back, and it gets nothing new. Emptied, the board can join as a new \
-                  one: with Ansible by the playbook reset, else by the \
-                  commands, and then sudo rusty-kv cluster join TOKEN.";
-    let found = format!("the node of this board is no member any more, says {}", leader.label);
+    let advice = "Its id cannot be used again, and it receives no new data. Once wiped, the board can join as a \
+         new node: use the Ansible playbook reset or the commands below, and then sudo rusty-kv cluster \
+         join TOKEN.";
+    let found = format!("the node of this board is no longer a member, says {}", leader.label);
     Some(Finding::broken("member", found, advice, "sudo apt purge rusty-kv && sudo apt install rusty-kv"))
 }
 
@@ -159,8 +159,8 @@ fn reach(facts: &Facts, view: &ClusterView) -> Vec<Finding> {
         let address = member.addresses.first().map(|address| format!(" at {address}")).unwrap_or_default();
         if member.heard_lately() {
             // The leader needs some seconds to notice that a node has just gone.
-            let advice = "The leader has heard it within the last seconds. If this stays so, a firewall, \
-                          there or here, or the network stops this machine alone.";
+            let advice = "The leader heard from it in the last few seconds. If this persists, a firewall on \
+                 either side or the network blocks only this machine.";
             let port = member
                 .addresses
                 .first()
@@ -178,7 +178,7 @@ fn reach(facts: &Facts, view: &ClusterView) -> Vec<Finding> {
         }
         let (advice, next) = match why.contains("refused") {
             true => ("The board is up, its node is not.", format!("on {name}: sudo rusty-kv doctor")),
-            false => ("Nobody hears it.", format!("check the power and the network of {name}")),
+            false => ("No node can reach it.", format!("check the power and the network of {name}")),
         };
         Finding::attention(CHECK, format!("{name} does not answer{address}: {why}"), advice, next)
     };
@@ -197,7 +197,7 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> Finding {
     {
         let is_closed = matches!(&node.status_reply, Some(Ok(status)) if status.closed);
         if !(if is_closed { config.mdns_when_closed } else { config.mdns }) {
-            return Finding::ok(CHECK, "the node does without it, as it is configured");
+            return Finding::ok(CHECK, "disabled in the node's configuration");
         }
     }
     let heard: BTreeSet<u64> = facts.heard.iter().flatten().map(|seen| seen.node_id).collect();
@@ -212,14 +212,14 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> Finding {
             return Finding::ok(CHECK, format!("mDNS shows {}", names.join(", ")));
         }
         Err(_) if facts.cluster.was_named => {
-            return Finding::ok(CHECK, "mDNS shows nobody, and with --addr nobody needs it");
+            return Finding::ok(CHECK, "mDNS shows no node, but --addr does not need it");
         }
-        Ok(_) => format!("{} cannot be heard by mDNS", unheard.join(", ")),
+        Ok(_) => format!("{} cannot be found by mDNS", unheard.join(", ")),
         Err(error) => error.message.clone(),
     };
-    let advice = "Boards and clients find each other by it, at first and whenever addresses change. Routers \
-                  stop it between cable and Wi-Fi or between guests \
-                  (\"isolation\"), and firewalls at UDP port 5353.";
+    let advice = "Boards and clients use it to find each other, at first and whenever addresses change. Routers \
+         may block it between cable and Wi-Fi or between clients (\"isolation\"), and firewalls at UDP \
+         port 5353.";
     let next = match &facts.machine {
         Some(machine) if machine.avahi_is_alone => {
             "take disallow-other-stacks=yes out of /etc/avahi/avahi-daemon.conf, then: sudo systemctl \
@@ -243,13 +243,12 @@ fn versions(survey: &Survey) -> Finding {
     }
     let all: Vec<String> =
         by_version.iter().map(|(version, names)| format!("{version} on {}", names.join(", "))).collect();
-    let advice =
-        "They work together, but what is new comes with the last board. Upgrade one after the other.";
+    let advice = "They work together, but new features need every board upgraded. Upgrade one at a time.";
     Finding::attention(
         CHECK,
         all.join("; "),
         advice,
-        "on those with the older one: sudo apt update && sudo apt install rusty-kv",
+        "on the boards with the older version: sudo apt update && sudo apt install rusty-kv",
     )
 }
 
@@ -261,12 +260,12 @@ fn certificates(members: &[&MemberView]) -> Option<Finding> {
     let (left_s, label) = all.min()?;
     let days = left_s / DAY_S;
     if left_s >= CERTIFICATE_WARNING_S {
-        return Some(Finding::ok(CHECK, format!("good for {days} days and more")));
+        return Some(Finding::ok(CHECK, format!("valid for at least {days} days")));
     }
-    let advice = "Nodes renew them by themselves, long before. Without one it is a stranger to the others.";
+    let advice = "Nodes normally renew them long before they expire. Without one, the other nodes reject it.";
     Some(Finding::attention(
         CHECK,
-        format!("that of {label} ends in {}", counted(days, "day")),
+        format!("the certificate of {label} expires in {}", counted(days, "day")),
         advice,
         format!("on {label}: journalctl -xeu rusty-kv"),
     ))
@@ -341,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_board_that_was_removed_behind_its_back_learns_of_it() {
+    fn detects_own_removal() {
         let mut facts = board(pi4());
         for (_, status) in &mut facts.cluster.survey.as_mut().unwrap().answers {
             status.members.retain(|member| member.node_id != 1 << 32);
@@ -359,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_board_is_told_by_what_can_be_done() {
+    fn unreachable_board_gets_advice() {
         let down = one("reach", |facts| silence(facts, "no answer", None));
         assert!(
             down.state == State::Attention
@@ -380,7 +379,7 @@ mod tests {
         let unheard = one("multicast", |facts| facts.heard = Ok(vec![heard(1), heard(2)]));
         assert_eq!(
             (unheard.state, unheard.detail.as_str()),
-            (State::Attention, "pi3 cannot be heard by mDNS")
+            (State::Attention, "pi3 cannot be found by mDNS")
         );
     }
 
@@ -399,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_does_without_multicast_is_not_bothered_with_it() {
+    fn unused_multicast_is_ok() {
         let named = one("multicast", |facts| {
             deaf(facts);
             facts.cluster.was_named = true;
@@ -431,11 +430,11 @@ mod tests {
             }
         };
         assert_eq!(one("certificates", ends(200)).state, State::Ok);
-        assert_eq!(one("certificates", ends(20)).detail, "that of pi1 ends in 20 days");
+        assert_eq!(one("certificates", ends(20)).detail, "the certificate of pi1 expires in 20 days");
     }
 
     #[test]
-    fn no_way_to_a_cluster_is_told_as_every_command_tells_it() {
+    fn connection_errors_become_findings() {
         let fails = |error: Error| move |facts: &mut Facts| facts.cluster.survey = Err(error);
         let error = |kind| Error::new(kind, "m", "n");
         let cluster = one("cluster", fails(error(Kind::NotExecuted)));

@@ -17,7 +17,7 @@ const BEHIND_CLUSTER_S: u64 = 2 * HOUR_S;
 const TESTED_PAGES_BYTES: [u64; 2] = [4_096, 16_384];
 
 /// The last file by name wins, over all directories: Raspberry Pi OS has one with 40, and raspi-config writes
-/// one with 80. After a restart journald stays in memory until it is told to flush.
+/// one with 80. After a restart journald stays in memory until it is flushed.
 const KEEP_JOURNAL: &str = "sudo sh -c 'cd /etc/systemd && mkdir -p journald.conf.d && \
     (echo \"[Journal]\"; echo Storage=persistent) >journald.conf.d/95-persistent.conf && \
     systemctl restart systemd-journald && journalctl --flush'";
@@ -56,10 +56,9 @@ fn cluster_time_s(facts: &Facts) -> u64 {
 
 fn clock(machine: &Machine, cluster_time_s: u64, is_for_a_node: bool) -> Finding {
     const CHECK: &str = "clock";
-    const COSTS: &str = "The store itself goes by no clock, but what a board stores meanwhile gets no certain \
-                         date, the journal tells wrong times, and apt refuses its sources. \
-                         A board without a battery asks a server of the network for the time, which has to \
-                         be in reach.";
+    const COSTS: &str = "The store does not depend on clocks, but what a board stores meanwhile gets no reliable date, \
+         the journal shows wrong times, and apt rejects its sources. A board without a battery needs a \
+         reachable time server.";
     let Clock { now_s, is_synchronised, is_kept } = machine.clock;
     let next = match (machine.is_container, is_kept) {
         (true, _) => "set the clock of the machine that this container runs on",
@@ -82,17 +81,11 @@ fn clock(machine: &Machine, cluster_time_s: u64, is_for_a_node: bool) -> Finding
         ),
         Some(true) => Finding::ok(CHECK, "set by the network"),
         _ if !is_for_a_node => Finding::ok(CHECK, "plausible"),
-        _ if machine.is_container => Finding::unknown(
-            CHECK,
-            "it is that of the machine around this container, which does not say who sets it",
-            "",
-        ),
-        Some(false) => {
-            Finding::attention(CHECK, "no server of the network has set it since the start", COSTS, next)
+        _ if machine.is_container => {
+            Finding::unknown(CHECK, "it is the container host's clock, whose synchronization is unknown", "")
         }
-        None => {
-            Finding::unknown(CHECK, "plausible, but nobody here tells whether the network sets it", "date")
-        }
+        Some(false) => Finding::attention(CHECK, "no time server has set it since the start", COSTS, next),
+        None => Finding::unknown(CHECK, "plausible, but it is unknown whether it is synchronized", "date"),
     }
 }
 
@@ -111,31 +104,31 @@ fn with_clocks_of_boards(own: Finding, machine: &Machine, facts: &Facts) -> Find
     }
     let next = match machine.is_container {
         true => "set the clock of the machine that the containers run on",
-        false => "on each of these boards, with a time server in reach: sudo timedatectl set-ntp true",
+        false => "on each of these boards, with a reachable time server: sudo timedatectl set-ntp true",
     };
-    let advice = "What is written there meanwhile never gets a certain date, so --older-than and --newer-than \
-                  leave it out. The rules of buckets go by no clock, and hold.";
+    let advice = "What is written there meanwhile never gets a reliable date, so --older-than and --newer-than \
+         skip it. Bucket rules do not depend on clocks, and still apply.";
     Finding { advice: advice.into(), ..Finding::unknown(own.check, found, next) }
 }
 
 /// Packages exist for arm64 and amd64.
 fn system(machine: &Machine) -> Finding {
     const CHECK: &str = "system";
-    let kernel = machine.kernel.as_deref().unwrap_or("a kernel that does not say of which kind");
+    let kernel = machine.kernel.as_deref().unwrap_or("unknown architecture");
     let packages = machine.packages.as_deref();
     let is_kernel_short = kernel.starts_with("armv") || (kernel.starts_with('i') && kernel.ends_with("86"));
     let found = match packages {
-        _ if is_kernel_short => format!("32 bits, kernel and all ({kernel})"),
+        _ if is_kernel_short => format!("32-bit kernel and packages ({kernel})"),
         Some(packages @ ("armhf" | "armel" | "i386")) => {
             format!("the kernel has 64 bits ({kernel}), all else 32 ({packages})")
         }
         Some(packages) => return Finding::ok(CHECK, format!("64 bits: {kernel}, packages for {packages}")),
         None => return Finding::ok(CHECK, kernel),
     };
-    let advice = "The packages are for 64 bits alone: apt neither installs nor upgrades rusty-kv here, and a \
-                  database of this size may run out of addresses.";
-    let next = "flash the 64-bit Raspberry Pi OS, install rusty-kv, and let the board in again: sudo \
-                rusty-kv cluster join TOKEN";
+    let advice = "The packages are 64-bit only: apt neither installs nor upgrades rusty-kv here, and a database \
+         of this size may run out of address space.";
+    let next = "flash the 64-bit Raspberry Pi OS, install rusty-kv, and rejoin the board: sudo rusty-kv \
+         cluster join TOKEN";
     Finding::attention(CHECK, found, advice, next)
 }
 
@@ -144,7 +137,7 @@ fn processor(machine: &Machine) -> Finding {
     const CHECK: &str = "processor";
     match machine.features.contains("aes") {
         _ if machine.features.is_empty() => {
-            Finding::unknown(CHECK, "the kernel does not tell what it can do", "")
+            Finding::unknown(CHECK, "the kernel does not report its features", "")
         }
         true => Finding::ok(CHECK, "it has instructions for encryption"),
         false => Finding::ok(
@@ -158,7 +151,7 @@ fn processor(machine: &Machine) -> Finding {
 fn pages(machine: &Machine) -> Finding {
     const CHECK: &str = "page size";
     match machine.page_bytes {
-        None => Finding::unknown(CHECK, "nobody here tells it", "getconf PAGESIZE"),
+        None => Finding::unknown(CHECK, "the system does not report it", "getconf PAGESIZE"),
         Some(bytes) if TESTED_PAGES_BYTES.contains(&bytes) => {
             Finding::ok(CHECK, format!("{} KiB", bytes >> 10))
         }
@@ -179,7 +172,11 @@ fn power(machine: &Machine) -> Option<Finding> {
     const CHECK: &str = "power";
     machine.board.as_ref().filter(|board| board.contains("Raspberry Pi") && !machine.is_container)?;
     let Some(throttled) = machine.throttled else {
-        return Some(Finding::unknown(CHECK, "the firmware does not tell", "sudo vcgencmd get_throttled"));
+        return Some(Finding::unknown(
+            CHECK,
+            "the firmware does not report it",
+            "sudo vcgencmd get_throttled",
+        ));
     };
     let is = |bit: u32| throttled & bit != 0;
     let when = match () {
@@ -196,10 +193,9 @@ fn power(machine: &Machine) -> Option<Finding> {
         }
         () => return Some(Finding::ok(CHECK, "enough since the start")),
     };
-    let advice = "A board that starves drops USB disks, tears writes, and ruins its card in the end.";
-    let next = "use the power supply made for this board, with its own cable; it is forgotten when the board \
-                restarts";
-    Some(Finding::attention(CHECK, format!("too little voltage {when}"), advice, next))
+    let advice = "An underpowered board loses USB disks, tears writes, and eventually ruins its card.";
+    let next = "use the power supply made for this board, with its own cable; a restart clears this warning";
+    Some(Finding::attention(CHECK, format!("under-voltage {when}"), advice, next))
 }
 
 fn wifi(wifi: &Wifi) -> Finding {
@@ -208,11 +204,10 @@ fn wifi(wifi: &Wifi) -> Finding {
     match &wifi.saves_power {
         Ok(false) => Finding::ok(CHECK, format!("{name} is always awake")),
         Ok(true) => {
-            let advice = "It dozes while it is idle: heartbeats come late, which costs leaders their office, \
-                          and multicast gets lost, by which boards find \
-                          each other. The command holds until the next start; for good, put wifi.powersave=2 \
-                          under [connection] into \
-                          /etc/NetworkManager/conf.d/rusty-kv.conf.";
+            let advice = "It sleeps when idle: heartbeats arrive late, which causes elections, and the multicast \
+                 that boards use to find each other gets lost. The command lasts until the next restart; \
+                 to make it permanent, put wifi.powersave=2 under [connection] into \
+                 /etc/NetworkManager/conf.d/rusty-kv.conf.";
             Finding::attention(
                 CHECK,
                 format!("{name} saves power"),
@@ -231,11 +226,9 @@ fn journal(is_kept: bool) -> Finding {
     if is_kept {
         return Finding::ok(CHECK, "it is on the disk and survives a restart");
     }
-    let advice = "A loss of power deletes what the node has logged, so nobody can tell afterwards what \
-                  happened. \
-                  The command moves the journal to the disk, where it causes a few more writes. If Ansible \
-                  manages \
-                  the board, set board_journal_persistent: true instead.";
+    let advice = "A loss of power deletes what the node has logged, so a failure cannot be diagnosed afterwards. \
+         The command moves the journal to the disk, where it causes a few more writes. If Ansible \
+         manages the board, set board_journal_persistent: true instead.";
     let found = Finding::ok(CHECK, "it is in memory only, and a restart deletes it");
     Finding { advice: advice.into(), next: KEEP_JOURNAL.into(), ..found }
 }
@@ -274,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_board_that_starves_is_told_now_and_later() {
+    fn reports_under_voltage() {
         for (bits, part) in
             [(0x50005, "now"), (0x1, "now"), (0x50000, "since the start"), (0x60006, "too hot")]
         {
@@ -339,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn wifi_that_dozes_is_woken_by_the_command_given() {
+    fn reports_wifi_power_saving() {
         let saving =
             |saves_power| Machine { wifi: vec![Wifi { interface: "wlan0".into(), saves_power }], ..pi4() };
         assert_eq!(only(saving(Ok(true))).next, "sudo iw dev wlan0 set power_save off");
@@ -348,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_journal_in_memory_is_told_where_a_node_writes_to_it() {
+    fn reports_volatile_journal() {
         let machine = Machine { journal_is_kept: Some(false), ..pi5() };
         let journal = |facts: &Facts| judge(facts).into_iter().find(|finding| finding.check == "journal");
         let finding = journal(&board(machine.clone())).unwrap();
@@ -369,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_that_nobody_has_tried_are_told() {
+    fn reports_untested_page_size() {
         assert_eq!(only(Machine { page_bytes: Some(65_536), ..pi5() }).detail, "64 KiB");
     }
 }

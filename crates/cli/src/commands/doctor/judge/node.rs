@@ -17,7 +17,7 @@ const SLOW_MS: u64 = 100;
 const STALL_MS: u64 = 1_000;
 
 const LOG: &str = "journalctl -xeu rusty-kv";
-const ABSENT: &str = "The others go on without this board, as long as a majority of them is up.";
+const ABSENT: &str = "The cluster keeps working without this board, as long as a majority is up.";
 
 pub fn judge(facts: &Facts) -> Vec<Finding> {
     let Some(node) = &facts.node else { return Vec::new() };
@@ -43,7 +43,7 @@ fn configuration(node: &LocalNode) -> Option<Finding> {
                 true => Finding::attention(
                     CHECK,
                     detail,
-                    "The node runs on with what it had, and would not start again.",
+                    "The node keeps running with its old configuration, but would not start again.",
                     next,
                 ),
                 false => Finding::broken(CHECK, detail, "The node does not start with it.", next),
@@ -58,18 +58,12 @@ fn service(service: &Service) -> Finding {
     match state.as_str() {
         _ if service.is_active() && *restarts > 0 => {
             let times = if *restarts == 1 { "once".into() } else { format!("{restarts} times") };
-            let advice = "It ended or hung, by a fault, a card that stalls, or for want of memory; the log \
-                          says which. To forget about it: \
-                          sudo systemctl reset-failed rusty-kv.";
-            Finding::attention(
-                CHECK,
-                format!("it runs, but systemd had to start it anew {times}"),
-                advice,
-                LOG,
-            )
+            let advice = "It exited or hung because of a fault, a stalled card or a lack of memory; the log \
+                 shows which. To reset the counter: sudo systemctl reset-failed rusty-kv.";
+            Finding::attention(CHECK, format!("it runs, but systemd had to restart it {times}"), advice, LOG)
         }
         _ if service.is_active() && !starts_at_boot => {
-            let advice = "After the next loss of power this board stays away.";
+            let advice = "After the next power cut, this board will not rejoin.";
             Finding::attention(
                 CHECK,
                 "it runs, but does not start with the board",
@@ -91,7 +85,7 @@ fn service(service: &Service) -> Finding {
         }
         "activating" if detail == "auto-restart" => Finding::broken(
             CHECK,
-            format!("it ends soon after each start, with exit code {exit_code}"),
+            format!("it exits soon after each start, with exit code {exit_code}"),
             ABSENT,
             LOG,
         ),
@@ -133,7 +127,7 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
             return Some(Finding::broken(
                 CHECK,
                 &error.message,
-                "It serves nobody.",
+                "It serves no requests.",
                 if error.next.is_empty() { LOG } else { error.next.as_str() },
             ));
         }
@@ -144,8 +138,8 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
         if status.waits_for.is_empty() { otherwise.to_owned() } else { status.waits_for.clone() }
     };
     Some(if !status.suspect.is_empty() {
-        let advice = "Its disk has lost what the cluster counts on, so it is out for good under its id. The \
-                      list names the line by which it comes back.";
+        let advice = "Its disk has lost data that the cluster relies on, so its id is permanently excluded. The \
+             member list shows the command that adds it again.";
         Finding::broken(CHECK, format!("suspect: {}", status.suspect), advice, "rusty-kv member list")
     } else if status.cluster_id.is_empty() {
         let next = "sudo rusty-kv cluster join TOKEN (sudo rusty-kv token new, on a member, makes one); sudo \
@@ -154,7 +148,7 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
         Finding::attention(
             CHECK,
             format!("it belongs to no cluster: {}", waits("it is starting")),
-            "It serves nobody yet.",
+            "It serves no requests yet.",
             next,
         )
     } else if status.leader_id == 0 {
@@ -180,16 +174,17 @@ fn position(status: &StatusResponse) -> String {
 fn disk(node: &LocalNode) -> Option<Finding> {
     const CHECK: &str = "disk";
     let Some(disk) = &node.disk else {
-        let why = "rusty-kvd does not tell where the data is: it is older than this command, or not here";
+        let why = "rusty-kvd does not report its data directory: it is older than this command, or not \
+             installed";
         return node.config.is_none().then(|| Finding::unknown(CHECK, why, "sudo apt install rusty-kv"));
     };
     let syncs = match disk {
         Ok(syncs) => syncs,
         Err(NoSyncs::Hidden(hidden)) => return Some(Finding::unknown(CHECK, &hidden.why, &hidden.next)),
         Err(NoSyncs::Hangs { waited_s }) => {
-            let advice = "The node cannot store anything while its disk hangs. The command shows what the \
-                          system says of it: a card or a cable that fails, or too \
-                          little power. If it does not come back, restart the board, and replace the card.";
+            let advice = "The node cannot store anything while its disk hangs. The command shows the kernel's \
+                 errors: a failing card or cable, or too little power. If it does not come back, restart \
+                 the board, and replace the card.";
             let found = format!("a small write did not end within {waited_s} s");
             return Some(Finding::broken(CHECK, found, advice, "sudo dmesg --level=err,warn"));
         }
@@ -212,10 +207,9 @@ fn disk(node: &LocalNode) -> Option<Finding> {
         None if syncs.median_ms >= SLOW_MS || syncs.longest_ms >= STALL_MS => found,
         None => return Some(Finding::ok(CHECK, found)),
     };
-    let advice = "Every write waits for the disks of a majority, and a leader whose disk stalls for two \
-                  seconds gives up the lead. Cards become slow before \
-                  they fail, and where power is short: the command shows errors of either. A card of class \
-                  A1 or A2 is quicker, an SSD much.";
+    let advice = "Every write waits for the disks of a majority, and a leader whose disk stalls for two seconds \
+         steps down. Cards become slow before they fail, and when power is short: the command shows \
+         errors of both kinds. An A1 or A2 card is faster, and an SSD much faster.";
     let next = "sudo dmesg --level=err,warn";
     Some(Finding::attention(CHECK, found, advice, next))
 }
@@ -227,9 +221,9 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
     if free >= low {
         return Some(Finding::ok(CHECK, format!("{}; the node needs {}", size(free), size(low))));
     }
-    let advice = "The node takes no new data, and once a majority is as full the cluster refuses it. Deletes \
-                  go on, and free the space of images within ten \
-                  minutes. rusty-kv list --long shows what the store holds; the command, what else is there.";
+    let advice = "The node accepts no new data, and once a majority is this full the cluster rejects it. Deletes \
+         still work, and free the space of files within ten minutes. rusty-kv list --long shows what the \
+         store holds; the command shows what else uses the disk.";
     let next = "sudo du -xh --max-depth=3 / | sort -h | tail -n 20";
     let mut found = format!("{}, and the node needs {}", size(free), size(low));
     if let Some(Ok(status)) = &node.status_reply
@@ -338,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_taken_at_its_word() {
+    fn reports_node_status() {
         let says = |change: fn(&mut StatusResponse)| {
             let mut status = status(1);
             change(&mut status);
@@ -352,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_may_not_ask_is_told_to_be_root() {
+    fn suggests_sudo() {
         let hidden = || {
             Some(Err(NoSyncs::Hidden(Hidden {
                 why: "only root may write".into(),
