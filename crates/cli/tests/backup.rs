@@ -102,7 +102,7 @@ fn too_large_value_is_named_and_the_rest_is_saved() {
 
     delete(&node, "small");
     let (_, said) = run(&user, &node, &["restore"], 6);
-    assert!(said.contains("video does not come back: the backup could not save it"), "{said}");
+    assert!(said.contains("video was not restored: the backup could not save it"), "{said}");
     assert_eq!(node.value(b"small").unwrap(), b"new");
     run(&user, &node, &["backup"], 0);
     assert_eq!(listed(&user, "number"), json!([4]));

@@ -111,7 +111,7 @@ fn what_cannot_be_stored_is_named_and_the_rest_is_stored() {
     assert_eq!(keys(&node), [format!("{prefix}/a")]);
     assert!(stderr.contains("rusty-kv: cannot read missing: No such file"), "{stderr}");
     assert!(stderr.contains("p/much-too-long-a-name is not stored: the key has"), "{stderr}");
-    assert!(stderr.contains("; 2 failed (see above); 2 skipped, which are links or devices"), "{stderr}");
+    assert!(stderr.contains("; 2 failed (see above); 2 skipped (links or devices)"), "{stderr}");
 
     let (_, stderr) = run(&user, &node, &["upload", "missing", "--to", "x"], 7);
     assert!(stderr.contains("cannot read missing"), "{stderr}");
@@ -143,7 +143,7 @@ fn interrupt_prints_a_summary() {
     }
     expect(user.shell(&node.addr, &format!("sleep 0.3; kill -INT {}", child.id())), 0);
     let (_, stderr) = expect(child.wait_with_output().unwrap(), 130);
-    assert!(stderr.contains("interrupted: stored ") && stderr.contains("goes on from there"), "{stderr}");
+    assert!(stderr.contains("interrupted: stored ") && stderr.contains("again to resume"), "{stderr}");
 }
 
 #[test]

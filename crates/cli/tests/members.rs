@@ -108,7 +108,7 @@ fn at_the_deadline_the_change_goes_on_without_us() {
     let (_, stderr) =
         expect(user.run(&["--addr", &leader.addr, "--timeout", "2s", "member", "add", "pi4"]), 3);
     assert!(
-        stderr.contains("pi4 catches up (120 entries to go)") && stderr.contains("goes on by itself"),
+        stderr.contains("pi4 catches up (120 entries to go)") && stderr.contains("the change continues"),
         "{stderr}"
     );
     assert_eq!(changes(&leader).len(), 1);
@@ -133,7 +133,7 @@ fn a_change_that_never_reached_the_leader_is_asked_for_again() {
     let broken = || Order::Answer(tonic::Status::unavailable("the connection broke"));
     leader.order([broken()]);
     let (_, stderr) = expect(user.run(&["--addr", &leader.addr, "member", "remove", "pi3", "--yes"]), 0);
-    assert!(stderr.ends_with("pi3 is no member\n"), "{stderr}");
+    assert!(stderr.ends_with("pi3 is not a member\n"), "{stderr}");
     assert_eq!(changes(&leader), [Change::Remove(RemoveMember { node_id: PI3 })]);
 
     // A refusal of the second request says nothing about the first.

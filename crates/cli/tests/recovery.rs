@@ -85,7 +85,7 @@ fn the_node_of_this_machine_is_shown_as_such_and_is_not_among_the_lost() {
     let (stdout, stderr) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic"]), 0);
     assert_eq!(String::from_utf8(stdout).unwrap(), "did: --recover-accept-loss attic --data-dir my data\n");
     assert!(stderr.contains("42, this machine (stopped)"), "{stderr}");
-    assert!(stderr.contains("only these hold, acknowledged or not: pi3\n"), "{stderr}");
+    assert!(stderr.contains("only these nodes hold is lost, acknowledged or not: pi3\n"), "{stderr}");
     assert!(stderr.contains("No reachable node holds more"), "{stderr}");
 
     let (stdout, _) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic", "-o", "json"]), 0);
@@ -182,9 +182,9 @@ fn a_recovery_shows_what_is_left_and_hands_over_to_the_node() {
         "pi1",
         "42",
         "does not answer",
-        "only these hold, acknowledged or not: pi2, pi3 (one of them may be the node of this machine",
+        "only these nodes hold is lost, acknowledged or not: pi2, pi3 (one of them may be the node of this machine",
         "this machine (stopped)",
-        "is not known here: compare it yourself",
+        "is unknown: compare it yourself",
     ] {
         assert!(stderr.contains(part), "{part}: {stderr}");
     }

@@ -232,6 +232,6 @@ mod tests {
         assert!(Manifest::begin(&head, "c1".into(), b"").prefix().is_empty());
 
         let later = String::from_utf8(made.encode()).unwrap().replace("\"format\": 1", "\"format\": 3");
-        assert!(Manifest::decode(later.as_bytes()).unwrap_err().contains("later version"));
+        assert!(Manifest::decode(later.as_bytes()).unwrap_err().contains("newer version"));
     }
 }

@@ -173,7 +173,7 @@ fn row(member: &MemberView) -> [String; 9] {
         status.map_or_else(none, |status| {
             format!(
                 "{}@{}",
-                hex::encode(&status.state_hash.slice(..status.state_hash.len().min(4))),
+                hex::encode(status.state_hash.slice(..status.state_hash.len().min(4))),
                 status.applied_index
             )
         }),

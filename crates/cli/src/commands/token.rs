@@ -54,7 +54,7 @@ pub fn join_line(token: &str, console: &Console) -> String {
 
 /// The id by which a token is shown and revoked.
 pub fn id_of(token: &str) -> String {
-    token.parse().map(|token: Token| hex::encode(&token.id)).unwrap_or_default()
+    token.parse().map(|token: Token| hex::encode(token.id)).unwrap_or_default()
 }
 
 pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
