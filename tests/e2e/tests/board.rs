@@ -72,8 +72,9 @@ async fn form(boards: &[Board<'_>]) {
     }
     // While the third board becomes a voter, neither of the first two may fail.
     let members = async || boards[0].told(&["rusty-kv", "member", "list"], 0);
-    let settled =
-        |list: &String| list.matches("  voter").count() == boards.len() && !list.contains("change under way");
+    let settled = |list: &String| {
+        list.matches("  voter").count() == boards.len() && !list.contains("change in progress")
+    };
     eventually(LIMIT_S, "all are voters", members, settled).await;
 }
 

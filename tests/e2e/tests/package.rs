@@ -227,7 +227,7 @@ fn node_id(board: &Board<'_>) -> String {
 async fn whole(board: &Board<'_>) {
     let members = async || board.told(&["rusty-kv", "member", "list"], 0);
     let settled =
-        |list: &String| list.matches("  voter").count() == BOARDS && !list.contains("change under way");
+        |list: &String| list.matches("  voter").count() == BOARDS && !list.contains("change in progress");
     eventually(LIMIT_S, "all are voters", members, settled).await;
     board.told(&["rusty-kv", "--timeout", &format!("{LIMIT_S}s"), "wait", "--healthy"], 0);
 }

@@ -249,7 +249,7 @@ fn report(nodes: &[Remnant], view: &ClusterView, own: &StoppedNode) -> String {
     if hidden {
         rows.push(["-", "-", "-", "this machine (stopped)"].map(String::from));
     }
-    let mut text = table(["NAME", "ID", "KIND", "REACHES"], rows);
+    let mut text = table(["NAME", "ID", "KIND", "LAST INDEX"], rows);
     let answers = nodes.iter().any(|node| matches!(node.reach, Reach::To(_)));
     if !answers {
         text += "No other node answers. Everything that the node of this machine does not hold is lost.\n";

@@ -79,7 +79,7 @@ impl Boards {
         told(&self.ask("admin", 1, &["login", &admin]), 0);
         let members = async || told(&self.ask("admin", 0, &["member", "list"]), 0);
         let settled =
-            |list: &String| list.matches("  voter").count() == 3 && !list.contains("change under way");
+            |list: &String| list.matches("  voter").count() == 3 && !list.contains("change in progress");
         eventually(30, "three voters are up", members, settled).await;
     }
 
@@ -237,7 +237,7 @@ async fn ca_rotation() {
     eventually(30, "they are up again", healthy, |code| *code == Some(0)).await;
 
     assert!(told(&boards.ask("admin", 1, &["ca", "rotate", "--finish"]), 0).contains("nothing to finish"));
-    assert!(told(&boards.ask("admin", 1, &["ca", "rotate"]), 0).contains("beside the old one"));
+    assert!(told(&boards.ask("admin", 1, &["ca", "rotate"]), 0).contains("in addition to the old one"));
     assert!(told(&boards.ask("admin", 2, &["ca", "rotate"]), 0).contains("already"));
     let heard = async || told(&boards.ask("admin", 0, &["ca", "show"]), 0).matches("trusts them").count();
     eventually(20, "every board has heard", heard, |boards| *boards == 3).await;
@@ -257,7 +257,7 @@ async fn ca_rotation() {
     let stopped = told(&boards.ask("admin", 0, &["ca", "rotate", "--finish", "--timeout", "4s"]), 3);
     assert!(stopped.contains("board3"), "{stopped}");
     boards.nodes[2].start();
-    assert!(told(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("no more"));
+    assert!(told(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("no longer trusted"));
     assert!(told(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("nothing to finish"));
 
     let trusted = async || boards.nodes.iter().map(trusted_by).collect::<Vec<_>>();
@@ -496,7 +496,7 @@ async fn cluster_name_must_match() {
     eventually(10, "the first board is up", up, |up| *up).await;
     let create = ["cluster", "create", "--cluster", "attic"];
     let refused = told(&boards.on_board(0, &create), 2);
-    assert!(refused.contains("\"rusty-kv\", not of \"attic\"") && refused.contains("[cluster]"), "{refused}");
+    assert!(refused.contains("\"rusty-kv\", not to \"attic\"") && refused.contains("[cluster]"), "{refused}");
 
     // The service runs under the default name until it is configured.
     boards.nodes[0].stop(Signal::TERM);

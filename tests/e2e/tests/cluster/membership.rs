@@ -243,7 +243,7 @@ async fn removed_name_can_be_reused() {
     })
     .await;
     assert!(!said.contains("member add"), "{said}");
-    assert!(cluster.told(&["member", "add", &name], 5).contains("an id never comes back"));
+    assert!(cluster.told(&["member", "add", &name], 5).contains("its id cannot be used again"));
     assert!(cluster.nodes[2].stop(Signal::TERM).status.success());
     fs::remove_dir_all(cluster.nodes[2].data_dir()).unwrap();
     cluster.nodes[2].start();

@@ -63,7 +63,7 @@ async fn recover_from_one_survivor() {
     let running = recover(&cluster, &cluster.nodes[survivor]);
     assert_eq!(running.status.code(), Some(3), "it still runs: {}", said(&running));
     assert!(
-        said(&running).contains("is in use") && !said(&running).contains("REACHES"),
+        said(&running).contains("is in use") && !said(&running).contains("LAST INDEX"),
         "{}",
         said(&running)
     );
@@ -72,12 +72,14 @@ async fn recover_from_one_survivor() {
     assert_eq!(wrong.status.code(), Some(2), "{}", said(&wrong));
     assert!(said(&wrong).contains(&format!("(it is called {})", cluster.name())), "{}", said(&wrong));
     let lost_names = [leader, lost].map(|index| cluster.nodes[index].name.as_str());
-    for part in [&["this machine (stopped)", "Lost is what only these hold"][..], &lost_names].concat() {
+    for part in
+        [&["this machine (stopped)", "Data that only these nodes hold is lost"][..], &lost_names].concat()
+    {
         assert!(said(&wrong).contains(part), "{part}: {}", said(&wrong));
     }
     let kept = &cluster.nodes[survivor].name;
     assert!(
-        said(&wrong).lines().all(|line| !line.starts_with("Lost is") || !line.contains(kept)),
+        said(&wrong).lines().all(|line| !line.starts_with("Data that only") || !line.contains(kept)),
         "{}",
         said(&wrong)
     );

@@ -295,7 +295,7 @@ async fn restore_repairs_lost_blob() {
     let restored = json(&cluster, &["restore", &dir, "--prefix", "image/0"], 0);
     assert_eq!((&restored["keys"], &restored["unchanged"]), (&1.into(), &0.into()), "{restored}");
     assert_eq!(cluster.kv(0).digest(b"image/0").await.unwrap(), Some((IMAGE_BYTES, hash(0))));
-    assert_eq!(cluster.told(&["scrub"], 0).matches("all well").count(), 3);
+    assert_eq!(cluster.told(&["scrub"], 0).matches("all intact").count(), 3);
 
     let damaged = blob_file(&Path::new(&dir).join("images"), &hash(1));
     damage(&damaged);

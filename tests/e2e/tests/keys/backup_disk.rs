@@ -64,7 +64,7 @@ async fn full_disk_recovers() {
     Noise::new(99, CARD_BYTES).store(&client, "video").await;
     assert!(backup(&[], 7).contains("video is not saved"));
     let said = backup(&["--verify"], 0);
-    assert!(said.contains("backup 6 is incomplete") && said.contains("6 images"), "{said}");
+    assert!(said.contains("backup 6 is incomplete") && said.contains("6 files"), "{said}");
     cluster.assert_no_panics();
 }
 

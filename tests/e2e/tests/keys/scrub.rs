@@ -39,7 +39,7 @@ async fn repairs_damaged_blobs() {
     flip(&cluster, 1, 2);
     let said = cluster.told(&["scrub"], 0);
     println!("{said}");
-    for (node, found) in [(0, "2 damaged and repaired"), (1, "1 damaged and repaired"), (2, "all well")] {
+    for (node, found) in [(0, "2 damaged and repaired"), (1, "1 damaged and repaired"), (2, "all intact")] {
         let line = format!("{}: {IMAGES} images read", cluster.nodes[node].name);
         let line = said.lines().find(|said| said.starts_with(&line)).expect("each board reports");
         assert!(line.ends_with(found), "{line}");
@@ -48,7 +48,7 @@ async fn repairs_damaged_blobs() {
         assert_eq!(blake3::hash(&fs::read(file(&cluster, node, number)).unwrap()), image(number).hash());
     }
     assert_eq!(cluster.nodes[0].count_logged("the copy of a blob on this disk is damaged"), 2);
-    assert_eq!(cluster.told(&["scrub"], 0).matches("all well").count(), 3);
+    assert_eq!(cluster.told(&["scrub"], 0).matches("all intact").count(), 3);
     stops.store(true, Ordering::Relaxed);
     println!("{} images read meanwhile", reading.await.expect("the reader saw what was stored"));
     cluster.equal().await;
@@ -74,7 +74,7 @@ async fn reports_and_keeps_lost_blob() {
     eventually(30, "it knows of the damage without reading", lacks, |missing| *missing == 1).await;
 
     put_image(&cluster, 3).await;
-    assert_eq!(cluster.told(&["scrub"], 0).matches("all well").count(), 3);
+    assert_eq!(cluster.told(&["scrub"], 0).matches("all intact").count(), 3);
     cluster.equal().await;
     cluster.assert_no_panics();
 }

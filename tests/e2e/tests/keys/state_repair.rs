@@ -110,7 +110,7 @@ async fn scrub_reports_damaged_tables() {
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
     cluster.start();
     cluster.settled().await;
-    assert!(cluster.told(&["scrub"], 0).contains("all well"));
+    assert!(cluster.told(&["scrub"], 0).contains("all intact"));
     // The node has all blocks in its cache by now.
     damage(cluster.nodes[0].data_dir(), FIRST_BLOCKS);
     assert!(cluster.told(&["scrub"], 6).contains("the database is damaged"));

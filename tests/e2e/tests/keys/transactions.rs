@@ -162,7 +162,7 @@ async fn cli_txn_is_atomic() {
     let text = b"# Anna pays Ben.\nif anna value 10\nif 'b\xffn' absent\nset anna 7\nset 'b\xffn' \"3 \"\n";
     std::fs::write(&file, text).unwrap();
     let pay = ["txn", file.to_str().expect("it is text")];
-    assert!(cluster.told(&pay, 0).contains("done together: 2 sets, 0 deletes"));
+    assert!(cluster.told(&pay, 0).contains("committed: 2 sets, 0 deletes"));
     let told = cluster.told(&[&pay[..], &["-o", "json"]].concat(), 1);
     assert!(told.starts_with(r#"{"key":"anna","line":2,"result":"condition_false"}"#), "{told}");
     let Some(Value::Inline(meta, value)) = client.get(b"b\xffn").await.unwrap() else { panic!("no key") };

@@ -41,7 +41,7 @@ async fn damage_on_every_node_is_repaired() {
     }
     cluster.start();
     cluster.settled().await;
-    assert_eq!(cluster.told(&["scrub"], 0).matches("all well").count(), 3);
+    assert_eq!(cluster.told(&["scrub"], 0).matches("all intact").count(), 3);
     assert_eq!(cluster.command(&["list", "-o", "json"]).stdout, listed);
     cluster.equal().await;
     assert!(cluster.nodes.iter().all(|node| node.count_logged("fetching the state") == 0));
@@ -91,7 +91,7 @@ async fn lost_value_is_reported() {
     cluster.told(&["upload", cluster.path().join("09.jpg").to_str().unwrap(), "--to", "cams/"], 0);
     assert!(cluster.kv(0).get(key(9).as_bytes()).await.unwrap() == Some(value(9)));
     assert!(cluster.kv(0).get(key(7).as_bytes()).await.unwrap() == Some(value(7)));
-    assert_eq!(cluster.told(&["scrub"], 0).matches("all well").count(), 3);
+    assert_eq!(cluster.told(&["scrub"], 0).matches("all intact").count(), 3);
     cluster.assert_no_panics();
 }
 

@@ -42,10 +42,10 @@ async fn interrupted_transfers_resume() {
     cluster.nodes[leader].start();
     let said = second.end().went_well().err;
     println!("{said}");
-    assert!(said.contains("had the same bytes already"), "it began from the start: {said}");
+    assert!(said.contains(" unchanged"), "it began from the start: {said}");
     assert_eq!(user.count("cams/holiday/"), PICTURES as usize);
     let said = user.looks(&upload);
-    assert!(said.contains(&format!("{PICTURES} had the same bytes already")), "{said}");
+    assert!(said.contains(&format!("{PICTURES} unchanged")), "{said}");
 
     let download = ["download", "cams/holiday/", "back"];
     let first = user.start(&download);
@@ -56,7 +56,7 @@ async fn interrupted_transfers_resume() {
     assert_eq!(said.status.code(), Some(EXIT_INTERRUPTED), "{said:?}");
     let said = user.does(&download).err;
     println!("{said}");
-    assert!(said.contains("had the same bytes already"), "it began from the start: {said}");
+    assert!(said.contains(" unchanged"), "it began from the start: {said}");
     assert_same(&home.join("back"), &photos);
     user.looks(&download);
 
