@@ -5,7 +5,7 @@ version: 0.1.0
 readme: README.md
 authors:
   - The rusty-kv authors
-description: From freshly flashed boards to a running rusty-kv cluster, and safely through every change after.
+description: Sets up a rusty-kv cluster on freshly flashed boards, and reconfigures and upgrades it safely.
 license:
   - MIT
 tags:

@@ -1,5 +1,5 @@
 ---
-# Five boards of several kinds, a repository of packages on a sixth machine, and a laptop that uses the cluster.
+# Five boards of several kinds, a package repository on a sixth machine, and a laptop that uses the cluster.
 rusty_kv:
   hosts:
     # With an SSD and 8 GB: more of the database may stay in memory.
@@ -10,19 +10,19 @@ rusty_kv:
       node_config:
         storage: {block_cache_mib: 256, write_buffer_mib: 64}
     # With cards.
-    door.local:
+    porch.local:
       board_noatime: true
       board_journal_max: 64M
     garden.local:
       board_noatime: true
       board_journal_max: 64M
     # Not a Raspberry Pi, and with another user.
-    shelf.local:
+    office.local:
       ansible_user: debian
   vars:
     ansible_user: pi
     ansible_python_interpreter: auto_silent
-    # Fewer steps over SSH, and patience with a board that is busy.
+    # Fewer SSH round trips, and a longer timeout for busy boards.
     ansible_pipelining: true
     ansible_ssh_timeout: 60
     node_cluster_name: home

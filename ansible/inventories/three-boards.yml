@@ -1,5 +1,5 @@
 ---
-# Three Raspberry Pis as they come from the imager. Their addresses are no matter to the cluster: the boards find each other.
+# Three Raspberry Pis fresh from the imager. Their addresses do not matter: the boards discover each other.
 rusty_kv:
   hosts:
     pi1.local:
@@ -8,14 +8,14 @@ rusty_kv:
   vars:
     ansible_user: pi
     ansible_python_interpreter: auto_silent
-    # Fewer steps over SSH, and patience with a board that is busy.
+    # Fewer SSH round trips, and a longer timeout for busy boards.
     ansible_pipelining: true
     ansible_ssh_timeout: 60
     node_cluster_name: home
-    # Raspberry Pi OS keeps the journal in memory, where a power cut deletes what would explain it.
+    # Raspberry Pi OS keeps the journal in memory, where a power cut deletes the log that would explain it.
     board_journal_persistent: true
 
-# It keeps the packages, and serves them to the others.
+# This host stores the packages and serves them to the others.
 rusty_kv_repository:
   hosts:
     pi1.local:

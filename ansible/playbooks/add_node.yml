@@ -1,21 +1,21 @@
 ---
 # ansible-playbook rusty_kv.cluster.add_node -i inventory.yml -e node=pi4.local
-# As site does it, and the other boards are only looked at. Some of them may be down.
-- name: Look at all boards
+# Like site, but the other boards are only inspected. Some of them may be down.
+- name: Inspect all boards
   hosts: rusty_kv
   become: true
   gather_facts: false
   ignore_unreachable: true
   tasks:
-    - name: Look at the cluster
+    - name: Inspect the cluster
       ansible.builtin.import_tasks: tasks/look.yml
 
     # The new card may be a copy of one of theirs.
-    - name: Learn what sets the boards apart
+    - name: Read the boards' identities
       rusty_kv.cluster.board_info:
       register: board_seen
 
-- name: Make the new board ready
+- name: Prepare the new board
   hosts: "{{ node | default('nobody') }}"
   become: true
   gather_facts: false
@@ -28,12 +28,12 @@
         name: rusty_kv.cluster.node
       when: node_seen.blank
 
-- name: Let it in
+- name: Add it to the cluster
   hosts: rusty_kv
   become: true
   gather_facts: false
   tasks:
-    - name: Have the new board join
+    - name: Join the new board
       ansible.builtin.include_role:
         name: rusty_kv.cluster.node
         tasks_from: join

@@ -1,12 +1,12 @@
 ---
-# Looks for what is wrong, or will be, and changes nothing.
+# Reports problems, and changes nothing.
 - name: Examine every board
   hosts: rusty_kv
   become: true
   gather_facts: false
   ignore_unreachable: true
   tasks:
-    - name: Let the board examine itself and its cluster
+    - name: Run rusty-kv doctor
       ansible.builtin.command:
         argv: [rusty-kv, doctor]
       register: doctor_found
@@ -15,7 +15,7 @@
       # 10: something needs attention, 11: something is broken.
       failed_when: false
 
-    - name: Show what it says
+    - name: Show its findings
       ansible.builtin.debug:
         msg: "{{ doctor_found.stdout_lines | default([]) + doctor_found.stderr_lines | default([]) or doctor_found.msg }}"
 
@@ -23,4 +23,4 @@
       ansible.builtin.assert:
         that: doctor_found.rc | default(1) == 0
         quiet: true
-        fail_msg: "{{ 'Something needs attention; see above.' if doctor_found.rc is defined else 'This board is out of reach. Is it on?' }}"
+        fail_msg: "{{ 'Something needs attention; see above.' if doctor_found.rc is defined else 'This board is unreachable. Is it on?' }}"

@@ -8,7 +8,7 @@
       ansible.builtin.assert:
         that: groups['rusty_kv_repository'] | default([]) | length > 0
         quiet: true
-        fail_msg: The inventory names no host in the group rusty_kv_repository. One of the boards will do, or any other machine with Debian that they reach.
+        fail_msg: The inventory names no host in the group rusty_kv_repository. One of the boards will do, or any other machine with Debian that they can reach.
 
 - name: Serve packages to the boards
   hosts: rusty_kv_repository

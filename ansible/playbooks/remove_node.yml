@@ -1,7 +1,7 @@
 ---
 # ansible-playbook rusty_kv.cluster.remove_node -i inventory.yml -e node=pi3.local
-# For good: the board can come back only wiped, as a new one. It need not be up. If few voters would be left, it wants to hear -e sure=true
-- name: Take a board out of its cluster
+# Permanent: the board can return only after a wipe, as a new node. It need not be up. If few voters would be left, confirm with -e sure=true
+- name: Remove a board from its cluster
   hosts: rusty_kv
   become: true
   gather_facts: false
@@ -11,7 +11,7 @@
     # A board that is gone, or was wiped, is known by the name that it had.
     remove_which: "{{ remove_seen.node_id if remove_seen.cluster_id | default('') else remove_seen.hostname | default(node | split('.') | first) }}"
   tasks:
-    - name: Look at the cluster
+    - name: Inspect the cluster
       ansible.builtin.import_tasks: tasks/look.yml
 
     - name: Remove it from the members
@@ -23,7 +23,7 @@
       changed_when: remove_done.rc == 0 and (remove_done.stdout | from_json).result == 'done'
       failed_when: false
 
-    - name: Tell why it is a member still
+    - name: Report why it was not removed
       ansible.builtin.fail:
         msg: >-
           {{ remove_error.message }}. {{ remove_next[remove_error.kind] | default(remove_error.next) }}
@@ -32,9 +32,9 @@
         remove_error: "{{ (remove_done.stderr | from_json).error if remove_done.rc is defined
           else {'kind': '', 'message': remove_done.msg, 'next': 'Run the playbook again'} }}"
         remove_next:
-          usage: "If you mean that: -e sure=true"
+          usage: "To confirm: -e sure=true"
           absent: "Say which one of them is {{ node }}: -e dead=NAME"
-      # Whoever answers and goes by a name that no member has is out already: this was run before.
+      # A reachable board whose name no member has was already removed by an earlier run.
       when:
         - not ansible_check_mode
         - remove_done.rc | default(1) != 0
@@ -47,7 +47,7 @@
         enabled: false
       when: inventory_hostname == node and node_seen.installed | default('') | length > 0
 
-    - name: End its nightly backup
+    - name: Disable its nightly backup
       ansible.builtin.include_role:
         name: rusty_kv.cluster.node
         tasks_from: backup
@@ -55,9 +55,9 @@
         node_backup_dir: ""
       when: inventory_hostname == node and node_seen.installed | default('') | length > 0
 
-    - name: Tell what is left to do
+    - name: Show the remaining steps
       ansible.builtin.debug:
         msg: >-
-          {{ node }} is no member any more. Take it out of the inventory. Its card still holds the data and the key of the cluster's authority: wipe it, or if it has
-          left your hands, run `sudo rusty-kv ca rotate` and `sudo rusty-kv ca rotate --finish` on another board.
+          {{ node }} is no longer a member. Remove it from the inventory. Its card still holds the data and the key of the cluster's CA: wipe it, or if you
+          no longer have it, run `sudo rusty-kv ca rotate` and `sudo rusty-kv ca rotate --finish` on another board.
       run_once: true

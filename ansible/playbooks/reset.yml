@@ -1,6 +1,6 @@
 ---
-# Deletes what boards hold: ansible-playbook rusty_kv.cluster.reset -i inventory.yml --tags reset
-# One board alone, with --limit, is taken out of its cluster first, by remove_node. In scripts: -e reset_sure=delete
+# Deletes the boards' data: ansible-playbook rusty_kv.cluster.reset -i inventory.yml --tags reset
+# To wipe a single board with --limit, run remove_node for it first. In scripts: -e reset_sure=delete
 - name: Wipe boards
   hosts: rusty_kv
   become: true
@@ -8,26 +8,27 @@
   any_errors_fatal: true
   tags: [never, reset]
   tasks:
-    - name: Learn what they hold
+    - name: Inspect the nodes
       rusty_kv.cluster.node_info:
       register: node_seen
 
-    - name: Make sure that no cluster loses a board unasked
+    - name: Make sure that no running cluster loses a member
       ansible.builtin.assert:
         that: not node_seen.running or node_seen.blank or groups['rusty_kv'] | difference(ansible_play_hosts_all) | length == 0
         quiet: true
         fail_msg: >-
-          {{ inventory_hostname }} is at work for the cluster {{ node_seen.cluster_name }}. Nothing was deleted. Take it out first: remove_node -e node={{ inventory_hostname }}
+          {{ inventory_hostname }} is an active member of the cluster {{ node_seen.cluster_name }}. Nothing was deleted. Remove it first:
+          remove_node -e node={{ inventory_hostname }}
 
     - name: Ask
       ansible.builtin.pause:
         prompt: >-
-          Everything that rusty-kv holds on {{ ansible_play_hosts_all | join(', ') }} will be deleted, for good. Type delete to go on
+          All rusty-kv data on {{ ansible_play_hosts_all | join(', ') }} will be deleted permanently. Type delete to continue
       run_once: true
       register: reset_answer
       when: reset_sure is not defined
 
-    - name: Make sure that it is meant
+    - name: Check the confirmation
       ansible.builtin.assert:
         that: reset_sure | default(reset_answer.user_input) == 'delete'
         quiet: true
@@ -39,7 +40,7 @@
         state: stopped
       when: node_seen.installed | length > 0
 
-    # The directory itself may be where a disk is mounted.
+    # The directory itself may be a mount point.
     - name: Delete its data
       ansible.builtin.command:
         argv: [find, /var/lib/rusty-kv, -mindepth, "1", -delete]

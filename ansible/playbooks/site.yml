@@ -1,6 +1,6 @@
 ---
-# From blank boards to a closed cluster, and from any state between to the one that the inventory describes. Changes nothing where nothing differs.
-- name: Make the boards ready
+# Brings the boards from any state, including blank, to the closed cluster that the inventory describes. Idempotent.
+- name: Prepare the boards
   hosts: rusty_kv
   become: true
   any_errors_fatal: true
@@ -10,18 +10,18 @@
     - role: rusty_kv.cluster.board
     - role: rusty_kv.cluster.repo
   tasks:
-    - name: Learn what each board is
+    - name: Inspect each board
       ansible.builtin.include_role:
         name: rusty_kv.cluster.node
         tasks_from: look
 
-    # Nobody relies on them yet, so they need not wait for each other.
+    # Nothing depends on them yet, so they are set up in parallel.
     - name: Set up those that belong to no cluster
       ansible.builtin.include_role:
         name: rusty_kv.cluster.node
       when: node_seen.blank and node_seen.changes | length > 0
 
-    # Whoever is stopped keeps the others from being changed, and two of three the cluster from working. One that does not start is the next play's business.
+    # A stopped member blocks changes to the others, and two of three block the cluster. The next play handles one that fails to start.
     - name: Start members that were stopped
       ansible.builtin.systemd_service:
         name: rusty-kv
@@ -29,26 +29,26 @@
       when: not node_seen.blank and not node_seen.running and node_seen.installed | length > 0
       failed_when: false
 
-# Not any_errors_fatal: with it, Ansible would go on to the next board when one is out of reach all at once. A batch that fails as a whole ends the run.
-- name: Change the members, one after the other, the leader last
+# Not any_errors_fatal: with it, Ansible would go on to the next board when one suddenly becomes unreachable. A batch that fails as a whole ends the run.
+- name: Change the members, one at a time, the leader last
   hosts: rusty_kv_in_turn
   become: true
   serial: 1
   gather_facts: false
   tasks:
-    - name: Bring the board into its wanted state
+    - name: Bring the board to the desired state
       ansible.builtin.include_role:
         name: rusty_kv.cluster.node
       when: node_seen.changes | length > 0
 
-- name: Bring the boards together
+- name: Form the cluster
   hosts: rusty_kv
   become: true
   any_errors_fatal: true
   max_fail_percentage: 0
   gather_facts: false
   tasks:
-    - name: Have every board belong to the cluster
+    - name: Join every board to the cluster
       ansible.builtin.include_role:
         name: rusty_kv.cluster.node
         tasks_from: enter

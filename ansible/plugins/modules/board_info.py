@@ -1,15 +1,15 @@
 #!/usr/bin/python
 # SPDX-License-Identifier: MIT
-"""Whether a board is fit for a node, and what was tuned on it."""
+"""Facts about a board: whether it can run a node, and how it was tuned."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: board_info
-short_description: Tells what a board is, and what was tuned on it
+short_description: Gathers facts about a board and its tuning
 version_added: 0.1.0
 description:
-  - Looks at everything at once, as each look over SSH costs a small board a second. Changes nothing.
+  - Gathers everything in one call, because each SSH round trip takes a second on a small board. Changes nothing.
 options:
   own_files:
     description: Paths of files that tuning may have left.
@@ -25,14 +25,14 @@ attributes:
 """
 
 EXAMPLES = r"""
-- name: Look at the board
+- name: Inspect the board
   rusty_kv.cluster.board_info:
   register: seen
 """
 
 RETURN = r"""
 architecture:
-  description: For which its packages are, as Debian calls it.
+  description: The Debian architecture.
   returned: always
   type: str
 time:
@@ -40,15 +40,15 @@ time:
   returned: always
   type: int
 identity:
-  description: What no two boards have in common; a value is empty where the board has none.
+  description: Identifiers that must be unique; a value is empty if the board has none.
   returned: always
   type: dict
   contains:
     machine-id:
-      description: By which its system is known.
+      description: The contents of /etc/machine-id.
       type: str
     SSH host key:
-      description: By which others know it.
+      description: The public ed25519 host key.
       type: str
 tuned:
   description: Paths of those files of O(own_files) that are there.
@@ -56,7 +56,7 @@ tuned:
   type: list
   elements: str
 cmdline:
-  description: What a Raspberry Pi tells its kernel at the start; empty on other machines.
+  description: The kernel command line of a Raspberry Pi; empty on other machines.
   returned: always
   type: str
 """
@@ -84,7 +84,7 @@ def main():
         time=int(time.time()),
         identity={
             "machine-id": content("/etc/machine-id"),
-            # Without the comment behind it, which may be changed.
+            # Without the trailing comment, which may change.
             "SSH host key": " ".join(content("/etc/ssh/ssh_host_ed25519_key.pub").split()[:2]),
         },
         tuned=[path for path in module.params["own_files"] if os.path.lexists(path)],

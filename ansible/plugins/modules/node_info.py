@@ -1,17 +1,17 @@
 #!/usr/bin/python
 # SPDX-License-Identifier: MIT
-"""What a board has of rusty-kv: packages, the node, and whether the node that runs is what lies on the disk."""
+"""Facts about rusty-kv on a board: the packages, the node, and whether the running process is up to date."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: node_info
-short_description: Tells what a board has of rusty-kv
+short_description: Gathers facts about rusty-kv on a board
 version_added: 0.1.0
 description:
-  - Looks at the packages, at the service, and asks the node of the board about itself. Changes nothing.
-  - What is to be restarted is judged by the process that runs, not by what a play has just changed, so that an interrupted play is
-    made good by the next one.
+  - Inspects the packages and the service, and queries the board's node. Changes nothing.
+  - The need for a restart is derived from the running process, not from what a play has just changed, so the next play
+    completes an interrupted one.
 options:
   upgrade_to:
     description:
@@ -19,11 +19,11 @@ options:
     type: str
     default: ""
   config:
-    description: What the file O(config_file) is to hold. It is only compared.
+    description: The desired content of O(config_file). It is only compared.
     type: str
     default: ""
   config_file:
-    description: The file with the settings that come from Ansible. Empty, its content is no matter.
+    description: The file with the settings that come from Ansible. If empty, nothing is compared.
     type: str
     default: ""
 author:
@@ -35,7 +35,7 @@ attributes:
 """
 
 EXAMPLES = r"""
-- name: Look at the board
+- name: Inspect the board
   rusty_kv.cluster.node_info:
   register: seen
 """
@@ -73,7 +73,7 @@ running:
   returned: always
   type: bool
 changes:
-  description: What has to be done until the node runs as it is wanted, each a few words; empty if nothing has.
+  description: Short descriptions of the changes needed to reach the desired state; empty if there are none.
   returned: always
   type: list
   elements: str
@@ -82,7 +82,7 @@ blank:
   returned: always
   type: bool
 forgot:
-  description: Whether files of an earlier node of this board are set aside here, because its disk had forgotten something.
+  description: Whether files of an earlier node of this board are set aside here, because its disk had lost data.
   returned: always
   type: bool
 node_id:
@@ -134,7 +134,7 @@ def installed_package(module):
 
 
 def wanted_package(module, upgrade_to, installed):
-    """The same of the one that it should have."""
+    """The same for the desired package."""
     version = upgrade_to
     if upgrade_to == "latest" or not (upgrade_to or installed[0]):
         _code, out, _err = module.run_command(["apt-cache", "policy", PACKAGE], environ_update={"LC_ALL": "C"})
@@ -153,7 +153,7 @@ def protocol(provided):
 
 
 def half_done():
-    """As when the power went meanwhile: dpkg keeps notes of what it was doing."""
+    """Whether dpkg was interrupted, for example by a power cut."""
     return any(name.isdigit() for name in os.listdir("/var/lib/dpkg/updates"))
 
 
@@ -165,52 +165,52 @@ def main_process(module):
 
 
 def started_at(pid):
-    """By today's clock: a board without a battery may have started it in another year."""
+    """By the current clock, which may have jumped since the process started."""
     with open(f"/proc/{pid}/stat", encoding="utf-8") as stat, open("/proc/uptime", encoding="utf-8") as uptime:
-        # The name of the program, in brackets, may hold spaces; the start is the 20th field behind it.
+        # The name of the program, in brackets, may hold spaces; the start is the 20th field after it.
         ticks = int(stat.read().rpartition(")")[2].split()[19])
         age = float(uptime.read().split()[0]) - ticks / os.sysconf("SC_CLK_TCK")
     return time.time() - age
 
 
 def outdated(pid):
-    """Why the process is not what a start would give now."""
+    """The reasons why the process needs a restart."""
     reasons = []
     if os.readlink(f"/proc/{pid}/exe").endswith(" (deleted)"):
         reasons.append("restart: another version is installed than the one that runs")
     started = started_at(pid)
-    places = [CONFIG, CONFIG + "/conf.d", *glob.glob(CONFIG + "/*.toml"), *glob.glob(CONFIG + "/conf.d/*.toml")]
-    # The time of the last change to the file itself: packages and copies bring an old time of modification along.
-    changed = [place for place in places if os.path.exists(place) and os.stat(place).st_ctime > started]
+    paths = [CONFIG, CONFIG + "/conf.d", *glob.glob(CONFIG + "/*.toml"), *glob.glob(CONFIG + "/conf.d/*.toml")]
+    # ctime, because packages and copies preserve an old mtime.
+    changed = [path for path in paths if os.path.exists(path) and os.stat(path).st_ctime > started]
     if changed:
         reasons.append(f"restart: {changed[-1]} was changed after the node had started")
     return reasons
 
 
 def asked(module):
-    """The cluster as the node of this board tells it, and which member it is itself; None if it says nothing."""
-    # Whoever names its socket means this node, whatever else is in sight.
+    """The ids and role that the running node reports; None if it does not respond."""
+    # The socket selects this node, whatever else mDNS finds.
     command = [PACKAGE, "--output", "json", "--timeout", "5s", "status"]
     code, out, _err = module.run_command(command, environ_update={"RUSTY_KV_SOCKET": SOCKET})
     if code != 0:
         return None
-    told = json.loads(out)
+    status = json.loads(out)
     _code, own, _err = module.run_command(["hostname", "--all-ip-addresses"])
-    itself = which(told, own.split(), socket.gethostname())
+    itself = which(status, own.split(), socket.gethostname())
     return {
         "node_id": itself.get("node_id", ""),
-        "cluster_id": told.get("cluster_id", ""),
-        "cluster_name": told["cluster_name"],
+        "cluster_id": status.get("cluster_id", ""),
+        "cluster_name": status["cluster_name"],
         "leads": itself.get("role") == "leader",
         "applied_index": itself.get("applied_index", 0),
     }
 
 
-def which(told, addresses, hostname):
+def which(status, addresses, hostname):
     """The node of this board. By its address: a board with a new card has the name of the member that it was."""
-    answering = [member for member in told["members"] if member["reachable"]]
+    answering = [member for member in status["members"] if member["reachable"]]
     here = [member for member in answering if any(host(address) in addresses for address in member["addresses"])]
-    named = [node for node in answering + told["pending"] if node["name"] == hostname]
+    named = [node for node in answering + status["pending"] if node["name"] == hostname]
     return (here or named or [{}])[0]
 
 
@@ -235,10 +235,10 @@ def left_behind():
 
 
 def read_description(text):
-    told = dict(re.findall(r"^(\w+) = [\"'](.*)[\"']$", text, re.MULTILINE))
-    if "node_id" not in told and told.get("trouble") != "uninhabited":
+    fields = dict(re.findall(r"^(\w+) = [\"'](.*)[\"']$", text, re.MULTILINE))
+    if "node_id" not in fields and fields.get("trouble") != "uninhabited":
         return None
-    return {name: told.get(name, "") for name in ("node_id", "cluster_id", "cluster_name")}
+    return {name: fields.get(name, "") for name in ("node_id", "cluster_id", "cluster_name")}
 
 
 def holds(path, text):
@@ -250,7 +250,7 @@ def holds(path, text):
 
 
 def held():
-    """What lies where the data belongs; every file system of its own has the one directory."""
+    """The entries of the data directory, without the lost+found of a dedicated file system."""
     return set(os.listdir(DATA)) - {"lost+found"} if os.path.isdir(DATA) else set()
 
 
@@ -278,7 +278,7 @@ def main():
         said = asked(module) if pid else described(module)
     else:
         said = left_behind()
-    # A node that says nothing may be a member whose program is broken: only a board without data is known to be none.
+    # An unresponsive node may be a member with a broken program, so it counts as blank only if it has no data.
     blank = not said["cluster_id"] if said else not held()
     nothing = {"node_id": "", "cluster_id": "", "cluster_name": "", "leads": False, "applied_index": 0}
     module.exit_json(

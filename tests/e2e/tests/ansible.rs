@@ -65,7 +65,7 @@ fn form(controller: &Controller<'_>, versions: &Versions) {
     let misspelt = r#"{"node_config": {"storage": {"block_cash_mib": 64}}}"#;
     controller
         .play("site", &["-e", misspelt])
-        .stopped_with(&["block_cache_mib", "Its node was not started anew"]);
+        .stopped_with(&["block_cache_mib", "Its node was not restarted"]);
 }
 
 /// The playbook is interrupted after the second board has the new file but before its node is restarted. The

@@ -264,7 +264,7 @@ fn forget(controller: &Controller<'_>) {
 fn remove(controller: &mut Controller<'_>) {
     controller.boards[2].cut_power();
     forget(controller);
-    controller.play("doctor", &[]).stopped_with(&["out of reach"]);
+    controller.play("doctor", &[]).stopped_with(&["is unreachable"]);
     controller
         .play("remove_node", &["-e", "node=pi2", "-e", "sure=true"])
         .stopped_with(&["only 1 of 2 voters would get on", "pi3"]);
@@ -287,7 +287,7 @@ fn remove(controller: &mut Controller<'_>) {
     // If this were ignored, the cluster would rely on a vote that does not exist.
     controller
         .play("add_node", &["-e", "node=pi2"])
-        .stopped_with(&["pi2 is no member of the cluster", "reset --tags reset --limit pi2"]);
+        .stopped_with(&["pi2 is not a member of the cluster", "reset --tags reset --limit pi2"]);
 }
 
 fn reset(controller: &Controller<'_>) {
@@ -299,7 +299,7 @@ fn reset(controller: &Controller<'_>) {
     controller.play("reset", &[]).went_well();
     reset(&["--limit", "pi2"]).stopped_with(&["Nothing was deleted"]);
     reset(&["--limit", "pi1", "-e", "reset_sure=delete"])
-        .stopped_with(&["pi1 is at work", "remove_node -e node=pi1"]);
+        .stopped_with(&["pi1 is an active member", "remove_node -e node=pi1"]);
     assert_eq!(data(), before);
     reset(&["--limit", "pi2", "-e", "reset_sure=delete"]).went_well();
     assert_eq!(

@@ -1,8 +1,8 @@
 ---
-# What was taken back may stay in force until the board's next start, and so may what is new if the play is interrupted before this.
+# Reverted settings may stay active until the next boot. New ones may wait for it, if the play is interrupted before this.
 - name: Apply the settings
   ansible.builtin.shell:
-    # What the board starts from is on the card before somebody pulls the plug.
+    # The boot configuration must be on the card before a power cut.
     cmd: |
       set -e
       sync

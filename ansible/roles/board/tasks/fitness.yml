@@ -1,8 +1,8 @@
 ---
-# A board without a battery starts in the past, and apt then refuses every repository with words that do not tell why.
-- name: See what the board is
+# A board without a battery boots with its clock in the past, and apt then refuses every repository with a misleading error.
+- name: Inspect the board
   block:
-    - name: Look at the board until its clock is right
+    - name: Wait until the board's clock is right
       rusty_kv.cluster.board_info:
         own_files: "{{ (board_files + board_links) | map(attribute='path') }}"
       register: board_seen
@@ -10,19 +10,19 @@
       retries: "{{ (board_clock_patience_s | int / 5) | int }}"
       delay: 5
   rescue:
-    - name: Tell that the clock is wrong
+    - name: Report the wrong clock
       ansible.builtin.fail:
         msg: >-
           The clock of {{ inventory_hostname }} says {{ '%Y-%m-%d %H:%M' | strftime(board_seen.time) }}, that of this machine
-          {{ '%Y-%m-%d %H:%M' | strftime }}. Nothing was installed. The board asks the internet for the time: see `timedatectl` on it, and whether the router lets it
-          (UDP port 123). Or set it once, `sudo date -s "$(ssh ANOTHER_BOARD date -R)"`, and run the playbook again.
+          {{ '%Y-%m-%d %H:%M' | strftime }}. Nothing was installed. The board gets its time by NTP: check `timedatectl` on it, and that the router allows
+          UDP port 123. Or set it once, `sudo date -s "$(ssh ANOTHER_BOARD date -R)"`, and run the playbook again.
 
 - name: Make sure that there are packages for it
   ansible.builtin.assert:
     that: board_seen.architecture in ['arm64', 'amd64']
     quiet: true
     fail_msg: >-
-      The system of {{ inventory_hostname }} is for {{ board_seen.architecture }}, and rusty-kv needs 64 bits. Flash its card anew, with the 64-bit version of
+      The system of {{ inventory_hostname }} is for {{ board_seen.architecture }}, and rusty-kv needs 64 bits. Reflash its card with the 64-bit version of
       the system. Every Raspberry Pi from the 3 on can run it.
 
 - name: Make sure that no card is a copy of another
@@ -30,7 +30,7 @@
     that: board_twins | length == 1
     quiet: true
     fail_msg: >-
-      {{ board_twins | sort | join(' and ') }} have the same {{ item.key }}: one card was copied to the other after its first start. The cluster would take them for
+      {{ board_twins | sort | join(' and ') }} have the same {{ item.key }}: one card was copied to the other after its first start. The cluster would mistake them for
       one board. Flash each card by itself, or on one of them: sudo rm /etc/machine-id /etc/ssh/ssh_host_*; sudo systemd-machine-id-setup; sudo ssh-keygen -A; sudo reboot
   vars:
     board_twins: "{{ groups['rusty_kv'] | default([]) | union(ansible_play_hosts) | map('extract', hostvars) | selectattr('board_seen.identity', 'defined')

@@ -1,5 +1,5 @@
 ---
-- name: Make places for settings
+- name: Create the configuration directories
   ansible.builtin.file:
     path: "{{ item }}"
     state: directory
@@ -8,7 +8,7 @@
     mode: "0755"
   loop: "{{ board_files | selectattr('wanted') | map(attribute='path') | map('dirname') | unique }}"
 
-- name: Put in what is wanted
+- name: Write the enabled settings
   ansible.builtin.copy:
     content: "{{ item.text }}"
     dest: "{{ item.path }}"
@@ -20,7 +20,7 @@
     label: "{{ item.path }}"
   notify: Apply the settings
 
-- name: Have it started with the board
+- name: Enable their units
   ansible.builtin.file:
     src: "{{ item.to }}"
     path: "{{ item.path }}"
@@ -32,15 +32,15 @@
     label: "{{ item.path }}"
   notify: Apply the settings
 
-- name: Take back what is not wanted any more
+- name: Remove the disabled settings
   ansible.builtin.file:
     path: "{{ item }}"
     state: absent
   loop: "{{ board_seen.tuned | reject('in', (board_files + board_links) | selectattr('wanted') | map(attribute='path') | list) }}"
   notify: Apply the settings
 
-# Not by a handler: what could not be started is tried again by the next play.
-- name: Start what is wanted
+# Not a handler, so that the next run retries a unit that failed to start.
+- name: Start the enabled units
   ansible.builtin.command:
     argv: [systemctl, start, "{{ item.to | basename }}"]
     creates: /run/{{ item.to | basename | splitext | first }}
@@ -48,11 +48,11 @@
   loop_control:
     label: "{{ item.to | basename }}"
 
-- name: Have the kernel account for memory, or not any more
+- name: Enable or disable the memory cgroup
   ansible.builtin.lineinfile:
     path: /boot/firmware/cmdline.txt
     regexp: .
     line: "{{ board_cmdline }}"
-  # Other machines than a Raspberry Pi have no such file.
+  # Only a Raspberry Pi has this file.
   when: board_seen.cmdline not in ['', board_cmdline]
   notify: Apply the settings

@@ -1,5 +1,5 @@
 ---
-# All that tuning leaves on a board: files of our own, so that taking it back means to remove them. A unit has a directory in /run while it is in force.
+# Tuning only adds files of our own, so reverting it means removing them. A unit has a directory in /run while it is active.
 board_files:
   # The last file by name wins, over all directories: Raspberry Pi OS has one with 40, and raspi-config writes one with 80.
   - path: /etc/systemd/journald.conf.d/90-rusty-kv.conf
@@ -43,7 +43,7 @@ board_files:
       RuntimeDirectory=rusty-kv-zram
       ExecStart=/bin/sh -ec 'modprobe zram; half=$(awk "/MemTotal/ {print int(\$2 / 2)}" /proc/meminfo); \
         device=$(zramctl --find --size $${half}KiB); mkswap $device; swapon --priority 100 $device'
-  # Raspberry Pi OS makes a swap file, version 12 by this service, version 13 as the next file says. The board's next start is without it.
+  # Raspberry Pi OS creates a swap file: version 12 with this service, version 13 as the next file configures. It is gone after a reboot.
   - path: /etc/systemd/system/dphys-swapfile.service.d/60-rusty-kv.conf
     wanted: "{{ board_zram | bool }}"
     text: |
@@ -63,7 +63,7 @@ board_links:
     wanted: "{{ board_zram | bool }}"
     to: /etc/systemd/system/rusty-kv-zram.service
 
-# Behind a word that the kernel ignores, by which ours is known from what the owner has put there.
+# Preceded by a marker that the kernel ignores, to distinguish our setting from the owner's.
 board_memory_words: " rusty_kv.tuned cgroup_enable=memory"
 board_cmdline_before: "{{ board_seen.cmdline | replace(board_memory_words, '') }}"
 board_cmdline: "{{ board_cmdline_before ~ (board_memory_words if board_memory_cgroup | bool and 'cgroup_enable=memory' not in board_cmdline_before else '') }}"

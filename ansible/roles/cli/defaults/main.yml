@@ -1,13 +1,13 @@
 ---
-# The cluster to log in to, and what this user may do there: read, write or admin. A login keeps what it was made with: to change that,
+# The cluster to log in to, and the user's role: read, write or admin. An existing login keeps its role: to change it,
 # delete its file in ~/.config/rusty-kv/logins first.
 cli_cluster_name: rusty-kv
 cli_role: write
 
-# Only keys that begin with this. Empty: all.
+# Restricts the login to this key prefix. Empty: all keys.
 cli_prefix: ""
 
-# Who is logged in; empty: whom Ansible logs in as.
+# The local user to log in. Empty: the user that Ansible connects as.
 cli_user: ""
 
 # Version of the package: empty keeps what is installed, "latest" is the newest in the repository.

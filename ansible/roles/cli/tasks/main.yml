@@ -7,7 +7,7 @@
     lock_timeout: 300
   become: true
   register: cli_installed
-  # Check mode has not written down yet where the package comes from.
+  # In check mode, the apt source has not been added yet.
   changed_when: cli_installed is changed or cli_installed is failed
   failed_when: cli_installed is failed and not ansible_check_mode
 
@@ -47,7 +47,7 @@
       failed_when: false
       when: not ansible_check_mode
 
-    # One that was used is spent.
+    # A token that was used has no uses left.
     - name: Revoke the token
       ansible.builtin.command:
         argv: [rusty-kv, token, revoke, "{{ (cli_token.stdout | from_json).id }}"]
@@ -56,12 +56,12 @@
       changed_when: true
       when: not ansible_check_mode and cli_used.rc != 0
 
-    - name: Tell why the user was not let in
+    - name: Report why the login failed
       ansible.builtin.fail:
         msg: "{{ cli_used.stderr }}"
       when: not ansible_check_mode and cli_used.rc != 0
 
-    - name: Make sure that the login is good
+    - name: Make sure that the login works
       ansible.builtin.command:
         argv: [rusty-kv, --cluster, "{{ cli_cluster_name }}", --timeout, 30s, wait, --ready]
       become: "{{ cli_user | length > 0 }}"

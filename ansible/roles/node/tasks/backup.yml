@@ -1,13 +1,13 @@
 ---
 # The timer's name says which directory it writes to, so a board without a backup has none.
-- name: See which nightly backups there are
+- name: Find the existing backup timers
   ansible.builtin.find:
     paths: [/etc/systemd/system/timers.target.wants, /usr/lib/systemd/system]
     patterns: rusty-kv-backup@*.timer
     file_type: any
   register: node_backup_found
 
-- name: Name the timer of the wanted one
+- name: Get the name of the configured timer
   ansible.builtin.command:
     argv: [systemd-escape, --path, --template=rusty-kv-backup@.timer, "{{ node_backup_dir }}"]
   register: node_backup_wanted

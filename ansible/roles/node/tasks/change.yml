@@ -1,6 +1,6 @@
 ---
-- name: Bring the node into its wanted state
-  # In check mode there is nothing yet that a configuration could be put into.
+- name: Bring the node to the desired state
+  # In check mode, the configuration directory does not exist yet.
   when: node_seen.installed | length > 0 or not ansible_check_mode
   block:
     - name: Finish an installation that was interrupted
@@ -27,7 +27,7 @@
         owner: root
         group: root
         mode: "0644"
-        # Beside the settings that it comes on top of: what is wrong may be wrong only together.
+        # Validated together with the other files, because settings may be invalid only in combination.
         validate: >-
           /bin/sh -ec 'all=$(mktemp -d); trap "rm -r $all" EXIT; cp -r /etc/rusty-kv/. $all; cp "$0" $all/conf.d/{{ node_config_file | basename }};
           rusty-kvd --check-config $all/rusty-kv.toml' %s
@@ -39,25 +39,25 @@
         enabled: true
         daemon_reload: true
 
-    - name: Wait until the board is well again
+    - name: Wait until the board is healthy again
       ansible.builtin.include_tasks: settle.yml
       when: not node_seen.blank and not ansible_check_mode
   rescue:
     - name: Stop with this board
       ansible.builtin.fail:
         msg: >-
-          {{ inventory_hostname }} is not as it should be: {{ node_failure }}.
-          {{ 'No board after it was touched. ' if not node_seen.blank }}{{ node_was_started | ternary(node_way_back, 'Its node was not started anew.') }}
-          Put right what is wrong and run the playbook again: it begins with this board.
+          {{ inventory_hostname }} could not be changed: {{ node_failure }}.
+          {{ 'The remaining boards were not touched. ' if not node_seen.blank }}{{ node_was_started | ternary(node_way_back, 'Its node was not restarted.') }}
+          Fix the problem and run the playbook again: it starts with this board.
       vars:
         node_was_started: "{{ ansible_failed_task.name not in ['Finish an installation that was interrupted', 'Install the package', 'Write the configuration'] }}"
         node_way_back: >-
-          `journalctl -u rusty-kv -n 50` on {{ inventory_hostname }} says more. To go back to the version from before:
+          `journalctl -u rusty-kv -n 50` on {{ inventory_hostname }} says more. To go back to the previous version:
           -e node_version={{ node_seen.installed | default('VERSION', true) }}
         node_failure: "{{ ansible_failed_result.stderr | default('', true) or ansible_failed_result.changes | default([]) | join('; ')
-          or ansible_failed_result.msg | default('it does not get on', true) }}"
+          or ansible_failed_result.msg | default('it makes no progress', true) }}"
 
-- name: Tell what check mode cannot try
+- name: Report what check mode skips
   ansible.builtin.debug:
     msg: rusty-kv would be installed, configured and started
   changed_when: true

@@ -1,15 +1,15 @@
 ---
-- name: Make a cluster where there is none
+- name: Create a cluster if there is none
   ansible.builtin.include_tasks: create.yml
   when:
     - node_members | length == 0
     - inventory_hostname == ansible_play_hosts | first
 
-- name: Let the others in
+- name: Join the other boards
   ansible.builtin.include_tasks: join.yml
   when: node_seen.blank
 
-- name: Wait until every board has taken its place
+- name: Wait until every board has its final role
   ansible.builtin.command:
     argv: [rusty-kv, --output, json, status]
   delegate_to: "{{ node_host }}"

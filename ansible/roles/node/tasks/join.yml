@@ -1,5 +1,5 @@
 ---
-- name: Make a token for the boards that are to come in
+- name: Create a join token
   ansible.builtin.command:
     argv: [rusty-kv, --output, json, token, new, --ttl, 30m]
   delegate_to: "{{ node_host }}"
@@ -10,13 +10,13 @@
   failed_when: false
   when: not ansible_check_mode
 
-# Said here, as nothing is shown of a task that has to do with a token.
-- name: Tell why there is none
+# Reported separately, because no_log hides the output of tasks that handle a token.
+- name: Report why no token was created
   ansible.builtin.fail:
     msg: "{{ node_token.stderr }}"
   when: not ansible_check_mode and node_token.rc != 0
 
-# One after the other: the cluster takes one change of its membership at a time.
+# The cluster makes one membership change at a time.
 - name: Join the cluster
   ansible.builtin.command:
     argv: [rusty-kv, --output, json, --timeout, 2m, cluster, join, "-"]
@@ -36,19 +36,19 @@
   changed_when: true
   when: not ansible_check_mode
 
-- name: Tell why a board was not let in
+- name: Report why a board could not join
   ansible.builtin.fail:
     msg: "{{ node_joined.stderr }}"
   when:
     - not ansible_check_mode
     - node_joined.rc != 0
 
-- name: Tell what check mode cannot try
+- name: Report what check mode skips
   ansible.builtin.debug:
     msg: This board would join the cluster {{ node_cluster_name }}
   changed_when: true
   when: ansible_check_mode
 
-- name: Learn that the board belongs to it
+- name: Inspect the node again
   rusty_kv.cluster.node_info:
   register: node_seen

@@ -5,7 +5,7 @@
     quiet: true
     fail_msg: "Settings are written by section, as in node_config: {storage: {block_cache_mib: 64}}"
 
-- name: Learn what the board is
+- name: Inspect the node
   rusty_kv.cluster.node_info:
     upgrade_to: "{{ node_version }}"
     config: "{{ node_config_text }}"
@@ -25,20 +25,20 @@
     that: node_clusters | length < 2
     quiet: true
     fail_msg: >-
-      These boards belong to {{ node_clusters | length }} clusters. Give each cluster an inventory and a name of its own; a board that is to change clusters is
-      wiped first, with the playbook reset.
+      These boards belong to {{ node_clusters | length }} clusters. Give each cluster an inventory and a name of its own; to move a board to another cluster,
+      first wipe it with the playbook reset.
   vars:
     node_clusters: "{{ node_members | map('extract', hostvars, ['node_seen', 'cluster_id']) | select | unique }}"
   run_once: true
 
-# A node accepts no other protocol than its own. Alone, a board may change to any.
+# Nodes accept only their own protocol version. A single board may switch to any.
 - name: Refuse a version that the others would not understand
   ansible.builtin.assert:
     that: node_protocols | length < 2
     quiet: true
     fail_msg: >-
       Version {{ node_seen.wanted }} speaks another protocol between boards than the cluster does (protocols {{ node_protocols | join(' and ') }}), so the boards could
-      not be changed one after the other. Nothing was changed. Upgrade to a version in between first; its release notes say which.
+      not be upgraded one at a time. Nothing was changed. Upgrade to a version in between first; its release notes say which.
   vars:
     node_protocols: "{{ node_members | difference([inventory_hostname]) | map('extract', hostvars, ['node_seen', 'protocols', 'installed'])
       | union([node_seen.protocols.wanted]) | select | unique | sort }}"
@@ -48,14 +48,14 @@
     that: node_seen.wanted | length > 0
     quiet: true
     fail_msg: >-
-      apt on {{ inventory_hostname }} knows no package rusty-kv for {{ board_seen.architecture | default('it') }}. `cargo xtask dist --arch` makes packages for
-      boards (arm64) and PCs (amd64), the playbook publish a repository of them; if there is one elsewhere, say where with repo_url.
-  # The repository that it comes from is not set up yet then.
+      apt on {{ inventory_hostname }} knows no package rusty-kv for {{ board_seen.architecture | default('it') }}. `cargo xtask dist --arch` builds packages for
+      boards (arm64) and PCs (amd64), and the playbook publish serves them. To use another repository, set repo_url.
+  # In check mode, the apt source has not been added yet.
   when: not ansible_check_mode
 
-# Whoever is down comes first: the cluster can spare no second board. The leader comes last, so that the lead moves once. The rest keep the inventory's order,
-# so that a run does what check mode told (`difference` would shuffle them).
-- name: Put the members in their order
+# A member that is down comes first, because the cluster cannot spare a second one. The leader comes last, so that leadership moves only once.
+# The rest keep the inventory's order, so that a run does what check mode showed (`difference` would shuffle them).
+- name: Order the members
   ansible.builtin.add_host:
     name: "{{ item }}"
     groups: rusty_kv_in_turn

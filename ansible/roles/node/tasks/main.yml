@@ -1,5 +1,5 @@
 ---
-- name: Compare the board with what is wanted
+- name: Compare the board with the desired state
   rusty_kv.cluster.node_info:
     upgrade_to: "{{ node_version }}"
     config: "{{ node_config_text }}"
@@ -9,13 +9,13 @@
 - name: Change what differs
   when: node_seen.changes | length > 0
   block:
-    - name: Tell what is to be done
+    - name: Show the pending changes
       ansible.builtin.debug:
         msg: "{{ node_seen.changes }}"
 
     - name: Make sure that the cluster can spare the board
       ansible.builtin.include_tasks: spare.yml
-      # One that is stopped is missing already.
+      # Stopping a node that is already down costs nothing.
       when: not node_seen.blank and node_seen.running
 
     - name: Change the board

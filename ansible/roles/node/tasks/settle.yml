@@ -15,8 +15,8 @@
   retries: 10
   delay: 2
 
-# That another one could be stopped now says that this one counts: it answers, the leader hears it, it has caught up, and all know the same members.
-- name: Make sure that the others count on the board again
+# If another member could be stopped now, this one counts again: it responds, has caught up, and all agree on the membership.
+- name: Make sure that the board counts towards the quorum again
   ansible.builtin.command:
     argv: [rusty-kv, can-stop, "{{ hostvars[node_witness].node_seen.node_id }}"]
   delegate_to: "{{ node_witness }}"

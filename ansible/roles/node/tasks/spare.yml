@@ -19,10 +19,10 @@
           {{ inventory_hostname }} was left as it is, because the cluster cannot spare it now:
           {{ (node_spare.stdout | default('{}', true) | from_json).why | default([node_spare.stderr | default(node_spare.msg)]) | join('; ') }}.
           `sudo rusty-kv status` shows all boards. Once it says healthy, run the playbook again. A cluster of one or two voters has none to spare: with
-          node_allow_interruption it stops serving for a moment.
+          node_allow_interruption it is briefly unavailable.
 
-# Who leads is no setting: it moves by itself whenever a board goes down. So this does not count as a change.
-- name: Hand the lead over to another board
+# Leadership is not a setting: it moves whenever a board goes down. So this does not count as a change.
+- name: Transfer leadership to another board
   ansible.builtin.command:
     argv: [rusty-kv, --timeout, 30s, leader, transfer]
   register: node_handover

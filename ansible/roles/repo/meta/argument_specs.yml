@@ -4,11 +4,11 @@ argument_specs:
     short_description: The apt source of the packages, and the key that signs them
     options: &options
       repo_url:
-        description: Where the packages are. Empty stands for the host of the group C(rusty_kv_repository), if there is one; else apt is left as it is.
+        description: Where the packages are. Empty means the host of the group C(rusty_kv_repository), if there is one; else apt is left as it is.
         type: str
         default: ""
       repo_key:
-        description: Public key that signs them, armored. Empty, it is fetched over SSH from the host of the group C(rusty_kv_repository).
+        description: Public key that signs them, armored. If empty, it is fetched over SSH from the host of the group C(rusty_kv_repository).
         type: str
         default: ""
       repo_packages:

@@ -16,7 +16,7 @@
         that: repo_key | length > 0 or repo_fetched_key.content is defined
         quiet: true
         fail_msg: >-
-          Who signs the packages at {{ repo_source }}? Make that repository with the playbook publish, or give its public key as repo_key.
+          There is no signing key for {{ repo_source }}. Create that repository with the playbook publish, or give its public key as repo_key.
       run_once: true
 
     - name: Install the key
@@ -27,7 +27,7 @@
         group: root
         mode: "0644"
 
-    - name: Name the source
+    - name: Add the source
       ansible.builtin.template:
         src: rusty-kv.sources.j2
         dest: /etc/apt/sources.list.d/rusty-kv.sources
@@ -35,8 +35,8 @@
         group: root
         mode: "0644"
 
-    # The lists of this source alone: the others are no matter here, and a board may be slow.
-    - name: Read what the source offers
+    # Only this source: the others are irrelevant here, and a board may be slow.
+    - name: Update its package lists
       ansible.builtin.command:
         argv:
           - apt-get
@@ -49,7 +49,7 @@
         removes: /etc/apt/sources.list.d/rusty-kv.sources
       check_mode: false
       register: repo_update
-      # A board that has just been flashed reads its own lists meanwhile, and apt waits for nobody there.
+      # A freshly flashed board may be updating its own lists, and apt does not wait for that lock.
       until: repo_update.rc == 0
       retries: 6
       delay: 5

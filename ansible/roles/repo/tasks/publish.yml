@@ -4,9 +4,9 @@
     that: repo_files | length > 0
     quiet: true
     fail_msg: >-
-      There is no .deb in {{ repo_packages or 'nowhere' }} on this machine. `cargo xtask dist` makes them; say where they are with -e repo_packages=/THE/WHOLE/PATH
+      There is no .deb in {{ repo_packages or 'nowhere' }} on this machine. `cargo xtask dist` builds them; give their directory with -e repo_packages=/ABSOLUTE/PATH
 
-- name: Install what makes and serves a repository
+- name: Install the repository tools
   ansible.builtin.apt:
     name: [apt-utils, gpg, gpg-agent, python3]
     install_recommends: false
@@ -14,7 +14,7 @@
     cache_valid_time: 86400
     lock_timeout: 300
 
-- name: Make places for packages and keys
+- name: Create the directories for packages and keys
   ansible.builtin.file:
     path: "{{ repo_dir }}/{{ item.name }}"
     state: directory
@@ -27,7 +27,7 @@
   loop_control:
     label: "{{ item.name }}"
 
-# Those of before stay, so that boards can go back to them.
+# Older packages are kept, so that boards can be downgraded.
 - name: Copy the packages
   ansible.builtin.copy:
     src: "{{ item }}"
@@ -58,10 +58,10 @@
     quiet: true
     fail_msg: >-
       Other packages are published already as {{ repo_compared.results | selectattr('changed') | map(attribute='item') | map('basename') | join(', ') }}. Boards that have
-      this version would never ask for it again: give the new one another number, `version` in Cargo.toml, and run `cargo xtask dist`.
+      this version would never fetch it again: raise `version` in Cargo.toml, and run `cargo xtask dist`.
 
 # The key is made here and never leaves this host: whoever has it can install anything on every board.
-- name: Sign what is there
+- name: Sign the repository
   ansible.builtin.shell:
     cmd: |
       set -e
@@ -96,7 +96,7 @@
   register: repo_signed
   changed_when: repo_signed.stdout_lines | last | default('') == 'signed'
 
-- name: Describe the service
+- name: Install the service unit
   ansible.builtin.template:
     src: rusty-kv-repo.service.j2
     dest: /etc/systemd/system/rusty-kv-repo.service
