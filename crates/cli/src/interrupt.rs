@@ -1,4 +1,4 @@
-//! The end that a user, `timeout` or a service manager asks for.
+//! Termination signals.
 
 use tokio::signal::unix::{SignalKind, signal};
 

@@ -116,7 +116,7 @@ fn changed_or_unknown_rules_stay() {
 
     let theirs = BucketRules { max_bytes: 5, ..Default::default() };
     objects().next_rules.insert("cams".into(), theirs);
-    assert!(run(&user, &node, &set, 5).1.contains("meanwhile"));
+    assert!(run(&user, &node, &set, 5).1.contains("changed concurrently"));
     assert_eq!(objects().buckets["cams"], theirs);
 
     let newer = BucketRules { when_full: 7, ..theirs };

@@ -108,7 +108,7 @@ fn bucket_name_with_slash_gets_a_hint() {
     assert!(missing.contains("`rusty-kv bucket create cams` with the same options"), "{missing}");
     for name in ["cams/", "cams/front"] {
         let set = stderr_of(&user, &node, &format!("rusty-kv bucket set {name} --keep 30d"), 1);
-        assert!(set.contains("write cams\n"), "{set}");
+        assert!(set.contains("use cams\n"), "{set}");
     }
     let deleted = stderr_of(&user, &node, "rusty-kv bucket delete cams/front/", 1);
     assert!(deleted.contains("`rusty-kv delete --prefix cams/front/`"), "{deleted}");

@@ -104,7 +104,7 @@ fn a_node_that_holds_less_than_another_is_recovered_only_on_demand() {
     let program = describing(&user, &own_directory(&user, 41, "127.0.0.1:1"));
     let (stdout, stderr) = expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic"]), 5);
     assert!(
-        stdout.is_empty() && stderr.contains("pi1 reaches further (42) than the node of this machine (41)"),
+        stdout.is_empty() && stderr.contains("pi1 has a longer log (42) than the node of this machine (41)"),
         "{stderr}"
     );
     expect(recovers(&program, &user, &survivor.addr, &["--yes", "attic", "--even-if-behind"]), 0);
@@ -197,7 +197,7 @@ fn a_recovery_shows_what_is_left_and_hands_over_to_the_node() {
         String::from_utf8(stdout).unwrap(),
         "found in PATH: --recover-accept-loss home --data-dir my data\n"
     );
-    assert!(stderr.contains("exit code 65"), "{stderr}");
+    assert!(stderr.contains("exited with code 65"), "{stderr}");
 
     script(program.parent().unwrap().to_path_buf(), "echo beside: $#");
     let (stdout, _) = expect(run("home", elsewhere.to_str().unwrap()), 0);

@@ -1,4 +1,4 @@
-//! The grammar of the command line.
+//! The command-line arguments.
 
 mod backup;
 mod files;

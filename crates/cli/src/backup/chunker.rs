@@ -1,4 +1,4 @@
-//! Cuts the keys of a backup into files, so that a new key changes one file and not all that follow.
+//! Splits the keys of a backup into files, so that a new key changes one file and not all that follow.
 //!
 //! A file ends after a key whose hash says so, whatever its neighbours are.
 

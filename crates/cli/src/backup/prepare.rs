@@ -1,6 +1,6 @@
-//! Makes the folder of a new backup, and refuses a folder that has other files.
+//! Creates the folder of a new backup, and refuses a folder that has other files.
 //!
-//! A folder is a backup as soon as it has the folder `moments`, which is made first. A backup among photos would be
+//! A folder is a backup once it contains `moments`, which is created first. A backup among photos would be
 //! uploaded with them later, together with the secrets of access keys.
 
 use std::{

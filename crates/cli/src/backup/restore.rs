@@ -49,7 +49,7 @@ pub struct Restorer<'a> {
 
 type Batch = Vec<BackupRecord>;
 
-/// What became of a request.
+/// A request and its result.
 type Answered = (Batch, Result<Vec<RestoreResult>, Error>);
 
 impl Restorer<'_> {

@@ -146,11 +146,11 @@ impl Store {
         self.dir.join(MANIFESTS).join(&name.file)
     }
 
-    /// Whether a blob is there, or on its way to its name.
+    /// Whether a blob is stored, or queued for its final name.
     pub fn has_blob(&self, hash: &blake3::Hash, size: u64) -> bool {
         let has_size =
             |path: PathBuf| fs::metadata(path).is_ok_and(|meta| meta.is_file() && meta.len() == size);
-        // A blob that waits for nothing was cut short between its last byte and `keep`.
+        // A blob that is not queued was interrupted between its last byte and `keep`.
         let waits = || self.waiting().files.contains(&(Kept::Blob, *hash));
         has_size(self.path_of(Kept::Blob, hash)) || has_size(self.new_path(Kept::Blob, hash)) && waits()
     }
@@ -320,7 +320,7 @@ impl Store {
         Error::new(Kind::Verification, message, format!("`rusty-kv backup --verify {dir}` lists all damage"))
     }
 
-    /// Deletes backups durably, but not their files.
+    /// Durably deletes manifests, but not the files they refer to.
     pub fn delete_manifests(&self, names: &[Name]) -> Result<(), Error> {
         let removed = names.iter().try_for_each(|name| fs::remove_file(self.manifest_path(name)));
         removed

@@ -145,7 +145,8 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: Action)
         0 => Ok(()),
         keys => {
             let message = format!(
-                "{} has no space for {}: its rule delete-oldest would delete them, or newer ones; nothing was {}",
+                "{} has no space for {}: its rule delete-oldest would delete them, or newer ones; nothing \
+                 was {}",
                 escape(to),
                 counted(keys as u64, "key"),
                 action.done()

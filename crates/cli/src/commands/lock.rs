@@ -54,7 +54,7 @@ const AGAIN_MAX: Duration = Duration::from_secs(60);
 /// How often the processes that a command has left are looked up. One that becomes a daemon sends no signal.
 const LEFTOVER_POLL: Duration = Duration::from_millis(500);
 
-/// What becomes of the processes that a command leaves behind when it ends by itself.
+/// What happens to the processes that a command leaves behind when it ends by itself.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Leftovers {
     /// They are part of the job, except for daemons.

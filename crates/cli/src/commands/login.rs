@@ -36,9 +36,9 @@ pub async fn login(args: Args, settings: &Settings, console: &Console) -> Result
 }
 
 fn cluster_not_found() -> Error {
-    let next = "start its boards, or name one with --addr HOST. If they are running, their cluster has rotated \
-         its authority since the token was made: `sudo rusty-kv token new --client` on one of them makes \
-         another";
+    let next = "start its boards, or name one with --addr HOST. If they are running, their cluster has \
+                rotated its authority since the token was made: `sudo rusty-kv token new --client` on one of \
+                them makes another";
     Error::new(Kind::NotExecuted, "no reachable node belongs to the token's cluster", next)
         .because(Reason::OtherCluster)
 }

@@ -35,7 +35,8 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
     };
     console.data(format!("{}\n", clean(link)).as_bytes())?;
     console.message(&format!(
-        "open it within {}; the browser then stays logged in for 90 days, or until `rusty-kv key revoke {id}`",
+        "open it within {}; the browser then stays logged in for 90 days, or until `rusty-kv key revoke \
+         {id}`",
         age(made.valid_s.saturating_mul(1_000))
     ));
     for other in others {

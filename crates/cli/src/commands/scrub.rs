@@ -129,8 +129,8 @@ fn summary(done: &ScrubNowResponse) -> String {
     );
     if done.database_damaged {
         return format!(
-            "{read}: the database is damaged; the board fetches a copy from the leader once the others can do \
-             without it. Run this again when `rusty-kv status` says healthy"
+            "{read}: the database is damaged; the board fetches a copy from the leader once the others can \
+             do without it. Run this again when `rusty-kv status` says healthy"
         );
     }
     let repaired = match (done.damaged, done.repaired) {

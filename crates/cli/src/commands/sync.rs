@@ -78,7 +78,7 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
     conclude(ended, report, &Action::Stored(&prefix), console)
 }
 
-/// The cluster, however long it takes until it is there: a board may start this before the others are up.
+/// Connects, retrying until the cluster is available: a board may start this before the others are up.
 async fn found(settings: &Settings, console: &Console) -> Result<Client, Error> {
     let mut is_reported = false;
     loop {

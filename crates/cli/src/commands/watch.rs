@@ -90,7 +90,7 @@ async fn follow(
     }
 }
 
-/// Asks the cluster for a key now and then, which only succeeds with a majority.
+/// Periodically lists one key, which only succeeds with a majority.
 async fn question(client: &Client, prefix: &[u8], presence: &Presence<'_>) -> Infallible {
     let mut client = client.clone();
     client.options.timeout = QUESTION_TIMEOUT;
@@ -144,7 +144,7 @@ async fn print_changes(
     Ok(Exit::Done)
 }
 
-/// The cluster, however long it takes until it is there.
+/// Connects, retrying until the cluster is available.
 async fn found(settings: &Settings, presence: &Presence<'_>) -> Result<Client, Error> {
     loop {
         match connect(settings).await {
@@ -157,7 +157,7 @@ async fn found(settings: &Settings, presence: &Presence<'_>) -> Result<Client, E
     }
 }
 
-/// Says when the cluster is away, and when it is back.
+/// Reports when the cluster becomes unavailable, and when it is back.
 struct Presence<'a> {
     console: &'a Console,
     is_away: AtomicBool,

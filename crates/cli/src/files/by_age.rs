@@ -1,4 +1,4 @@
-//! Puts the files for a bucket that deletes its oldest in order of their age, and picks those to skip (`eviction`).
+//! Sorts the files for a delete-oldest bucket by age, and picks those to skip (`eviction`).
 //!
 //! A file's age is its modification time, or the time when it came to this machine if that one cannot be true. A stored key has the age of its file here, if it has one, and otherwise
 //! that of its write.
@@ -98,7 +98,7 @@ impl<'a> ByAge<'a> {
                 millis(SystemTime::now()).saturating_sub(now.ms.saturating_sub(written.ms))
             }
             (None, Some(_)) => NEW,
-            // Only the first release wrote values without a time.
+            // Only the first release wrote values without a timestamp.
             (None, None) => 0,
         }
     }

@@ -46,7 +46,7 @@ pub struct Done {
     result: Result<Got, Error>,
 }
 
-/// What has become of a key.
+/// The outcome for a key.
 enum Got {
     Written,
     Unchanged,

@@ -2,11 +2,11 @@
 //!
 //! - `walk`: which files there are here; `present`: which keys there are in the cluster;
 //! - `names`: which file a key becomes, and which key a file;
-//! - `send`: stores files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
+//! - `send`: uploads files; `fetch`: writes keys to files; `prune`: deletes keys without a file;
 //! - `unstored`: files that were not uploaded, whose old keys `prune` must keep;
 //! - `eviction`, `by_age`: old files that would make a bucket delete newer ones;
 //! - `watch`: stores files as they appear; `mounts`: which disks are mounted;
-//! - `report`: what is said at the end.
+//! - `report`: the final summary.
 
 mod by_age;
 pub mod eviction;
@@ -50,7 +50,7 @@ pub fn count(files: Walk, bar: FilesBar) {
     });
 }
 
-/// Says what has become of the files. `ended` is `None` if the user has ended the command.
+/// Prints the summary. `ended` is `None` if the command was interrupted.
 pub fn conclude(
     ended: Option<Result<(), Error>>,
     mut report: Report,

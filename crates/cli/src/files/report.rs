@@ -1,4 +1,4 @@
-//! What became of many files: counts, the summary for people, and the exit code.
+//! The results of a bulk transfer: counts, the summary, and the exit code.
 
 use std::path::{Path, PathBuf};
 
@@ -45,7 +45,7 @@ pub struct Sum {
     pub bytes: u64,
 }
 
-/// What is done with the files, as the summary says it.
+/// The direction of the transfer, for the summary.
 pub enum Action<'a> {
     /// Stored below this prefix.
     Stored(&'a [u8]),
@@ -80,8 +80,8 @@ impl Report {
     /// One warning for all that were skipped, which may be years of pictures.
     pub fn warn_of_old(&self, console: &Console) {
         console.warn(&format!(
-            "skipped {}, such as {}: the bucket is full, and its rule delete-oldest would delete newer ones in \
-             exchange; {}",
+            "skipped {}, such as {}: the bucket is full, and its rule delete-oldest would delete newer ones \
+             in exchange; {}",
             counted(self.too_old, "old file"),
             escape(&self.too_old_last),
             eviction::NEXT

@@ -91,7 +91,7 @@ struct Limits {
     lost: OnceCell<HashSet<Vec<u8>>>,
 }
 
-/// What has become of a file.
+/// The outcome for a file.
 enum Sent {
     Stored,
     Unchanged,

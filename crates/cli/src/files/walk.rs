@@ -27,7 +27,7 @@ pub struct LocalFile {
     pub modified: SystemTime,
 }
 
-/// What a walk comes to.
+/// An entry that a walk visits.
 #[derive(Debug)]
 pub enum Visited {
     File(LocalFile),

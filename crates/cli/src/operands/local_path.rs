@@ -70,8 +70,8 @@ pub fn warn_of_prefix(key: &[u8], console: &Console) {
     let folder = &key[..key.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1)];
     if is_relative(key) || folder.len() > 1 && folder.starts_with(b"/") && path(folder).is_dir() {
         console.warn(&format!(
-            "rusty-kv: warning: {} is taken as a name in the cluster, not on this machine; `rusty-kv download` \
-             writes files",
+            "rusty-kv: warning: {} is taken as a name in the cluster, not on this machine; `rusty-kv \
+             download` writes files",
             escape(key)
         ));
     }

@@ -1,4 +1,4 @@
-//! What the words on a command line mean: keys, nodes, tokens.
+//! Resolves arguments to keys, nodes and tokens.
 
 pub mod access_key;
 pub mod age;

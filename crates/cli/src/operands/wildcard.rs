@@ -9,7 +9,7 @@ use client::{Error, Kind};
 
 /// Maximum number of names in an example.
 const NAMES_MAX: usize = 4;
-/// Stands in examples for the prefix that the user has not named.
+/// Placeholder in examples for the prefix that the user has not named.
 const SOME_PREFIX: &str = "photos/";
 
 /// Fails if key and file look like the matches of a wildcard: two files at the same depth, as `*.jpg` and

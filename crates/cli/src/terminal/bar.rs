@@ -34,7 +34,7 @@ impl Drop for Bar {
     }
 }
 
-/// Something that moves on stderr, where only a user at a terminal sees it.
+/// A progress bar on stderr that is only drawn on a terminal.
 pub(super) fn shown(console: &Console, template: &str) -> ProgressBar {
     let target = match console.shows_progress() {
         true => ProgressDrawTarget::stderr(),

@@ -1,4 +1,4 @@
-//! What is printed, and what is asked.
+//! Terminal output and prompts.
 
 pub mod ask;
 pub mod bar;

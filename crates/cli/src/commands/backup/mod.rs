@@ -193,8 +193,8 @@ async fn authority_of(client: &Client, settings: &Settings) -> Result<SavedAutho
     let (socket, time) = (socket::path(None)?, settings.options().timeout);
     let own = admission::local_status(&socket, time).await?;
     if ClusterId::from_wire(&own.cluster_id) != formed(client).await?.id {
-        let message = "the node of this board belongs to another cluster, and the authority can only be read from \
-             the local node";
+        let message = "the node of this board belongs to another cluster, and the authority can only be \
+                       read from the local node";
         return Err(Error::new(Kind::Usage, message, "run this on a board of the cluster, without --addr"));
     }
     if !own.closed {

@@ -1,5 +1,5 @@
-//! What to say about a `download` whose words were probably meant otherwise: the file before the key, or a
-//! folder without its slash.
+//! Hints for common mistakes in the arguments of `download`: the file before the key, or a folder without its
+//! slash.
 
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;

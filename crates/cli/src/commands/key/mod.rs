@@ -25,7 +25,7 @@ use recipes::{Scope, recipes};
 const SOME_BUCKET: &str = "photos";
 /// Keys among which a camera's folder is looked for.
 const LOOKED_AT_MAX: u64 = 500;
-/// Stands in the examples for an address that is not known. No program takes it for one.
+/// Placeholder for an unknown address; no client accepts it as one.
 const SOME_ADDRESS: &str = "HOST:PORT";
 
 pub async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {

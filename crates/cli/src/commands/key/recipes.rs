@@ -1,8 +1,8 @@
-//! Lines that people can paste to use a new access key with the programs that they have. Pure.
+//! Example commands that use a new access key with common HTTP and S3 clients. Pure.
 //!
-//! A program that speaks S3 signs its requests, so the secret stays with it, and http is enough. curl sends
-//! the secret itself, so its line uses https, unless the access key is allowed to do without. curl fails if a
-//! request is refused, so that a script notices it and no error text replaces a picture.
+//! An S3 client signs its requests, so the secret stays with it, and http is enough. curl sends the secret
+//! itself, so its line uses https, unless the access key is allowed to do without. curl fails if a request is
+//! refused, so that a script notices it and no error text replaces a picture.
 //!
 //! In an open cluster anybody could have given the answer, so every part of it is quoted.
 
@@ -14,9 +14,9 @@ use crate::terminal::quote::quote;
 
 /// The file that the user writes the authority's certificate to.
 const AUTHORITY_FILE: &str = "rusty-kv-ca.pem";
-/// Stands for a folder that is not known.
+/// Placeholder for an unknown folder.
 const SOME_CAMERA: &str = "CAMERA/";
-/// How the names of pictures end.
+/// File extensions of pictures.
 const PICTURE_EXTENSIONS: [&str; 7] = ["avif", "gif", "heic", "jpeg", "jpg", "png", "webp"];
 
 /// What the access key opens, and what the examples use.

@@ -45,8 +45,8 @@ const BOARDS_MS: u64 = 1_000;
 pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let verify = format!("rusty-kv powertest verify {}", args.ledger.display());
     if !args.here_anyway && socket::present().is_some() {
-        let message = "this machine runs a node: a ledger here would lose power with it, and could not show what \
-             the node has lost";
+        let message = "this machine runs a node: a ledger here would lose power with it, and could not show \
+                       what the node has lost";
         return Err(Error::new(
             Kind::Usage,
             message,

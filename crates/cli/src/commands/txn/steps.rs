@@ -11,8 +11,8 @@ const LINES_MAX: usize = 128;
 /// Keys and values of one transaction together.
 const BYTES_MAX: usize = 1 << 20;
 
-const GRAMMAR: &str = "a line is `if KEY absent`, `if KEY revision N`, `if KEY value VALUE`, `set KEY VALUE` or \
-                       `delete KEY`; quote words with blanks";
+const GRAMMAR: &str = "a line is `if KEY absent`, `if KEY revision N`, `if KEY value VALUE`, `set KEY \
+                       VALUE` or `delete KEY`; quote words with blanks";
 
 /// Characters of a wrong word that an error repeats.
 const SHOWN_MAX: usize = 64;

@@ -46,7 +46,8 @@ impl Odd {
             Odd::OpenQuote(_) => "close it with the same character; an apostrophe in a word is written \\'",
             Odd::CarriageReturn(_) => "remove it; if it is part of a key or value, quote that",
             Odd::Lookalike(..) => {
-                "type plain quotes (\" or ') and spaces; if it is part of a key or value, put that in plain quotes"
+                "type plain quotes (\" or ') and spaces; if it is part of a key or value, put that in plain \
+                 quotes"
             }
             Odd::Encoding(..) => {
                 "save the file as UTF-8; if this very byte is meant, put it in single quotes"

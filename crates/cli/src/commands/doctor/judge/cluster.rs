@@ -139,9 +139,9 @@ fn removed(own: &StatusResponse, view: &ClusterView) -> Option<Finding> {
     let is_own = view.id.is_some() && view.id == ClusterId::from_wire(&own.cluster_id);
     let leader = view.leader().filter(|_| is_own && view.member(own.node_id).is_none())?;
     leader.status.as_ref().filter(|status| status.term >= own.term)?;
-    let advice = "Its id cannot be used again, and it receives no new data. Once wiped, the board can join as a \
-         new node: use the Ansible playbook reset or the commands below, and then sudo rusty-kv cluster \
-         join TOKEN.";
+    let advice = "Its id cannot be used again, and it receives no new data. Once wiped, the board can join \
+                  as a new node: use the Ansible playbook reset or the commands below, and then sudo \
+                  rusty-kv cluster join TOKEN.";
     let found = format!("the node of this board is no longer a member, says {}", leader.label);
     Some(Finding::broken("member", found, advice, "sudo apt purge rusty-kv && sudo apt install rusty-kv"))
 }
@@ -217,9 +217,9 @@ fn multicast(facts: &Facts, members: &[&MemberView]) -> Finding {
         Ok(_) => format!("{} cannot be found by mDNS", unheard.join(", ")),
         Err(error) => error.message.clone(),
     };
-    let advice = "Boards and clients use it to find each other, at first and whenever addresses change. Routers \
-         may block it between cable and Wi-Fi or between clients (\"isolation\"), and firewalls at UDP \
-         port 5353.";
+    let advice = "Boards and clients use it to find each other, at first and whenever addresses change. \
+                  Routers may block it between cable and Wi-Fi or between clients (\"isolation\"), and \
+                  firewalls at UDP port 5353.";
     let next = match &facts.machine {
         Some(machine) if machine.avahi_is_alone => {
             "take disallow-other-stacks=yes out of /etc/avahi/avahi-daemon.conf, then: sudo systemctl \

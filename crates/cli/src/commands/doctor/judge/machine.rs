@@ -56,9 +56,9 @@ fn cluster_time_s(facts: &Facts) -> u64 {
 
 fn clock(machine: &Machine, cluster_time_s: u64, is_for_a_node: bool) -> Finding {
     const CHECK: &str = "clock";
-    const COSTS: &str = "The store does not depend on clocks, but what a board stores meanwhile gets no reliable date, \
-         the journal shows wrong times, and apt rejects its sources. A board without a battery needs a \
-         reachable time server.";
+    const COSTS: &str = "The store does not depend on clocks, but what a board stores meanwhile gets no \
+                         reliable date, the journal shows wrong times, and apt rejects its sources. A board \
+                         without a battery needs a reachable time server.";
     let Clock { now_s, is_synchronised, is_kept } = machine.clock;
     let next = match (machine.is_container, is_kept) {
         (true, _) => "set the clock of the machine that this container runs on",
@@ -106,8 +106,8 @@ fn with_clocks_of_boards(own: Finding, machine: &Machine, facts: &Facts) -> Find
         true => "set the clock of the machine that the containers run on",
         false => "on each of these boards, with a reachable time server: sudo timedatectl set-ntp true",
     };
-    let advice = "What is written there meanwhile never gets a reliable date, so --older-than and --newer-than \
-         skip it. Bucket rules do not depend on clocks, and still apply.";
+    let advice = "What is written there meanwhile never gets a reliable date, so --older-than and \
+                  --newer-than skip it. Bucket rules do not depend on clocks, and still apply.";
     Finding { advice: advice.into(), ..Finding::unknown(own.check, found, next) }
 }
 
@@ -125,8 +125,8 @@ fn system(machine: &Machine) -> Finding {
         Some(packages) => return Finding::ok(CHECK, format!("64 bits: {kernel}, packages for {packages}")),
         None => return Finding::ok(CHECK, kernel),
     };
-    let advice = "The packages are 64-bit only: apt neither installs nor upgrades rusty-kv here, and a database \
-         of this size may run out of address space.";
+    let advice = "The packages are 64-bit only: apt neither installs nor upgrades rusty-kv here, and a \
+                  database of this size may run out of address space.";
     let next = "flash the 64-bit Raspberry Pi OS, install rusty-kv, and rejoin the board: sudo rusty-kv \
          cluster join TOKEN";
     Finding::attention(CHECK, found, advice, next)
@@ -204,10 +204,10 @@ fn wifi(wifi: &Wifi) -> Finding {
     match &wifi.saves_power {
         Ok(false) => Finding::ok(CHECK, format!("{name} is always awake")),
         Ok(true) => {
-            let advice = "It sleeps when idle: heartbeats arrive late, which causes elections, and the multicast \
-                 that boards use to find each other gets lost. The command lasts until the next restart; \
-                 to make it permanent, put wifi.powersave=2 under [connection] into \
-                 /etc/NetworkManager/conf.d/rusty-kv.conf.";
+            let advice = "It sleeps when idle: heartbeats arrive late, which causes elections, and the \
+                          multicast that boards use to find each other gets lost. The command lasts until \
+                          the next restart; to make it permanent, put wifi.powersave=2 under [connection] \
+                          into /etc/NetworkManager/conf.d/rusty-kv.conf.";
             Finding::attention(
                 CHECK,
                 format!("{name} saves power"),
@@ -226,9 +226,9 @@ fn journal(is_kept: bool) -> Finding {
     if is_kept {
         return Finding::ok(CHECK, "it is on the disk and survives a restart");
     }
-    let advice = "A loss of power deletes what the node has logged, so a failure cannot be diagnosed afterwards. \
-         The command moves the journal to the disk, where it causes a few more writes. If Ansible \
-         manages the board, set board_journal_persistent: true instead.";
+    let advice = "A loss of power deletes what the node has logged, so a failure cannot be diagnosed \
+                  afterwards. The command moves the journal to the disk, where it causes a few more writes. \
+                  If Ansible manages the board, set board_journal_persistent: true instead.";
     let found = Finding::ok(CHECK, "it is in memory only, and a restart deletes it");
     Finding { advice: advice.into(), next: KEEP_JOURNAL.into(), ..found }
 }

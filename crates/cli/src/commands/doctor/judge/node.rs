@@ -138,8 +138,8 @@ fn status_reply(node: &LocalNode) -> Option<Finding> {
         if status.waits_for.is_empty() { otherwise.to_owned() } else { status.waits_for.clone() }
     };
     Some(if !status.suspect.is_empty() {
-        let advice = "Its disk has lost data that the cluster relies on, so its id is permanently excluded. The \
-             member list shows the command that adds it again.";
+        let advice = "Its disk has lost data that the cluster relies on, so its id is permanently excluded. \
+                      The member list shows the command that adds it again.";
         Finding::broken(CHECK, format!("suspect: {}", status.suspect), advice, "rusty-kv member list")
     } else if status.cluster_id.is_empty() {
         let next = "sudo rusty-kv cluster join TOKEN (sudo rusty-kv token new, on a member, makes one); sudo \
@@ -182,9 +182,9 @@ fn disk(node: &LocalNode) -> Option<Finding> {
         Ok(syncs) => syncs,
         Err(NoSyncs::Hidden(hidden)) => return Some(Finding::unknown(CHECK, &hidden.why, &hidden.next)),
         Err(NoSyncs::Hangs { waited_s }) => {
-            let advice = "The node cannot store anything while its disk hangs. The command shows the kernel's \
-                 errors: a failing card or cable, or too little power. If it does not come back, restart \
-                 the board, and replace the card.";
+            let advice = "The node cannot store anything while its disk hangs. The command shows the \
+                          kernel's errors: a failing card or cable, or too little power. If it does not come \
+                          back, restart the board, and replace the card.";
             let found = format!("a small write did not end within {waited_s} s");
             return Some(Finding::broken(CHECK, found, advice, "sudo dmesg --level=err,warn"));
         }
@@ -207,9 +207,9 @@ fn disk(node: &LocalNode) -> Option<Finding> {
         None if syncs.median_ms >= SLOW_MS || syncs.longest_ms >= STALL_MS => found,
         None => return Some(Finding::ok(CHECK, found)),
     };
-    let advice = "Every write waits for the disks of a majority, and a leader whose disk stalls for two seconds \
-         steps down. Cards become slow before they fail, and when power is short: the command shows \
-         errors of both kinds. An A1 or A2 card is faster, and an SSD much faster.";
+    let advice = "Every write waits for the disks of a majority, and a leader whose disk stalls for two \
+                  seconds steps down. Cards become slow before they fail, and when power is short: the \
+                  command shows errors of both kinds. An A1 or A2 card is faster, and an SSD much faster.";
     let next = "sudo dmesg --level=err,warn";
     Some(Finding::attention(CHECK, found, advice, next))
 }
@@ -221,9 +221,9 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
     if free >= low {
         return Some(Finding::ok(CHECK, format!("{}; the node needs {}", size(free), size(low))));
     }
-    let advice = "The node accepts no new data, and once a majority is this full the cluster rejects it. Deletes \
-         still work, and free the space of files within ten minutes. rusty-kv list --long shows what the \
-         store holds; the command shows what else uses the disk.";
+    let advice = "The node accepts no new data, and once a majority is this full the cluster rejects it. \
+                  Deletes still work, and free the space of files within ten minutes. rusty-kv list --long \
+                  shows what the store holds; the command shows what else uses the disk.";
     let next = "sudo du -xh --max-depth=3 / | sort -h | tail -n 20";
     let mut found = format!("{}, and the node needs {}", size(free), size(low));
     if let Some(Ok(status)) = &node.status_reply
