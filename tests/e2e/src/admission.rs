@@ -24,14 +24,14 @@ pub async fn connect_with(token: &Token, node: &str) -> (TrustClient<Channel>, [
 }
 
 /// A request with the proof that the caller knows the token's secret, bound to the connection.
-pub fn application(token: &Token, exporter: &[u8; 32], who: Who) -> AdmitRequest {
+pub fn admit_request(token: &Token, exporter: &[u8; 32], who: Who) -> AdmitRequest {
     let csr = KeyPair::make().and_then(|key| key.csr()).expect("there is randomness");
     let proof = trust::prove(&token.secret_hash(), exporter, &csr).to_vec();
     AdmitRequest { token_id: token.id.to_vec().into(), csr: csr.into(), proof: proof.into(), who: Some(who) }
 }
 
 /// The identity of a board that does not exist.
-pub fn invented_board(node_id: u64, cluster_name: &str) -> Identity {
+pub fn fake_identity(node_id: u64, cluster_name: &str) -> Identity {
     Identity {
         protocol_version: u32::from(discovery::PROTOCOL_VERSION),
         node_id,

@@ -6,9 +6,8 @@ use std::path::PathBuf;
 /// need it build it.
 pub fn control_server() -> PathBuf {
     let path = target_dir().join("controls/server");
-    let build =
-        "cargo build --release --workspace --features rusty-kvd/planted --bin server, then copy it there";
-    assert!(path.is_file(), "{} is missing; `cargo xtask test` makes it: {build}", path.display());
+
+    assert!(path.is_file(), "{} is missing; `cargo xtask test power` builds it", path.display());
     path
 }
 
@@ -47,13 +46,14 @@ pub fn board_binary(name: &str) -> PathBuf {
     path
 }
 
-/// `server` or `client`, built by `cargo build --release --workspace --bins`.
+/// `server`, `client` or `xtask`, built with the same profile as this test.
 pub fn binary(name: &str) -> PathBuf {
     let path = profile_dir().join(name);
     assert!(
         path.is_file(),
-        "{} is missing; build it first: cargo build --release --workspace --bins",
-        path.display()
+        "{} is missing; build it first: cargo build --workspace --bins{}",
+        path.display(),
+        if cfg!(debug_assertions) { "" } else { " --release" }
     );
     path
 }

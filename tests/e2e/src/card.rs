@@ -23,6 +23,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use crate::files::files_below;
+use crate::output::run_tool;
+
 #[derive(Debug)]
 pub struct Card {
     image: PathBuf,
@@ -31,7 +34,7 @@ pub struct Card {
     /// The top directory, held open so that a cut takes one call. `None` while the card has no power.
     top: Option<File>,
     /// The process that holds the namespace.
-    guard: Child,
+    holder: Child,
 }
 
 const OPTIONS: &str = "loop,commit=300,noauto_da_alloc";
@@ -42,7 +45,7 @@ const UMOUNT_LIMIT_MS: u64 = 20_000;
 const POLL_MS: u64 = 5;
 /// A process that keeps the namespace alive and ends with the test, however the test ends. It runs in its own
 /// process group, so that it survives even a SIGKILL of the test and can clean up.
-const GUARD: &str = r#"echo ready; cat >/dev/null; umount -l "$1""#;
+const HOLDER: &str = r#"echo ready; cat >/dev/null; umount -l "$1""#;
 
 impl Card {
     /// Creates a blank card of at most `bytes`. Returns the reason if this machine does not allow it.
@@ -55,12 +58,14 @@ impl Card {
             File::create(&image).and_then(|file| file.set_len(bytes)).and_then(|()| fs::create_dir(&mount));
         made.map_err(|error| error.to_string())?;
         // Initializes everything now, so that no background work runs later.
-        let whole = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
-        run(Command::new("mkfs.ext4")
-            .args(["-q", "-m", "0", "-N", INODES, "-J", JOURNAL_MIB, "-E", whole])
-            .arg(&image))?;
-        let guard = set_guard(&mount)?;
-        let mut card = Card { image, mount, top: None, guard };
+        let eager_init = "lazy_itable_init=0,lazy_journal_init=0,nodiscard";
+        run_tool(
+            Command::new("mkfs.ext4")
+                .args(["-q", "-m", "0", "-N", INODES, "-J", JOURNAL_MIB, "-E", eager_init])
+                .arg(&image),
+        )?;
+        let holder = spawn_holder(&mount)?;
+        let mut card = Card { image, mount, top: None, holder };
         card.mount()?;
         Ok(card)
     }
@@ -72,12 +77,12 @@ impl Card {
 
     /// The path for other processes, such as the test.
     pub fn seen_from_outside(&self) -> PathBuf {
-        PathBuf::from(format!("/proc/{}/root{}", self.guard.id(), self.mount.display()))
+        PathBuf::from(format!("/proc/{}/root{}", self.holder.id(), self.mount.display()))
     }
 
     /// The words to put before a command so that it sees the card.
     pub fn enter(&self) -> Vec<String> {
-        vec!["nsenter".into(), format!("--mount=/proc/{}/ns/mnt", self.guard.id()), "--".into()]
+        vec!["nsenter".into(), format!("--mount=/proc/{}/ns/mnt", self.holder.id()), "--".into()]
     }
 
     /// Counters of reads, writes and flushes. If they do not change between two calls, nobody is using the
@@ -88,18 +93,7 @@ impl Card {
 
     /// Every file and its length in bytes, as processes see them.
     pub fn files(&self) -> BTreeMap<PathBuf, u64> {
-        let mut found = BTreeMap::new();
-        let mut folders = vec![self.seen_from_outside()];
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
-                match entry.metadata() {
-                    Ok(meta) if meta.is_dir() => folders.push(entry.path()),
-                    Ok(meta) => drop(found.insert(entry.path(), meta.len())),
-                    Err(_) => {}
-                }
-            }
-        }
-        found
+        files_below(&self.seen_from_outside()).into_iter().map(|(path, meta)| (path, meta.len())).collect()
     }
 
     /// Makes everything that was written so far durable.
@@ -119,7 +113,7 @@ impl Card {
     }
 
     fn mount(&mut self) -> Result<(), String> {
-        run(self.inside("mount").args(["-t", "ext4", "-o", OPTIONS]).arg(&self.image).arg(&self.mount))?;
+        run_tool(self.inside("mount").args(["-t", "ext4", "-o", OPTIONS]).arg(&self.image).arg(&self.mount))?;
         let top = File::open(self.seen_from_outside()).map_err(|error| error.to_string())?;
         rustix::fs::syncfs(&top)
             .map_err(|error| format!("{} did not come back whole: {error}", self.mount.display()))?;
@@ -131,7 +125,7 @@ impl Card {
         self.top = None;
         let end = Instant::now() + Duration::from_millis(UMOUNT_LIMIT_MS);
         loop {
-            match run(self.inside("umount").arg(&self.mount)) {
+            match run_tool(self.inside("umount").arg(&self.mount)) {
                 Err(_) if Instant::now() < end => std::thread::sleep(Duration::from_millis(POLL_MS)),
                 ended => return ended,
             }
@@ -165,23 +159,23 @@ pub(crate) fn about_device(number: u64) -> PathBuf {
 impl Drop for Card {
     fn drop(&mut self) {
         self.top = None;
-        drop(self.guard.stdin.take());
-        let _ = self.guard.wait();
+        drop(self.holder.stdin.take());
+        let _ = self.holder.wait();
     }
 }
 
-fn set_guard(mount: &Path) -> Result<Child, String> {
+fn spawn_holder(mount: &Path) -> Result<Child, String> {
     let mut command = Command::new("unshare");
-    command.args(["--mount", "--propagation", "private", "sh", "-c", GUARD, "guard"]).arg(mount);
+    command.args(["--mount", "--propagation", "private", "sh", "-c", HOLDER, "guard"]).arg(mount);
     let spawned =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).process_group(0).spawn();
-    let mut guard = spawned.map_err(|error| format!("unshare does not start: {error}"))?;
+    let mut holder = spawned.map_err(|error| format!("unshare does not start: {error}"))?;
     let mut ready = String::new();
-    let read = BufReader::new(guard.stdout.take().expect("piped")).read_line(&mut ready);
+    let read = BufReader::new(holder.stdout.take().expect("piped")).read_line(&mut ready);
     match read {
-        Ok(bytes) if bytes > 0 => Ok(guard),
+        Ok(bytes) if bytes > 0 => Ok(holder),
         _ => {
-            let _ = guard.wait();
+            let _ = holder.wait();
             Err("a mount namespace cannot be made here".into())
         }
     }
@@ -196,15 +190,4 @@ fn shut_down(top: impl AsFd) -> io::Result<()> {
     // than ext4 the call returns an error.
     unsafe { rustix::ioctl::ioctl(top, rustix::ioctl::Setter::<SHUTDOWN, u32>::new(NO_LOG_FLUSH)) }?;
     Ok(())
-}
-
-fn run(command: &mut Command) -> Result<(), String> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    match command.stdin(Stdio::null()).output() {
-        Ok(output) if output.status.success() => Ok(()),
-        Ok(output) => {
-            Err(format!("{program} does not work here: {}", String::from_utf8_lossy(&output.stderr).trim()))
-        }
-        Err(error) => Err(format!("{program} does not start: {error}")),
-    }
 }

@@ -9,25 +9,25 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::{Change, Client};
-use proto::v1::{LearnerIntent, MemberKind, StatusResponse};
+use proto::v1::{MemberKind, StatusResponse};
 use tokio::task::JoinSet;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, is_changing};
 
 const TIMEOUT_S: u64 = 10;
 
 /// Counts of the requests that were accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Taken {
+pub struct Accepted {
     pub added: usize,
     pub replaced: usize,
-    pub handed_over: usize,
+    pub transferred: usize,
 }
 
 pub struct MemberChurn {
     client: Client,
-    asked: JoinSet<Taken>,
-    taken: Taken,
+    asked: JoinSet<Accepted>,
+    accepted: Accepted,
     turns: usize,
     /// The reason for the latest refusal.
     refused: Arc<Mutex<String>>,
@@ -39,7 +39,7 @@ impl MemberChurn {
         MemberChurn {
             client,
             asked: JoinSet::new(),
-            taken: Taken::default(),
+            accepted: Accepted::default(),
             turns: 0,
             refused: Arc::default(),
         }
@@ -54,14 +54,14 @@ impl MemberChurn {
         leader: &StatusResponse,
     ) {
         self.turns += 1;
-        while let Some(taken) = self.asked.try_join_next() {
-            self.taken.count(taken.expect("asking does not panic"));
+        while let Some(accepted) = self.asked.try_join_next() {
+            self.accepted.count(accepted.expect("asking does not panic"));
         }
         if self.turns.is_multiple_of(2) {
             let client = self.client.clone();
             self.asked.spawn(async move {
-                let handed_over = usize::from(client.transfer_leader(None).await.is_ok());
-                Taken { handed_over, ..Taken::default() }
+                let transferred = usize::from(client.transfer_leader(None).await.is_ok());
+                Accepted { transferred, ..Accepted::default() }
             });
         }
         if is_changing(leader) {
@@ -76,12 +76,12 @@ impl MemberChurn {
                 let old_id = voters[self.turns % voters.len()];
                 self.ask(Change::Replace { old_id, new_id: learner.node_id, address: None });
             }
-            None => self.take_in(cluster, statuses),
+            None => self.add_learner(cluster, statuses),
         }
     }
 
     /// Requests that a node outside the cluster becomes a learner.
-    pub fn take_in(&mut self, cluster: &Cluster, statuses: &[Option<StatusResponse>]) {
+    pub fn add_learner(&mut self, cluster: &Cluster, statuses: &[Option<StatusResponse>]) {
         let outside = statuses.iter().zip(&cluster.nodes).find_map(|(status, node)| {
             let status = status.as_ref().filter(|status| status.cluster_id.is_empty())?;
             Some((status.node_id, node.address()))
@@ -100,10 +100,10 @@ impl MemberChurn {
             if let Err(error) = &answer {
                 *refused.lock().expect("no change panics") = format!("{change:?}: {error}");
             }
-            let taken = usize::from(answer.is_ok());
+            let accepted = usize::from(answer.is_ok());
             match change {
-                Change::Replace { .. } => Taken { replaced: taken, ..Taken::default() },
-                _ => Taken { added: taken, ..Taken::default() },
+                Change::Replace { .. } => Accepted { replaced: accepted, ..Accepted::default() },
+                _ => Accepted { added: accepted, ..Accepted::default() },
             }
         });
     }
@@ -113,25 +113,18 @@ impl MemberChurn {
     }
 
     /// Waits for the answers to all requests.
-    pub async fn settle(&mut self) -> Taken {
-        while let Some(taken) = self.asked.join_next().await {
-            self.taken.count(taken.expect("asking does not panic"));
+    pub async fn settle(&mut self) -> Accepted {
+        while let Some(accepted) = self.asked.join_next().await {
+            self.accepted.count(accepted.expect("asking does not panic"));
         }
-        self.taken
+        self.accepted
     }
 }
 
-impl Taken {
-    fn count(&mut self, more: Taken) {
+impl Accepted {
+    fn count(&mut self, more: Accepted) {
         self.added += more.added;
         self.replaced += more.replaced;
-        self.handed_over += more.handed_over;
+        self.transferred += more.transferred;
     }
-}
-
-/// Whether the set of voters is changing, or will change without a further request.
-pub fn is_changing(leader: &StatusResponse) -> bool {
-    let on_its_way = |intent| matches!(intent, LearnerIntent::Promote | LearnerIntent::Replace);
-    !leader.membership_change.is_empty()
-        || leader.members.iter().any(|member| member.outgoing_voter || on_its_way(member.intent()))
 }

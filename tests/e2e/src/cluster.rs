@@ -5,27 +5,26 @@ use std::process::Output;
 use std::time::Duration;
 
 use client::{Client, Login, Logins, Options, Targets, parse_peers};
-use proto::v1::{Role, StatusResponse};
+use proto::v1::{LearnerIntent, Role, StatusResponse};
 use tokio::task::JoinSet;
 
-use crate::binaries::{binary, control_server};
-use crate::churn::is_changing;
+use crate::binaries::control_server;
 use crate::command_line::{client, token_in};
 use crate::deadline::eventually;
 use crate::kv::Kv;
 use crate::lan::Board;
 use crate::node::Node;
+use crate::output::output_text;
 use crate::ports::free_port;
 use crate::scratch::Scratch;
-use crate::tls::Pass;
-use crate::web::Program;
+use crate::tls::TlsClient;
 
 /// Long enough for several elections and the recovery of a database.
 const SETTLE_LIMIT_S: u64 = 60;
 
 /// How the nodes find each other.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Way {
+pub enum Discovery {
     Peers,
     Mdns,
     /// Also by mDNS, but only the first node forms a cluster, with itself as the only member. The others wait
@@ -63,9 +62,15 @@ struct Inside {
 
 impl Cluster {
     /// Configures the nodes without starting them.
-    pub fn new(test: &str, count: usize, way: Way) -> Cluster {
+    pub fn new(test: &str, count: usize, discovery: Discovery) -> Cluster {
         let scratch = Scratch::new(test);
-        let name = scratch.path().file_name().expect("it has a name").to_string_lossy().replace('_', "-");
+        let name = scratch
+            .path()
+            .file_name()
+            .expect("it has a name")
+            .to_string_lossy()
+            .to_lowercase()
+            .replace('_', "-");
         // A cluster name has at most 32 characters. The end of the name distinguishes tests and runs.
         let name = name[name.len().saturating_sub(32)..].trim_start_matches('-').to_owned();
         let mut nodes: Vec<Node> = (1..=count)
@@ -74,19 +79,19 @@ impl Cluster {
         let addresses: Vec<String> = nodes.iter().map(Node::address).collect();
         for (index, node) in nodes.iter_mut().enumerate() {
             node.args = vec!["--cluster".into(), name.clone()];
-            match way {
-                Way::Peers => {
+            match discovery {
+                Discovery::Peers => {
                     let others = addresses.iter().enumerate().filter(|(other, _)| *other != index);
                     let others: Vec<&str> = others.map(|(_, address)| address.as_str()).collect();
                     node.args.extend(["--peers".into(), others.join(",")]);
                 }
-                Way::Mdns => {
+                Discovery::Mdns => {
                     node.args.extend(["--expect", &count.to_string(), "--interface", "lo"].map(String::from))
                 }
-                Way::Alone if index == 0 => {
+                Discovery::Alone if index == 0 => {
                     node.args.extend(["--expect", "1", "--interface", "lo"].map(String::from))
                 }
-                Way::Alone => node.args.extend(["--interface", "lo"].map(String::from)),
+                Discovery::Alone => node.args.extend(["--interface", "lo"].map(String::from)),
             }
         }
         Cluster { nodes, scratch, name, inside: None }
@@ -94,7 +99,7 @@ impl Cluster {
 
     /// Uses the timing of the packaged configuration, for tests in which an election would be a failure. With
     /// the default timing, a busy machine causes some elections.
-    pub fn patient(mut self) -> Cluster {
+    pub fn with_slow_timing(mut self) -> Cluster {
         let timing = [("HEARTBEAT_MS", "200"), ("ELECTION_MIN_MS", "1000"), ("ELECTION_MAX_MS", "2000")];
         timing.iter().for_each(|(key, value)| self.set(&format!("RUSTY_KV_TIMING_{key}"), value));
         self
@@ -127,7 +132,7 @@ impl Cluster {
 
     /// Starts three nodes, which form a cluster with a leader.
     pub async fn of_three(test: &str) -> Cluster {
-        Cluster::new(test, 3, Way::Peers).formed().await
+        Cluster::new(test, 3, Discovery::Peers).formed().await
     }
 
     /// Starts the nodes and waits until they have formed a cluster with a leader.
@@ -140,7 +145,7 @@ impl Cluster {
     /// Like [`of_three`](Cluster::of_three), but closed: the nodes use TLS with each other and with all
     /// clients.
     pub async fn closed_of_three(test: &str) -> Cluster {
-        Cluster::new(test, 3, Way::Mdns).closed().await
+        Cluster::new(test, 3, Discovery::Mdns).closed().await
     }
 
     /// Starts the nodes and makes a closed cluster of all.
@@ -155,7 +160,7 @@ impl Cluster {
     /// One node on each board, with the packaged configuration. The nodes are not started, and belong to no
     /// cluster until [`close`](Cluster::close).
     pub fn on_lan(test: &str, boards: &[Board]) -> Cluster {
-        let mut cluster = Cluster::new(test, boards.len(), Way::Mdns);
+        let mut cluster = Cluster::new(test, boards.len(), Discovery::Mdns);
         for (node, board) in cluster.nodes.iter_mut().zip(boards) {
             (node.host, node.port) = (board.address.to_string(), LAN_PORT);
             node.network = Some(board.network.clone());
@@ -183,23 +188,23 @@ impl Cluster {
         self.up(0).await;
         let token = token_in(&self.on_board(0, &["cluster", "create", "--voters", &voters.to_string()]));
         let admin = token_in(&self.on_board(0, &["token", "new", "--client", "--role", "admin"]));
-        self.told(&["login", &admin], 0);
+        self.cli(&["login", &admin], 0);
         let login = Logins::at(self.path().join(".config/rusty-kv/logins"))
             .matching(Some(&self.name))
             .expect("its file is in order")
             .pop()
             .expect("it has just logged in");
         self.inside = Some(Inside { token, login });
-        self.nodes[0].pass = self.pass();
+        self.nodes[0].tls = self.tls();
         for index in 1..self.nodes.len() {
-            self.let_in(index).await;
+            self.join_node(index).await;
         }
         let leads =
             |leader: &StatusResponse| leader.members.iter().filter(|member| member.voter).count() == voters;
         eventually(
             SETTLE_LIMIT_S,
             "as many voters as wanted",
-            || self.led(),
+            || self.leader_status(),
             |leader| leads(leader) && !is_changing(leader),
         )
         .await;
@@ -207,12 +212,12 @@ impl Cluster {
     }
 
     /// Lets a running node that belongs to no cluster join the closed cluster, which it finds by mDNS.
-    pub async fn let_in(&mut self, index: usize) {
+    pub async fn join_node(&mut self, index: usize) {
         self.up(index).await;
-        let join = || async { self.nodes[index].told_on_board(&["cluster", "join", self.token()]) };
+        let join = || async { self.nodes[index].local_cli(&["cluster", "join", self.token()]) };
         // While another membership change is in progress, the node is told to try again later.
         eventually(SETTLE_LIMIT_S, "a board is let in", join, |output| output.status.success()).await;
-        self.nodes[index].pass = self.pass();
+        self.nodes[index].tls = self.tls();
     }
 
     /// The token with which boards join a closed cluster.
@@ -230,11 +235,10 @@ impl Cluster {
     /// Runs the command line as root on a board and returns its output.
     #[track_caller]
     fn on_board(&self, index: usize, args: &[&str]) -> String {
-        let output = self.nodes[index].told_on_board(args);
-        let said =
-            [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-        assert!(output.status.success(), "{args:?}: {said}");
-        said
+        let output = self.nodes[index].local_cli(args);
+        let printed = output_text(&output);
+        assert!(output.status.success(), "{args:?}: {printed}");
+        printed
     }
 
     /// The administrator's login of a closed cluster.
@@ -243,8 +247,8 @@ impl Cluster {
     }
 
     /// The administrator's credentials for connections, if the cluster is closed.
-    pub fn pass(&self) -> Option<Pass> {
-        self.login().as_ref().map(Pass::of)
+    pub fn tls(&self) -> Option<TlsClient> {
+        self.login().as_ref().map(TlsClient::of)
     }
 
     /// Sets an environment variable of all nodes. It applies from their next start.
@@ -335,7 +339,7 @@ impl Cluster {
     }
 
     /// Waits for a leader and returns its status. Nodes outside the cluster are ignored.
-    pub async fn led(&self) -> StatusResponse {
+    pub async fn leader_status(&self) -> StatusResponse {
         let leader = |statuses: Vec<Option<StatusResponse>>| {
             let leaders = statuses.into_iter().flatten().filter(|status| status.role() == Role::Leader);
             leaders.max_by_key(|status| status.term)
@@ -365,7 +369,7 @@ impl Cluster {
     pub async fn removed(&self) -> Vec<usize> {
         let before = self.statuses().await;
         // Read after the statuses, so that a node that was added in the meantime is included.
-        let members = self.led().await.members;
+        let members = self.leader_status().await.members;
         let is_removed = |status: &StatusResponse| {
             !status.cluster_id.is_empty() && members.iter().all(|member| member.node_id != status.node_id)
         };
@@ -373,10 +377,10 @@ impl Cluster {
     }
 
     /// Waits until the leader lists this node as pending, that is, outside the cluster. Returns its node id.
-    pub async fn outside(&self, index: usize) -> u64 {
+    pub async fn wait_pending(&self, index: usize) -> u64 {
         let seen = async || {
             let own = self.kv(index).status().await.ok().filter(|status| status.cluster_id.is_empty())?;
-            self.led()
+            self.leader_status()
                 .await
                 .pending
                 .iter()
@@ -389,8 +393,8 @@ impl Cluster {
 
     /// Waits until all nodes are running, have applied the same entries, and lack no blob. Then checks that
     /// their states are equal.
-    pub async fn equal(&self) {
-        let equal = |statuses: &Vec<Option<StatusResponse>>| {
+    pub async fn converged(&self) {
+        let converged = |statuses: &Vec<Option<StatusResponse>>| {
             let Some(all) = statuses.iter().map(Option::as_ref).collect::<Option<Vec<_>>>() else {
                 return false;
             };
@@ -401,7 +405,8 @@ impl Cluster {
             })
         };
         let statuses =
-            eventually(SETTLE_LIMIT_S, "all nodes have applied the same", || self.statuses(), equal).await;
+            eventually(SETTLE_LIMIT_S, "all nodes have applied the same", || self.statuses(), converged)
+                .await;
         let hashes: Vec<_> = statuses.iter().flatten().map(|status| &status.state_hash).collect();
         assert!(
             hashes.windows(2).all(|pair| pair[0] == pair[1] && !pair[0].is_empty()),
@@ -409,14 +414,17 @@ impl Cluster {
         );
     }
 
+    /// Waits until no node lacks a blob.
+    pub async fn blobs_replicated(&self, seconds: u64) {
+        let complete = |statuses: &Vec<Option<StatusResponse>>| {
+            statuses.iter().all(|status| status.as_ref().is_some_and(|status| status.blobs_missing == 0))
+        };
+        eventually(seconds, "each node has all blobs", || self.statuses(), complete).await;
+    }
+
     /// The addresses of all nodes, as `--addr` takes them.
     pub fn addresses(&self) -> String {
         self.nodes.iter().map(Node::address).collect::<Vec<_>>().join(",")
-    }
-
-    /// The command line of somebody who knows the addresses of all nodes, and has this home.
-    pub fn command_line(&self, home: &Path) -> Program {
-        Program::at(binary("client"), home).with("RUSTY_KV_ADDR", &self.addresses())
     }
 
     /// Runs the command line with the addresses of all nodes.
@@ -426,12 +434,11 @@ impl Cluster {
 
     /// Runs the command line, checks its exit code, and returns all its output.
     #[track_caller]
-    pub fn told(&self, args: &[&str], code: i32) -> String {
+    pub fn cli(&self, args: &[&str], code: i32) -> String {
         let output = self.command(args);
-        let said =
-            [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {said}");
-        said
+        let printed = output_text(&output);
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}");
+        printed
     }
 
     pub fn followers(&self, leader: usize) -> Vec<usize> {
@@ -444,7 +451,7 @@ impl Cluster {
     }
 
     /// Like [`client`](Cluster::client), but asks this node first, and the others if it has to.
-    pub async fn client_beside(&self, index: usize, timeout: Duration) -> Client {
+    pub async fn client_at_node(&self, index: usize, timeout: Duration) -> Client {
         self.client_at(&self.nodes[index].address(), timeout).await
     }
 
@@ -463,4 +470,11 @@ impl Cluster {
             node.assert_no_panic();
         }
     }
+}
+
+/// Whether the set of voters is changing, or will change without a further request.
+pub fn is_changing(leader: &StatusResponse) -> bool {
+    let is_pending = |intent| matches!(intent, LearnerIntent::Promote | LearnerIntent::Replace);
+    !leader.membership_change.is_empty()
+        || leader.members.iter().any(|member| member.outgoing_voter || is_pending(member.intent()))
 }

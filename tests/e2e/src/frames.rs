@@ -30,7 +30,7 @@ pub const FRAME_SIZE_ERROR: u32 = 6;
 pub const ENHANCE_YOUR_CALM: u32 = 11;
 
 const HEAD_BYTES: usize = 9;
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
@@ -70,13 +70,15 @@ impl Frames {
     pub async fn open(address: &str) -> io::Result<Frames> {
         let mut socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
-        socket.write_all(&[PREFACE, &bytes(&frame(SETTINGS, 0, 0, &[]))].concat()).await?;
+        socket.write_all(&[PREFACE, &encode(SETTINGS, 0, 0, &[])].concat()).await?;
         Ok(Frames { socket })
     }
 
     /// Sends all frames in one write.
     pub async fn send(&mut self, frames: &[Frame]) -> io::Result<()> {
-        self.socket.write_all(&frames.iter().flat_map(bytes).collect::<Vec<u8>>()).await
+        let encoded =
+            frames.iter().map(|frame| encode(frame.kind, frame.flags, frame.stream, &frame.payload));
+        self.socket.write_all(&encoded.collect::<Vec<_>>().concat()).await
     }
 
     /// The next frame; `None` once the other end has closed the connection.
@@ -158,11 +160,7 @@ pub fn string(block: &mut Vec<u8>, bytes: &[u8]) {
     block.extend_from_slice(bytes);
 }
 
-fn bytes(frame: &Frame) -> Vec<u8> {
-    let length = (frame.payload.len() as u32).to_be_bytes();
-    let mut bytes = length[1..].to_vec();
-    bytes.extend([frame.kind, frame.flags]);
-    bytes.extend(frame.stream.to_be_bytes());
-    bytes.extend(&frame.payload);
-    bytes
+pub(crate) fn encode(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(payload.len()).expect("frames are small").to_be_bytes();
+    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }

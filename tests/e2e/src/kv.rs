@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Request, Status};
 
-use crate::tls::Pass;
+use crate::tls::TlsClient;
 
 const DIAL_TIMEOUT_MS: u64 = 1_000;
 const CALL_TIMEOUT_MS: u64 = 20_000;
@@ -60,12 +60,11 @@ impl Kv {
     }
 
     /// Like [`new`](Kv::new), but with TLS, for a node of a closed cluster.
-    pub fn with_pass(address: &str, pass: &Pass) -> Kv {
-        let pass = pass.clone();
+    pub fn with_tls(address: &str, tls: &TlsClient) -> Kv {
+        let tls = tls.clone();
         let connector = tower::service_fn(move |uri: Uri| {
-            let (pass, address) =
-                (pass.clone(), uri.authority().map(ToString::to_string).unwrap_or_default());
-            async move { pass.greet(TcpStream::connect(address).await?).await.map(TokioIo::new) }
+            let (tls, address) = (tls.clone(), uri.authority().map(ToString::to_string).unwrap_or_default());
+            async move { tls.handshake(TcpStream::connect(address).await?).await.map(TokioIo::new) }
         });
         Kv { channel: endpoint(address).connect_with_connector_lazy(connector) }
     }

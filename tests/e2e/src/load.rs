@@ -185,7 +185,7 @@ impl Load {
     }
 
     /// Waits until this many more writes are acknowledged.
-    pub async fn goes_on(&self, writes: u64) {
+    pub async fn wait_for_progress(&self, writes: u64) {
         let before = self.acknowledged();
         eventually(
             GO_ON_LIMIT_S,
@@ -210,7 +210,7 @@ impl Load {
             Verdict::Ok => {}
             other => panic!("{other:?}"),
         }
-        cluster.equal().await;
+        cluster.converged().await;
         cluster.assert_no_panics();
     }
 
@@ -387,10 +387,7 @@ fn encode(value: u64, bytes: usize) -> Bytes {
     if encoded.len() < bytes {
         encoded.push(b'\n');
         let rest = (bytes - encoded.len()) as u64;
-        let mut noise = Noise::new(value, rest);
-        while let Some(chunk) = noise.chunk(bytes) {
-            encoded.extend_from_slice(&chunk);
-        }
+        encoded.extend_from_slice(&Noise::new(value, rest).into_bytes());
     }
     encoded.into()
 }

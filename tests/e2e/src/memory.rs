@@ -2,20 +2,24 @@
 
 use std::fs;
 
+/// In bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
-    /// The peak of resident bytes, which the kernel tracks, so that no short peak is missed.
+    pub resident: u64,
+    /// The peak of `resident`. The kernel tracks it, so no short peak is missed.
     pub peak: u64,
+    /// The part of `resident` that is mapped from files, which is the code of the program and its libraries.
+    pub code: u64,
 }
 
 impl Memory {
     pub fn of(pid: u32) -> Memory {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");
         let field = |name: &str| {
-            let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("the kernel tells");
+            let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("the field exists");
             let kib: u64 = line.trim_matches([':', ' ', '\t', 'k', 'B']).parse().expect("a number of kB");
             kib * 1024
         };
-        Memory { peak: field("VmHWM") }
+        Memory { resident: field("VmRSS"), peak: field("VmHWM"), code: field("RssFile") }
     }
 }

@@ -15,11 +15,12 @@ use crate::binaries::binary;
 use crate::kv::Kv;
 use crate::lan::Namespace;
 use crate::memory::Memory;
-use crate::tls::Pass;
+use crate::tls::TlsClient;
 
 /// The documented limit is five seconds. The additional time distinguishes a slow stop from a hang.
 const STOP_LIMIT_S: u64 = 30;
 const POLL_MS: u64 = 10;
+const PEAK_MEMORY_MAX_BYTES: u64 = 150 << 20;
 /// Small, so that the tests do not depend on the free space on this machine's disk.
 const LOW_MARK_MIB: &str = "64";
 
@@ -48,7 +49,7 @@ pub struct Node {
     pub env: Vec<(String, String)>,
     /// The credentials that [`kv`](Node::kv) uses; `None` for a connection without encryption, as to a node
     /// of an open cluster.
-    pub pass: Option<Pass>,
+    pub tls: Option<TlsClient>,
     home: PathBuf,
     data: PathBuf,
     log: PathBuf,
@@ -83,7 +84,7 @@ impl Node {
             config,
             args,
             env,
-            pass: None,
+            tls: None,
             home,
             data,
             log,
@@ -156,7 +157,7 @@ impl Node {
 
     /// Sends SIGKILL without waiting. None of its threads runs from now on, but system calls in progress
     /// continue.
-    pub fn strike(&self) {
+    pub fn send_kill(&self) {
         if let Some(process) = &self.process {
             kill_process(Pid::from_child(process), Signal::KILL).expect("a signal can be sent");
         }
@@ -220,10 +221,19 @@ impl Node {
         Memory::of(self.pid())
     }
 
+    /// Checks that the peak memory of the node has stayed within what a small board can spare.
+    pub fn assert_little_memory(&self) {
+        let memory = self.memory();
+        // Unoptimized code is several times as large as the code that runs on a board.
+        let peak = if cfg!(debug_assertions) { memory.peak - memory.code } else { memory.peak };
+        println!("{}: peak memory {} MiB", self.name, peak >> 20);
+        assert!(peak < PEAK_MEMORY_MAX_BYTES, "{}: {memory:?}", self.name);
+    }
+
     /// Talks to this node alone. A request that another node would have to answer fails.
     pub fn kv(&self) -> Kv {
-        match &self.pass {
-            Some(pass) => Kv::with_pass(&self.address(), pass),
+        match &self.tls {
+            Some(tls) => Kv::with_tls(&self.address(), tls),
             None => Kv::new(&self.address()),
         }
     }
@@ -258,7 +268,7 @@ impl Node {
     }
 
     /// Runs the command line as root on the node's board, over the node's own socket.
-    pub fn told_on_board(&self, args: &[&str]) -> Output {
+    pub fn local_cli(&self, args: &[&str]) -> Output {
         let home = self.home.join("root");
         fs::create_dir_all(&home).expect("the scratch directory is writable");
         let mut command = Command::new(binary("client"));

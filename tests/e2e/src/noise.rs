@@ -1,4 +1,5 @@
-//! Reproducible bytes that do not repeat, which replace a large file.
+//! Reproducible pseudorandom bytes that stand in for a large file. They are the extended output of BLAKE3,
+//! which is fast even when this crate is not optimized.
 
 use std::io;
 use std::pin::Pin;
@@ -13,20 +14,13 @@ const BLOCK_BYTES: usize = 64 * 1024;
 /// `left` bytes that depend only on `seed`.
 #[derive(Clone, Debug)]
 pub struct Noise {
-    state: u64,
+    stream: blake3::OutputReader,
     left: u64,
-    block: Vec<u8>,
-    used: usize,
 }
 
 impl Noise {
     pub fn new(seed: u64, bytes: u64) -> Noise {
-        Noise {
-            state: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
-            left: bytes,
-            block: vec![0; BLOCK_BYTES],
-            used: BLOCK_BYTES,
-        }
+        Noise { stream: blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof(), left: bytes }
     }
 
     /// The BLAKE3 hash of all remaining bytes.
@@ -40,10 +34,8 @@ impl Noise {
 
     /// All remaining bytes, for a value that fits into memory.
     pub fn into_bytes(mut self) -> Bytes {
-        let mut bytes = Vec::with_capacity(self.left as usize);
-        while let Some(chunk) = self.chunk(BLOCK_BYTES) {
-            bytes.extend_from_slice(&chunk);
-        }
+        let mut bytes = vec![0; self.left as usize];
+        self.stream.fill(&mut bytes);
         bytes.into()
     }
 
@@ -59,25 +51,11 @@ impl Noise {
         if self.left == 0 {
             return None;
         }
-        if self.used == BLOCK_BYTES {
-            self.fill();
-        }
-        let count =
-            bytes_max.min(BLOCK_BYTES - self.used).min(usize::try_from(self.left).unwrap_or(usize::MAX));
-        let chunk = Bytes::copy_from_slice(&self.block[self.used..self.used + count]);
-        self.used += count;
-        self.left -= count as u64;
-        Some(chunk)
-    }
-
-    fn fill(&mut self) {
-        for word in self.block.chunks_exact_mut(8) {
-            self.state ^= self.state << 13;
-            self.state ^= self.state >> 7;
-            self.state ^= self.state << 17;
-            word.copy_from_slice(&self.state.to_le_bytes());
-        }
-        self.used = 0;
+        let count = self.left.min(bytes_max.min(BLOCK_BYTES) as u64);
+        let mut chunk = vec![0; count as usize];
+        self.stream.fill(&mut chunk);
+        self.left -= count;
+        Some(chunk.into())
     }
 }
 

@@ -33,12 +33,12 @@ pub fn free_port() -> u16 {
 /// Runs a story whose nodes cannot choose their ports, in a network where nothing else takes them. On the
 /// machine's own network, an outgoing connection may have such a port, and keeps it for a minute after its end.
 /// If the machine allows no network namespace, the story runs on the machine's network all the same.
-pub fn with_fixed_ports(ports: RangeInclusive<u16>, story: impl FnOnce() + Send) {
+pub fn with_fixed_ports(ports: RangeInclusive<u16>, test: impl FnOnce() + Send) {
     match network_reserving(ports) {
-        Ok(network) => network.run(story),
+        Ok(network) => network.run(test),
         Err(error) => {
             println!("this story shares its ports with the whole machine: {error}");
-            story();
+            test();
         }
     }
 }

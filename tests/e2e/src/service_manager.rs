@@ -10,13 +10,13 @@ use crate::node::Node;
 
 const MESSAGE_BYTES: usize = 4_096;
 /// How often the listening thread checks whether the test is over.
-const PATIENCE_MS: u64 = 500;
+const POLL_MS: u64 = 500;
 
 /// Listens in the place of systemd, but does not start or kill any process.
 #[derive(Debug)]
 pub struct ServiceManager {
     name: String,
-    heard: Arc<Mutex<Vec<(Instant, String)>>>,
+    messages: Arc<Mutex<Vec<(Instant, String)>>>,
 }
 
 impl ServiceManager {
@@ -24,17 +24,20 @@ impl ServiceManager {
     pub fn of(node: &mut Node, watchdog: Duration) -> ServiceManager {
         let path = node.log_path().with_extension("notify");
         let socket = UnixDatagram::bind(&path).expect("the scratch directory is writable");
-        socket.set_read_timeout(Some(Duration::from_millis(PATIENCE_MS))).expect("it is not zero");
+        socket.set_read_timeout(Some(Duration::from_millis(POLL_MS))).expect("it is not zero");
         node.env.push(("NOTIFY_SOCKET".into(), path.to_string_lossy().into_owned()));
         node.env.push(("WATCHDOG_USEC".into(), watchdog.as_micros().to_string()));
-        let manager = ServiceManager { name: node.name.clone(), heard: Arc::default() };
-        let heard = manager.heard.clone();
+        let manager = ServiceManager { name: node.name.clone(), messages: Arc::default() };
+        let messages = manager.messages.clone();
         thread::spawn(move || {
             let mut message = [0; MESSAGE_BYTES];
-            while Arc::strong_count(&heard) > 1 {
+            while Arc::strong_count(&messages) > 1 {
                 if let Ok(length) = socket.recv(&mut message) {
                     let text = String::from_utf8_lossy(&message[..length]).into_owned();
-                    heard.lock().unwrap().extend(text.lines().map(|line| (Instant::now(), line.to_owned())));
+                    messages
+                        .lock()
+                        .unwrap()
+                        .extend(text.lines().map(|line| (Instant::now(), line.to_owned())));
                 }
             }
         });
@@ -42,23 +45,29 @@ impl ServiceManager {
     }
 
     /// All messages since then, in order.
-    pub fn heard(&self, since: Instant) -> Vec<String> {
-        let heard = self.heard.lock().unwrap();
-        heard.iter().filter(|(at, _)| *at >= since).map(|(_, line)| line.clone()).collect()
+    pub fn messages(&self, since: Instant) -> Vec<String> {
+        let messages = self.messages.lock().unwrap();
+        messages.iter().filter(|(at, _)| *at >= since).map(|(_, line)| line.clone()).collect()
     }
 
     /// Waits for a message that begins with this text.
-    pub async fn hears(&self, since: Instant, beginning: &str, seconds: u64) {
-        let said = |heard: &Vec<String>| heard.iter().any(|line| line.starts_with(beginning));
-        eventually(seconds, &format!("{} tells {beginning}", self.name), async || self.heard(since), said)
-            .await;
+    pub async fn wait_for(&self, since: Instant, beginning: &str, seconds: u64) {
+        let matches = |messages: &Vec<String>| messages.iter().any(|line| line.starts_with(beginning));
+        eventually(
+            seconds,
+            &format!("{} tells {beginning}", self.name),
+            async || self.messages(since),
+            matches,
+        )
+        .await;
     }
 
     /// The longest period without a watchdog message until now. systemd kills a service if a period exceeds
     /// `WatchdogSec`.
-    pub fn longest_hunger(&self, since: Instant) -> Duration {
-        let heard = self.heard.lock().unwrap();
-        let fed = heard.iter().filter(|(at, line)| *at >= since && line == "WATCHDOG=1").map(|(at, _)| *at);
+    pub fn longest_watchdog_gap(&self, since: Instant) -> Duration {
+        let messages = self.messages.lock().unwrap();
+        let fed =
+            messages.iter().filter(|(at, line)| *at >= since && line == "WATCHDOG=1").map(|(at, _)| *at);
         let times: Vec<Instant> = [since].into_iter().chain(fed).chain([Instant::now()]).collect();
         times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("there are two at least")
     }

@@ -1,7 +1,9 @@
-//! A library that is preloaded into a node to make its disk slow.
+//! Libraries that are preloaded into a node to make its disk slow or faulty.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use crate::output::run_tool;
 
 /// A disk whose syncs can be made slow while nodes run on it.
 #[derive(Debug)]
@@ -14,23 +16,11 @@ pub struct SlowSync {
 impl SlowSync {
     /// Compiles the library into `dir`.
     pub fn new(dir: &Path, delay_ms: u64) -> SlowSync {
-        let library = dir.join("slow_sync.so");
-        let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the rigs");
-        let source = Path::new(&own).join("shim/slow_sync.c");
-        let mut compiler = Command::new("cc");
-        compiler
-            .args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"])
-            .arg(&library)
-            .arg(&source)
-            .arg("-ldl");
-        let status = compiler.status();
-        assert!(status.as_ref().is_ok_and(|status| status.success()), "cc {}: {status:?}", source.display());
-        SlowSync { library, when: dir.join("syncs_are_slow"), delay_ms }
+        SlowSync { library: compile("slow_sync", dir), when: dir.join("syncs_are_slow"), delay_ms }
     }
 
     /// The environment variables that a node needs for this.
     pub fn env(&self) -> Vec<(String, String)> {
-        let text = |path: &Path| path.to_string_lossy().into_owned();
         vec![
             ("LD_PRELOAD".into(), text(&self.library)),
             ("SLOW_SYNC_WHEN".into(), text(&self.when)),
@@ -42,4 +32,23 @@ impl SlowSync {
     pub fn begin(&self) {
         std::fs::write(&self.when, "").expect("the scratch directory is writable");
     }
+}
+
+/// The environment of a node that cannot read the tables below `state`. Compiles the library into `dir`.
+pub fn failing_reads(state: &Path, dir: &Path) -> [(String, String); 2] {
+    [("LD_PRELOAD".into(), text(&compile("failing_reads", dir))), ("FAILING_READS".into(), text(state))]
+}
+
+fn compile(name: &str, dir: &Path) -> PathBuf {
+    let library = dir.join(format!("{name}.so"));
+    let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
+    let source = Path::new(&package).join(format!("shim/{name}.c"));
+    let mut cc = Command::new("cc");
+    cc.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&library).arg(source).arg("-ldl");
+    run_tool(&mut cc).expect("the shim compiles");
+    library
+}
+
+fn text(path: &Path) -> String {
+    path.to_string_lossy().into_owned()
 }

@@ -6,6 +6,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::output::run_tool;
+
 #[derive(Debug)]
 pub struct SmallDisk {
     mount: PathBuf,
@@ -26,8 +28,8 @@ impl SmallDisk {
             .and_then(|file| file.set_len(bytes))
             .and_then(|()| fs::create_dir(&mount))
             .map_err(|error| error.to_string())?;
-        run("mkfs.ext4", &["-q".as_ref(), "-m".as_ref(), "0".as_ref(), image.as_ref()])?;
-        run("mount", &["-o".as_ref(), "loop".as_ref(), image.as_ref(), mount.as_ref()])?;
+        run_tool(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image))?;
+        run_tool(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&mount))?;
         Ok(SmallDisk { mount })
     }
 
@@ -66,12 +68,13 @@ impl SmallDisk {
     }
 
     pub fn freeze(&self) -> Frozen {
-        run("fsfreeze", &["--freeze".as_ref(), self.mount.as_ref()]).expect("a file system can be frozen");
+        run_tool(Command::new("fsfreeze").arg("--freeze").arg(&self.mount))
+            .expect("a file system can be frozen");
         Frozen { mount: self.mount.clone() }
     }
 
     /// Removes the file that fills the disk.
-    pub fn relieve(&self) {
+    pub fn free_up(&self) {
         fs::remove_file(self.mount.join(FILLER)).expect("it was filled");
         let _ = File::open(&self.mount).and_then(|dir| dir.sync_all());
     }
@@ -85,7 +88,7 @@ pub struct Frozen {
 
 impl Drop for Frozen {
     fn drop(&mut self) {
-        run("fsfreeze", &["--unfreeze".as_ref(), self.mount.as_ref()]).expect("it was frozen");
+        run_tool(Command::new("fsfreeze").arg("--unfreeze").arg(&self.mount)).expect("it was frozen");
     }
 }
 
@@ -93,15 +96,5 @@ impl Drop for SmallDisk {
     fn drop(&mut self) {
         // A lazy unmount, because a node that is killed a moment later may still use the disk.
         let _ = Command::new("umount").arg("-l").arg(&self.mount).status();
-    }
-}
-
-fn run(program: &str, args: &[&std::ffi::OsStr]) -> Result<(), String> {
-    match Command::new(program).args(args).output() {
-        Ok(output) if output.status.success() => Ok(()),
-        Ok(output) => {
-            Err(format!("{program} does not work here: {}", String::from_utf8_lossy(&output.stderr).trim()))
-        }
-        Err(error) => Err(format!("{program} does not start: {error}")),
     }
 }

@@ -13,15 +13,15 @@ use tokio_rustls::client::TlsStream;
 use trust::{Clock, Credentials, Error, Token, UnixSecs};
 
 #[derive(Clone)]
-pub struct Pass {
+pub struct TlsClient {
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
 }
 
-impl Pass {
+impl TlsClient {
     /// The credentials of a user who has logged in.
-    pub fn of(login: &Login) -> Pass {
-        Pass {
+    pub fn of(login: &Login) -> TlsClient {
+        TlsClient {
             config: login.tls().expect("a login can be used"),
             name: trust::server_name(&login.cluster_id.0),
         }
@@ -29,26 +29,26 @@ impl Pass {
 
     /// The credentials of any caller, genuine or forged. Certificates of nodes are accepted even if they have
     /// expired.
-    pub fn showing(credentials: &Credentials) -> Result<Pass, Error> {
+    pub fn with_credentials(credentials: &Credentials) -> Result<TlsClient, Error> {
         let beginning: Clock = Arc::new(|| UnixSecs(0));
         let name = trust::server_name(&credentials.subject()?.cluster_id);
-        Ok(Pass { config: trust::client_config(credentials, beginning)?, name })
+        Ok(TlsClient { config: trust::client_config(credentials, beginning)?, name })
     }
 
     /// A caller that has only a token and shows no certificate.
-    pub fn of_stranger(token: &Token) -> Pass {
-        Pass { config: trust::pinned_config(token.ca_hash), name: trust::joining_name() }
+    pub fn anonymous(token: &Token) -> TlsClient {
+        TlsClient { config: trust::pinned_config(token.ca_hash), name: trust::joining_name() }
     }
 
     /// Performs the TLS handshake. Whether the other side accepts the certificate is known only once it has
     /// answered a request.
-    pub async fn greet(&self, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    pub async fn handshake(&self, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         socket.set_nodelay(true)?;
         TlsConnector::from(self.config.clone()).connect(self.name.clone(), socket).await
     }
 }
 
-impl fmt::Debug for Pass {
+impl fmt::Debug for TlsClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pass").field("name", &self.name).finish_non_exhaustive()
     }

@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Instant;
 
-use e2e::boards::{Debian, GIVEN, Shelf, repack};
-use e2e::controller::{Controller, Scribe};
+use e2e::boards::{Debian, GIVEN, Testbed, repack};
+use e2e::controller::{Controller, Recorder};
 use e2e::{Scratch, packages, skip};
 
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
@@ -15,16 +15,16 @@ const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
 async fn install_configure_and_upgrade() {
-    let shelf = match Shelf::set_up("ansible", Debian::Bookworm) {
-        Ok(shelf) => shelf,
+    let testbed = match Testbed::set_up("ansible", Debian::Bookworm) {
+        Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    fs::copy(PHOTO, shelf.given().join("photo.png")).unwrap();
-    let mut controller = Controller::new(&shelf);
+    fs::copy(PHOTO, testbed.given().join("photo.png")).unwrap();
+    let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
     controller.laptop = controller.flash(&["laptop"]).await.pop();
     controller.repository = Some("pi1");
-    controller.write_down();
+    controller.write_inventory();
 
     let versions = Versions::new();
     form(&controller, &versions);
@@ -39,49 +39,51 @@ fn form(controller: &Controller<'_>, versions: &Versions) {
     let start = Instant::now();
     versions.publish("as built", controller);
     // A careful user first checks what the playbook would do.
-    controller.play("site", &["--check"]).went_well();
-    controller.boards[0].told(&["sh", "-c", "! command -v rusty-kvd"], 0);
-    controller.play("site", &[]).went_well();
+    controller.play("site", &["--check"]).assert_success();
+    controller.boards[0].exec(&["sh", "-c", "! command -v rusty-kvd"], 0);
+    controller.play("site", &[]).assert_success();
     let laptop = controller.laptop.as_ref().unwrap();
     let photo = format!("{GIVEN}/photo.png");
-    laptop.told(&["runuser", "-u", "pi", "--", "rusty-kv", "upload", "photo", &photo], 0);
+    laptop.exec(&["runuser", "-u", "pi", "--", "rusty-kv", "upload", "photo", &photo], 0);
     println!("blank boards hold a photograph after {:.0?}", start.elapsed());
-    laptop.told(&["runuser", "-u", "pi", "--", "rusty-kv", "download", "photo", "/tmp/photo.png"], 0);
-    laptop.told(&["cmp", "/tmp/photo.png", &photo], 0);
+    laptop.exec(&["runuser", "-u", "pi", "--", "rusty-kv", "download", "photo", "/tmp/photo.png"], 0);
+    laptop.exec(&["cmp", "/tmp/photo.png", &photo], 0);
     // No token remains that could still admit anybody.
-    let tokens = controller.boards[0].told(&["rusty-kv", "token", "show"], 0);
+    let tokens = controller.boards[0].exec(&["rusty-kv", "token", "show"], 0);
     assert!(tokens.lines().all(|token| token.ends_with(" 0 uses left")), "{tokens}");
 
     // A second run changes nothing.
     let processes = controller.processes();
-    assert_eq!(controller.play("site", &[]).went_well().steps_that_changed(), [""; 0]);
+    assert_eq!(controller.play("site", &[]).assert_success().steps_that_changed(), [""; 0]);
     assert_eq!(controller.processes(), processes);
 
     // With two nodes stopped, the cluster does not work, but the playbook can still start them.
-    controller.boards[1..].iter().for_each(|board| drop(board.told(&["systemctl", "stop", "rusty-kv"], 0)));
-    controller.play("site", &[]).went_well();
-    controller.play("doctor", &[]).went_well();
-    controller.play("site", &["-e", "node_cluster_name=garden"]).stopped_with(&["A cluster keeps its name"]);
+    controller.boards[1..].iter().for_each(|board| drop(board.exec(&["systemctl", "stop", "rusty-kv"], 0)));
+    controller.play("site", &[]).assert_success();
+    controller.play("doctor", &[]).assert_success();
+    controller
+        .play("site", &["-e", "node_cluster_name=garden"])
+        .assert_failure(&["A cluster keeps its name"]);
     let misspelt = r#"{"node_config": {"storage": {"block_cash_mib": 64}}}"#;
     controller
         .play("site", &["-e", misspelt])
-        .stopped_with(&["block_cache_mib", "Its node was not restarted"]);
+        .assert_failure(&["block_cache_mib", "Its node was not restarted"]);
 }
 
 /// The playbook is interrupted after the second board has the new file but before its node is restarted. The
 /// same command is then run again.
 async fn change_a_setting(controller: &Controller<'_>) {
-    let scribe = Scribe::start(controller, "a changed setting").await;
+    let recorder = Recorder::start(controller, "a changed setting").await;
     let processes = controller.processes();
     let setting = ["-e", r#"{"node_config": {"limits": {"max_uploads": 5}}}"#];
     controller.interrupt("site", &setting, "Start the node", 2);
-    controller.play("site", &setting).went_well();
+    controller.play("site", &setting).assert_success();
     assert!(
         controller.processes().iter().zip(&processes).all(|(now, before)| now != before),
         "every node runs with it"
     );
-    assert_eq!(controller.play("site", &setting).went_well().steps_that_changed(), [""; 0]);
-    scribe.verify().await;
+    assert_eq!(controller.play("site", &setting).assert_success().steps_that_changed(), [""; 0]);
+    recorder.verify().await;
 }
 
 /// One board has the disk. The directory is set, changed and removed, and check mode says so each time before
@@ -91,7 +93,7 @@ fn back_up_every_night(controller: &Controller<'_>) {
     let with_disk = &controller.boards[1];
     let timers = || {
         let listed =
-            with_disk.told(&["systemctl", "list-units", "--plain", "--no-legend", "rusty-kv-backup@*"], 0);
+            with_disk.exec(&["systemctl", "list-units", "--plain", "--no-legend", "rusty-kv-backup@*"], 0);
         listed
             .split_whitespace()
             .filter(|word| word.ends_with(".timer"))
@@ -101,48 +103,49 @@ fn back_up_every_night(controller: &Controller<'_>) {
     let step = |name: &str| format!("rusty_kv.cluster.node : {name}: {}", with_disk.name);
     let (stop, start) = (step("Stop the others"), step("Back up every night"));
     let (first, second) = ("rusty-kv-backup@srv-first.timer", "rusty-kv-backup@srv-my\\x2dpis.timer");
-    let wishes: [(&str, &[&String], &[&str]); 3] = [
+    let cases: [(&str, &[&String], &[&str]); 3] = [
         ("/srv/first", &[&start], &[first]),
         ("/srv/my-pis", &[&stop, &start], &[second]),
         ("", &[&stop], &[]),
     ];
-    for (dir, steps, expected) in wishes {
+    for (dir, steps, expected) in cases {
         let dir = format!("{{{{ '{dir}' if inventory_hostname == '{}' else '' }}}}", with_disk.name);
         let setting =
             serde_json::json!({ "node_backup_dir": dir, "node_config": { "limits": { "max_uploads": 5 } } });
         let setting = ["-e", &setting.to_string()];
         let before = timers();
-        let told = controller.play("site", &[&setting[..], &["--check"]].concat()).went_well();
-        assert_eq!(told.steps_that_changed().iter().collect::<Vec<_>>(), steps);
+        let dry_run = controller.play("site", &[&setting[..], &["--check"]].concat()).assert_success();
+        assert_eq!(dry_run.steps_that_changed().iter().collect::<Vec<_>>(), steps);
         assert_eq!(timers(), before);
-        let done = controller.play("site", &setting).went_well();
+        let done = controller.play("site", &setting).assert_success();
         assert_eq!(done.steps_that_changed().iter().collect::<Vec<_>>(), steps);
         assert_eq!(timers(), expected);
         if expected == [first] {
-            assert_eq!(controller.play("site", &setting).went_well().steps_that_changed(), [""; 0]);
-            with_disk.told(&["systemctl", "start", &first.replace(".timer", ".service")], 0);
-            with_disk.told(&["rusty-kv", "backup", "--verify", "/srv/first"], 0);
+            assert_eq!(controller.play("site", &setting).assert_success().steps_that_changed(), [""; 0]);
+            with_disk.exec(&["systemctl", "start", &first.replace(".timer", ".service")], 0);
+            with_disk.exec(&["rusty-kv", "backup", "--verify", "/srv/first"], 0);
         }
     }
     assert_eq!(controller.processes(), processes);
 }
 
 async fn upgrade(controller: &Controller<'_>, versions: &Versions) {
-    let scribe = Scribe::start(controller, "new versions, good and bad ones").await;
+    let recorder = Recorder::start(controller, "new versions, good and bad ones").await;
 
     // First a dry run, then the real one: one board after the other, with the leader last.
     versions.pack("good", "9.0.1", |_| {});
     versions.publish("good", controller);
     let (processes, leader) = (controller.processes(), leader(controller));
     let setting = ["-e", r#"{"node_config": {"limits": {"max_uploads": 6}}}"#];
-    let told = controller.play("upgrade", &[&setting[..], &["--check", "--diff"]].concat()).went_well();
-    assert!(told.said.contains("+max_uploads = 6"), "{}", told.said);
+    let dry_run =
+        controller.play("upgrade", &[&setting[..], &["--check", "--diff"]].concat()).assert_success();
+    assert!(dry_run.text.contains("+max_uploads = 6"), "{}", dry_run.text);
     assert_eq!(controller.processes(), processes);
     let start = Instant::now();
-    let done = controller.play("upgrade", &setting).went_well();
+    let done = controller.play("upgrade", &setting).assert_success();
     println!("three boards were upgraded in {:.0?}", start.elapsed());
     assert_eq!(controller.versions(), ["9.0.1"; 3]);
-    assert_eq!(done.steps_that_changed(), told.steps_that_changed());
+    assert_eq!(done.steps_that_changed(), dry_run.steps_that_changed());
     let changed = done.steps_that_changed();
     let started: Vec<&str> = changed
         .iter()
@@ -159,7 +162,7 @@ async fn upgrade(controller: &Controller<'_>, versions: &Versions) {
     let processes = controller.processes();
     controller
         .play("upgrade", &setting)
-        .stopped_with(&["9.0.3 speaks another protocol", "Nothing was changed"]);
+        .assert_failure(&["9.0.3 speaks another protocol", "Nothing was changed"]);
     assert_eq!(
         (controller.versions(), controller.processes()),
         (["9.0.1"; 3].map(String::from).into(), processes)
@@ -169,18 +172,18 @@ async fn upgrade(controller: &Controller<'_>, versions: &Versions) {
     // version.
     controller
         .play("upgrade", &[&setting[..], &["-e", "node_version=9.0.2"]].concat())
-        .stopped_with(&["journalctl", "-e node_version=9.0.1"]);
+        .assert_failure(&["journalctl", "-e node_version=9.0.1"]);
     let mut mixed = controller.versions();
     mixed.sort();
     assert_eq!(mixed, ["9.0.1", "9.0.1", "9.0.2"]);
-    controller.play("site", &[&setting[..], &["-e", "node_version=9.0.1"]].concat()).went_well();
+    controller.play("site", &[&setting[..], &["-e", "node_version=9.0.1"]].concat()).assert_success();
     assert_eq!(controller.versions(), ["9.0.1"; 3]);
-    scribe.verify().await;
+    recorder.verify().await;
 }
 
 /// The name of the leader's board.
 fn leader(controller: &Controller<'_>) -> String {
-    let listed = controller.boards[0].told(&["rusty-kv", "member", "list"], 0);
+    let listed = controller.boards[0].exec(&["rusty-kv", "member", "list"], 0);
     let leads = controller
         .boards
         .iter()
@@ -228,6 +231,6 @@ impl Versions {
         let packages = self.home.path().join(dir);
         controller
             .play("publish", &["-e", &format!(r#"{{"repo_packages": "{}"}}"#, packages.display())])
-            .went_well();
+            .assert_success();
     }
 }

@@ -10,8 +10,8 @@ use std::process::Command;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
-use e2e::boards::{Board, Debian, GIVEN, Shelf};
-use e2e::controller::{Controller, Run, Scribe};
+use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::controller::{Controller, Recorder, Run};
 use e2e::{eventually, skip, target_dir, token_in};
 use serde_json::{Map, Value as Json};
 
@@ -36,13 +36,13 @@ fn argument_specs_match_defaults() {
     let mut looked_at = 0;
     for role in fs::read_dir(roles).unwrap().map(|entry| entry.unwrap().path()) {
         let defaults = yaml(&role.join("defaults/main.yml"));
-        for (entry, told) in
+        for (entry, spec) in
             yaml(&role.join("meta/argument_specs.yml"))["argument_specs"].as_object().unwrap()
         {
-            let options = told["options"].as_object().unwrap().iter();
-            let told: Map<String, Json> =
+            let options = spec["options"].as_object().unwrap().iter();
+            let documented: Map<String, Json> =
                 options.map(|(name, option)| (name.clone(), option["default"].clone())).collect();
-            assert_eq!(Json::from(told), defaults, "{}, {entry}", role.display());
+            assert_eq!(Json::from(documented), defaults, "{}, {entry}", role.display());
             looked_at += 1;
         }
     }
@@ -63,23 +63,23 @@ fn yaml(path: &Path) -> Json {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
 async fn add_replace_and_remove_boards() {
-    let shelf = match Shelf::set_up("ansible-boards", Debian::Bookworm) {
-        Ok(shelf) => shelf,
+    let testbed = match Testbed::set_up("ansible-boards", Debian::Bookworm) {
+        Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    let mut controller = Controller::new(&shelf);
+    let mut controller = Controller::new(&testbed);
     controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
     controller.laptop = controller.flash(&["laptop"]).await.pop();
-    controller.write_down();
+    controller.write_inventory();
     form(&controller).await;
 
     refuse(&controller);
-    let scribe = Scribe::start(&controller, "boards that come and go").await;
+    let recorder = Recorder::start(&controller, "boards that come and go").await;
     add(&controller).await;
     pull_a_plug(&controller).await;
     replace(&mut controller).await;
     remove(&mut controller);
-    scribe.verify().await;
+    recorder.verify().await;
     reset(&controller);
 }
 
@@ -91,7 +91,7 @@ async fn form(controller: &Controller<'_>) {
             "cp {GIVEN}/apt/rusty-kv.sources /etc/apt/sources.list.d/ && apt-get update && apt-get install \
              --yes {package}"
         );
-        board.told(&["sh", "-c", &script], 0);
+        board.exec(&["sh", "-c", &script], 0);
     };
     let [first, second] = [&controller.boards[0], &controller.boards[1]];
     scope(|scope| {
@@ -99,13 +99,13 @@ async fn form(controller: &Controller<'_>) {
             .map(|board| scope.spawn(move || install(board, "rusty-kv")))
             .map(|done| done.join().unwrap())
     });
-    let token = token_in(&first.told(&["rusty-kv", "cluster", "create"], 0));
-    second.told(&["rusty-kv", "cluster", "join", &token], 0);
+    let token = token_in(&first.exec(&["rusty-kv", "cluster", "create"], 0));
+    second.exec(&["rusty-kv", "cluster", "join", &token], 0);
     eventually(LIMIT_S, "both vote", async || voters(first), |voters| voters == &["pi1", "pi2"]).await;
     let laptop = controller.laptop.as_ref().unwrap();
     install(laptop, "rusty-kv-cli");
-    let token = token_in(&first.told(&["rusty-kv", "token", "new", "--client"], 0));
-    laptop.told(&["runuser", "-u", "pi", "--", "rusty-kv", "login", &token], 0);
+    let token = token_in(&first.exec(&["rusty-kv", "token", "new", "--client"], 0));
+    laptop.exec(&["runuser", "-u", "pi", "--", "rusty-kv", "login", &token], 0);
 }
 
 /// Boards that could not work or would do harm: nothing is installed, and the message says what to do.
@@ -117,35 +117,35 @@ fn refuse(controller: &Controller<'_>) {
     let faked = "LD_PRELOAD=/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1\nFAKETIME=-6y\nFAKETIME_DONT_FAKE_MONOTONIC=1\n";
     new.write("/etc/past", faked.as_bytes());
     new.write("/etc/sudoers.d/past", b"Defaults env_file=/etc/past\n");
-    add(&["-e", "board_clock_patience_s=5"]).stopped_with(&[
+    add(&["-e", "board_clock_patience_s=5"]).assert_failure(&[
         "The clock of pi3 says 20",
         "Nothing was installed",
         "timedatectl",
     ]);
-    new.told(&["rm", "/etc/sudoers.d/past"], 0);
+    new.exec(&["rm", "/etc/sudoers.d/past"], 0);
 
     new.write("/usr/local/bin/dpkg", b"#!/bin/sh\necho armhf\n");
-    new.told(&["chmod", "+x", "/usr/local/bin/dpkg"], 0);
-    add(&[]).stopped_with(&["is for armhf", "64-bit"]);
-    new.told(&["rm", "/usr/local/bin/dpkg"], 0);
+    new.exec(&["chmod", "+x", "/usr/local/bin/dpkg"], 0);
+    add(&[]).assert_failure(&["is for armhf", "64-bit"]);
+    new.exec(&["rm", "/usr/local/bin/dpkg"], 0);
 
-    let own = new.told(&["cat", "/etc/machine-id"], 0);
-    new.write("/etc/machine-id", first.told(&["cat", "/etc/machine-id"], 0).as_bytes());
-    add(&[]).stopped_with(&["pi1 and pi3 have the same machine-id", "Flash each card by itself"]);
+    let own = new.exec(&["cat", "/etc/machine-id"], 0);
+    new.write("/etc/machine-id", first.exec(&["cat", "/etc/machine-id"], 0).as_bytes());
+    add(&[]).assert_failure(&["pi1 and pi3 have the same machine-id", "Flash each card by itself"]);
     new.write("/etc/machine-id", own.as_bytes());
 
-    controller.play("add_node", &["-e", "node=pi9"]).stopped_with(&["Which board?", "pi1, pi2, pi3"]);
-    new.told(&["sh", "-c", "! command -v rusty-kvd"], 0);
+    controller.play("add_node", &["-e", "node=pi9"]).assert_failure(&["Which board?", "pi1, pi2, pi3"]);
+    new.exec(&["sh", "-c", "! command -v rusty-kvd"], 0);
 }
 
 /// Adds a board with all tuning options, which are then reverted.
 async fn add(controller: &Controller<'_>) {
     let new = &controller.boards[2];
-    new.told(&["mkdir", "-p", "/boot/firmware"], 0);
+    new.exec(&["mkdir", "-p", "/boot/firmware"], 0);
     new.write(CMDLINE_FILE, CMDLINE.as_bytes());
-    new.told(&["mkdir", "-p", JOURNAL_DIR], 0);
+    new.exec(&["mkdir", "-p", JOURNAL_DIR], 0);
     new.write(&format!("{JOURNAL_DIR}/{}", JOURNAL_IN_MEMORY.0), JOURNAL_IN_MEMORY.1);
-    new.told(&["systemctl", "restart", "systemd-journald"], 0);
+    new.exec(&["systemctl", "restart", "systemd-journald"], 0);
     // A container may not run these programs, and its kernel may lack the feature.
     for program in ["modprobe", "zramctl", "mkswap", "swapon"] {
         let path = format!("/usr/local/sbin/{program}");
@@ -156,33 +156,38 @@ async fn add(controller: &Controller<'_>) {
             )
             .as_bytes(),
         );
-        new.told(&["chmod", "+x", &path], 0);
+        new.exec(&["chmod", "+x", &path], 0);
     }
     let before = settings(new);
-    let add = |more: &[&str]| controller.play("add_node", &[more, &["-e", "node=pi3"]].concat()).went_well();
+    let add =
+        |more: &[&str]| controller.play("add_node", &[more, &["-e", "node=pi3"]].concat()).assert_success();
 
-    let told = add(&["-e", TUNED, "--check", "--diff"]);
-    assert!(told.said.contains("+SystemMaxUse=64M") && told.said.contains("+console=tty1"), "{}", told.said);
+    let dry_run = add(&["-e", TUNED, "--check", "--diff"]);
+    assert!(
+        dry_run.text.contains("+SystemMaxUse=64M") && dry_run.text.contains("+console=tty1"),
+        "{}",
+        dry_run.text
+    );
     assert_eq!(settings(new), before);
     let start = Instant::now();
     let done = add(&["-e", TUNED]);
     println!("a board was tuned and has joined after {:.0?}", start.elapsed());
-    assert_eq!(of_tuning(&done), of_tuning(&told));
+    assert_eq!(of_tuning(&done), of_tuning(&dry_run));
     eventually(LIMIT_S, "it votes", async || voters(new), |voters| voters == &["pi1", "pi2", "pi3"]).await;
 
-    assert_eq!(new.told(&["systemctl", "show", "--value", "--property", "RuntimeWatchdogUSec"], 0), "15s\n");
-    new.told(&["sh", "-c", "grep -q '^overlay / .*noatime' /proc/mounts"], 0);
+    assert_eq!(new.exec(&["systemctl", "show", "--value", "--property", "RuntimeWatchdogUSec"], 0), "15s\n");
+    new.exec(&["sh", "-c", "grep -q '^overlay / .*noatime' /proc/mounts"], 0);
     // journald logs where it writes and how much space it may use.
     let on_disk = "^System Journal \\(/var/log/journal/.* max 64.0M";
-    new.told(&["journalctl", "--quiet", "--unit", "systemd-journald", "--grep", on_disk], 0);
-    let asked = new.told(&["cat", "/run/asked"], 0);
+    new.exec(&["journalctl", "--quiet", "--unit", "systemd-journald", "--grep", on_disk], 0);
+    let asked = new.exec(&["cat", "/run/asked"], 0);
     assert!(
         asked.starts_with("modprobe zram\nzramctl --find --size ")
             && asked.ends_with("swapon --priority 100 /dev/zram0\n"),
         "{asked}"
     );
     assert_eq!(
-        new.told(&["cat", CMDLINE_FILE], 0),
+        new.exec(&["cat", CMDLINE_FILE], 0),
         format!("{} rusty_kv.tuned cgroup_enable=memory\n", CMDLINE.trim())
     );
 
@@ -196,7 +201,7 @@ async fn add(controller: &Controller<'_>) {
 fn settings(board: &Board<'_>) -> String {
     let files = "find /etc/systemd /etc/rpi -name '*rusty-kv*' ! -path '*rusty-kv.service*' ! -name \
                  rusty-kvd.service 2>/dev/null; cat /boot/firmware/cmdline.txt";
-    board.told(&["sh", "-c", files], 0)
+    board.exec(&["sh", "-c", files], 0)
 }
 
 /// The tuning steps that changed something, each one once.
@@ -224,7 +229,7 @@ async fn pull_a_plug(controller: &Controller<'_>) {
         controller.boards[1].restore_power();
         play.join().unwrap()
     });
-    run.went_well();
+    run.assert_success();
 }
 
 /// The card is lost together with the board. There are never more than three voters in the meantime.
@@ -232,7 +237,7 @@ async fn replace(controller: &mut Controller<'_>) {
     drop(controller.boards.remove(1));
     let new = controller.flash(&["pi2"]).await.remove(0);
     controller.boards.insert(1, new);
-    controller.write_down();
+    controller.write_inventory();
     forget(controller);
     let tokens = good_tokens(&controller.boards[0]);
     let replace = || controller.play("replace_node", &["-e", "node=pi2"]);
@@ -247,11 +252,11 @@ async fn replace(controller: &mut Controller<'_>) {
         (play.join().unwrap(), most)
     });
     println!("a board has taken the place of a dead one after {:.0?}", start.elapsed());
-    run.went_well();
+    run.assert_success();
     assert_eq!(most, 3);
     assert_eq!(voters(&controller.boards[1]), ["pi1", "pi2", "pi3"]);
     assert_eq!(good_tokens(&controller.boards[0]), tokens, "none is left of those that the play has made");
-    assert_eq!(replace().went_well().steps_that_changed(), [""; 0]);
+    assert_eq!(replace().assert_success().steps_that_changed(), [""; 0]);
 }
 
 /// Removes the known host keys, as `ssh-keygen -R` does, and open connections to boards without power.
@@ -264,56 +269,56 @@ fn forget(controller: &Controller<'_>) {
 fn remove(controller: &mut Controller<'_>) {
     controller.boards[2].cut_power();
     forget(controller);
-    controller.play("doctor", &[]).stopped_with(&["is unreachable"]);
+    controller.play("doctor", &[]).assert_failure(&["is unreachable"]);
     controller
         .play("remove_node", &["-e", "node=pi2", "-e", "sure=true"])
-        .stopped_with(&["only 1 of 2 voters would get on", "pi3"]);
-    controller.play("remove_node", &["-e", "node=pi3"]).stopped_with(&["one of 3 voters", "-e sure=true"]);
-    controller.play("remove_node", &["-e", "node=pi3", "-e", "sure=true"]).went_well();
+        .assert_failure(&["only 1 of 2 voters would get on", "pi3"]);
+    controller.play("remove_node", &["-e", "node=pi3"]).assert_failure(&["one of 3 voters", "-e sure=true"]);
+    controller.play("remove_node", &["-e", "node=pi3", "-e", "sure=true"]).assert_success();
     assert_eq!(voters(&controller.boards[0]), ["pi1", "pi2"]);
     drop(controller.boards.pop());
-    controller.write_down();
+    controller.write_inventory();
     let timer = "rusty-kv-backup@srv-home.timer";
-    controller.boards[1].told(&["systemctl", "enable", "--now", timer], 0);
+    controller.boards[1].exec(&["systemctl", "enable", "--now", timer], 0);
     for _again in 0..2 {
-        controller.play("remove_node", &["-e", "node=pi2", "-e", "sure=true"]).went_well();
+        controller.play("remove_node", &["-e", "node=pi2", "-e", "sure=true"]).assert_success();
         assert_eq!(voters(&controller.boards[0]), ["pi1"]);
     }
     for unit in ["rusty-kv", timer] {
         assert_eq!(controller.boards[1].property(unit, "ActiveState"), "inactive", "{unit}");
     }
     // A single node has no other member to ask.
-    controller.play("site", &["--limit", "pi1", "-e", "node_allow_interruption=true"]).went_well();
+    controller.play("site", &["--limit", "pi1", "-e", "node_allow_interruption=true"]).assert_success();
     // If this were ignored, the cluster would rely on a vote that does not exist.
     controller
         .play("add_node", &["-e", "node=pi2"])
-        .stopped_with(&["pi2 is not a member of the cluster", "reset --tags reset --limit pi2"]);
+        .assert_failure(&["pi2 is not a member of the cluster", "reset --tags reset --limit pi2"]);
 }
 
 fn reset(controller: &Controller<'_>) {
     let data =
-        || controller.boards[1].told(&["sh", "-c", "rusty-kvd --describe-data | grep cluster_id || true"], 0);
+        || controller.boards[1].exec(&["sh", "-c", "rusty-kvd --describe-data | grep cluster_id || true"], 0);
     let reset = |more: &[&str]| controller.play("reset", &[more, &["--tags", "reset"]].concat());
     let before = data();
     assert!(before.contains("cluster_id"));
-    controller.play("reset", &[]).went_well();
-    reset(&["--limit", "pi2"]).stopped_with(&["Nothing was deleted"]);
+    controller.play("reset", &[]).assert_success();
+    reset(&["--limit", "pi2"]).assert_failure(&["Nothing was deleted"]);
     reset(&["--limit", "pi1", "-e", "reset_sure=delete"])
-        .stopped_with(&["pi1 is an active member", "remove_node -e node=pi1"]);
+        .assert_failure(&["pi1 is an active member", "remove_node -e node=pi1"]);
     assert_eq!(data(), before);
-    reset(&["--limit", "pi2", "-e", "reset_sure=delete"]).went_well();
+    reset(&["--limit", "pi2", "-e", "reset_sure=delete"]).assert_success();
     assert_eq!(
         (data().as_str(), controller.boards[1].property("rusty-kv", "ActiveState").as_str()),
         ("", "active")
     );
     // If all boards are reset at once, they need not be removed one by one.
-    reset(&["-e", "reset_sure=delete"]).went_well();
-    controller.boards[0].told(&["sh", "-c", "! rusty-kv list"], 0);
+    reset(&["-e", "reset_sure=delete"]).assert_success();
+    controller.boards[0].exec(&["sh", "-c", "! rusty-kv list"], 0);
 }
 
 /// The ids of the tokens that can still be used.
 fn good_tokens(board: &Board<'_>) -> Vec<String> {
-    let listed = board.told(&["rusty-kv", "token", "show"], 0);
+    let listed = board.exec(&["rusty-kv", "token", "show"], 0);
     let good = listed.lines().filter(|token| !token.ends_with(" 0 uses left"));
     good.filter_map(|token| token.split_whitespace().next()).map(String::from).collect()
 }

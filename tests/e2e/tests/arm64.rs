@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use e2e::{Cluster, Emulator, Way, board_binary, libraries, skip};
+use e2e::{Cluster, Discovery, Emulator, board_binary, libraries, skip};
 
 const PROGRAMS: [&str; 2] = ["rusty-kvd", "rusty-kv"];
 
@@ -187,7 +187,7 @@ const KEY: &str = "photos/astronaut";
 #[ignore = "runs the cluster"]
 async fn cluster_forms_by_mdns() {
     match Emulator::with_multicast() {
-        Ok(emulator) => upload_and_fail_over("arm64-mdns", Way::Mdns, &emulator).await,
+        Ok(emulator) => upload_and_fail_over("arm64-mdns", Discovery::Mdns, &emulator).await,
         Err(reason) => skip(&reason),
     }
 }
@@ -200,14 +200,14 @@ async fn works_with_16k_pages() {
             let page =
                 emulator.command(&libraries().join("usr/bin/getconf")).arg("PAGESIZE").output().unwrap();
             assert_eq!(String::from_utf8_lossy(&page.stdout).trim(), "16384", "{page:?}");
-            upload_and_fail_over("arm64-pages", Way::Peers, &emulator).await;
+            upload_and_fail_over("arm64-pages", Discovery::Peers, &emulator).await;
         }
         Err(reason) => skip(&reason),
     }
 }
 
-async fn upload_and_fail_over(test: &str, way: Way, emulator: &Emulator) {
-    let mut cluster = Cluster::new(test, 3, way);
+async fn upload_and_fail_over(test: &str, discovery: Discovery, emulator: &Emulator) {
+    let mut cluster = Cluster::new(test, 3, discovery);
     for node in &mut cluster.nodes {
         (node.program, node.launcher) = (board_binary("rusty-kvd"), emulator.launcher.clone());
         node.args.extend(TIMING.map(String::from));
@@ -219,23 +219,23 @@ async fn upload_and_fail_over(test: &str, way: Way, emulator: &Emulator) {
     let picture = Path::new(&own).join("../photo/astronaut.png");
     let home = cluster.path().to_path_buf();
     let addresses = cluster.addresses();
-    let told = |args: &[&str]| {
+    let cli = |args: &[&str]| {
         let mut client = emulator.command(&board_binary("rusty-kv"));
         client.args(["--addr", &addresses, "--timeout", "60s"]).args(args);
         let output = client.current_dir(&home).env_clear().env("HOME", &home).output().unwrap();
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     };
-    told(&["upload", KEY, &picture.to_string_lossy()]);
+    cli(&["upload", KEY, &picture.to_string_lossy()]);
     cluster.nodes[leader].kill();
-    told(&["download", KEY, "restored.png"]);
+    cli(&["download", KEY, "restored.png"]);
     let picture = fs::read(picture).unwrap();
     assert_eq!(fs::read(home.join("restored.png")).unwrap(), picture);
 
     cluster.nodes[leader].start();
-    cluster.equal().await;
-    let whole = Some((picture.len() as u64, *blake3::hash(&picture).as_bytes()));
+    cluster.converged().await;
+    let expected = Some((picture.len() as u64, *blake3::hash(&picture).as_bytes()));
     for node in &cluster.nodes {
-        assert_eq!(node.kv().digest(KEY.as_bytes()).await.unwrap(), whole, "{}", node.name);
+        assert_eq!(node.kv().digest(KEY.as_bytes()).await.unwrap(), expected, "{}", node.name);
     }
     cluster.assert_no_panics();
 }

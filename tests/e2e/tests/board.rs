@@ -5,7 +5,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::time::Instant;
 
-use e2e::boards::{Board, Debian, GIVEN, Shelf};
+use e2e::boards::{Board, Debian, GIVEN, Testbed};
 use e2e::{eventually, skip, token_in};
 
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
@@ -18,13 +18,13 @@ const WATCHDOG_LIMIT_S: u64 = 120;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
 async fn cluster_survives_board_failures() {
-    let shelf = match Shelf::set_up("board", Debian::Bookworm) {
-        Ok(shelf) => shelf,
+    let testbed = match Testbed::set_up("board", Debian::Bookworm) {
+        Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    shelf.publish();
-    fs::copy(PHOTO, shelf.given().join("photo.png")).unwrap();
-    let boards = ["pi1", "pi2", "pi3"].map(|name| shelf.board(name));
+    testbed.publish();
+    fs::copy(PHOTO, testbed.given().join("photo.png")).unwrap();
+    let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));
     let start = Instant::now();
     for board in &boards {
         board.booted().await;
@@ -34,7 +34,7 @@ async fn cluster_survives_board_failures() {
 
     form(&boards).await;
     println!("they are a cluster after {:.1?}", start.elapsed());
-    boards[0].told(&["rusty-kv", "upload", "photo", &format!("{GIVEN}/photo.png")], 0);
+    boards[0].exec(&["rusty-kv", "upload", "photo", &format!("{GIVEN}/photo.png")], 0);
     println!("the first photograph is stored after {:.1?}", start.elapsed());
     assert!(
         boards[2].run(&["rusty-kv", "get", "photo"]).stdout == fs::read(PHOTO).unwrap(),
@@ -60,18 +60,18 @@ fn install(board: &Board) {
         "cp {GIVEN}/apt/rusty-kv.sources /etc/apt/sources.list.d/ && apt-get update && apt-get install --yes \
          rusty-kv"
     );
-    board.told(&["sh", "-c", &script], 0);
+    board.exec(&["sh", "-c", &script], 0);
     assert_eq!(board.property(UNIT, "ActiveState"), "active", "{}", board.name);
 }
 
 /// No addresses are configured: the boards find each other.
 async fn form(boards: &[Board<'_>]) {
-    let token = token_in(&boards[0].told(&["rusty-kv", "cluster", "create"], 0));
+    let token = token_in(&boards[0].exec(&["rusty-kv", "cluster", "create"], 0));
     for board in &boards[1..] {
-        board.told(&["rusty-kv", "cluster", "join", &token], 0);
+        board.exec(&["rusty-kv", "cluster", "join", &token], 0);
     }
     // While the third board becomes a voter, neither of the first two may fail.
-    let members = async || boards[0].told(&["rusty-kv", "member", "list"], 0);
+    let members = async || boards[0].exec(&["rusty-kv", "member", "list"], 0);
     let settled = |list: &String| {
         list.matches("  voter").count() == boards.len() && !list.contains("change in progress")
     };
@@ -82,18 +82,18 @@ async fn form(boards: &[Board<'_>]) {
 /// machine that the boards share, so they are not checked.
 fn examine(boards: &[Board]) {
     for board in boards {
-        let told = board.run(&["rusty-kv", "doctor", "-o", "json"]).stdout;
-        let told: serde_json::Value = serde_json::from_slice(&told).expect("doctor prints JSON");
-        let checks = told["checks"].as_array().expect("it looks at something");
+        let report = board.run(&["rusty-kv", "doctor", "-o", "json"]).stdout;
+        let report: serde_json::Value = serde_json::from_slice(&report).expect("doctor prints JSON");
+        let checks = report["checks"].as_array().expect("it looks at something");
         let is = |name: &str, state: &str| {
             checks.iter().any(|check| check["name"] == name && check["state"] == state)
         };
         let mut of_the_board =
             checks.iter().filter(|check| check["name"] != "disk" && check["name"] != "clock");
-        assert!(of_the_board.all(|check| check["state"] == "ok"), "{}: {told:#}", board.name);
+        assert!(of_the_board.all(|check| check["state"] == "ok"), "{}: {report:#}", board.name);
         assert!(
             is("node", "ok") && is("multicast", "ok") && !is("disk", "unknown"),
-            "{}: {told:#}",
+            "{}: {report:#}",
             board.name
         );
     }
@@ -101,7 +101,7 @@ fn examine(boards: &[Board]) {
 
 /// The leader loses power. The others elect a new leader and continue.
 async fn lose_power(boards: &[Board<'_>]) {
-    let listed = boards[0].told(&["rusty-kv", "member", "list"], 0);
+    let listed = boards[0].exec(&["rusty-kv", "member", "list"], 0);
     let leads =
         |board: &&Board| listed.lines().any(|line| line.starts_with(&board.name) && line.contains("leads"));
     let leader = boards.iter().find(leads).unwrap_or_else(|| panic!("nobody leads: {listed}"));
@@ -110,7 +110,7 @@ async fn lose_power(boards: &[Board<'_>]) {
     leader.cut_power();
     write(other, "while one is off").await;
     println!("{} led and has lost its power: a write after {:.1?}", leader.name, start.elapsed());
-    let found = other.told(&["rusty-kv", "doctor", "--quiet"], 10);
+    let found = other.exec(&["rusty-kv", "doctor", "--quiet"], 10);
     assert!(found.contains(&format!("{} does not answer", leader.name)), "{found}");
     leader.restore_power();
     leader.booted().await;
@@ -137,7 +137,7 @@ async fn freeze(boards: &[Board<'_>]) {
     let process = || board.property(UNIT, "MainPID");
     let frozen = process();
     let start = Instant::now();
-    board.told(&["kill", "-STOP", &frozen], 0);
+    board.exec(&["kill", "-STOP", &frozen], 0);
     write(&boards[0], "while one is frozen").await;
     let replaced = async || (process(), board.property(UNIT, "ActiveState"));
     eventually(WATCHDOG_LIMIT_S, "systemd starts it anew", replaced, |(pid, state)| {
@@ -145,7 +145,7 @@ async fn freeze(boards: &[Board<'_>]) {
     })
     .await;
     println!("{} was frozen, and started anew after {:.1?}", board.name, start.elapsed());
-    board.told(&["journalctl", "--quiet", "--unit", UNIT, "--grep", "Watchdog timeout"], 0);
+    board.exec(&["journalctl", "--quiet", "--unit", UNIT, "--grep", "Watchdog timeout"], 0);
     check(boards, "while one is frozen");
     // The other nodes have sent their watchdog messages all the time.
     let restarts =
@@ -160,7 +160,7 @@ fn stop_the_last(boards: &[Board<'_>]) {
         other.cut_power();
     }
     let start = Instant::now();
-    last.told(&["systemctl", "stop", UNIT], 0);
+    last.exec(&["systemctl", "stop", UNIT], 0);
     println!("the last one is stopped within {:.1?}", start.elapsed());
     // The node was neither killed for being slow nor ended by an error.
     assert_eq!(last.property(UNIT, "Result"), "success");
@@ -174,7 +174,7 @@ async fn write(board: &Board<'_>, value: &str) {
 /// Every board sees all others as healthy and returns the last written value.
 fn check(boards: &[Board], value: &str) {
     for board in boards {
-        board.told(&["rusty-kv", "--timeout", &format!("{LIMIT_S}s"), "wait", "--healthy"], 0);
+        board.exec(&["rusty-kv", "--timeout", &format!("{LIMIT_S}s"), "wait", "--healthy"], 0);
         assert_eq!(board.run(&["rusty-kv", "get", "where"]).stdout, value.as_bytes(), "{}", board.name);
     }
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use e2e::boards::{Board, Debian, GIVEN, Shelf};
+use e2e::boards::{Board, Debian, GIVEN, Testbed};
 use e2e::{Scratch, eventually, packages, skip, token_in};
 
 const UNIT: &str = "rusty-kv";
@@ -68,83 +68,83 @@ fn names_of_faults() -> Vec<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
 async fn installs_on_debian_13() {
-    let shelf = match Shelf::set_up("package-13", Debian::Trixie) {
-        Ok(shelf) => shelf,
+    let testbed = match Testbed::set_up("package-13", Debian::Trixie) {
+        Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    shelf.publish();
-    let board = shelf.board("pi1");
+    testbed.publish();
+    let board = testbed.board("pi1");
     board.booted().await;
     install(&board);
 }
 
 /// Installs the package on a board that has never had it.
 fn install(board: &Board<'_>) {
-    board.told(&["cp", &format!("{GIVEN}/apt/rusty-kv.sources"), "/etc/apt/sources.list.d"], 0);
-    board.told(&["apt-get", "update"], 0);
+    board.exec(&["cp", &format!("{GIVEN}/apt/rusty-kv.sources"), "/etc/apt/sources.list.d"], 0);
+    board.exec(&["apt-get", "update"], 0);
     let start = Instant::now();
-    board.told(INSTALL, 0);
+    board.exec(INSTALL, 0);
     println!("installed in {:.1?}", start.elapsed());
     assert!(start.elapsed() < Duration::from_secs(INSTALL_LIMIT_S));
 
     assert_eq!(board.property(UNIT, "ActiveState"), "active");
-    let status = board.told(&["systemctl", "status", "--no-pager", "--lines=0", UNIT], 0);
+    let status = board.exec(&["systemctl", "status", "--no-pager", "--lines=0", UNIT], 0);
     assert!(status.contains("sudo rusty-kv cluster create"), "{status}");
-    let listeners = board.told(&["ss", "--listening", "--tcp", "--numeric", "--processes"], 0);
+    let listeners = board.exec(&["ss", "--listening", "--tcp", "--numeric", "--processes"], 0);
     let own: Vec<&str> = listeners.lines().filter(|line| line.contains("rusty-kvd")).collect();
     // The port for HTTP serves nobody before there is an access key.
     let is_closed = |line: &&str| line.contains(" 127.0.0.1:") || line.contains(" 0.0.0.0:50080 ");
     assert!(!own.is_empty() && own.iter().all(is_closed), "{listeners}");
-    assert_eq!(board.told(&["stat", "--format=%U %a", "/var/lib/rusty-kv"], 0), "rusty-kv 700\n");
+    assert_eq!(board.exec(&["stat", "--format=%U %a", "/var/lib/rusty-kv"], 0), "rusty-kv 700\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
 async fn upgrade_remove_and_purge() {
-    let shelf = match Shelf::set_up("package", Debian::Bookworm) {
-        Ok(shelf) => shelf,
+    let testbed = match Testbed::set_up("package", Debian::Bookworm) {
+        Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    shelf.publish();
-    let boards = ["pi1", "pi2", "pi3"].map(|name| shelf.board(name));
+    testbed.publish();
+    let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));
     for board in &boards {
         board.booted().await;
         install(board);
     }
     let [pi1, pi2, pi3] = &boards;
-    shelf.publish_as("0.2.1");
+    testbed.publish_as("0.2.1");
     let before = process(pi1);
     upgrade(pi1);
     assert_ne!(process(pi1), before, "nobody relies on a board without a cluster");
 
     form(&boards).await;
-    pi1.told(&["rusty-kv", "set", "door", "open"], 0);
+    pi1.exec(&["rusty-kv", "set", "door", "open"], 0);
 
-    leaders_upgrade(&shelf, pi1).await;
-    upgrade_with_a_board_down(&shelf, pi2, pi3).await;
+    leaders_upgrade(&testbed, pi1).await;
+    upgrade_with_a_board_down(&testbed, pi2, pi3).await;
     purge(pi3, pi1).await;
 }
 
 async fn form(boards: &[Board<'_>; BOARDS]) {
     let [first, others @ ..] = boards;
-    let token = token_in(&first.told(&["rusty-kv", "cluster", "create"], 0));
+    let token = token_in(&first.exec(&["rusty-kv", "cluster", "create"], 0));
     for board in others {
-        board.told(&["rusty-kv", "cluster", "join", &token], 0);
+        board.exec(&["rusty-kv", "cluster", "join", &token], 0);
     }
-    whole(first).await;
+    wait_healthy(first).await;
 }
 
 /// Leadership is transferred, and the user's settings and the data are kept.
-async fn leaders_upgrade(shelf: &Shelf, leader: &Board<'_>) {
-    leader.told(&["rusty-kv", "leader", "transfer", &leader.name], 0);
+async fn leaders_upgrade(testbed: &Testbed, leader: &Board<'_>) {
+    leader.exec(&["rusty-kv", "leader", "transfer", &leader.name], 0);
     leader.write("/etc/rusty-kv/conf.d/own.toml", OWN_SETTINGS);
     let (before, id) = (process(leader), node_id(leader));
-    shelf.publish_as("0.2.2");
+    testbed.publish_as("0.2.2");
     upgrade(leader);
     assert_ne!(process(leader), before);
-    let journal = leader.told(&["journalctl", "--no-pager", "--unit", UNIT], 0);
+    let journal = leader.exec(&["journalctl", "--no-pager", "--unit", UNIT], 0);
     assert!(!journal.contains("no other node took over in time"), "{journal}");
-    whole(leader).await;
+    wait_healthy(leader).await;
     assert_eq!(node_id(leader), id);
     assert_eq!(leader.run(&["rusty-kv", "get", "door"]).stdout, b"open");
     assert_eq!(leader.run(&["cat", "/etc/rusty-kv/conf.d/own.toml"]).stdout, OWN_SETTINGS);
@@ -152,17 +152,17 @@ async fn leaders_upgrade(shelf: &Shelf, leader: &Board<'_>) {
 
 /// The other two nodes are both needed then. The old process continues, whether apt or needrestart asks for a
 /// restart, and the message says how to complete the upgrade.
-async fn upgrade_with_a_board_down(shelf: &Shelf, needed: &Board<'_>, down: &Board<'_>) {
+async fn upgrade_with_a_board_down(testbed: &Testbed, needed: &Board<'_>, down: &Board<'_>) {
     down.cut_power();
     let before = process(needed);
-    shelf.publish_as("0.2.3");
+    testbed.publish_as("0.2.3");
     let by_apt = upgrade(needed);
-    let by_needrestart = needed.told(&["needrestart", "-r", "a"], 0);
-    for said in [by_apt, by_needrestart] {
+    let by_needrestart = needed.exec(&["needrestart", "-r", "a"], 0);
+    for printed in [by_apt, by_needrestart] {
         assert!(
-            said.contains(&format!("{} does not answer", down.name))
-                && said.contains("systemctl restart rusty-kv"),
-            "{said}"
+            printed.contains(&format!("{} does not answer", down.name))
+                && printed.contains("systemctl restart rusty-kv"),
+            "{printed}"
         );
     }
     assert_eq!(process(needed), before);
@@ -170,46 +170,48 @@ async fn upgrade_with_a_board_down(shelf: &Shelf, needed: &Board<'_>, down: &Boa
 
     down.restore_power();
     down.booted().await;
-    whole(needed).await;
-    needed.told(&["sh", "-c", "sudo rusty-kv can-stop && sudo systemctl restart rusty-kv"], 0);
+    wait_healthy(needed).await;
+    needed.exec(&["sh", "-c", "sudo rusty-kv can-stop && sudo systemctl restart rusty-kv"], 0);
     assert_ne!(process(needed), before);
-    whole(needed).await;
+    wait_healthy(needed).await;
 }
 
 /// If the package is removed and installed again, the board is the same member as before. After a purge it is
 /// a new node, and the command that the purge has printed removes the old one.
 async fn purge(board: &Board<'_>, other: &Board<'_>) {
     let id = node_id(board);
-    board.told(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
+    board.exec(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
     assert_eq!(board.property(UNIT, "ActiveState"), "inactive");
-    board.told(&["apt-get", "update"], 0);
-    board.told(INSTALL, 0);
-    whole(board).await;
+    board.exec(&["apt-get", "update"], 0);
+    board.exec(INSTALL, 0);
+    wait_healthy(board).await;
     assert_eq!(node_id(board), id);
 
     // The purge may happen any time after the removal.
-    board.told(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
-    let said = board.told(&["apt-get", "purge", "--yes", "rusty-kv"], 0);
-    let line =
-        said.lines().find_map(|line| line.trim().strip_prefix("sudo ")).unwrap_or_else(|| panic!("{said}"));
+    board.exec(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
+    let printed = board.exec(&["apt-get", "purge", "--yes", "rusty-kv"], 0);
+    let line = printed
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("sudo "))
+        .unwrap_or_else(|| panic!("{printed}"));
     assert_eq!(line, format!("rusty-kv member remove {id}"));
-    for place in ["/var/lib/rusty-kv", "/etc/rusty-kv"] {
-        board.told(&["test", "-e", place], 1);
+    for dir in ["/var/lib/rusty-kv", "/etc/rusty-kv"] {
+        board.exec(&["test", "-e", dir], 1);
     }
-    other.told(&["sh", "-c", &format!("{line} --yes")], 0);
+    other.exec(&["sh", "-c", &format!("{line} --yes")], 0);
 
-    board.told(INSTALL, 0);
-    let token = token_in(&other.told(&["rusty-kv", "token", "new"], 0));
-    board.told(&["rusty-kv", "cluster", "join", &token], 0);
-    whole(board).await;
+    board.exec(INSTALL, 0);
+    let token = token_in(&other.exec(&["rusty-kv", "token", "new"], 0));
+    board.exec(&["rusty-kv", "cluster", "join", &token], 0);
+    wait_healthy(board).await;
     assert_ne!(node_id(board), id);
     assert_eq!(board.run(&["rusty-kv", "get", "door"]).stdout, b"open");
 }
 
 /// Returns the output of apt.
 fn upgrade(board: &Board<'_>) -> String {
-    board.told(&["apt-get", "update"], 0);
-    board.told(&["apt-get", "upgrade", "--yes"], 0)
+    board.exec(&["apt-get", "update"], 0);
+    board.exec(&["apt-get", "upgrade", "--yes"], 0)
 }
 
 fn process(board: &Board<'_>) -> String {
@@ -218,16 +220,16 @@ fn process(board: &Board<'_>) -> String {
 
 /// The node id as 16 hexadecimal digits.
 fn node_id(board: &Board<'_>) -> String {
-    let told: serde_json::Value =
+    let report: serde_json::Value =
         serde_json::from_slice(&board.run(&["rusty-kv", "-o", "json", "can-stop"]).stdout).unwrap();
-    told["node_id"].as_str().unwrap().to_owned()
+    report["node_id"].as_str().unwrap().to_owned()
 }
 
 /// Waits until all boards are voters and healthy.
-async fn whole(board: &Board<'_>) {
-    let members = async || board.told(&["rusty-kv", "member", "list"], 0);
+async fn wait_healthy(board: &Board<'_>) {
+    let members = async || board.exec(&["rusty-kv", "member", "list"], 0);
     let settled =
         |list: &String| list.matches("  voter").count() == BOARDS && !list.contains("change in progress");
     eventually(LIMIT_S, "all are voters", members, settled).await;
-    board.told(&["rusty-kv", "--timeout", &format!("{LIMIT_S}s"), "wait", "--healthy"], 0);
+    board.exec(&["rusty-kv", "--timeout", &format!("{LIMIT_S}s"), "wait", "--healthy"], 0);
 }

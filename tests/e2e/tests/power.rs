@@ -19,7 +19,7 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::power::{Images, Loss, Mains};
+use e2e::power::{Loss, PowerCluster, Uploads};
 use e2e::{Load, MemberChurn, Noise, Plan, client_command, control_server, is_changing, skip};
 use linearizability::{STEPS_MAX, Verdict, check};
 use proto::v1::push_blob_request::{Header, Part};
@@ -59,24 +59,24 @@ fn plan() -> Plan {
 #[ignore = "runs the cluster"]
 async fn single_node_power_cuts() {
     let cuts = cuts("RUSTY_KV_POWER_CUTS_OF_ONE", CUTS_OF_ONE);
-    let mut drill = match Drill::begin("power-one").await {
-        Ok(drill) => drill,
+    let mut test = match PowerTest::begin("power-one").await {
+        Ok(test) => test,
         Err(reason) => return skip(&reason),
     };
-    honest(drill.cut_one_by_one(cuts).await);
-    honest(drill.end().await);
+    assert_no_loss(test.cut_one_by_one(cuts).await);
+    assert_no_loss(test.end().await);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn whole_cluster_power_cuts() {
     let cuts = cuts("RUSTY_KV_POWER_CUTS_OF_ALL", CUTS_OF_ALL);
-    let mut drill = match Drill::begin("power-all").await {
-        Ok(drill) => drill,
+    let mut test = match PowerTest::begin("power-all").await {
+        Ok(test) => test,
         Err(reason) => return skip(&reason),
     };
-    honest(drill.cut_all_at_once(cuts).await);
-    honest(drill.end().await);
+    assert_no_loss(test.cut_all_at_once(cuts).await);
+    assert_no_loss(test.end().await);
 }
 
 /// The number of cuts. The default is the number with which the guarantee is tested.
@@ -87,23 +87,23 @@ fn cuts(variable: &str, default: usize) -> usize {
 }
 
 #[track_caller]
-fn honest(ended: Result<(), Loss>) {
+fn assert_no_loss(ended: Result<(), Loss>) {
     if let Err(loss) = ended {
         panic!("{loss}");
     }
 }
 
 /// A cluster under load that suffers power cuts.
-struct Drill {
-    mains: Mains,
+struct PowerTest {
+    power: PowerCluster,
     load: Load,
-    images: Images,
+    uploads: Uploads,
     churn: MemberChurn,
     count: Count,
     /// The number of writes that were acknowledged before the last cut.
     acknowledged: u64,
     /// The number of images whose complete contents were checked on the cards.
-    seen_closely: usize,
+    hashed: usize,
     start: Instant,
 }
 
@@ -114,7 +114,7 @@ struct Count {
     /// Writes or uploads were in progress.
     in_flight: usize,
     /// Some files were shorter or missing afterwards.
-    files_suffered: usize,
+    files_damaged: usize,
     of_leader: usize,
     right_after_restart: usize,
     in_election: usize,
@@ -125,21 +125,21 @@ struct Count {
     renewed: usize,
 }
 
-impl Drill {
-    async fn begin(test: &str) -> Result<Drill, String> {
+impl PowerTest {
+    async fn begin(name: &str) -> Result<PowerTest, String> {
         let start = Instant::now();
-        let mains = Mains::with_spare(test).await?;
-        let load = Load::start(&mains.cluster, plan()).await;
-        let images = Images::start(&mains.cluster).await;
-        let churn = MemberChurn::of(&mains.cluster).await;
-        Ok(Drill {
-            mains,
+        let power = PowerCluster::with_spare(name).await?;
+        let load = Load::start(&power.cluster, plan()).await;
+        let uploads = Uploads::start(&power.cluster).await;
+        let churn = MemberChurn::of(&power.cluster).await;
+        Ok(PowerTest {
+            power,
             load,
-            images,
+            uploads,
             churn,
             count: Count::default(),
             acknowledged: 0,
-            seen_closely: 0,
+            hashed: 0,
             start,
         })
     }
@@ -152,11 +152,11 @@ impl Drill {
                 self.wait_up_to(START_MS).await;
                 self.count.in_start += 1;
             } else {
-                let leader = self.mains.leader().await?;
+                let leader = self.power.leader().await?;
                 self.warm_up().await?;
                 self.propose().await?;
                 // Every second time the victim is the leader, otherwise one of the followers in turn.
-                let followers = self.mains.cluster.followers(leader);
+                let followers = self.power.cluster.followers(leader);
                 victim = [if number % 2 == 0 { leader } else { followers[number / 2 % followers.len()] }];
                 self.count.of_leader += usize::from(victim[0] == leader);
                 self.load.volley(VOLLEY_WRITES);
@@ -166,13 +166,13 @@ impl Drill {
                 self.restart(&victim, FIRST_ANSWERS_MS).await?;
             }
             self.cut(&victim);
-            self.mains.start(&victim)?;
+            self.power.start(&victim)?;
         }
         Ok(())
     }
 
     async fn cut_all_at_once(&mut self, cuts: usize) -> Result<(), Loss> {
-        let all = self.mains.all();
+        let all = self.power.all();
         for number in 0..cuts {
             match number % 4 {
                 2 => {
@@ -180,12 +180,12 @@ impl Drill {
                     self.count.in_start += 1;
                 }
                 3 => {
-                    self.mains.awake(&all).await?;
+                    self.power.awake(&all).await?;
                     self.wait_up_to(ELECTION_MS).await;
                     self.count.in_election += 1;
                 }
                 _ => {
-                    self.mains.leader().await?;
+                    self.power.leader().await?;
                     self.warm_up().await?;
                     self.propose().await?;
                     self.load.volley(VOLLEY_WRITES);
@@ -197,20 +197,20 @@ impl Drill {
                 self.restart(&all, ELECTION_MS).await?;
             }
             self.cut(&all);
-            self.look_for_images()?;
-            self.mains.start(&all)?;
+            self.check_blobs_on_disk()?;
+            self.power.start(&all)?;
         }
         Ok(())
     }
 
     /// Requests a membership change if none is in progress, without waiting for its completion.
     async fn propose(&mut self) -> Result<(), Loss> {
-        self.count.renewed += self.mains.renew().await?;
-        let statuses = self.mains.cluster.statuses().await;
+        self.count.renewed += self.power.renew().await?;
+        let statuses = self.power.cluster.statuses().await;
         if let Some(leader) =
-            self.mains.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref())
+            self.power.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref())
         {
-            self.churn.propose(&self.mains.cluster, &statuses, leader);
+            self.churn.propose(&self.power.cluster, &statuses, leader);
             self.count.in_change += usize::from(is_changing(leader));
         }
         Ok(())
@@ -221,11 +221,11 @@ impl Drill {
         self.churn.settle().await;
         let start = Instant::now();
         loop {
-            self.mains.leader().await?;
-            self.count.renewed += self.mains.renew().await?;
-            let statuses = self.mains.cluster.statuses().await;
+            self.power.leader().await?;
+            self.count.renewed += self.power.renew().await?;
+            let statuses = self.power.cluster.statuses().await;
             let Some(leader) =
-                self.mains.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref())
+                self.power.cluster.leader_of_members(&statuses).and_then(|leader| statuses[leader].as_ref())
             else {
                 continue;
             };
@@ -233,15 +233,15 @@ impl Drill {
                 if leader.members.len() == statuses.len() {
                     return Ok(());
                 }
-                self.churn.take_in(&self.mains.cluster, &statuses);
+                self.churn.add_learner(&self.power.cluster, &statuses);
                 self.churn.settle().await;
             }
             if start.elapsed() > WARM_LIMIT {
-                let (refused, told) =
+                let (refused, statuses) =
                     (self.churn.last_refusal(), statuses.iter().flatten().collect::<Vec<_>>());
                 return Err(format!(
                     "with all nodes up, a change does not end within {WARM_LIMIT:?}; last refused: \
-                     {refused}; {told:?}"
+                     {refused}; {statuses:?}"
                 ));
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -261,16 +261,16 @@ impl Drill {
     }
 
     async fn restart(&mut self, victims: &[usize], within_ms: u64) -> Result<(), Loss> {
-        self.mains.restart(victims)?;
-        self.mains.awake(victims).await?;
+        self.power.restart(victims)?;
+        self.power.awake(victims).await?;
         self.wait_up_to(within_ms).await;
         self.count.right_after_restart += 1;
         Ok(())
     }
 
     fn cut(&mut self, victims: &[usize]) {
-        self.count.in_flight += usize::from(self.load.in_flight() + self.images.in_flight() > 0);
-        self.count.files_suffered += usize::from(self.mains.cut(victims) > 0);
+        self.count.in_flight += usize::from(self.load.in_flight() + self.uploads.in_flight() > 0);
+        self.count.files_damaged += usize::from(self.power.cut(victims) > 0);
         self.acknowledged = self.load.acknowledged();
         self.count.cuts += 1;
         if self.count.cuts.is_multiple_of(CUTS_PER_RANGE) {
@@ -280,66 +280,66 @@ impl Drill {
 
     /// While all nodes are down, none can fetch a lost image from a peer. So a majority of the cards must
     /// hold every acknowledged image.
-    fn look_for_images(&mut self) -> Result<(), Loss> {
-        let images = self.images.acknowledged();
-        for (number, image) in images.iter().enumerate() {
-            self.mains.holds(image, number >= self.seen_closely)?;
+    fn check_blobs_on_disk(&mut self) -> Result<(), Loss> {
+        let uploads = self.uploads.acknowledged();
+        for (number, upload) in uploads.iter().enumerate() {
+            self.power.holds(upload, number >= self.hashed)?;
         }
-        self.seen_closely = images.len();
+        self.hashed = uploads.len();
         Ok(())
     }
 
     async fn end(mut self) -> Result<(), Loss> {
-        self.mains.leader().await?;
+        self.power.leader().await?;
         // Panics here instead of returning the error, so that the nodes and their logs still exist for an
         // examination.
-        honest(self.end_changes().await);
-        let taken = self.churn.settle().await;
+        assert_no_loss(self.end_changes().await);
+        let accepted = self.churn.settle().await;
         let (count, under_cuts) = (&self.count, self.start.elapsed());
         println!("{count:?} in {under_cuts:.0?}");
         println!(
             "{} of {} cuts had writes or uploads in flight; after {} of them files were shorter or missing",
-            count.in_flight, count.cuts, count.files_suffered
+            count.in_flight, count.cuts, count.files_damaged
         );
         let (writes, unknown, reads) = (self.load.acknowledged(), self.load.unknown(), self.load.reads());
         println!("{writes} writes acknowledged, {unknown} of unknown outcome, {reads} reads");
         println!(
             "{} images acknowledged; read back on the way {} times",
-            self.images.acknowledged().len(),
-            self.images.read_back()
+            self.uploads.acknowledged().len(),
+            self.uploads.read_back()
         );
-        honest(self.images.finish(&self.mains.cluster).await);
-        let history = self.load.try_finish(&self.mains.cluster).await?;
+        assert_no_loss(self.uploads.finish(&self.power.cluster).await);
+        let history = self.load.try_finish(&self.power.cluster).await?;
         let verdict = check(&history, STEPS_MAX);
         println!("{} operations checked: {verdict:?}", history.operations().len());
-        self.mains.leader().await?;
-        self.mains.cluster.equal().await;
-        self.mains.cluster.assert_no_panics();
-        let witness = self.mains.witness();
+        self.power.leader().await?;
+        self.power.cluster.converged().await;
+        self.power.cluster.assert_no_panics();
+        let log_checker = self.power.log_checker();
         println!(
             "{} terms had a leader; {} syncs of at least 1 MiB, the largest of {} bytes",
-            witness.terms_with_leader(),
-            witness.large_syncs,
-            witness.largest_sync_bytes
+            log_checker.terms_with_leader(),
+            log_checker.large_syncs,
+            log_checker.largest_sync_bytes
         );
         let snapshots: usize =
-            self.mains.cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum();
-        println!("{taken:?} and told so; {snapshots} snapshots came into force");
+            self.power.cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum();
+        println!("{accepted:?} and told so; {snapshots} snapshots came into force");
         println!("{:.0?} in all", self.start.elapsed());
-        self.mains.nobody_is_suspect()?;
+        self.power.check_no_suspects()?;
         assert!(snapshots > 0, "no log was cut under anybody who needed it");
         assert!(
             count.in_change > 0 && count.renewed > 0,
             "no cut met a change of the membership, or none ended"
         );
-        assert!(taken.handed_over > 0, "nobody handed over");
+        assert!(accepted.transferred > 0, "nobody handed over");
         assert!(
-            count.in_flight > 0 && count.files_suffered > 0,
+            count.in_flight > 0 && count.files_damaged > 0,
             "no cut had anything in flight: nothing could be lost"
         );
-        assert!(count.of_leader > 0 && witness.terms_with_leader() > 1, "the leader never changed");
-        assert!(witness.large_syncs > 0, "no sync carried a MiB");
-        assert!(witness.hard_states > 0, "the nodes do not tell of their terms and votes");
+        assert!(count.of_leader > 0 && log_checker.terms_with_leader() > 1, "the leader never changed");
+        assert!(log_checker.large_syncs > 0, "no sync carried a MiB");
+        assert!(log_checker.hard_states > 0, "the nodes do not tell of their terms and votes");
         match verdict {
             Verdict::Ok => Ok(()),
             other => Err(format!("{other:?}")),
@@ -347,12 +347,12 @@ impl Drill {
     }
 
     async fn wait_up_to(&self, ms: u64) {
-        tokio::time::sleep(drawn_up_to(ms, self.count.cuts)).await;
+        tokio::time::sleep(pseudorandom_delay(ms, self.count.cuts)).await;
     }
 }
 
 /// A part of this time that depends only on `draw`.
-fn drawn_up_to(ms: u64, draw: usize) -> Duration {
+fn pseudorandom_delay(ms: u64, draw: usize) -> Duration {
     let drawn = (draw as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
     Duration::from_millis(drawn % (ms + 1))
 }
@@ -365,67 +365,67 @@ async fn formation_under_power_cuts() {
     const CLUSTERS: usize = 4;
     const CUTS: usize = 5;
     for number in 0..CLUSTERS {
-        let mut mains = match Mains::blank("power-form", None, &[]) {
-            Ok(mains) => mains,
+        let mut power = match PowerCluster::blank("power-form", None, &[]) {
+            Ok(power) => power,
             Err(reason) => return skip(&reason),
         };
-        let all = mains.all();
+        let all = power.all();
         for cut in 0..CUTS {
-            honest(mains.start(&all));
-            tokio::time::sleep(drawn_up_to(FORMING_MS, number * CUTS + cut)).await;
-            mains.cut(&all);
+            assert_no_loss(power.start(&all));
+            tokio::time::sleep(pseudorandom_delay(FORMING_MS, number * CUTS + cut)).await;
+            power.cut(&all);
         }
-        honest(mains.start(&all));
-        honest(mains.formed().await);
-        mains.cluster.equal().await;
+        assert_no_loss(power.start(&all));
+        assert_no_loss(power.formed().await);
+        power.cluster.converged().await;
     }
 }
 
-const SWALLOWER: &str = "libeatmydata.so";
+const EATMYDATA: &str = "libeatmydata.so";
 
 /// The control experiment for the rig: it must detect nodes that sync nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn missing_syncs_are_detected() {
-    let Some(library) = swallower() else {
-        return skip(&format!("{SWALLOWER} is missing: apt-get install libeatmydata1"));
+    let Some(library) = eatmydata() else {
+        return skip(&format!("{EATMYDATA} is missing: apt-get install libeatmydata1"));
     };
     let env = [("LD_PRELOAD".to_owned(), library.to_string_lossy().into_owned())];
-    let mut mains = match Mains::of_three("power-swallow", None, &env).await {
-        Ok(mains) => mains,
+    let mut power = match PowerCluster::of_three("power-swallow", None, &env).await {
+        Ok(power) => power,
         Err(reason) => return skip(&reason),
     };
     // The formed cluster is kept. Only writes that are acknowledged from now on can be lost.
-    mains.sync_cards();
+    power.sync_cards();
     for cut in 1..=5 {
-        if let Err(loss) = lose_power_under_load(&mut mains).await {
+        if let Err(loss) = lose_power_under_load(&mut power).await {
             return println!("found out at cut {cut}: {loss}");
         }
     }
     panic!("five cuts took nothing from nodes that sync nothing: this rig cannot see a loss");
 }
 
-async fn lose_power_under_load(mains: &mut Mains) -> Result<(), Loss> {
-    let all = mains.all();
-    mains.leader().await?;
-    let load = Load::start(&mains.cluster, plan()).await;
+async fn lose_power_under_load(power: &mut PowerCluster) -> Result<(), Loss> {
+    let all = power.all();
+    power.leader().await?;
+    let load = Load::start(&power.cluster, plan()).await;
     let start = Instant::now();
     while load.acknowledged() < WARM_WRITES && start.elapsed() < WARM_LIMIT {
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     assert!(load.acknowledged() >= WARM_WRITES, "nothing was acknowledged, so nothing could be lost");
-    mains.cut(&all);
-    mains.start(&all)?;
-    mains.leader().await?;
-    match check(&load.try_finish(&mains.cluster).await?, STEPS_MAX) {
+    power.cut(&all);
+    power.start(&all)?;
+    power.leader().await?;
+    match check(&load.try_finish(&power.cluster).await?, STEPS_MAX) {
         Verdict::Ok => Ok(()),
         other => Err(format!("{other:?}")),
     }
 }
 
-fn swallower() -> Option<PathBuf> {
+fn eatmydata() -> Option<PathBuf> {
     let dirs = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());
-    dirs.chain(["/usr/lib".into()]).map(|dir| dir.join(SWALLOWER)).find(|path| path.is_file())
+    dirs.chain(["/usr/lib".into()]).map(|dir| dir.join(EATMYDATA)).find(|path| path.is_file())
 }
 
 /// The power test that users run themselves: the command line writes values and records those that are
@@ -434,36 +434,36 @@ fn swallower() -> Option<PathBuf> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn powertest_reports_lost_writes() {
-    let mut mains = match Mains::of_three("power-owner", None, &[]).await {
-        Ok(mains) => mains,
+    let mut power = match PowerCluster::of_three("power-owner", None, &[]).await {
+        Ok(power) => power,
         Err(reason) => return skip(&reason),
     };
-    let writer = begin_to_note(&mains);
-    noted(&mains, WARM_WRITES).await;
-    mains.cluster.told(&["download", &a_key(&mains, "image-0"), "older"], 0);
+    let writer = start_powertest(&power);
+    wait_for_ledger(&power, WARM_WRITES).await;
+    power.cluster.cli(&["download", &a_key(&power, "image-0"), "older"], 0);
     for round in 0..3 {
-        let leader = honest_leader(&mut mains).await;
-        let victims = if round == 1 { mains.all() } else { vec![leader] };
-        noted(&mains, WARM_WRITES).await;
-        mains.cut(&victims);
-        honest(mains.start(&victims));
+        let leader = expect_leader(&mut power).await;
+        let victims = if round == 1 { power.all() } else { vec![leader] };
+        wait_for_ledger(&power, WARM_WRITES).await;
+        power.cut(&victims);
+        assert_no_loss(power.start(&victims));
     }
-    honest_leader(&mut mains).await;
-    noted(&mains, WARM_WRITES).await;
-    println!("{}", end_to_note(writer));
-    println!("{}", mains.cluster.told(&["powertest", "verify", "ledger"], 0));
+    expect_leader(&mut power).await;
+    wait_for_ledger(&power, WARM_WRITES).await;
+    println!("{}", stop_powertest(writer));
+    println!("{}", power.cluster.cli(&["powertest", "verify", "ledger"], 0));
 
-    let (gone, set_back) = (a_key(&mains, "value-07"), a_key(&mains, "image-0"));
-    mains.cluster.told(&["delete", &gone], 0);
-    mains.cluster.told(&["upload", &set_back, "older"], 0);
-    let told = mains.cluster.told(&["powertest", "verify", "ledger"], 6);
-    assert!(told.contains(" 2 of ") && told.contains(&gone) && told.contains(&set_back), "{told}");
+    let (gone, set_back) = (a_key(&power, "value-07"), a_key(&power, "image-0"));
+    power.cluster.cli(&["delete", &gone], 0);
+    power.cluster.cli(&["upload", &set_back, "older"], 0);
+    let report = power.cluster.cli(&["powertest", "verify", "ledger"], 6);
+    assert!(report.contains(" 2 of ") && report.contains(&gone) && report.contains(&set_back), "{report}");
 }
 
-fn begin_to_note(mains: &Mains) -> Child {
+fn start_powertest(power: &PowerCluster) -> Child {
     let args = [
         "--addr",
-        &mains.cluster.addresses(),
+        &power.cluster.addresses(),
         "powertest",
         "run",
         "--ledger",
@@ -472,22 +472,22 @@ fn begin_to_note(mains: &Mains) -> Child {
         "400",
         "--here-anyway",
     ];
-    client_command(mains.cluster.path(), &args).stderr(Stdio::piped()).spawn().expect("the binary starts")
+    client_command(power.cluster.path(), &args).stderr(Stdio::piped()).spawn().expect("the binary starts")
 }
 
 /// Returns the output of the writer.
-fn end_to_note(writer: Child) -> String {
+fn stop_powertest(writer: Child) -> String {
     kill_process(Pid::from_child(&writer), Signal::TERM).expect("a signal can be sent");
     let output = writer.wait_with_output().expect("it can be waited for");
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{}: {said}", output.status);
-    said
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.status.success(), "{}: {printed}", output.status);
+    printed
 }
 
 /// Waits until the ledger has this many additional lines.
-async fn noted(mains: &Mains, writes: u64) {
+async fn wait_for_ledger(power: &PowerCluster, writes: u64) {
     let lines = || {
-        std::fs::read_to_string(mains.cluster.path().join("ledger"))
+        std::fs::read_to_string(power.cluster.path().join("ledger"))
             .map_or(0, |ledger| ledger.lines().count() as u64)
     };
     let (start, before) = (Instant::now(), lines());
@@ -498,13 +498,13 @@ async fn noted(mains: &Mains, writes: u64) {
 }
 
 /// The full name of one of the power test's keys.
-fn a_key(mains: &Mains, name: &str) -> String {
-    let keys = mains.cluster.told(&["list", "powertest/"], 0);
+fn a_key(power: &PowerCluster, name: &str) -> String {
+    let keys = power.cluster.cli(&["list", "powertest/"], 0);
     keys.lines().find(|key| key.ends_with(name)).unwrap_or_else(|| panic!("no {name} among {keys}")).into()
 }
 
-async fn honest_leader(mains: &mut Mains) -> usize {
-    mains.leader().await.unwrap_or_else(|loss| panic!("{loss}"))
+async fn expect_leader(power: &mut PowerCluster) -> usize {
+    power.leader().await.unwrap_or_else(|loss| panic!("{loss}"))
 }
 
 /// If a node confirms that it has a blob, it still has it after a power cut in the next moment. A build that
@@ -516,13 +516,14 @@ async fn acknowledged_blob_is_durable() {
     const TRIALS: u64 = 3;
     for (fault, is_honest) in [("", true), ("no-directory-sync", false)] {
         let env = [("RUSTY_KV_PLANTED".to_owned(), fault.to_owned())];
-        let mut mains = match Mains::of_three("power-have", Some(control_server()), &env).await {
-            Ok(mains) => mains,
+        let mut power = match PowerCluster::of_three("power-have", Some(control_server()), &env).await {
+            Ok(power) => power,
             Err(reason) => return skip(&reason),
         };
         let mut kept = 0;
         for trial in 0..TRIALS {
-            kept += u64::from(honest_word(&mut mains, trial).await.unwrap_or_else(|loss| panic!("{loss}")));
+            kept +=
+                u64::from(blob_survives_cut(&mut power, trial).await.unwrap_or_else(|loss| panic!("{loss}")));
         }
         println!(
             "planted: \"{fault}\": of {TRIALS} blobs that a node said it had, {kept} were there after the cut"
@@ -534,11 +535,11 @@ async fn acknowledged_blob_is_durable() {
 /// Sends a blob to a follower as its leader would, cuts the follower's power as soon as it has confirmed the
 /// blob, and then requests the blob. Nothing else may be written in the meantime, because any other sync on
 /// that card would also make the file name durable.
-async fn honest_word(mains: &mut Mains, trial: u64) -> Result<bool, Loss> {
-    let leader = mains.leader().await?;
-    let follower = mains.cluster.followers(leader)[trial as usize % 2];
-    let status = mains.cluster.kv(leader).status().await.map_err(|status| status.to_string())?;
-    let to = mains.cluster.kv(follower).status().await.map_err(|status| status.to_string())?.node_id;
+async fn blob_survives_cut(power: &mut PowerCluster, trial: u64) -> Result<bool, Loss> {
+    let leader = power.leader().await?;
+    let follower = power.cluster.followers(leader)[trial as usize % 2];
+    let status = power.cluster.kv(leader).status().await.map_err(|status| status.to_string())?;
+    let to = power.cluster.kv(follower).status().await.map_err(|status| status.to_string())?.node_id;
     let content = Noise::new(trial, 60_000).chunk(60_000).expect("it is not empty");
     let hash = Bytes::copy_from_slice(blake3::hash(&content).as_bytes());
     let header = Header { cluster_id: status.cluster_id.clone(), from: status.node_id, to };
@@ -552,14 +553,14 @@ async fn honest_word(mains: &mut Mains, trial: u64) -> Result<bool, Loss> {
     };
     let parts = [Part::Header(header), Part::Chunk(content), Part::End(question)]
         .map(|part| PushBlobRequest { part: Some(part) });
-    let mut raft = mains.cluster.kv(follower).raft();
-    mains.idle(follower).await;
+    let mut raft = power.cluster.kv(follower).raft();
+    power.idle(follower).await;
     let have =
         raft.push_blob(tokio_stream::iter(parts)).await.map_err(|status| status.to_string())?.into_inner();
-    mains.cut(&[follower]);
+    power.cut(&[follower]);
     assert_eq!((have.node_id, &have.hash), (to, &hash), "the answer is of this node and about this blob");
-    mains.start(&[follower])?;
-    mains.leader().await?;
+    power.start(&[follower])?;
+    power.leader().await?;
     let request = PullBlobRequest {
         cluster_id: status.cluster_id,
         from: status.node_id,
@@ -567,7 +568,7 @@ async fn honest_word(mains: &mut Mains, trial: u64) -> Result<bool, Loss> {
         offset: 0,
         length: 0,
     };
-    let Ok(answer) = mains.cluster.kv(follower).raft().pull_blob(request).await else { return Ok(false) };
+    let Ok(answer) = power.cluster.kv(follower).raft().pull_blob(request).await else { return Ok(false) };
     let (mut stream, mut hasher) = (answer.into_inner(), blake3::Hasher::new());
     while let Ok(Some(part)) = stream.message().await {
         hasher.update(&part.chunk);

@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
-use e2e::{Cluster, Load, Plan, SlowSync, Way, eventually};
+use e2e::{Cluster, Discovery, Load, Plan, SlowSync, eventually};
 use linearizability::{STEPS_MAX, Verdict, check};
 
 /// One follower applies only entries that are on its own disk, so it lags by this time.
@@ -27,7 +27,7 @@ async fn planted_stale_reads_are_detected() {
 }
 
 async fn reads_beside_a_slow_follower(test: &str, planted: Option<&str>) -> Verdict {
-    let mut cluster = Cluster::new(test, 3, Way::Peers);
+    let mut cluster = Cluster::new(test, 3, Discovery::Peers);
     let dirs: Vec<_> =
         cluster.nodes.iter().map(|node| cluster.path().join(format!("{}.shim", node.name))).collect();
     let mut slow = Vec::new();

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use trust::Token;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Manner {
+pub enum Behavior {
     /// Connects and says nothing.
     Silent,
     /// Sends half of a TLS ClientHello.
@@ -21,14 +21,14 @@ pub enum Manner {
     /// Sends a TLS ClientHello, one byte per second.
     Slow,
     /// Completes the handshake and sends nothing more.
-    Greeted,
+    Handshaken,
 }
 
 /// Keeps `at_a_time` connections open and replaces each one that the node closes. Ends when `total`
 /// connections have been tried and `time` is over, give or take some seconds.
 #[derive(Clone, Copy, Debug)]
-pub struct Crowd {
-    pub manner: Manner,
+pub struct ConnectionFlood {
+    pub behavior: Behavior,
     pub at_a_time: usize,
     pub total: usize,
     pub time: Duration,
@@ -42,19 +42,19 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const OVERTIME: Duration = Duration::from_secs(20);
 const BYTE_PERIOD: Duration = Duration::from_secs(1);
 
-impl Crowd {
+impl ConnectionFlood {
     /// Returns the number of established connections. Must run in the network that has these addresses.
     pub async fn run(self, from: Vec<Ipv4Addr>, nodes: Vec<SocketAddr>, token: Token) -> usize {
-        have_files_for(self.at_a_time);
+        raise_file_limit(self.at_a_time);
         let hello: Arc<[u8]> = hello(&token).into();
         let gate = Arc::new(tokio::sync::Semaphore::new(OPENING));
         let end = Instant::now() + self.time;
         let last_call = end + OVERTIME;
         let mut held = JoinSet::new();
-        let mut came_about = 0;
+        let mut established = 0;
         let mut opened = 0;
         let mut count = |ended: Option<Result<bool, tokio::task::JoinError>>| {
-            came_about += usize::from(matches!(ended, Some(Ok(true))))
+            established += usize::from(matches!(ended, Some(Ok(true))))
         };
         while Instant::now() < end || opened < self.total && Instant::now() < last_call {
             if held.len() >= self.at_a_time {
@@ -63,7 +63,7 @@ impl Crowd {
             }
             let (address, node) = (from[opened % from.len()], nodes[opened / from.len() % nodes.len()]);
             opened += 1;
-            let (gate, hello, manner) = (gate.clone(), hello.clone(), self.manner);
+            let (gate, hello, behavior) = (gate.clone(), hello.clone(), self.behavior);
             let permit = gate.acquire_owned().await.expect("it is never closed");
             let token = token.clone();
             held.spawn(async move {
@@ -71,7 +71,7 @@ impl Crowd {
                 drop(permit);
                 let _ended_by_the_node = timeout(
                     end.saturating_duration_since(Instant::now()),
-                    be(manner, socket, &hello, &token),
+                    behave(behavior, socket, &hello, &token),
                 )
                 .await;
                 true
@@ -88,7 +88,7 @@ impl Crowd {
         while let Some(ended) = held.join_next().await {
             count(Some(ended));
         }
-        came_about
+        established
     }
 }
 
@@ -102,21 +102,26 @@ async fn connect(from: Ipv4Addr, to: SocketAddr) -> std::io::Result<TcpStream> {
 }
 
 /// Returns when the node closes the connection.
-async fn be(manner: Manner, mut socket: TcpStream, hello: &[u8], token: &Token) -> std::io::Result<()> {
-    match manner {
-        Manner::Silent => {}
-        Manner::Halfway => socket.write_all(&hello[..hello.len() / 2]).await?,
-        Manner::Slow => {
-            let mut heard = [0; 256];
+async fn behave(
+    behavior: Behavior,
+    mut socket: TcpStream,
+    hello: &[u8],
+    token: &Token,
+) -> std::io::Result<()> {
+    match behavior {
+        Behavior::Silent => {}
+        Behavior::Halfway => socket.write_all(&hello[..hello.len() / 2]).await?,
+        Behavior::Slow => {
+            let mut buffer = [0; 256];
             for byte in hello {
                 socket.write_all(&[*byte]).await?;
-                if let Ok(Ok(0) | Err(_)) = timeout(BYTE_PERIOD, socket.read(&mut heard)).await {
+                if let Ok(Ok(0) | Err(_)) = timeout(BYTE_PERIOD, socket.read(&mut buffer)).await {
                     return Ok(());
                 }
             }
         }
-        Manner::Greeted => {
-            let mut session = crate::tls::Pass::of_stranger(token).greet(socket).await?;
+        Behavior::Handshaken => {
+            let mut session = crate::tls::TlsClient::anonymous(token).handshake(socket).await?;
             return until_ended(&mut session).await;
         }
     }
@@ -124,8 +129,8 @@ async fn be(manner: Manner, mut socket: TcpStream, hello: &[u8], token: &Token) 
 }
 
 async fn until_ended(stream: &mut (impl tokio::io::AsyncRead + Unpin)) -> std::io::Result<()> {
-    let mut heard = [0; 256];
-    while stream.read(&mut heard).await? > 0 {}
+    let mut buffer = [0; 256];
+    while stream.read(&mut buffer).await? > 0 {}
     Ok(())
 }
 
@@ -139,7 +144,7 @@ fn hello(token: &Token) -> Vec<u8> {
 }
 
 /// Raises the limit on open files to the maximum that the system allows, and checks that it is enough.
-fn have_files_for(connections: usize) {
+fn raise_file_limit(connections: usize) {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
         .expect("up to the hard limit anybody may go");

@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::deadline::eventually;
 use crate::kv::Kv;
 
-use super::Outpost;
+use super::AttackHost;
 
 const UP_LIMIT_S: u64 = 30;
 const LIFE_S: u64 = 365 * 86_400;
@@ -30,7 +30,7 @@ impl Forger {
     /// be called before the cluster is closed.
     pub async fn of_cluster(cluster: &mut Cluster) -> Forger {
         let node = &mut cluster.nodes[0];
-        let outpost = Outpost {
+        let attack_host = AttackHost {
             network: node.network.clone().expect("it is on a LAN"),
             address: [127, 0, 0, 1].into(),
         };
@@ -39,7 +39,7 @@ impl Forger {
         let here = format!("127.0.0.1:{}", node.port);
         let ask = || {
             let here = here.clone();
-            outpost.run(move || async move { Kv::new(&here).status().await })
+            attack_host.run(move || async move { Kv::new(&here).status().await })
         };
         let node_id = eventually(UP_LIMIT_S, "the first board is up", ask, Result::is_ok)
             .await
@@ -53,15 +53,15 @@ impl Forger {
             .expect("16 of 32");
         let authority = Authority::make(cluster_id, cluster.name(), now()).expect("there is randomness");
         let forger = Forger { authority, others: Vec::new() };
-        let papers = forger.papers(Who::Node(node_id), now(), LIFE_S);
+        let credentials = forger.issue(Who::Node(node_id), now(), LIFE_S);
         let text = |bytes: &[u8]| BASE64.encode(bytes);
         let body = format!(
             "format = {FORMAT}\nformed_id = \"{}\"\ntime_s = {}\nkey = \"{}\"\nleaf = \"{}\"\nauthorities = \
              [\"{}\"]\n[founding]\nauthority_key = \"{}\"\nvoters = 3\n",
             text(&cluster_id),
             now().0,
-            text(&papers.key),
-            text(&papers.leaf),
+            text(&credentials.key),
+            text(&credentials.leaf),
             text(forger.authority.cert_der()),
             text(forger.authority.key_der()),
         );
@@ -83,16 +83,16 @@ impl Forger {
     }
 
     /// Credentials that are valid for a year.
-    pub fn papers_of(&self, who: Who) -> Credentials {
-        self.papers(who, now(), LIFE_S)
+    pub fn credentials_of(&self, who: Who) -> Credentials {
+        self.issue(who, now(), LIFE_S)
     }
 
     /// Credentials that expired an hour ago.
-    pub fn expired_papers_of(&self, who: Who) -> Credentials {
-        self.papers(who, UnixSecs(now().0 - 7_200), 3_600)
+    pub fn expired_credentials_of(&self, who: Who) -> Credentials {
+        self.issue(who, UnixSecs(now().0 - 7_200), 3_600)
     }
 
-    fn papers(&self, who: Who, now: UnixSecs, life_s: u64) -> Credentials {
+    fn issue(&self, who: Who, now: UnixSecs, life_s: u64) -> Credentials {
         let key = KeyPair::make().expect("there is randomness");
         let subject = Subject { cluster_id: self.authority.cluster_id(), who };
         let csr = key.csr().expect("there is randomness");
@@ -105,13 +105,17 @@ impl Forger {
     pub fn stolen(data_dir: &std::path::Path) -> Credentials {
         let text =
             fs::read_to_string(data_dir.join("papers.toml")).expect("a node of a closed cluster has papers");
-        let papers: toml::Table = text.parse().expect("papers are TOML");
+        let credentials: toml::Table = text.parse().expect("papers are TOML");
         let bytes = |value: &toml::Value| {
             BASE64.decode(value.as_str().expect("papers hold texts")).expect("papers are base64")
         };
-        let authorities =
-            papers["authorities"].as_array().expect("authorities are several").iter().map(bytes).collect();
-        Credentials { leaf: bytes(&papers["leaf"]), key: bytes(&papers["key"]), authorities }
+        let authorities = credentials["authorities"]
+            .as_array()
+            .expect("authorities are several")
+            .iter()
+            .map(bytes)
+            .collect();
+        Credentials { leaf: bytes(&credentials["leaf"]), key: bytes(&credentials["key"]), authorities }
     }
 }
 

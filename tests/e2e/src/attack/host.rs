@@ -12,14 +12,14 @@ const NICENESS: i32 = 10;
 
 /// A board on the LAN that belongs to an attacker.
 #[derive(Clone)]
-pub struct Outpost {
+pub struct AttackHost {
     pub network: Namespace,
     pub address: Ipv4Addr,
 }
 
-impl Outpost {
-    pub fn on(board: &Board) -> Outpost {
-        Outpost { network: board.network.clone(), address: board.address }
+impl AttackHost {
+    pub fn on(board: &Board) -> AttackHost {
+        AttackHost { network: board.network.clone(), address: board.address }
     }
 
     /// Runs `work` in the network of this board, on its own thread. Its sockets and tasks end with it.

@@ -16,12 +16,12 @@ mod spoofer;
 mod target;
 mod wire;
 
-pub use connections::{Crowd, Manner};
-pub use flood::{Flood, Toll};
+pub use connections::{Behavior, ConnectionFlood};
+pub use flood::{Flood, FloodStats};
 pub use forger::Forger;
-pub use host::Outpost;
-pub use probe::{Door, knock_as_node, knock_as_user};
+pub use host::AttackHost;
+pub use probe::{Probe, probe_as_node, probe_as_user};
 pub use relay::Relay;
-pub use spoofer::Liar;
-pub use target::Siege;
+pub use spoofer::Spoofer;
+pub use target::Target;
 pub use wire::Wire;

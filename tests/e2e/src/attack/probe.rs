@@ -11,15 +11,15 @@ use crate::raw::call_raw;
 
 /// A call and its result.
 #[derive(Debug)]
-pub struct Door {
+pub struct Probe {
     pub name: &'static str,
     pub answer: Result<(), Failure>,
 }
 
-impl Door {
+impl Probe {
     /// Whether the node refused the call because the caller is not authorized. Any other answer, including a
     /// refusal for another reason, means that the caller was let in.
-    pub fn is_shut(&self) -> bool {
+    pub fn is_denied(&self) -> bool {
         match &self.answer {
             Ok(()) => false,
             Err(failure) => {
@@ -35,7 +35,7 @@ impl Door {
 
 /// Makes all calls that nodes make to each other, as node `me`, to the node with this status. The terms and
 /// log indexes are far ahead of the cluster's, so that an accepted message would be noticed.
-pub async fn knock_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Door> {
+pub async fn probe_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Probe> {
     let mut raft = kv.raft();
     let cluster_id = to.cluster_id.clone();
     let identity = v1::Identity {
@@ -87,44 +87,44 @@ pub async fn knock_as_node(kv: &Kv, me: u64, to: &v1::StatusResponse) -> Vec<Doo
         v1::PullSnapshotRequest { cluster_id: cluster_id.clone(), from: me, mark, after: Default::default() };
     let blob = v1::PullBlobRequest { cluster_id, from: me, hash: vec![7; 32].into(), offset: 0, length: 0 };
     vec![
-        door("Raft.Identify", raft.identify(v1::IdentifyRequest { me: Some(identity) }).await),
+        probe("Raft.Identify", raft.identify(v1::IdentifyRequest { me: Some(identity) }).await),
         // The result is the answer to the hello. The messages after it are sent in any case.
-        door("Raft.Converse", raft.converse(tokio_stream::iter(frames)).await),
-        door("Raft.PushBlob", raft.push_blob(once(push)).await),
-        door("Raft.PullBlob", raft.pull_blob(blob).await),
-        door("Raft.PullSnapshot", raft.pull_snapshot(snapshot).await),
+        probe("Raft.Converse", raft.converse(tokio_stream::iter(frames)).await),
+        probe("Raft.PushBlob", raft.push_blob(once(push)).await),
+        probe("Raft.PullBlob", raft.pull_blob(blob).await),
+        probe("Raft.PullSnapshot", raft.pull_snapshot(snapshot).await),
     ]
 }
 
 /// Makes the calls of users and administrators.
-pub async fn knock_as_user(kv: &Kv) -> Vec<Door> {
+pub async fn probe_as_user(kv: &Kv) -> Vec<Probe> {
     let csr = KeyPair::make().and_then(|key| key.csr()).expect("there is randomness");
     let mut admin = v1::admin_client::AdminClient::new(kv.channel());
-    let failure = |answer: Result<(), Failure>, name| Door { name, answer };
+    let failure = |answer: Result<(), Failure>, name| Probe { name, answer };
     vec![
-        door("Health.Check", call_raw(kv.channel(), "/grpc.health.v1.Health/Check", Bytes::new()).await),
-        door("Admin.Status", kv.status().await),
+        probe("Health.Check", call_raw(kv.channel(), "/grpc.health.v1.Health/Check", Bytes::new()).await),
+        probe("Admin.Status", kv.status().await),
         failure(kv.get(b"load/0").await.map(drop), "Kv.Get"),
         failure(kv.set(b"mine", "now").await, "Kv.Set"),
         failure(kv.delete(b"load/0").await.map(drop), "Kv.Delete"),
-        door("Kv.List", kv.service().list(v1::ListRequest::default()).await),
-        door("Admin.ChangeMember", admin.change_member(v1::ChangeMemberRequest::default()).await),
-        door("Admin.TransferLeader", admin.transfer_leader(v1::TransferLeaderRequest::default()).await),
-        door("Admin.Compact", admin.compact(v1::CompactRequest {}).await),
-        door("Trust.NewToken", kv.trust().new_token(v1::NewTokenRequest::default()).await),
-        door("Trust.ListTokens", kv.trust().list_tokens(v1::ListTokensRequest {}).await),
-        door("Trust.Renew", kv.trust().renew(v1::RenewRequest { csr: csr.clone().into() }).await),
-        door("Trust.CreateCluster", kv.trust().create_cluster(v1::CreateClusterRequest { voters: 1 }).await),
-        door(
+        probe("Kv.List", kv.service().list(v1::ListRequest::default()).await),
+        probe("Admin.ChangeMember", admin.change_member(v1::ChangeMemberRequest::default()).await),
+        probe("Admin.TransferLeader", admin.transfer_leader(v1::TransferLeaderRequest::default()).await),
+        probe("Admin.Compact", admin.compact(v1::CompactRequest {}).await),
+        probe("Trust.NewToken", kv.trust().new_token(v1::NewTokenRequest::default()).await),
+        probe("Trust.ListTokens", kv.trust().list_tokens(v1::ListTokensRequest {}).await),
+        probe("Trust.Renew", kv.trust().renew(v1::RenewRequest { csr: csr.clone().into() }).await),
+        probe("Trust.CreateCluster", kv.trust().create_cluster(v1::CreateClusterRequest { voters: 1 }).await),
+        probe(
             "Trust.RecreateCluster",
             kv.trust().recreate_cluster(v1::RecreateClusterRequest::default()).await,
         ),
-        door("Trust.SaveAuthority", kv.trust().save_authority(v1::SaveAuthorityRequest {}).await),
-        door("Trust.JoinCluster", kv.trust().join_cluster(v1::JoinClusterRequest::default()).await),
-        door("Trust.LocalLogin", kv.trust().local_login(v1::RenewRequest { csr: csr.into() }).await),
+        probe("Trust.SaveAuthority", kv.trust().save_authority(v1::SaveAuthorityRequest {}).await),
+        probe("Trust.JoinCluster", kv.trust().join_cluster(v1::JoinClusterRequest::default()).await),
+        probe("Trust.LocalLogin", kv.trust().local_login(v1::RenewRequest { csr: csr.into() }).await),
     ]
 }
 
-fn door<T>(name: &'static str, answer: Result<T, Status>) -> Door {
-    Door { name, answer: answer.map(drop).map_err(Failure::from) }
+fn probe<T>(name: &'static str, answer: Result<T, Status>) -> Probe {
+    Probe { name, answer: answer.map(drop).map_err(Failure::from) }
 }

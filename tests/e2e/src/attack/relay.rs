@@ -12,8 +12,8 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use trust::{Credentials, UnixSecs};
 
-use super::Outpost;
-use crate::tls::Pass;
+use super::AttackHost;
+use crate::tls::TlsClient;
 
 /// Stops when dropped.
 pub struct Relay {
@@ -24,14 +24,19 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// `shown`: the credentials that callers see. `pass`: the credentials with which the relay calls `node`.
-    pub async fn between(outpost: &Outpost, shown: &Credentials, pass: Pass, node: String) -> Relay {
+    /// `shown`: the credentials that callers see. `tls`: the credentials with which the relay calls `node`.
+    pub async fn between(
+        attack_host: &AttackHost,
+        shown: &Credentials,
+        tls: TlsClient,
+        node: String,
+    ) -> Relay {
         let config = trust::server_config(shown, Arc::new(|| UnixSecs(0))).expect("they are a node's");
         let (bound, listening) = oneshot::channel();
         let (end, ended) = oneshot::channel::<()>();
         let (met, believed) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
         let counts = (met.clone(), believed.clone());
-        let (outpost, address) = (outpost.clone(), outpost.address);
+        let (attack_host, address) = (attack_host.clone(), attack_host.address);
         tokio::spawn(async move {
             let serve = move || async move {
                 let listener = TcpListener::bind((address, 0)).await.expect("a port is free");
@@ -39,13 +44,13 @@ impl Relay {
                 let mut calls = JoinSet::new();
                 let accept = async {
                     while let Ok((socket, _)) = listener.accept().await {
-                        let (config, pass, node) = (config.clone(), pass.clone(), node.clone());
+                        let (config, tls, node) = (config.clone(), tls.clone(), node.clone());
                         let (met, believed) = counts.clone();
                         met.fetch_add(1, Ordering::Relaxed);
                         calls.spawn(async move {
                             let mut here = TlsAcceptor::from(config).accept(socket).await?;
                             believed.fetch_add(1, Ordering::Relaxed);
-                            let mut there = pass.greet(TcpStream::connect(node).await?).await?;
+                            let mut there = tls.handshake(TcpStream::connect(node).await?).await?;
                             copy_bidirectional(&mut here, &mut there).await
                         });
                     }
@@ -55,7 +60,7 @@ impl Relay {
                     _ = ended => {}
                 }
             };
-            outpost.run(serve).await;
+            attack_host.run(serve).await;
         });
         Relay { address: listening.await.expect("it listens"), met, believed, _end: end }
     }

@@ -6,19 +6,21 @@ use std::time::Duration;
 
 use mdns_sd::{ServiceDaemon, ServiceInfo};
 
-use super::Outpost;
+use super::AttackHost;
 
 const SERVICE_TYPE: &str = "_rusty-kv._tcp.local.";
 
 const PAUSE: Duration = Duration::from_millis(5);
 
-pub struct Liar {
+pub struct Spoofer {
     engine: ServiceDaemon,
 }
 
-impl Liar {
-    pub async fn on(outpost: &Outpost) -> Liar {
-        Liar { engine: outpost.run(|| async { ServiceDaemon::new().expect("an engine starts") }).await }
+impl Spoofer {
+    pub async fn on(attack_host: &AttackHost) -> Spoofer {
+        Spoofer {
+            engine: attack_host.run(|| async { ServiceDaemon::new().expect("an engine starts") }).await,
+        }
     }
 
     /// Announces that node `id` is at `address`, with these properties in its TXT record.
@@ -43,12 +45,12 @@ impl Liar {
 
     /// Announces that node `id` has gone.
     pub fn say_goodbye(&self, id: u64) {
-        let said = self.engine.unregister(&format!("{id:016x}.{SERVICE_TYPE}")).expect("the engine runs");
-        let _whatever_came_of_it = said.recv_timeout(Duration::from_secs(2));
+        let done = self.engine.unregister(&format!("{id:016x}.{SERVICE_TYPE}")).expect("the engine runs");
+        let _whatever_came_of_it = done.recv_timeout(Duration::from_secs(2));
     }
 }
 
-impl Drop for Liar {
+impl Drop for Spoofer {
     fn drop(&mut self) {
         let _ended = self.engine.shutdown();
     }

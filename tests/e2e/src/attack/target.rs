@@ -32,21 +32,21 @@ const FACTOR: u32 = 3;
 /// enough to affect a hundredth of the operations.
 const FLOOR: Duration = Duration::from_millis(400);
 
-pub struct Siege {
+pub struct Target {
     pub cluster: Cluster,
     pub leader: usize,
     load: Load,
     before: Vec<StatusResponse>,
 }
 
-impl Siege {
+impl Target {
     /// `cluster` must be closed, and all its nodes must be running.
-    pub async fn begin(cluster: Cluster) -> Siege {
+    pub async fn begin(cluster: Cluster) -> Target {
         let leader = cluster.settled().await;
         let load = Load::start(&cluster, PLAN).await;
-        load.goes_on(200).await;
+        load.wait_for_progress(200).await;
         let before = cluster.statuses().await.into_iter().map(|status| status.expect("it answers")).collect();
-        Siege { cluster, leader, load, before }
+        Target { cluster, leader, load, before }
     }
 
     /// The status that a node reported before all attacks.

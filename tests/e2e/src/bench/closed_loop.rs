@@ -30,7 +30,7 @@ pub enum Until {
 
 /// What a run came to.
 #[derive(Clone, Copy, Debug)]
-pub struct Figures {
+pub struct Stats {
     pub per_second: f64,
     pub p50: Duration,
     pub p99: Duration,
@@ -39,16 +39,16 @@ pub struct Figures {
     pub usage: Usage,
 }
 
-impl Figures {
+impl Stats {
     /// Of several runs with the same load, each as long as the others: the mean rate, and the middle one of the
     /// latencies.
-    pub fn of_turns(turns: &[Figures]) -> Figures {
-        let middle = |latency: fn(&Figures) -> Duration| {
+    pub fn of_turns(turns: &[Stats]) -> Stats {
+        let middle = |latency: fn(&Stats) -> Duration| {
             let mut latencies: Vec<Duration> = turns.iter().map(latency).collect();
             latencies.sort_unstable();
             latencies[latencies.len() / 2]
         };
-        Figures {
+        Stats {
             per_second: turns.iter().map(|turn| turn.per_second).sum::<f64>() / turns.len() as f64,
             p50: middle(|turn| turn.p50),
             p99: middle(|turn| turn.p99),
@@ -70,7 +70,7 @@ pub async fn closed_loop(
     clients: usize,
     connections: Connections,
     until: Until,
-) -> Figures {
+) -> Stats {
     let callers = store.callers(clients, connections).await;
     // Each connection is open, and proven, before the clock runs.
     for caller in callers.iter().take(connections.of(clients)) {
@@ -106,7 +106,7 @@ pub async fn closed_loop(
     };
     let done = latencies_us.len() as u64;
     let [p50, p99] = [0.50, 0.99].map(|q| Duration::from_micros(quantile(q).into()));
-    Figures { per_second: done as f64 / elapsed, p50, p99, done, failed, usage }
+    Stats { per_second: done as f64 / elapsed, p50, p99, done, failed, usage }
 }
 
 /// When the loops end.

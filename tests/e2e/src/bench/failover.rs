@@ -21,7 +21,7 @@ pub async fn failovers(cluster: &mut Cluster, times: u64) -> Vec<Duration> {
         }
         gaps.push(killed.elapsed());
         cluster.nodes[leader].start();
-        cluster.equal().await;
+        cluster.converged().await;
     }
     gaps.sort_unstable();
     gaps

@@ -7,9 +7,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::report::Table;
-use super::upload::has_all_copies;
+use super::upload::REPLICATION_LIMIT_S;
 use crate::command_line::client_ok;
-use crate::{Cluster, Noise, Way};
+use crate::{Cluster, Discovery, Noise};
 
 const PICTURES: u64 = 10_000;
 const FOLDERS: u64 = 20;
@@ -23,7 +23,8 @@ const PHOTOS: &str = "photos";
 
 /// Prints what it measures. Needs 36 GB.
 pub async fn files() {
-    let cluster = Cluster::new("bench-files", COPIES as usize, Way::Peers).with_usual_marks().formed().await;
+    let cluster =
+        Cluster::new("bench-files", COPIES as usize, Discovery::Peers).with_usual_marks().formed().await;
     let home = cluster.path().join("user");
     let bytes = write_pictures(&home.join(PHOTOS));
     println!("{PICTURES} pictures, {} MB", bytes / 1_000_000);
@@ -35,7 +36,7 @@ pub async fn files() {
         |args: &[&str]| timed(&home, || drop(client_ok(&home, &[&["--addr", &addresses], args].concat())));
     let upload = ["upload", "photos/", "--to", "photos/"];
     let stored = does(&upload);
-    has_all_copies(&cluster).await;
+    cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
     let stored_again = does(&upload);
     let copied_once = timed(&home, || copy_photos(&home, "copy"));
     let download = ["download", "photos/", "back"];

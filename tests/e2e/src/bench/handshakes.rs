@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::Pass;
+use crate::TlsClient;
 
 /// Below what a node greets at a time.
 const AT_A_TIME: usize = 16;
@@ -19,16 +19,16 @@ pub struct Handshakes {
     pub failed: u64,
 }
 
-pub async fn handshakes(address: &str, pass: &Pass, time: Duration) -> Handshakes {
+pub async fn handshakes(address: &str, tls: &TlsClient, time: Duration) -> Handshakes {
     let mut callers = JoinSet::new();
     let start = Instant::now();
     for _ in 0..AT_A_TIME {
-        let (address, pass) = (address.to_owned(), pass.clone());
+        let (address, tls) = (address.to_owned(), tls.clone());
         callers.spawn(async move {
             let (mut took, mut failed) = (Vec::new(), 0);
             while start.elapsed() < time {
                 let began = Instant::now();
-                match greet(&address, &pass).await {
+                match handshake(&address, &tls).await {
                     Ok(()) => took.push(began.elapsed()),
                     Err(_) => failed += 1,
                 }
@@ -45,7 +45,7 @@ pub async fn handshakes(address: &str, pass: &Pass, time: Duration) -> Handshake
     Handshakes { per_second: took.len() as f64 / seconds, p99, failed }
 }
 
-async fn greet(address: &str, pass: &Pass) -> std::io::Result<()> {
-    let mut greeted = pass.greet(TcpStream::connect(address).await?).await?;
-    tokio::io::AsyncWriteExt::shutdown(&mut greeted).await
+async fn handshake(address: &str, tls: &TlsClient) -> std::io::Result<()> {
+    let mut handshaken = tls.handshake(TcpStream::connect(address).await?).await?;
+    tokio::io::AsyncWriteExt::shutdown(&mut handshaken).await
 }

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use client::{Client, Sink, Source};
 
 use super::report::Table;
-use super::upload::has_all_copies;
+use super::upload::REPLICATION_LIMIT_S;
 use super::written_bytes_at_rest;
-use crate::web::Door;
+use crate::web::Endpoint;
 use crate::{Cluster, Noise};
 
 const FILE_BYTES: u64 = 64 << 20;
@@ -20,16 +20,16 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 const FIRST_SEED: u64 = 1 << 48;
 
 #[derive(Clone, Copy)]
-enum Way {
+enum Protocol {
     /// Each file through another node, as different users have different addresses.
     Http,
-    Own,
+    Grpc,
 }
 
 /// Moves files in and out of a cluster.
 struct Mover<'a> {
     cluster: &'a Cluster,
-    doors: Vec<Door>,
+    endpoints: Vec<Endpoint>,
     client: Client,
 }
 
@@ -44,9 +44,10 @@ struct Moved {
 pub async fn over_http(cluster: &Cluster) {
     let key = cluster.access_key("bench", &[]).await;
     cluster.bucket("bench").await;
-    let mover = Mover { cluster, doors: cluster.doors(&key), client: cluster.client(CALL_TIMEOUT).await };
-    let http = mover.measure(Way::Http, FIRST_SEED).await;
-    let own = mover.measure(Way::Own, 2 * FIRST_SEED).await;
+    let mover =
+        Mover { cluster, endpoints: cluster.endpoints(&key), client: cluster.client(CALL_TIMEOUT).await };
+    let http = mover.measure(Protocol::Http, FIRST_SEED).await;
+    let own = mover.measure(Protocol::Grpc, 2 * FIRST_SEED).await;
     let copied = copied(cluster);
 
     let mut beside_own = Table::new("HTTP", "client");
@@ -62,21 +63,21 @@ pub async fn over_http(cluster: &Cluster) {
 }
 
 impl Mover<'_> {
-    async fn measure(&self, way: Way, seed: u64) -> Moved {
+    async fn measure(&self, protocol: Protocol, seed: u64) -> Moved {
         let pids: Vec<u32> = self.cluster.nodes.iter().map(|node| node.pid()).collect();
         let before = written_bytes_at_rest(&pids).await;
         let mut up = Duration::ZERO;
         for number in 0..FILES {
             let file = Noise::new(seed + number, FILE_BYTES).into_bytes();
             let start = Instant::now();
-            self.put(way, number, &path(seed, number), file).await;
+            self.put(protocol, number, &path(seed, number), file).await;
             up += start.elapsed();
         }
-        has_all_copies(self.cluster).await;
+        self.cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
         let written = written_bytes_at_rest(&pids).await - before;
         let start = Instant::now();
         for number in 0..FILES {
-            self.get(way, number, &path(seed, number)).await;
+            self.get(protocol, number, &path(seed, number)).await;
         }
         let payload = (FILES * FILE_BYTES) as f64;
         Moved {
@@ -86,17 +87,17 @@ impl Mover<'_> {
         }
     }
 
-    fn door(&self, number: u64) -> &Door {
-        &self.doors[number as usize % self.doors.len()]
+    fn endpoint(&self, number: u64) -> &Endpoint {
+        &self.endpoints[number as usize % self.endpoints.len()]
     }
 
-    async fn put(&self, way: Way, number: u64, path: &str, file: Bytes) {
-        match way {
-            Way::Http => {
-                let answer = self.door(number).put(path, file).await;
-                answer.unwrap_or_else(|error| panic!("{path}: {error}")).expect("200");
+    async fn put(&self, protocol: Protocol, number: u64, path: &str, file: Bytes) {
+        match protocol {
+            Protocol::Http => {
+                let response = self.endpoint(number).put(path, file).await;
+                response.unwrap_or_else(|error| panic!("{path}: {error}")).expect("200");
             }
-            Way::Own => {
+            Protocol::Grpc => {
                 let written =
                     self.client.put(path.as_bytes(), Source::Bytes(file), None, &mut |_, _| {}).await;
                 written.unwrap_or_else(|error| panic!("{path}: {error}"));
@@ -104,13 +105,13 @@ impl Mover<'_> {
         }
     }
 
-    async fn get(&self, way: Way, number: u64, path: &str) {
-        let bytes = match way {
-            Way::Http => {
-                let answer = self.door(number).get(path).await;
-                answer.unwrap_or_else(|error| panic!("{path}: {error}")).expect("200").body.len() as u64
+    async fn get(&self, protocol: Protocol, number: u64, path: &str) {
+        let bytes = match protocol {
+            Protocol::Http => {
+                let response = self.endpoint(number).get(path).await;
+                response.unwrap_or_else(|error| panic!("{path}: {error}")).expect("200").body.len() as u64
             }
-            Way::Own => {
+            Protocol::Grpc => {
                 let mut nowhere = Sink::stream("nowhere", tokio::io::sink());
                 let meta = self.client.download(path.as_bytes(), &mut nowhere, &mut |_, _| {}).await;
                 meta.unwrap_or_else(|error| panic!("{path}: {error}")).map_or(0, |meta| meta.size)

@@ -2,8 +2,8 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use super::{Usage, rss_bytes, written_bytes_at_rest};
-use crate::Cluster;
+use super::{Usage, written_bytes_at_rest};
+use crate::{Cluster, Memory};
 
 /// Written before, so that there is something to be idle with.
 const WRITES: u32 = 1_000;
@@ -44,7 +44,7 @@ pub async fn idle(seconds: u64) {
             "{}: {bytes} bytes written; {}; {logged} log lines; {cpu:.2} % of a core; {:.1} MB RSS",
             node.name,
             now.against(&files[index]),
-            rss_bytes(pid) as f64 / 1e6,
+            Memory::of(pid).resident as f64 / 1e6,
         );
     }
 }

@@ -4,8 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    Connections, Corpus, Figures, Kind, PAYLOAD_BYTES, Store, Until, closed_loop, disk_written_bytes, row,
-    rss_bytes,
+    Connections, Corpus, Kind, PAYLOAD_BYTES, Stats, Store, Until, closed_loop, disk_written_bytes, row,
 };
 use crate::Memory;
 
@@ -35,7 +34,7 @@ pub struct Load {
 /// What one store came to.
 #[derive(Default)]
 pub struct Measured {
-    pub runs: Vec<(Kind, usize, Connections, Figures)>,
+    pub runs: Vec<(Kind, usize, Connections, Stats)>,
     /// Bytes per payload byte and node, over all writes.
     pub written_per_byte: Option<f64>,
     /// Of the largest node.
@@ -57,7 +56,7 @@ struct Sides<'a, A, B> {
 }
 
 /// Measures `ours`, in turns with `theirs` if there is one.
-pub async fn in_turns(
+pub async fn interleave(
     ours: &impl Store,
     theirs: Option<&impl Store>,
     load: &Load,
@@ -96,16 +95,16 @@ pub async fn in_turns(
 impl<A: Store, B: Store> Sides<'_, A, B> {
     async fn run(&mut self, kind: Kind, clients: usize, connections: Connections) {
         let Some(theirs) = &mut self.theirs else {
-            let figures = self.ours.turn(kind, clients, connections, self.time).await;
-            return self.ours.note(kind, clients, connections, figures);
+            let stats = self.ours.turn(kind, clients, connections, self.time).await;
+            return self.ours.note(kind, clients, connections, stats);
         };
         let (mut our_turns, mut their_turns) = (Vec::new(), Vec::new());
         for _ in 0..self.time.div_duration_f64(TURN).ceil() as u32 {
             their_turns.push(theirs.turn(kind, clients, connections, TURN).await);
             our_turns.push(self.ours.turn(kind, clients, connections, TURN).await);
         }
-        theirs.note(kind, clients, connections, Figures::of_turns(&their_turns));
-        self.ours.note(kind, clients, connections, Figures::of_turns(&our_turns));
+        theirs.note(kind, clients, connections, Stats::of_turns(&their_turns));
+        self.ours.note(kind, clients, connections, Stats::of_turns(&our_turns));
     }
 }
 
@@ -136,7 +135,7 @@ impl<'a, S: Store> Subject<'a, S> {
         closed_loop(self.store, &self.corpus, Kind::Writes, FILL_CLIENTS, shared, Until::Count(count)).await;
     }
 
-    async fn turn(&self, kind: Kind, clients: usize, connections: Connections, time: Duration) -> Figures {
+    async fn turn(&self, kind: Kind, clients: usize, connections: Connections, time: Duration) -> Stats {
         let unread = READABLE_MIN.saturating_sub(self.corpus.written());
         if kind == Kind::Reads && unread > 0 {
             self.write(unread).await;
@@ -144,15 +143,15 @@ impl<'a, S: Store> Subject<'a, S> {
         closed_loop(self.store, &self.corpus, kind, clients, connections, Until::Time(time)).await
     }
 
-    fn note(&mut self, kind: Kind, clients: usize, connections: Connections, figures: Figures) {
-        row(self.store.name(), kind, clients, connections, &figures);
-        self.measured.runs.push((kind, clients, connections, figures));
+    fn note(&mut self, kind: Kind, clients: usize, connections: Connections, stats: Stats) {
+        row(self.store.name(), kind, clients, connections, &stats);
+        self.measured.runs.push((kind, clients, connections, stats));
     }
 
     /// Bytes written since the beginning and memory in use.
     async fn weigh(&mut self) {
         let pids = self.store.pids();
-        let rss: Vec<u64> = pids.iter().map(|pid| rss_bytes(*pid)).collect();
+        let rss: Vec<u64> = pids.iter().map(|pid| Memory::of(*pid).resident).collect();
         let peak = pids.iter().map(|pid| Memory::of(*pid).peak).max().unwrap_or(0);
         let payload = self.corpus.written() * PAYLOAD_BYTES * pids.len() as u64;
         let per_byte = (disk_written_bytes(&pids).await - self.before) as f64 / payload as f64;

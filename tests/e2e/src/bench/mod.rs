@@ -6,7 +6,7 @@
 //! - Servers and clients share the machine, so what a client costs counts against its store. The part of the
 //!   loops that is the same for every store is kept small: bytes are drawn before, a request costs a key and
 //!   a slice.
-//! - Clients do not displace servers, see [`give_way`]: elsewhere they would not share a processor.
+//! - Clients do not displace servers, see [`use_batch_scheduling`]: elsewhere they would not share a processor.
 //! - Keys and values are random bytes. Every write brings a new key until [`KEYS`] are there, and every read
 //!   asks for one that was written, so neither compression, overwriting nor absence makes anybody fast.
 //! - Bytes written are the disk's own count, taken when the store has stood still: a database goes on
@@ -33,7 +33,7 @@ mod store;
 mod upload;
 
 pub use caller::Caller;
-pub use closed_loop::{Figures, Kind, Until, closed_loop};
+pub use closed_loop::{Kind, Stats, Until, closed_loop};
 pub use corpus::{Corpus, KEY_BYTES, KEYS, PAYLOAD_BYTES, VALUE_BYTES};
 pub use disk::{disk_written_bytes, written_bytes, written_bytes_at_rest};
 pub use etcd::Etcd;
@@ -42,11 +42,11 @@ pub use files::files;
 pub use handshakes::{Handshakes, handshakes};
 pub use http::over_http;
 pub use idle::idle;
-pub use interleaved::{Load, Measured, WRITES_MIN, in_turns};
+pub use interleaved::{Load, Measured, WRITES_MIN, interleave};
 pub use nats::Nats;
-pub use process::{Usage, rss_bytes};
+pub use process::Usage;
 pub use report::{Line, Table, row};
-pub use scheduling::give_way;
+pub use scheduling::use_batch_scheduling;
 pub use size::{Amount, Grown, size};
-pub use store::{Connections, Rival, RustyKv, Store, Way};
+pub use store::{Api, Connections, OtherStore, RustyKv, Store};
 pub use upload::{IMAGE_BYTES, Uploads, uploads};

@@ -26,14 +26,6 @@ impl Usage {
     }
 }
 
-/// Resident memory of a process.
-pub fn rss_bytes(pid: u32) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("the kernel tells");
-    let kib: u64 = line.trim().trim_end_matches(" kB").parse().expect("a number of kB");
-    kib * 1024
-}
-
 fn ticks_of_self() -> u64 {
     ticks("self")
 }
@@ -41,9 +33,9 @@ fn ticks_of_self() -> u64 {
 fn ticks(process: &str) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("the process runs");
     // The name, in parentheses, may contain anything; behind it come state, then numbers.
-    let behind = stat.rsplit_once(')').expect("the kernel tells").1;
+    let fields = stat.rsplit_once(')').expect("the kernel tells").1;
     let field = |number: usize| {
-        behind.split_whitespace().nth(number).and_then(|ticks| ticks.parse::<u64>().ok()).expect("a number")
+        fields.split_whitespace().nth(number).and_then(|ticks| ticks.parse::<u64>().ok()).expect("a number")
     };
     field(11) + field(12)
 }

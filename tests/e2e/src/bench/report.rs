@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use super::{Connections, Figures, Kind};
+use super::{Connections, Kind, Stats};
 
 /// One line a measurement.
-pub fn row(store: &str, kind: Kind, clients: usize, connections: Connections, figures: &Figures) {
-    let per_request = |time: Duration| time.as_secs_f64() * 1e6 / figures.done.max(1) as f64;
+pub fn row(store: &str, kind: Kind, clients: usize, connections: Connections, stats: &Stats) {
+    let per_request = |time: Duration| time.as_secs_f64() * 1e6 / stats.done.max(1) as f64;
     println!(
         "{store:<10} {:<7} {clients:>4} clients {:<14} {:>8.0}/s   p50 {:>7.2} ms   p99 {:>7.2} ms   CPU per \
          request: servers {:>4.0} us, clients {:>3.0} us{}",
         kind.name(),
         connections.name(clients),
-        figures.per_second,
-        ms(figures.p50),
-        ms(figures.p99),
-        per_request(figures.usage.servers),
-        per_request(figures.usage.clients),
-        if figures.failed > 0 { format!("   {} FAILED", figures.failed) } else { String::new() },
+        stats.per_second,
+        ms(stats.p50),
+        ms(stats.p99),
+        per_request(stats.usage.servers),
+        per_request(stats.usage.clients),
+        if stats.failed > 0 { format!("   {} FAILED", stats.failed) } else { String::new() },
     );
 }
 
@@ -85,8 +85,8 @@ impl Table {
     }
 }
 
-fn number(figure: f64) -> String {
-    if figure >= 100.0 { format!("{figure:.0}") } else { format!("{figure:.2}") }
+fn number(value: f64) -> String {
+    if value >= 100.0 { format!("{value:.0}") } else { format!("{value:.2}") }
 }
 
 fn ms(time: Duration) -> f64 {

@@ -5,7 +5,7 @@
 /// Otherwise each answer lets a client take the processor from a server that has more answers to send. Neither
 /// the programs nor the threads that this thread starts inherit it.
 #[allow(unsafe_code)]
-pub fn give_way() {
+pub fn use_batch_scheduling() {
     let priority = libc::sched_param { sched_priority: 0 };
     // SAFETY: the kernel only reads the parameter, which outlives the call.
     let done =

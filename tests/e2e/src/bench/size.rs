@@ -14,8 +14,8 @@ use proto::v1::StatusResponse;
 use rustix::process::Signal;
 use tokio::task::JoinSet;
 
-use super::{Connections, Corpus, Kind, RustyKv, Until, Way, closed_loop, rss_bytes, written_bytes_at_rest};
-use crate::{Cluster, Noise, eventually};
+use super::{Api, Connections, Corpus, Kind, RustyKv, Until, closed_loop, written_bytes_at_rest};
+use crate::{Cluster, Memory, Noise, eventually};
 
 /// As a camera makes small ones.
 const IMAGE_BYTES: u64 = 50 << 10;
@@ -26,7 +26,7 @@ const UPLOADERS: u64 = 32;
 const PAGE_KEYS: u64 = 100;
 const PAGES: u64 = 200;
 /// By then a node has noticed that the deletions have ended.
-const MERGE_BEGINS: Duration = Duration::from_secs(6);
+const COMPACTION_DELAY: Duration = Duration::from_secs(6);
 const READY_LIMIT_S: u64 = 1_200;
 
 /// How much is stored.
@@ -56,16 +56,17 @@ pub struct Grown {
 
 /// Fills a cluster of its own and tries it.
 pub async fn size(amount: Amount) -> Grown {
-    let mut cluster = Cluster::new("bench-size", 3, crate::Way::Peers).with_usual_marks().formed().await;
+    let mut cluster =
+        Cluster::new("bench-size", 3, crate::Discovery::Peers).with_usual_marks().formed().await;
     let corpus = Arc::new(Corpus::default());
-    let store = RustyKv::new(&cluster, Way::Library).await;
+    let store = RustyKv::new(&cluster, Api::Library).await;
     closed_loop(&store, &corpus, Kind::Writes, WRITERS, Connections::Shared(8), Until::Count(amount.keys))
         .await;
     put_images(&cluster, amount.images).await;
 
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
     written_bytes_at_rest(&pids).await;
-    let rss = pids.iter().map(|pid| rss_bytes(*pid)).max().expect("there are nodes");
+    let rss = pids.iter().map(|pid| Memory::of(*pid).resident).max().expect("there are nodes");
     let page = page(&cluster, &corpus).await;
 
     let leader = cluster.settled().await;
@@ -73,26 +74,26 @@ pub async fn size(amount: Amount) -> Grown {
     cluster.nodes[follower].kill();
     let begun = Instant::now();
     cluster.nodes[follower].start();
-    whole(&cluster, follower).await;
+    caught_up(&cluster, follower).await;
     let start = begun.elapsed();
 
     let old = cluster.kv(follower).status().await.expect("it runs").node_id;
     cluster.nodes[follower].stop(Signal::TERM);
     fs::remove_dir_all(cluster.nodes[follower].data_dir()).expect("it has stopped");
     cluster.nodes[follower].start();
-    let new = cluster.outside(follower).await;
+    let new = cluster.wait_pending(follower).await;
     let begun = Instant::now();
     cluster
-        .told(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}"), "--timeout", "20m"], 0);
-    whole(&cluster, follower).await;
+        .cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}"), "--timeout", "20m"], 0);
+    caught_up(&cluster, follower).await;
     let new_board = begun.elapsed();
 
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
     let written_before = written_bytes_at_rest(&pids).await;
     let begun = Instant::now();
-    cluster.told(&["delete", "--prefix", IMAGE_PREFIX, "--yes", "--timeout", "20m"], 0);
+    cluster.cli(&["delete", "--prefix", IMAGE_PREFIX, "--yes", "--timeout", "20m"], 0);
     let deletion = begun.elapsed();
-    tokio::time::sleep(MERGE_BEGINS).await;
+    tokio::time::sleep(COMPACTION_DELAY).await;
     let deletion_bytes = (written_bytes_at_rest(&pids).await - written_before) / pids.len() as u64;
     Grown { start, rss, page, new_board, deletion, deletion_bytes }
 }
@@ -134,11 +135,11 @@ async fn page(cluster: &Cluster, corpus: &Corpus) -> Duration {
 }
 
 /// Waits until a node is a member that has all entries and all blobs.
-async fn whole(cluster: &Cluster, node: usize) {
-    let is_whole = |statuses: &Vec<Option<StatusResponse>>| {
+async fn caught_up(cluster: &Cluster, node: usize) {
+    let is_complete = |statuses: &Vec<Option<StatusResponse>>| {
         let Some(status) = &statuses[node] else { return false };
         let newest = statuses.iter().flatten().map(|status| status.last_index).max();
         !status.cluster_id.is_empty() && Some(status.applied_index) == newest && status.blobs_missing == 0
     };
-    eventually(READY_LIMIT_S, "the node has everything", || cluster.statuses(), is_whole).await;
+    eventually(READY_LIMIT_S, "the node has everything", || cluster.statuses(), is_complete).await;
 }

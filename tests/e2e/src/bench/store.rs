@@ -39,7 +39,7 @@ impl Connections {
 
 /// How our cluster is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Api {
     Library,
     Unary,
 }
@@ -49,12 +49,12 @@ pub struct RustyKv<'a> {
     name: &'static str,
     cluster: &'a Cluster,
     leader: usize,
-    way: Way,
+    api: Api,
 }
 
 impl RustyKv<'_> {
-    pub async fn new(cluster: &Cluster, way: Way) -> RustyKv<'_> {
-        RustyKv { name: "rusty-kv", cluster, leader: cluster.settled().await, way }
+    pub async fn new(cluster: &Cluster, api: Api) -> RustyKv<'_> {
+        RustyKv { name: "rusty-kv", cluster, leader: cluster.settled().await, api }
     }
 
     /// For one of two clusters that are compared.
@@ -74,9 +74,9 @@ impl Store for RustyKv<'_> {
 
     async fn callers(&self, clients: usize, connections: Connections) -> Vec<Caller> {
         let address = self.cluster.nodes[self.leader].address();
-        match self.way {
-            Way::Unary => plain_callers(&address, clients, connections, METHODS).await,
-            Way::Library => {
+        match self.api {
+            Api::Unary => plain_callers(&address, clients, connections, METHODS).await,
+            Api::Library => {
                 let connections = connections.of(clients);
                 // What shares connections shares one library; a client with a connection of its own is a
                 // program of its own.
@@ -101,30 +101,30 @@ impl Store for RustyKv<'_> {
 }
 
 /// The store beside ours.
-pub enum Rival {
+pub enum OtherStore {
     Etcd(Etcd),
     Nats(Nats),
 }
 
-impl Store for Rival {
+impl Store for OtherStore {
     fn name(&self) -> &'static str {
         match self {
-            Rival::Etcd(etcd) => etcd.name(),
-            Rival::Nats(nats) => nats.name(),
+            OtherStore::Etcd(etcd) => etcd.name(),
+            OtherStore::Nats(nats) => nats.name(),
         }
     }
 
     fn pids(&self) -> Vec<u32> {
         match self {
-            Rival::Etcd(etcd) => etcd.pids(),
-            Rival::Nats(nats) => nats.pids(),
+            OtherStore::Etcd(etcd) => etcd.pids(),
+            OtherStore::Nats(nats) => nats.pids(),
         }
     }
 
     async fn callers(&self, clients: usize, connections: Connections) -> Vec<Caller> {
         match self {
-            Rival::Etcd(etcd) => etcd.callers(clients, connections).await,
-            Rival::Nats(nats) => nats.callers(clients, connections).await,
+            OtherStore::Etcd(etcd) => etcd.callers(clients, connections).await,
+            OtherStore::Nats(nats) => nats.callers(clients, connections).await,
         }
     }
 }

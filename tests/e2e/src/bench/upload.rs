@@ -4,16 +4,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use client::{Client, Source};
-use proto::v1::StatusResponse;
 use tokio::task::JoinSet;
 
 use super::written_bytes_at_rest;
-use crate::{Cluster, Noise, eventually};
+use crate::{Cluster, Noise};
 
 pub const IMAGE_BYTES: u64 = 8 << 20;
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-const EVERYWHERE_LIMIT_S: u64 = 120;
+pub(super) const REPLICATION_LIMIT_S: u64 = 120;
 
 /// What a run came to.
 #[derive(Clone, Copy, Debug)]
@@ -46,21 +45,13 @@ pub async fn uploads(cluster: &Cluster, images: u64, together: u64, seed: u64) -
         lane.expect("an upload does not panic");
     }
     let seconds = began.elapsed().as_secs_f64();
-    has_all_copies(cluster).await;
+    cluster.blobs_replicated(REPLICATION_LIMIT_S).await;
     let written = written_bytes_at_rest(&pids).await - before;
     let payload = (images * IMAGE_BYTES) as f64;
     Uploads {
         bytes_per_second: payload / seconds,
         written_per_byte: written as f64 / payload / pids.len() as f64,
     }
-}
-
-/// Waits until each node has its copy of everything.
-pub(super) async fn has_all_copies(cluster: &Cluster) {
-    let complete = |statuses: &Vec<Option<StatusResponse>>| {
-        statuses.iter().all(|s| s.as_ref().is_some_and(|status| status.blobs_missing == 0))
-    };
-    eventually(EVERYWHERE_LIMIT_S, "each node has its copy", || cluster.statuses(), complete).await;
 }
 
 async fn put_all(client: Client, seed: u64, images: Vec<(u64, Bytes)>) {

@@ -9,9 +9,9 @@ use std::{
 use e2e::{
     Cluster,
     bench::{
-        Amount, Connections, Etcd, Figures, IMAGE_BYTES, KEY_BYTES, KEYS, Kind, Load, Measured, Nats, Rival,
-        RustyKv, Table, VALUE_BYTES, WRITES_MIN, Way, failovers, files, give_way, handshakes, idle, in_turns,
-        over_http, size, uploads,
+        Amount, Api, Connections, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Kind, Load, Measured, Nats, OtherStore,
+        RustyKv, Stats, Table, VALUE_BYTES, WRITES_MIN, failovers, files, handshakes, idle, interleave,
+        over_http, size, uploads, use_batch_scheduling,
     },
 };
 use tokio::{
@@ -50,7 +50,7 @@ struct Plan {
     clients: Vec<usize>,
     parts: Vec<String>,
     failovers: u64,
-    way: Way,
+    api: Api,
     beside: Option<Beside>,
     /// Another build of our server.
     other_build: Option<PathBuf>,
@@ -72,7 +72,7 @@ impl Beside {
         }
     }
 
-    async fn start(&self) -> Result<Rival, String> {
+    async fn start(&self) -> Result<OtherStore, String> {
         match self {
             Beside::Etcd(program) => {
                 let etcd = Etcd::start(program).await?;
@@ -80,7 +80,7 @@ impl Beside {
                     "beside it: etcd {}, over unary calls, as its own client does",
                     Etcd::version(program)
                 );
-                Ok(Rival::Etcd(etcd))
+                Ok(OtherStore::Etcd(etcd))
             }
             Beside::Nats(program) => {
                 let nats = Nats::start(program).await?;
@@ -88,7 +88,7 @@ impl Beside {
                     "beside it: NATS JetStream {}, three replicas, each message synced",
                     Nats::version(program)
                 );
-                Ok(Rival::Nats(nats))
+                Ok(OtherStore::Nats(nats))
             }
         }
     }
@@ -106,8 +106,11 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let clients =
-        Builder::new_multi_thread().worker_threads(2).on_thread_start(give_way).enable_all().build();
+    let clients = Builder::new_multi_thread()
+        .worker_threads(2)
+        .on_thread_start(use_batch_scheduling)
+        .enable_all()
+        .build();
     clients.expect("the system has threads left").block_on(async {
         // Whatever was started ends with the future that started it, and takes its files along.
         tokio::select! {
@@ -144,10 +147,10 @@ async fn run(plan: Plan) -> ExitCode {
         "{KEY_BYTES} B keys and {VALUE_BYTES} B values of random bytes; {KEYS} keys, each written once \
          before any is written again"
     );
-    let rival = match &plan.beside {
+    let other_store = match &plan.beside {
         None => None,
         Some(beside) => match beside.start().await {
-            Ok(rival) => Some(rival),
+            Ok(other_store) => Some(other_store),
             Err(reason) => {
                 eprintln!("bench: {} did not start: {reason}", beside.name());
                 return ExitCode::FAILURE;
@@ -162,11 +165,11 @@ async fn run(plan: Plan) -> ExitCode {
         beside_tls(&plan).await;
         return ExitCode::SUCCESS;
     }
-    let cluster = Cluster::new("bench", 3, e2e::Way::Peers).with_usual_marks().serving_http();
+    let cluster = Cluster::new("bench", 3, e2e::Discovery::Peers).with_usual_marks().serving_http();
     let mut cluster = cluster.formed().await;
     let (ours, theirs) =
-        in_turns(&RustyKv::new(&cluster, plan.way).await, rival.as_ref(), &plan.load()).await;
-    drop(rival);
+        interleave(&RustyKv::new(&cluster, plan.api).await, other_store.as_ref(), &plan.load()).await;
+    drop(other_store);
     let mut table = Table::new("rusty-kv", plan.beside.as_ref().map_or("-", Beside::name));
     let aims = if matches!(plan.beside, Some(Beside::Etcd(_))) { aims_beside_etcd } else { no_aims };
     compare(&mut table, &ours, theirs.as_ref(), aims);
@@ -216,14 +219,14 @@ async fn by_size() {
 
 /// What a change has gained.
 async fn beside_build(plan: &Plan, program: &Path) {
-    let this = Cluster::new("bench", 3, e2e::Way::Peers).with_usual_marks().formed().await;
-    let mut other = Cluster::new("bench-other", 3, e2e::Way::Peers).with_usual_marks();
+    let this = Cluster::new("bench", 3, e2e::Discovery::Peers).with_usual_marks().formed().await;
+    let mut other = Cluster::new("bench-other", 3, e2e::Discovery::Peers).with_usual_marks();
     for node in &mut other.nodes {
         node.program = program.into();
     }
     let other = other.formed().await;
-    let theirs = RustyKv::new(&other, plan.way).await.named("other");
-    let (ours, theirs) = in_turns(&RustyKv::new(&this, plan.way).await, Some(&theirs), &plan.load()).await;
+    let theirs = RustyKv::new(&other, plan.api).await.named("other");
+    let (ours, theirs) = interleave(&RustyKv::new(&this, plan.api).await, Some(&theirs), &plan.load()).await;
     let mut table = Table::new("this build", "other");
     compare(&mut table, &ours, theirs.as_ref(), no_aims);
     table.print();
@@ -231,27 +234,30 @@ async fn beside_build(plan: &Plan, program: &Path) {
 
 /// What encryption and proof cost.
 async fn beside_tls(plan: &Plan) {
-    let open = Cluster::new("bench", 3, e2e::Way::Peers).with_usual_marks().formed().await;
-    let closed = Cluster::new("bench-tls", 3, e2e::Way::Mdns).with_usual_marks().closed().await;
-    let without = RustyKv::new(&open, Way::Library).await;
-    let (with, without) =
-        in_turns(&RustyKv::new(&closed, Way::Library).await.named("with TLS"), Some(&without), &plan.load())
-            .await;
+    let open = Cluster::new("bench", 3, e2e::Discovery::Peers).with_usual_marks().formed().await;
+    let closed = Cluster::new("bench-tls", 3, e2e::Discovery::Mdns).with_usual_marks().closed().await;
+    let without = RustyKv::new(&open, Api::Library).await;
+    let (with, without) = interleave(
+        &RustyKv::new(&closed, Api::Library).await.named("with TLS"),
+        Some(&without),
+        &plan.load(),
+    )
+    .await;
     drop(open);
     let mut table = Table::new("with TLS", "without");
     compare(&mut table, &with, without.as_ref(), |_, _| (">= 0.8x", ""));
     if plan.does("uploads") {
         measure_uploads(&mut table, &closed).await;
     }
-    let pass = closed.pass().expect("the cluster is closed");
-    let greeted = handshakes(&closed.nodes[0].address(), &pass, Duration::from_secs(plan.seconds)).await;
+    let tls = closed.tls().expect("the cluster is closed");
+    let handshaken = handshakes(&closed.nodes[0].address(), &tls, Duration::from_secs(plan.seconds)).await;
     println!(
         "handshakes: {:.0} per s, p99 {:.2} ms, {} failed",
-        greeted.per_second,
-        greeted.p99.as_secs_f64() * 1e3,
-        greeted.failed
+        handshaken.per_second,
+        handshaken.p99.as_secs_f64() * 1e3,
+        handshaken.failed
     );
-    table.add("handshakes with one node, per s", greeted.per_second, None, "");
+    table.add("handshakes with one node, per s", handshaken.per_second, None, "");
     table.print();
 }
 
@@ -279,7 +285,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
         clients: CLIENTS.into(),
         parts: all,
         failovers: 20,
-        way: Way::Library,
+        api: Api::Library,
         beside: None,
         other_build: None,
         idle: false,
@@ -296,7 +302,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
                 continue;
             }
             "--unary" => {
-                plan.way = Way::Unary;
+                plan.api = Api::Unary;
                 continue;
             }
             _ => {}
@@ -349,16 +355,16 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
 type Aims = fn(Kind, usize) -> (&'static str, &'static str);
 
 fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>, aims: Aims) {
-    for (at, (kind, clients, connections, figures)) in ours.runs.iter().enumerate() {
+    for (at, (kind, clients, connections, stats)) in ours.runs.iter().enumerate() {
         let beside = theirs.map(|theirs| theirs.runs[at].3);
         let what = format!("{} {clients} clients, {}", kind.name(), connections.name(*clients));
         let (rate, p99) = if *connections == Connections::OneEach { ("", "") } else { aims(*kind, *clients) };
-        let mut line = |unit: &str, of: fn(Figures) -> f64, aim| {
-            table.add(format!("{what}, {unit}"), of(*figures), beside.map(of), aim);
+        let mut line = |unit: &str, of: fn(Stats) -> f64, aim| {
+            table.add(format!("{what}, {unit}"), of(*stats), beside.map(of), aim);
         };
-        line("per s", |figures| figures.per_second, rate);
-        line("p50 ms", |figures| figures.p50.as_secs_f64() * 1e3, "");
-        line("p99 ms", |figures| figures.p99.as_secs_f64() * 1e3, p99);
+        line("per s", |stats| stats.per_second, rate);
+        line("p50 ms", |stats| stats.p50.as_secs_f64() * 1e3, "");
+        line("p99 ms", |stats| stats.p99.as_secs_f64() * 1e3, p99);
     }
     if let Some(written) = ours.written_per_byte {
         let beside = theirs.and_then(|theirs| theirs.written_per_byte);
@@ -391,14 +397,14 @@ fn no_aims(_: Kind, _: usize) -> (&'static str, &'static str) {
 
 async fn measure_uploads(table: &mut Table, cluster: &Cluster) {
     for (images, together) in [(IMAGES_ALONE, 1), (IMAGES, IMAGES_TOGETHER)] {
-        let came_to = uploads(cluster, images, together, together << 32).await;
+        let result = uploads(cluster, images, together, together << 32).await;
         let what = format!("uploads of {} MiB, {together} at a time", IMAGE_BYTES >> 20);
         println!(
             "rusty-kv   {what}: {:.1} MB/s, {:.2} bytes written per payload byte and node",
-            came_to.bytes_per_second / 1e6,
-            came_to.written_per_byte
+            result.bytes_per_second / 1e6,
+            result.written_per_byte
         );
-        table.add(format!("{what}, MB/s"), came_to.bytes_per_second / 1e6, None, "");
-        table.add("  written per payload byte and node", came_to.written_per_byte, None, "<= 1.1");
+        table.add(format!("{what}, MB/s"), result.bytes_per_second / 1e6, None, "");
+        table.add("  written per payload byte and node", result.written_per_byte, None, "<= 1.1");
     }
 }

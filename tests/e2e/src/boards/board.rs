@@ -5,8 +5,9 @@ use std::io::Write;
 use std::net::Ipv4Addr;
 use std::process::{Output, Stdio};
 
-use super::{GIVEN, Shelf};
+use super::{GIVEN, Testbed};
 use crate::deadline::eventually;
+use crate::output::output_text;
 
 /// Usually systemd needs a second or two.
 const BOOT_LIMIT_S: u64 = 60;
@@ -28,21 +29,21 @@ const LIKE_A_MACHINE: &[&str] = &[
 #[derive(Debug)]
 pub struct Board<'a> {
     pub name: String,
-    shelf: &'a Shelf,
+    testbed: &'a Testbed,
     container: String,
 }
 
 impl<'a> Board<'a> {
-    pub(super) fn switch_on(shelf: &'a Shelf, name: &str) -> Board<'a> {
-        let container = format!("{}-{name}", shelf.name);
-        let given = format!("--volume={}:{GIVEN}:ro", shelf.given().display());
-        let (label, network) = (format!("--label={}", shelf.name), format!("--network={}", shelf.name));
+    pub(super) fn switch_on(testbed: &'a Testbed, name: &str) -> Board<'a> {
+        let container = format!("{}-{name}", testbed.name);
+        let given = format!("--volume={}:{GIVEN}:ro", testbed.given().display());
+        let (label, network) = (format!("--label={}", testbed.name), format!("--network={}", testbed.name));
         let named = ["run", "--detach", "--name", &container, "--hostname", name, &label, &network, &given];
-        shelf
+        testbed
             .engine
-            .ask(&[&named, LIKE_A_MACHINE, &[&shelf.image]].concat())
+            .ask(&[&named, LIKE_A_MACHINE, &[&testbed.image]].concat())
             .expect("a container can be started");
-        Board { name: name.into(), shelf, container }
+        Board { name: name.into(), testbed, container }
     }
 
     /// Waits until all services that start at boot are up.
@@ -56,22 +57,21 @@ impl<'a> Board<'a> {
 
     /// Runs a command as root.
     pub fn run(&self, words: &[&str]) -> Output {
-        self.shelf.engine.run(&[&["exec", &self.container], words].concat())
+        self.testbed.engine.run(&[&["exec", &self.container], words].concat())
     }
 
     /// Runs a command, checks its exit code, and returns all its output.
     #[track_caller]
-    pub fn told(&self, words: &[&str], code: i32) -> String {
+    pub fn exec(&self, words: &[&str], code: i32) -> String {
         let output = self.run(words);
-        let said =
-            [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-        assert_eq!(output.status.code(), Some(code), "{}: {words:?}: {said}", self.name);
-        said
+        let printed = output_text(&output);
+        assert_eq!(output.status.code(), Some(code), "{}: {words:?}: {printed}", self.name);
+        printed
     }
 
     /// Creates or overwrites a file as root.
     pub fn write(&self, path: &str, content: &[u8]) {
-        let mut command = self.shelf.engine.command(&[
+        let mut command = self.testbed.engine.command(&[
             "exec",
             "--interactive",
             &self.container,
@@ -88,28 +88,28 @@ impl<'a> Board<'a> {
 
     /// A property of a systemd unit, as printed by `systemctl show --property`.
     pub fn property(&self, unit: &str, property: &str) -> String {
-        self.told(&["systemctl", "show", "--value", "--property", property, unit], 0).trim().to_owned()
+        self.exec(&["systemctl", "show", "--value", "--property", property, unit], 0).trim().to_owned()
     }
 
     /// The current IP address.
     pub fn address(&self) -> String {
-        self.told(&["hostname", "--all-ip-addresses"], 0).trim().to_owned()
+        self.exec(&["hostname", "--all-ip-addresses"], 0).trim().to_owned()
     }
 
     /// Kills all processes of the board at once. Everything that they had written is kept.
     pub fn cut_power(&self) {
-        self.shelf.engine.ask(&["kill", &self.container]).expect("a running container can be killed");
+        self.testbed.engine.ask(&["kill", &self.container]).expect("a running container can be killed");
     }
 
     /// The board may have another address afterwards.
     pub fn restore_power(&self) {
-        self.shelf.engine.ask(&["start", &self.container]).expect("a killed container can be started");
+        self.testbed.engine.ask(&["start", &self.container]).expect("a killed container can be started");
     }
 
     /// Changes the address, as DHCP may do, to one in any /24 network. The old address is gone at once.
     pub fn move_to(&self, address: Ipv4Addr) {
         let script = r#"ip address flush dev "$1" && ip address add "$2/24" broadcast + dev "$1" && ip route add default dev "$1""#;
-        self.told(&["sh", "-c", script, "sh", INTERFACE, &address.to_string()], 0);
+        self.exec(&["sh", "-c", script, "sh", INTERFACE, &address.to_string()], 0);
     }
 }
 
@@ -117,8 +117,8 @@ impl Drop for Board<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let journal = self.run(&["journalctl", "--no-pager", "--output=short-precise"]).stdout;
-            let _ = fs::write(self.shelf.scratch.path().join(format!("{}.journal", self.name)), journal);
+            let _ = fs::write(self.testbed.scratch.path().join(format!("{}.journal", self.name)), journal);
         }
-        let _ = self.shelf.engine.ask(&["rm", "--force", "--volumes", &self.container]);
+        let _ = self.testbed.engine.ask(&["rm", "--force", "--volumes", &self.container]);
     }
 }

@@ -17,32 +17,32 @@ eval "$undo"
 "#;
 
 #[derive(Debug)]
-pub struct Janitor {
+pub struct Cleanup {
     shell: Child,
     pipe: Option<ChildStdin>,
 }
 
-impl Janitor {
+impl Cleanup {
     /// `first`: a shell command to run at the start. Programs that it starts are children of the shell, so
     /// that the shell can wait for them.
-    pub fn hire(first: &str) -> io::Result<Janitor> {
+    pub fn start(first: &str) -> io::Result<Cleanup> {
         let mut command = Command::new("sh");
         command.args(["-c", SCRIPT, "janitor", first]).process_group(0);
         // A program that reads the test's output must not have to wait for the janitor.
         let mut shell = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let pipe = shell.stdin.take();
-        Ok(Janitor { shell, pipe })
+        Ok(Cleanup { shell, pipe })
     }
 
     /// Adds a shell command to run at the end. Must be called before the change that it undoes, so that the
     /// change is undone even if the test is killed right after it.
-    pub fn afterwards(&mut self, line: &str) {
+    pub fn defer(&mut self, line: &str) {
         let pipe = self.pipe.as_mut().expect("open until dropped");
         writeln!(pipe, "{line}").expect("the janitor listens");
     }
 }
 
-impl Drop for Janitor {
+impl Drop for Cleanup {
     fn drop(&mut self) {
         self.pipe = None;
         let _ = self.shell.wait();

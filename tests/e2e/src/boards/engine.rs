@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use super::cleanup::Janitor;
+use super::cleanup::Cleanup;
 use crate::binaries::target_dir;
 
 /// Long, because an earlier engine may take some time to end.
@@ -23,13 +23,13 @@ const GIVES_UP: &str = "failed to start daemon";
 pub struct Engine {
     /// The address of the engine, if it is not the default one.
     host: Option<String>,
-    janitor: Janitor,
+    cleanup: Cleanup,
 }
 
 impl Engine {
     /// Returns the reason if this machine does not allow it.
     pub fn find_or_start() -> Result<Engine, String> {
-        let found = Engine { host: None, janitor: Janitor::hire("").map_err(|error| error.to_string())? };
+        let found = Engine { host: None, cleanup: Cleanup::start("").map_err(|error| error.to_string())? };
         if found.is_up() {
             return Ok(found);
         }
@@ -60,9 +60,9 @@ impl Engine {
         let first = format!(
             "export DOCKER_HOST={host}; (flock 9 && {serve}) 9>'{data}/lock' >'{data}/log' 2>&1 & engine=$!"
         );
-        let mut janitor = Janitor::hire(&first).map_err(|error| error.to_string())?;
-        janitor.afterwards(&format!("kill $engine; wait $engine; rm -rf {run}"));
-        let engine = Engine { host: Some(host), janitor };
+        let mut cleanup = Cleanup::start(&first).map_err(|error| error.to_string())?;
+        cleanup.defer(&format!("kill $engine; wait $engine; rm -rf {run}"));
+        let engine = Engine { host: Some(host), cleanup };
         let end = Instant::now() + Duration::from_secs(START_LIMIT_S);
         while !engine.is_up() {
             if let Some(complaint) = last_line(&log).filter(|line| line.contains(GIVES_UP)) {
@@ -101,8 +101,8 @@ impl Engine {
     }
 
     /// Adds a shell command to run when the test ends for any reason. `docker` in it uses this engine.
-    pub fn afterwards(&mut self, line: &str) {
-        self.janitor.afterwards(line);
+    pub fn defer(&mut self, line: &str) {
+        self.cleanup.defer(line);
     }
 }
 

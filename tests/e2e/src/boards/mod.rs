@@ -4,7 +4,7 @@
 //! - Each is like a board whose card was just flashed: it has its own identity, a user `pi` who may do
 //!   everything with `sudo`, and no apt source.
 //! - Boards reach each other, also by multicast, and this machine, but nothing else. Files that a test puts
-//!   into [`Shelf::given`] appear on all boards at [`GIVEN`].
+//!   into [`Testbed::given`] appear on all boards at [`GIVEN`].
 //! - The containers, the network and an engine that was started for them end with the test, however it ends.
 //!   The journals of a failed test are kept.
 //!
@@ -39,7 +39,7 @@ const SHORT_ID_CHARS: usize = 12;
 
 /// A set of boards with a network.
 #[derive(Debug)]
-pub struct Shelf {
+pub struct Testbed {
     // Declared first, so that the engine ends before the directory that is mounted into the boards is
     // removed.
     engine: Engine,
@@ -49,9 +49,9 @@ pub struct Shelf {
     image: String,
 }
 
-impl Shelf {
+impl Testbed {
     /// Creates the network, without any board. Returns the reason if this machine does not allow it.
-    pub fn set_up(test: &str, debian: Debian) -> Result<Shelf, String> {
+    pub fn set_up(test: &str, debian: Debian) -> Result<Testbed, String> {
         if !rustix::process::geteuid().is_root() {
             return Err("boards in containers need root".into());
         }
@@ -62,11 +62,11 @@ impl Shelf {
         fs::create_dir(scratch.path().join("given")).expect("the scratch directory is writable");
         lay_network(&mut engine, &name);
         // Removes the containers that are still running if the test is killed.
-        engine.afterwards(&format!(
+        engine.defer(&format!(
             "docker ps --all --quiet --filter label={name} | xargs --no-run-if-empty \
                                     docker rm --force --volumes"
         ));
-        Ok(Shelf { engine, scratch, name, image })
+        Ok(Testbed { engine, scratch, name, image })
     }
 
     /// The directory whose contents all boards see.
@@ -108,12 +108,12 @@ impl Shelf {
 
 /// The network is internal: nothing is forwarded to other networks.
 fn lay_network(engine: &mut Engine, name: &str) {
-    engine.afterwards(&format!("docker network rm {name}"));
+    engine.defer(&format!("docker network rm {name}"));
     let id = engine.ask(&["network", "create", "--internal", name]).expect("a network can be made");
     let bridge = format!("br-{}", &id[..SHORT_ID_CHARS]);
     // The engine's own rules drop every packet that is not addressed to this network, and therefore mDNS.
     let rule = format!("DOCKER-USER --in-interface {bridge} --out-interface {bridge} --jump ACCEPT");
-    engine.afterwards(&format!("iptables --wait --delete {rule}"));
+    engine.defer(&format!("iptables --wait --delete {rule}"));
     let insert = Command::new("iptables")
         .args(["--wait", "--insert"])
         .args(rule.split(' '))

@@ -102,11 +102,11 @@ impl Driver {
         if method == "POST" {
             request = request.header("content-type", "application/json").body(given.to_string());
         }
-        let answer = request.send().await.unwrap_or_else(|error| panic!("the browser's driver: {error}"));
-        let mut told: Value = serde_json::from_slice(&answer.body)
-            .unwrap_or_else(|error| panic!("the browser's driver: {error}: {answer}"));
-        let value = told["value"].take();
-        assert_eq!(answer.status, 200, "{path} with {given}: {}: {}", value["error"], value["message"]);
+        let response = request.send().await.unwrap_or_else(|error| panic!("the browser's driver: {error}"));
+        let mut reply: Value = serde_json::from_slice(&response.body)
+            .unwrap_or_else(|error| panic!("the browser's driver: {error}: {response}"));
+        let value = reply["value"].take();
+        assert_eq!(response.status, 200, "{path} with {given}: {}: {}", value["error"], value["message"]);
         value
     }
 }

@@ -91,11 +91,12 @@ impl Browser {
 
     /// Waits until the function returns true in the page.
     #[track_caller]
-    pub fn comes_to(&self, what: &str, body: &str, given: &[Value]) -> impl Future<Output = ()> {
+    pub fn wait_until(&self, what: &str, body: &str, given: &[Value]) -> impl Future<Output = ()> {
         let caller = Location::caller();
         async move {
             let what = format!("{caller}: {what}");
-            eventually(SHOW_LIMIT_S, &what, || self.run(body, given), |answer| *answer == json!(true)).await;
+            eventually(SHOW_LIMIT_S, &what, || self.run(body, given), |response| *response == json!(true))
+                .await;
         }
     }
 
@@ -152,7 +153,7 @@ impl Browser {
     }
 
     /// Writes a picture of the window, as PNG. Images in sight have a moment to come.
-    pub async fn photograph(&self, path: &Path) {
+    pub async fn screenshot(&self, path: &Path) {
         for _ in 0..LOOKS_MAX {
             if self.run(IMAGES_ARE_THERE, &[]).await == json!(true) {
                 break;
@@ -179,7 +180,7 @@ impl Browser {
 
     /// What the browser has complained about since the last call: errors of scripts, and whatever a page's
     /// policy forbade. Failed requests are left out, because a test may end the node that is asked.
-    pub async fn complaints(&self) -> Vec<String> {
+    pub async fn errors(&self) -> Vec<String> {
         let log = self.driver.ask("POST", "se/log", json!({ "type": "browser" })).await;
         let of_page = |entry: &&Value| entry["level"] == "SEVERE" && entry["source"] != "network";
         log.as_array()
@@ -220,8 +221,8 @@ const FIND: &str = r#"
     return elements.find((element) => isShown(element) && isMeant(element)) ?? null;
 "#;
 
-fn text(answer: Value) -> String {
-    match answer {
+fn text(response: Value) -> String {
+    match response {
         Value::String(text) => text,
         other => panic!("the browser was to answer with text, not with {other}"),
     }

@@ -17,14 +17,14 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Map, Value as Json, json};
 
 use crate::binaries::target_dir;
-use crate::boards::{Board, GIVEN, Shelf};
+use crate::boards::{Board, GIVEN, Testbed};
 use crate::scratch::Scratch;
 
-pub use recorder::Scribe;
+pub use recorder::Recorder;
 pub use run::Run;
 
 /// The boards are in the group `rusty_kv`, the laptop is in `rusty_kv_clients`. After changing either, call
-/// [`write_down`](Controller::write_down).
+/// [`write_inventory`](Controller::write_inventory).
 pub struct Controller<'a> {
     // Declared first, so that the boards end before their shelf.
     pub boards: Vec<Board<'a>>,
@@ -32,28 +32,28 @@ pub struct Controller<'a> {
     /// The board that serves packages to the others, once the playbook `publish` has run. If it is `None`,
     /// the boards find the packages in a local directory.
     pub repository: Option<&'static str>,
-    shelf: &'a Shelf,
+    testbed: &'a Testbed,
     home: Scratch,
 }
 
 impl<'a> Controller<'a> {
     /// Starts without any board.
-    pub fn new(shelf: &'a Shelf) -> Controller<'a> {
+    pub fn new(testbed: &'a Testbed) -> Controller<'a> {
         let home = Scratch::new("controller");
         let made = Command::new("ssh-keygen")
             .args(["-q", "-t", "ed25519", "-N", "", "-f"])
             .arg(home.path().join("key"))
             .status();
         assert!(made.expect("ssh-keygen starts").success());
-        Controller { boards: Vec::new(), laptop: None, repository: None, shelf, home }
+        Controller { boards: Vec::new(), laptop: None, repository: None, testbed, home }
     }
 
     /// Starts boards with newly flashed cards, to which the owner of this controller can log in as `pi`.
     pub async fn flash(&self, names: &[&str]) -> Vec<Board<'a>> {
-        let boards: Vec<Board<'a>> = names.iter().map(|name| self.shelf.board(name)).collect();
+        let boards: Vec<Board<'a>> = names.iter().map(|name| self.testbed.board(name)).collect();
         for board in &boards {
             board.booted().await;
-            board.told(&["install", "-d", "-o", "pi", "-m", "700", "/home/pi/.ssh"], 0);
+            board.exec(&["install", "-d", "-o", "pi", "-m", "700", "/home/pi/.ssh"], 0);
             board.write(
                 "/home/pi/.ssh/authorized_keys",
                 &fs::read(self.home.path().join("key.pub")).expect("it was made with the key"),
@@ -63,7 +63,7 @@ impl<'a> Controller<'a> {
     }
 
     /// Writes the inventory of the current boards.
-    pub fn write_down(&self) {
+    pub fn write_inventory(&self) {
         let hosts = |boards: &mut dyn Iterator<Item = &Board<'a>>| -> Json {
             boards
                 .map(|board| (board.name.clone(), json!({"ansible_host": board.address()})))
@@ -78,8 +78,8 @@ impl<'a> Controller<'a> {
         match self.repository {
             Some(name) => inventory["rusty_kv_repository"] = json!({"hosts": {name: {}}}),
             None => {
-                self.shelf.publish();
-                let key = fs::read_to_string(self.shelf.given().join("apt/rusty-kv.asc"))
+                self.testbed.publish();
+                let key = fs::read_to_string(self.testbed.given().join("apt/rusty-kv.asc"))
                     .expect("a repository tells its key");
                 inventory["all"]["vars"]["repo_url"] = format!("file://{GIVEN}/apt").into();
                 inventory["all"]["vars"]["repo_key"] = key.into();
@@ -103,10 +103,10 @@ impl<'a> Controller<'a> {
             .stdout(Stdio::piped())
             .spawn()
             .expect("Ansible starts");
-        let said = BufReader::new(playbook.stdout.take().expect("piped")).lines().map_while(Result::ok);
+        let text = BufReader::new(playbook.stdout.take().expect("piped")).lines().map_while(Result::ok);
         let begins = |line: &String| line.starts_with("TASK [") && line.contains(step);
         assert!(
-            said.filter(begins).nth(nth - 1).is_some(),
+            text.filter(begins).nth(nth - 1).is_some(),
             "{name} has ended before it could be interrupted"
         );
         let group = Pid::from_child(&playbook);
@@ -154,6 +154,6 @@ impl<'a> Controller<'a> {
     /// The version of the package that is installed on each board.
     pub fn versions(&self) -> Vec<String> {
         let show = ["dpkg-query", "--show", "--showformat", "${Version}", "rusty-kv"];
-        self.boards.iter().map(|board| board.told(&show, 0)).collect()
+        self.boards.iter().map(|board| board.exec(&show, 0)).collect()
     }
 }

@@ -15,7 +15,7 @@ const KEYS: u64 = 64;
 const PAUSE_MS: u64 = 10;
 const TIMEOUT_S: u64 = 30;
 
-pub struct Scribe {
+pub struct Recorder {
     client: Client,
     stop: Arc<AtomicBool>,
     writing: JoinHandle<Journal>,
@@ -31,11 +31,11 @@ struct Journal {
     longest_gap: Duration,
 }
 
-impl Scribe {
+impl Recorder {
     /// Logs in with its own token.
-    pub async fn start(controller: &Controller<'_>, during: &'static str) -> Scribe {
+    pub async fn start(controller: &Controller<'_>, during: &'static str) -> Recorder {
         let token =
-            token_in(&controller.boards[0].told(&["rusty-kv", "token", "new", "--client", "--uses", "1"], 0));
+            token_in(&controller.boards[0].exec(&["rusty-kv", "token", "new", "--client", "--uses", "1"], 0));
         let addresses = controller.boards.iter().map(|board| board.address()).collect::<Vec<_>>().join(",");
         client_ok(controller.home(), &["--addr", &addresses, "login", &token]);
         let login = Logins::at(controller.home().join(".config/rusty-kv/logins")).load().pop();
@@ -43,7 +43,7 @@ impl Scribe {
         let targets = Targets::Given(parse_peers(&addresses).expect("addresses"));
         let client = Client::connect(targets, options).await.expect("nothing is sent yet");
         let stop = Arc::new(AtomicBool::new(false));
-        Scribe { writing: tokio::spawn(write(during, client.clone(), stop.clone())), client, stop }
+        Recorder { writing: tokio::spawn(write(during, client.clone(), stop.clone())), client, stop }
     }
 
     /// Stops, reads every key once more to detect lost writes, and checks that all answers are linearizable.

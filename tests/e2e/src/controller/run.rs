@@ -2,24 +2,25 @@
 
 use std::process::Command;
 
+use crate::output::output_text;
+
 pub struct Run {
-    pub said: String,
+    pub text: String,
     succeeded: bool,
 }
 
 impl Run {
     pub(super) fn of(mut playbook: Command) -> Run {
         let output = playbook.output().expect("Ansible starts");
-        let said =
-            [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-        Run { said, succeeded: output.status.success() }
+        let text = output_text(&output);
+        Run { text, succeeded: output.status.success() }
     }
 
     /// The steps that changed something, each as `STEP: BOARD`.
     pub fn steps_that_changed(&self) -> Vec<String> {
         let mut step = "";
         let mut changed = Vec::new();
-        for line in self.said.lines() {
+        for line in self.text.lines() {
             match (line.strip_prefix("TASK ["), line.strip_prefix("changed: [")) {
                 (Some(task), _) => step = task.split(']').next().unwrap_or_default(),
                 (_, Some(board)) => {
@@ -32,18 +33,18 @@ impl Run {
     }
 
     #[track_caller]
-    pub fn went_well(self) -> Run {
-        assert!(self.succeeded, "{}", self.said);
+    pub fn assert_success(self) -> Run {
+        assert!(self.succeeded, "{}", self.text);
         self
     }
 
     /// The playbook must have failed, and its message must contain the reason and the remedy.
     #[track_caller]
-    pub fn stopped_with(self, words: &[&str]) -> Run {
+    pub fn assert_failure(self, words: &[&str]) -> Run {
         assert!(
-            !self.succeeded && words.iter().all(|word| self.said.contains(word)),
+            !self.succeeded && words.iter().all(|word| self.text.contains(word)),
             "{words:?}: {}",
-            self.said
+            self.text
         );
         self
     }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::cable::{Cable, Weather};
+use super::cable::{Cable, Conditions};
 use super::frame::Mac;
 use super::namespace::Namespace;
 use super::tap::open_tap;
@@ -17,7 +17,7 @@ pub struct Board {
     pub network: Namespace,
     pub address: Ipv4Addr,
     pub(super) mac: Mac,
-    weather: Arc<Mutex<Weather>>,
+    conditions: Arc<Mutex<Conditions>>,
 }
 
 impl Board {
@@ -30,12 +30,12 @@ impl Board {
         let cable = Cable {
             board: open_tap(&network, INTERFACE)?,
             bridge: open_tap(bridge, &port)?,
-            weather: Arc::default(),
+            conditions: Arc::default(),
         };
         let mac_text = mac.map(|byte| format!("{byte:02x}")).join(":");
         network.ip(&format!("link set {INTERFACE} address {mac_text}\nlink set {INTERFACE} up\n"))?;
         bridge.ip(&format!("link set {port} master {} up\n", super::BRIDGE))?;
-        let board = Board { network, address, mac, weather: cable.weather.clone() };
+        let board = Board { network, address, mac, conditions: cable.conditions.clone() };
         board.take_address()?;
         Ok((board, cable))
     }
@@ -50,8 +50,8 @@ impl Board {
     }
 
     /// The network conditions at this board's cable.
-    pub fn weather(&self) -> MutexGuard<'_, Weather> {
-        self.weather.lock().expect("no cable has panicked")
+    pub fn conditions(&self) -> MutexGuard<'_, Conditions> {
+        self.conditions.lock().expect("no cable has panicked")
     }
 
     fn take_address(&self) -> io::Result<()> {

@@ -27,15 +27,15 @@ const FRAMES_WAITING: usize = 4_096;
 
 /// The network conditions at one board's cable.
 #[derive(Debug, Default)]
-pub struct Weather {
+pub struct Conditions {
     /// The senders whose frames do not reach the board.
-    pub deaf_to: BTreeSet<Mac>,
+    pub blocked: BTreeSet<Mac>,
     /// The maximum random delay of each frame to the board.
     pub jitter: Duration,
     /// Addresses that no frame from this board should mention.
     pub watched: BTreeSet<Ipv4Addr>,
     /// The number of frames from this board that mentioned a watched address.
-    pub spoken: u64,
+    pub mentions: u64,
     /// The number of frames that arrived at this board.
     pub arrived: u64,
 }
@@ -44,7 +44,7 @@ pub struct Weather {
 pub struct Cable {
     pub board: File,
     pub bridge: File,
-    pub weather: Arc<Mutex<Weather>>,
+    pub conditions: Arc<Mutex<Conditions>>,
 }
 
 impl Cable {
@@ -53,17 +53,17 @@ impl Cable {
         let (board, bridge) = (watch(self.board)?, watch(self.bridge)?);
         let mut random = Random::new();
         let to_board = |frame: &[u8]| {
-            let mut weather = self.weather.lock().unwrap();
-            if weather.deaf_to.contains(&source(frame)) {
+            let mut conditions = self.conditions.lock().unwrap();
+            if conditions.blocked.contains(&source(frame)) {
                 return None;
             }
-            weather.arrived += 1;
-            Some(weather.jitter.mul_f64(random.fraction()))
+            conditions.arrived += 1;
+            Some(conditions.jitter.mul_f64(random.fraction()))
         };
         let from_board = |frame: &[u8]| {
-            let mut weather = self.weather.lock().unwrap();
-            if weather.watched.iter().any(|address| names(frame, *address)) {
-                weather.spoken += 1;
+            let mut conditions = self.conditions.lock().unwrap();
+            if conditions.watched.iter().any(|address| names(frame, *address)) {
+                conditions.mentions += 1;
             }
             Some(Duration::ZERO)
         };

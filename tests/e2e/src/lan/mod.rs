@@ -46,7 +46,7 @@ pub struct Lan {
 
 /// Runs a test on a new LAN, or skips it if the machine does not allow one. The test code runs on the
 /// client's computer.
-pub fn on_lan(boards: u8, story: impl AsyncFnOnce(Lan) + Send) {
+pub fn on_lan(boards: u8, test: impl AsyncFnOnce(Lan) + Send) {
     if let Some(reason) = missing() {
         return crate::skip(reason);
     }
@@ -58,7 +58,7 @@ pub fn on_lan(boards: u8, story: impl AsyncFnOnce(Lan) + Send) {
             .enable_all()
             .build()
             .expect("threads start");
-        runtime.block_on(story(lan));
+        runtime.block_on(test(lan));
     });
 }
 
@@ -98,20 +98,20 @@ impl Lan {
 
     /// From now on, no frame from board `from` arrives at board `to`.
     pub fn cut(&self, from: usize, to: usize) {
-        self.boards[to].weather().deaf_to.insert(self.boards[from].mac);
+        self.boards[to].conditions().blocked.insert(self.boards[from].mac);
     }
 
     /// Reverts every [`cut`](Lan::cut).
     pub fn heal(&self) {
         for board in &self.boards {
-            board.weather().deaf_to.clear();
+            board.conditions().blocked.clear();
         }
     }
 
     /// Delays every frame to a board by a random time between 0 and `most`.
     pub fn jitter(&self, most: Duration) {
         for board in &self.boards {
-            board.weather().jitter = most;
+            board.conditions().jitter = most;
         }
     }
 }

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use proto::v1::StatusResponse;
 
-use super::log_checker::{LOG_FILTER, Witness};
-use super::uploads::Image;
+use super::log_checker::{LOG_FILTER, LogChecker};
+use super::uploads::Upload;
 use crate::card::Card;
-use crate::cluster::{Cluster, Way};
+use crate::cluster::{Cluster, Discovery};
 use crate::node::{Node, blob_file};
 use crate::ports::free_ports;
 
@@ -34,10 +34,10 @@ pub type Loss = String;
 
 /// Removes the cards after its nodes have ended and before their directory is removed.
 #[derive(Debug)]
-pub struct Mains {
+pub struct PowerCluster {
     cards: Vec<Card>,
     pub cluster: Cluster,
-    witness: Witness,
+    log_checker: LogChecker,
     /// Node id and cluster id of each node that is known to belong to the cluster.
     identities: BTreeMap<usize, (u64, Vec<u8>)>,
     /// Nodes that are not known to belong to the cluster. They open no log before they are added.
@@ -47,50 +47,54 @@ pub struct Mains {
     before: Vec<(u64, u64)>,
 }
 
-impl Mains {
+impl PowerCluster {
     /// Starts three nodes, which form a cluster. The error is the reason why this machine cannot do it.
     pub async fn of_three(
         test: &str,
         program: Option<PathBuf>,
         env: &[(String, String)],
-    ) -> Result<Mains, String> {
-        let mut mains = Mains::blank(test, program, env)?;
-        mains.cluster.start();
-        mains.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
-        Ok(mains)
+    ) -> Result<PowerCluster, String> {
+        let mut power = PowerCluster::blank(test, program, env)?;
+        power.cluster.start();
+        power.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
+        Ok(power)
     }
 
     /// Prepares three nodes on blank cards without starting them. The error is the reason why this machine
     /// cannot do it.
-    pub fn blank(test: &str, program: Option<PathBuf>, env: &[(String, String)]) -> Result<Mains, String> {
-        Mains::plug_in(Cluster::new(test, VOTERS, Way::Peers), program, env)
+    pub fn blank(
+        test: &str,
+        program: Option<PathBuf>,
+        env: &[(String, String)],
+    ) -> Result<PowerCluster, String> {
+        PowerCluster::plug_in(Cluster::new(test, VOTERS, Discovery::Peers), program, env)
     }
 
     /// Starts a cluster of three nodes, and a fourth node that runs outside it. Logs are truncated so soon
     /// that a node that was away for a moment needs a snapshot. The error is the reason why this machine
     /// cannot do it.
-    pub async fn with_spare(test: &str) -> Result<Mains, String> {
-        let mut cluster = Cluster::new(test, VOTERS, Way::Peers);
+    pub async fn with_spare(test: &str) -> Result<PowerCluster, String> {
+        let mut cluster = Cluster::new(test, VOTERS, Discovery::Peers);
         let mut spare = Node::new(cluster.path(), "spare", free_ports::<1>()[0]);
         spare.args = vec!["--cluster".into(), cluster.name().into(), "--peers".into(), cluster.addresses()];
         cluster.nodes.push(spare);
-        let mut mains = Mains::plug_in(
+        let mut power = PowerCluster::plug_in(
             cluster,
             None,
             &SHORT_LOG.map(|(name, value)| (name.to_owned(), value.to_owned())),
         )?;
-        mains.outside.insert(VOTERS);
-        mains.cluster.nodes[..VOTERS].iter_mut().for_each(Node::start);
-        mains.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
-        mains.cluster.nodes[VOTERS].start();
-        Ok(mains)
+        power.outside.insert(VOTERS);
+        power.cluster.nodes[..VOTERS].iter_mut().for_each(Node::start);
+        power.formed().await.unwrap_or_else(|loss| panic!("{loss}"));
+        power.cluster.nodes[VOTERS].start();
+        Ok(power)
     }
 
     fn plug_in(
         mut cluster: Cluster,
         program: Option<PathBuf>,
         env: &[(String, String)],
-    ) -> Result<Mains, String> {
+    ) -> Result<PowerCluster, String> {
         let mut cards = Vec::new();
         let dir = cluster.path().to_path_buf();
         for node in &mut cluster.nodes {
@@ -102,9 +106,16 @@ impl Mains {
             node.program = program.clone().unwrap_or(node.program.clone());
             cards.push(card);
         }
-        let witness = Witness::new(&cluster.nodes);
+        let log_checker = LogChecker::new(&cluster.nodes);
         let before = vec![(0, 0); cluster.nodes.len()];
-        Ok(Mains { cards, cluster, witness, identities: BTreeMap::new(), outside: BTreeSet::new(), before })
+        Ok(PowerCluster {
+            cards,
+            cluster,
+            log_checker,
+            identities: BTreeMap::new(),
+            outside: BTreeSet::new(),
+            before,
+        })
     }
 
     /// Waits until the started nodes have formed their cluster. From then on, they must keep their node id
@@ -125,11 +136,11 @@ impl Mains {
         let removed = self.cluster.removed().await;
         for index in &removed {
             self.cluster.nodes[*index].end();
-            self.witness.hear_logs()?;
+            self.log_checker.read_logs()?;
             fs::remove_dir_all(self.cards[*index].seen_from_outside().join(DATA))
                 .map_err(|error| error.to_string())?;
             self.cards[*index].sync();
-            self.witness.forget(*index);
+            self.log_checker.forget(*index);
             self.identities.remove(index);
             self.outside.insert(*index);
             self.start(&[*index])?;
@@ -138,16 +149,16 @@ impl Mains {
     }
 
     /// A disk that keeps all synced data must never make a node suspect.
-    pub fn nobody_is_suspect(&self) -> Result<(), Loss> {
+    pub fn check_no_suspects(&self) -> Result<(), Loss> {
         for (node, card) in self.cluster.nodes.iter().zip(&self.cards) {
             let aside = card.files().into_keys().find(|path| {
                 path.components().any(|part| part.as_os_str().to_string_lossy().starts_with("aside."))
             });
             let log = node.log_text();
-            let told = log.lines().find(|line| line.contains("has forgotten") || line.contains("suspect"));
-            if aside.is_some() || told.is_some() {
+            let line = log.lines().find(|line| line.contains("has forgotten") || line.contains("suspect"));
+            if aside.is_some() || line.is_some() {
                 return Err(format!(
-                    "{} lost nothing that was synced, and is suspect: {told:?} {aside:?}",
+                    "{} lost nothing that was synced, and is suspect: {line:?} {aside:?}",
                     node.name
                 ));
             }
@@ -171,7 +182,7 @@ impl Mains {
                     // The process has to die before its card loses power. Otherwise it could see an fsync
                     // succeed that was in progress when the file system was shut down, although the data is
                     // lost. That cannot happen when a plug is pulled.
-                    node.strike();
+                    node.send_kill();
                     card.cut();
                 });
             }
@@ -195,9 +206,9 @@ impl Mains {
     }
 
     pub fn start(&mut self, victims: &[usize]) -> Result<(), Loss> {
-        self.witness.hear_logs()?;
+        self.log_checker.read_logs()?;
         for victim in victims {
-            self.before[*victim] = (self.witness.openings_of(*victim), self.witness.term_of(*victim));
+            self.before[*victim] = (self.log_checker.openings_of(*victim), self.log_checker.term_of(*victim));
             self.cluster.nodes[*victim].start();
         }
         Ok(())
@@ -207,9 +218,10 @@ impl Mains {
     pub async fn awake(&mut self, victims: &[usize]) -> Result<(), Loss> {
         let end = deadline();
         loop {
-            self.witness.hear_logs()?;
+            self.log_checker.read_logs()?;
             let is_awake = |victim: &usize| {
-                self.outside.contains(victim) || self.witness.openings_of(*victim) > self.before[*victim].0
+                self.outside.contains(victim)
+                    || self.log_checker.openings_of(*victim) > self.before[*victim].0
             };
             if victims.iter().all(is_awake) {
                 return Ok(());
@@ -256,10 +268,10 @@ impl Mains {
         self.up(&running).await?;
         let end = deadline();
         loop {
-            self.witness.hear_logs()?;
+            self.log_checker.read_logs()?;
             let statuses = self.cluster.statuses().await;
             for status in statuses.iter().flatten() {
-                self.witness.hear(status)?;
+                self.log_checker.observe(status)?;
             }
             if let Some(leader) = self.cluster.leader_of_members(&statuses) {
                 self.note_newcomers(&statuses);
@@ -270,19 +282,19 @@ impl Mains {
         }
     }
 
-    /// Checks that a majority of the cards holds the complete image. With `closely`, compares the content and
+    /// Checks that a majority of the cards holds the complete image. With `verify_hash`, compares the content and
     /// not only the size. The nodes must not be running.
-    pub fn holds(&self, image: &Image, closely: bool) -> Result<(), Loss> {
-        let is_whole = |card: &&Card| {
-            let path = blob_file(&card.seen_from_outside().join(DATA).join("blobs"), &image.hash);
-            match closely {
-                true => fs::read(&path).is_ok_and(|bytes| *blake3::hash(&bytes).as_bytes() == image.hash),
-                false => fs::metadata(&path).is_ok_and(|meta| meta.len() == image.size),
+    pub fn holds(&self, upload: &Upload, verify_hash: bool) -> Result<(), Loss> {
+        let is_intact = |card: &&Card| {
+            let path = blob_file(&card.seen_from_outside().join(DATA).join("blobs"), &upload.hash);
+            match verify_hash {
+                true => fs::read(&path).is_ok_and(|bytes| *blake3::hash(&bytes).as_bytes() == upload.hash),
+                false => fs::metadata(&path).is_ok_and(|meta| meta.len() == upload.size),
             }
         };
-        match self.cards.iter().filter(is_whole).count() {
-            whole if whole > VOTERS / 2 => Ok(()),
-            whole => Err(format!("{} was acknowledged, and {whole} cards hold it", image.key)),
+        match self.cards.iter().filter(is_intact).count() {
+            copies if copies > VOTERS / 2 => Ok(()),
+            copies => Err(format!("{} was acknowledged, and {copies} cards hold it", upload.key)),
         }
     }
 
@@ -306,8 +318,8 @@ impl Mains {
         }
     }
 
-    pub fn witness(&self) -> &Witness {
-        &self.witness
+    pub fn log_checker(&self) -> &LogChecker {
+        &self.log_checker
     }
 
     fn note_newcomers(&mut self, statuses: &[Option<StatusResponse>]) {
@@ -340,7 +352,7 @@ impl Mains {
     }
 }
 
-impl Drop for Mains {
+impl Drop for PowerCluster {
     fn drop(&mut self) {
         for node in &mut self.cluster.nodes {
             node.end();

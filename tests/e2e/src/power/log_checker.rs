@@ -19,8 +19,8 @@ pub const LOG_FILTER: (&str, &str) = ("RUST_LOG", "info,node::engine::persist=de
 const LARGE_SYNC_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, Default)]
-pub struct Witness {
-    nodes: Vec<Told>,
+pub struct LogChecker {
+    nodes: Vec<NodeLog>,
     /// The leader of each term.
     leaders: BTreeMap<u64, u64>,
     /// The number of terms and votes that nodes reported after a sync.
@@ -30,7 +30,7 @@ pub struct Witness {
 }
 
 #[derive(Debug)]
-struct Told {
+struct NodeLog {
     name: String,
     log: PathBuf,
     offset: u64,
@@ -44,7 +44,7 @@ struct Told {
 }
 
 /// The content of one log line.
-enum Heard {
+enum Event {
     Sync { bytes: u64 },
     HardState,
     Other,
@@ -56,9 +56,9 @@ struct HardState {
     vote: Option<String>,
 }
 
-impl Witness {
-    pub fn new(nodes: &[Node]) -> Witness {
-        let told = |node: &Node| Told {
+impl LogChecker {
+    pub fn new(nodes: &[Node]) -> LogChecker {
+        let log = |node: &Node| NodeLog {
             name: node.name.clone(),
             log: node.log_path().into(),
             offset: 0,
@@ -67,20 +67,20 @@ impl Witness {
             id: None,
             openings: 0,
         };
-        Witness { nodes: nodes.iter().map(told).collect(), ..Witness::default() }
+        LogChecker { nodes: nodes.iter().map(log).collect(), ..LogChecker::default() }
     }
 
     /// Reads the lines that the nodes have logged since the last call.
-    pub fn hear_logs(&mut self) -> Result<(), String> {
+    pub fn read_logs(&mut self) -> Result<(), String> {
         for node in &mut self.nodes {
             for line in node.new_lines() {
-                match node.hear(&line)? {
-                    Heard::Sync { bytes } => {
+                match node.observe(&line)? {
+                    Event::Sync { bytes } => {
                         self.large_syncs += u64::from(bytes >= LARGE_SYNC_BYTES);
                         self.largest_sync_bytes = self.largest_sync_bytes.max(bytes);
                     }
-                    Heard::HardState => self.hard_states += 1,
-                    Heard::Other => {}
+                    Event::HardState => self.hard_states += 1,
+                    Event::Other => {}
                 }
             }
         }
@@ -88,7 +88,7 @@ impl Witness {
     }
 
     /// Two leaders in one term are an error, because a leader needs the votes of a quorum.
-    pub fn hear(&mut self, status: &StatusResponse) -> Result<(), String> {
+    pub fn observe(&mut self, status: &StatusResponse) -> Result<(), String> {
         if status.role() != Role::Leader {
             return Ok(());
         }
@@ -108,8 +108,8 @@ impl Witness {
 
     /// The node's board was wiped. From now on, its reports are those of a new node.
     pub fn forget(&mut self, index: usize) {
-        let told = &mut self.nodes[index];
-        (told.hard, told.last, told.id) = (None, 0, None);
+        let log = &mut self.nodes[index];
+        (log.hard, log.last, log.id) = (None, 0, None);
     }
 
     pub fn openings_of(&self, index: usize) -> u64 {
@@ -121,7 +121,7 @@ impl Witness {
     }
 }
 
-impl Told {
+impl NodeLog {
     fn new_lines(&mut self) -> Vec<String> {
         let mut bytes = Vec::new();
         let read = File::open(&self.log).and_then(|mut log| {
@@ -129,21 +129,21 @@ impl Told {
             log.read_to_end(&mut bytes)
         });
         // An incomplete last line is left for the next call.
-        let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+        let complete = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         if read.is_ok() {
-            self.offset += whole as u64;
+            self.offset += complete as u64;
         }
-        String::from_utf8_lossy(&bytes[..whole]).lines().map(String::from).collect()
+        String::from_utf8_lossy(&bytes[..complete]).lines().map(String::from).collect()
     }
 
-    fn hear(&mut self, line: &str) -> Result<Heard, String> {
+    fn observe(&mut self, line: &str) -> Result<Event, String> {
         if line.contains("persist: synced ") {
             self.last = number(line, "last=")?;
-            return Ok(Heard::Sync { bytes: number(line, "bytes=")? });
+            return Ok(Event::Sync { bytes: number(line, "bytes=")? });
         }
         if line.contains("term and vote are on the disk") {
             self.must_not_go_back(line)?;
-            return Ok(Heard::HardState);
+            return Ok(Event::HardState);
         }
         if line.contains("the leader has replaced entries") {
             self.last = self.last.min(number(line, "from=")?.saturating_sub(1));
@@ -154,7 +154,7 @@ impl Told {
         } else if line.contains("run: listening ") {
             self.must_stay(line)?;
         }
-        Ok(Heard::Other)
+        Ok(Event::Other)
     }
 
     /// The entries found at a start count as synced from then on, because the node may acknowledge them. The
@@ -205,8 +205,8 @@ fn word<'a>(line: &'a str, name: &str) -> Option<&'a str> {
 mod tests {
     use super::*;
 
-    fn hear(lines: &[&str]) -> Result<Told, String> {
-        let mut told = Told {
+    fn observe(lines: &[&str]) -> Result<NodeLog, String> {
+        let mut log = NodeLog {
             name: "node1".into(),
             log: PathBuf::new(),
             offset: 0,
@@ -216,14 +216,14 @@ mod tests {
             openings: 0,
         };
         for line in lines {
-            told.hear(&format!("2026-11-23T15:10:25.397Z INFO  server::{line}"))?;
+            log.observe(&format!("2026-11-23T15:10:25.397Z INFO  server::{line}"))?;
         }
-        Ok(told)
+        Ok(log)
     }
 
     #[test]
     fn accepts_increasing_terms() {
-        let told = hear(&[
+        let log = observe(&[
             "run: listening listen=127.0.0.1:1 node=0a name=x",
             "membership: found on the disk term=0 vote=nobody last=0",
             "engine::persist: term and vote are on the disk term=1 vote=nobody",
@@ -233,7 +233,7 @@ mod tests {
             "engine::persist: term and vote are on the disk term=3 vote=0b",
             "membership: found on the disk term=4 vote=nobody last=7",
         ]);
-        assert_eq!(told.unwrap().openings, 3);
+        assert_eq!(log.unwrap().openings, 3);
     }
 
     #[test]
@@ -245,31 +245,31 @@ mod tests {
             "membership: found on the disk term=3 vote=0c last=7",
             "engine::persist: term and vote are on the disk term=3 vote=0c",
         ] {
-            assert!(hear(&[on_disk, after]).is_err(), "{after}");
+            assert!(observe(&[on_disk, after]).is_err(), "{after}");
         }
         let listening = |id: &str| format!("run: listening listen=127.0.0.1:1 node={id} name=x");
-        assert!(hear(&[&listening("0a"), &listening("0b")]).is_err());
+        assert!(observe(&[&listening("0a"), &listening("0b")]).is_err());
     }
 
     #[test]
     fn detects_shortened_log() {
         let synced = "engine::persist: synced batches=1 bytes=100 last=9";
         let found = |last| format!("membership: found on the disk term=1 vote=nobody last={last}");
-        assert!(hear(&[synced, &found(9), &found(10), &found(10)]).is_ok());
-        assert!(hear(&[synced, &found(8)]).is_err());
-        assert!(hear(&[&found(10), &found(9)]).is_err(), "it may have acknowledged what it found");
+        assert!(observe(&[synced, &found(9), &found(10), &found(10)]).is_ok());
+        assert!(observe(&[synced, &found(8)]).is_err());
+        assert!(observe(&[&found(10), &found(9)]).is_err(), "it may have acknowledged what it found");
         let cut = "engine::persist: the leader has replaced entries that were not committed from=7";
-        assert!(hear(&[synced, cut, &found(6)]).is_ok());
-        assert!(hear(&[synced, cut, &found(5)]).is_err());
+        assert!(observe(&[synced, cut, &found(6)]).is_ok());
+        assert!(observe(&[synced, cut, &found(5)]).is_err());
         assert!(
-            hear(&[synced, cut, "engine::persist: synced batches=1 bytes=100 last=8", &found(7)]).is_err()
+            observe(&[synced, cut, "engine::persist: synced batches=1 bytes=100 last=8", &found(7)]).is_err()
         );
     }
 
     #[test]
     fn rejects_incomplete_log_lines() {
-        assert!(hear(&["membership: found on the disk last=7"]).is_err());
-        assert!(hear(&["engine::persist: synced batches=1 bytes=7"]).is_err());
+        assert!(observe(&["membership: found on the disk last=7"]).is_err());
+        assert!(observe(&["engine::persist: synced batches=1 bytes=7"]).is_err());
     }
 
     #[test]
@@ -280,10 +280,10 @@ mod tests {
             role: Role::Leader.into(),
             ..StatusResponse::default()
         };
-        let mut witness = Witness::default();
-        witness.hear(&led_by(1, 5)).unwrap();
-        witness.hear(&led_by(2, 6)).unwrap();
-        witness.hear(&led_by(1, 5)).unwrap();
-        assert!(witness.hear(&led_by(2, 5)).is_err());
+        let mut log_checker = LogChecker::default();
+        log_checker.observe(&led_by(1, 5)).unwrap();
+        log_checker.observe(&led_by(2, 6)).unwrap();
+        log_checker.observe(&led_by(1, 5)).unwrap();
+        assert!(log_checker.observe(&led_by(2, 5)).is_err());
     }
 }

@@ -14,6 +14,6 @@ mod cluster;
 mod log_checker;
 mod uploads;
 
-pub use cluster::{Loss, Mains};
-pub use log_checker::Witness;
-pub use uploads::{Image, Images};
+pub use cluster::{Loss, PowerCluster};
+pub use log_checker::LogChecker;
+pub use uploads::{Upload, Uploads};

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use client::{Client, Kind, Source};
 use tokio::task::JoinSet;
 
@@ -13,7 +14,7 @@ use crate::noise::Noise;
 
 /// An image that was uploaded under `key`.
 #[derive(Clone, Debug)]
-pub struct Image {
+pub struct Upload {
     pub key: String,
     /// The BLAKE3 hash of the content.
     pub hash: [u8; 32],
@@ -21,7 +22,7 @@ pub struct Image {
 }
 
 /// Uploads that continue until they are stopped.
-pub struct Images {
+pub struct Uploads {
     shared: Arc<Shared>,
     tasks: JoinSet<Result<(), String>>,
 }
@@ -32,9 +33,9 @@ struct Shared {
     next: AtomicU64,
     in_flight: AtomicU64,
     read_back: AtomicU64,
-    acknowledged: Mutex<Vec<Image>>,
+    acknowledged: Mutex<Vec<Upload>>,
     /// Uploads of unknown outcome. Such an image may exist or not, but if it exists, it must be complete.
-    doubtful: Mutex<Vec<Image>>,
+    unknown: Mutex<Vec<Upload>>,
 }
 
 const UPLOADERS: u64 = 2;
@@ -47,17 +48,17 @@ const SMALL_KIB: std::ops::Range<u64> = 65..400;
 const LARGE_EVERY: u64 = 20;
 const LARGE_BYTES: u64 = 5 << 20;
 
-impl Images {
-    pub async fn start(cluster: &Cluster) -> Images {
+impl Uploads {
+    pub async fn start(cluster: &Cluster) -> Uploads {
         let shared = Arc::new(Shared::default());
         let mut tasks = JoinSet::new();
         for _ in 0..UPLOADERS {
-            tasks.spawn(upload(shared.clone(), cluster.client(Duration::from_secs(TIMEOUT_S)).await));
+            tasks.spawn(upload_loop(shared.clone(), cluster.client(Duration::from_secs(TIMEOUT_S)).await));
         }
         for node in &cluster.nodes {
             tasks.spawn(read_back(shared.clone(), node.kv(), node.name.clone()));
         }
-        Images { shared, tasks }
+        Uploads { shared, tasks }
     }
 
     /// The number of uploads that are not answered yet.
@@ -65,7 +66,7 @@ impl Images {
         self.shared.in_flight.load(Ordering::Relaxed)
     }
 
-    pub fn acknowledged(&self) -> Vec<Image> {
+    pub fn acknowledged(&self) -> Vec<Upload> {
         self.shared.acknowledged.lock().unwrap().clone()
     }
 
@@ -81,24 +82,24 @@ impl Images {
         while let Some(ended) = self.tasks.join_next().await {
             ended.map_err(|error| format!("a client gave up: {error}"))??;
         }
-        let doubtful = self.shared.doubtful.lock().unwrap().clone();
+        let unknown = self.shared.unknown.lock().unwrap().clone();
         for node in &cluster.nodes {
             let kv = node.kv();
-            for image in &self.acknowledged() {
-                match digest(&kv, image).await? {
-                    Some(seen) if seen == (image.size, image.hash) => {}
+            for upload in &self.acknowledged() {
+                match digest(&kv, upload).await? {
+                    Some(seen) if seen == (upload.size, upload.hash) => {}
                     other => {
                         return Err(format!(
                             "{}: {} was acknowledged and is {other:?}",
-                            node.name, image.key
+                            node.name, upload.key
                         ));
                     }
                 }
             }
-            for image in &doubtful {
-                match digest(&kv, image).await? {
-                    Some(seen) if seen != (image.size, image.hash) => {
-                        return Err(format!("{}: {} is {seen:?}", node.name, image.key));
+            for upload in &unknown {
+                match digest(&kv, upload).await? {
+                    Some(seen) if seen != (upload.size, upload.hash) => {
+                        return Err(format!("{}: {} is {seen:?}", node.name, upload.key));
                     }
                     _ => {}
                 }
@@ -108,19 +109,18 @@ impl Images {
     }
 }
 
-async fn upload(shared: Arc<Shared>, client: Client) -> Result<(), String> {
+async fn upload_loop(shared: Arc<Shared>, client: Client) -> Result<(), String> {
     while !shared.stop.load(Ordering::Relaxed) {
         let number = shared.next.fetch_add(1, Ordering::Relaxed);
-        let (image, content) = paint(number);
+        let (upload, content) = generate(number);
         shared.in_flight.fetch_add(1, Ordering::Relaxed);
-        let answer =
-            client.put(image.key.as_bytes(), Source::Bytes(content.into()), None, &mut |_, _| {}).await;
+        let answer = client.put(upload.key.as_bytes(), Source::Bytes(content), None, &mut |_, _| {}).await;
         shared.in_flight.fetch_sub(1, Ordering::Relaxed);
         match answer {
-            Ok(_) => shared.acknowledged.lock().unwrap().push(image),
+            Ok(_) => shared.acknowledged.lock().unwrap().push(upload),
             Err(error) => match error.kind {
                 Kind::NotExecuted => {}
-                Kind::Unknown => shared.doubtful.lock().unwrap().push(image),
+                Kind::Unknown => shared.unknown.lock().unwrap().push(upload),
                 other => return Err(format!("a plain upload was refused ({other:?}): {error}")),
             },
         }
@@ -129,35 +129,31 @@ async fn upload(shared: Arc<Shared>, client: Client) -> Result<(), String> {
     Ok(())
 }
 
-fn paint(number: u64) -> (Image, Vec<u8>) {
+fn generate(number: u64) -> (Upload, Bytes) {
     let size = match number % LARGE_EVERY {
         0 => LARGE_BYTES,
         _ => (SMALL_KIB.start + number * 37 % (SMALL_KIB.end - SMALL_KIB.start)) << 10,
     };
-    let mut noise = Noise::new(number, size);
-    let mut content = Vec::new();
-    while let Some(chunk) = noise.chunk(usize::MAX) {
-        content.extend_from_slice(&chunk);
-    }
-    (Image { key: format!("image/{number}"), hash: *blake3::hash(&content).as_bytes(), size }, content)
+    let content = Noise::new(number, size).into_bytes();
+    (Upload { key: format!("image/{number}"), hash: *blake3::hash(&content).as_bytes(), size }, content)
 }
 
 async fn read_back(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(), String> {
     let mut turn = 0_u64;
     while !shared.stop.load(Ordering::Relaxed) {
         turn += 1;
-        let image = {
-            let images = shared.acknowledged.lock().unwrap();
+        let upload = {
+            let uploads = shared.acknowledged.lock().unwrap();
             // The step shares no factor with most lengths, so that old and new images take turns.
-            let place = turn.wrapping_mul(7_919) % (images.len() as u64).max(1);
-            images.get(place as usize).cloned()
+            let index = turn.wrapping_mul(7_919) % (uploads.len() as u64).max(1);
+            uploads.get(index as usize).cloned()
         };
-        if let Some(image) = image {
-            match kv.digest(image.key.as_bytes()).await {
-                Ok(Some(seen)) if seen == (image.size, image.hash) => {
+        if let Some(upload) = upload {
+            match kv.digest(upload.key.as_bytes()).await {
+                Ok(Some(seen)) if seen == (upload.size, upload.hash) => {
                     shared.read_back.fetch_add(1, Ordering::Relaxed);
                 }
-                Ok(seen) => return Err(format!("{name}: {} was acknowledged and is {seen:?}", image.key)),
+                Ok(seen) => return Err(format!("{name}: {} was acknowledged and is {seen:?}", upload.key)),
                 // The node is down or has no quorum. The read has seen nothing.
                 Err(_) => {}
             }
@@ -167,13 +163,13 @@ async fn read_back(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(), Stri
     Ok(())
 }
 
-async fn digest(kv: &Kv, image: &Image) -> Result<Option<(u64, [u8; 32])>, String> {
+async fn digest(kv: &Kv, upload: &Upload) -> Result<Option<(u64, [u8; 32])>, String> {
     let end = Instant::now() + Duration::from_secs(LAST_READ_LIMIT_S);
     loop {
-        match kv.digest(image.key.as_bytes()).await {
+        match kv.digest(upload.key.as_bytes()).await {
             Ok(seen) => return Ok(seen),
             Err(failure) if Instant::now() >= end => {
-                return Err(format!("{} cannot be read: {failure:?}", image.key));
+                return Err(format!("{} cannot be read: {failure:?}", upload.key));
             }
             Err(_) => tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await,
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::{Answer, Request};
+use super::{Request, Response};
 use crate::cluster::Cluster;
 use crate::deadline::eventually;
 use crate::node::Node;
@@ -25,7 +25,7 @@ pub struct AccessKey {
 
 /// One node, as it serves the owner of an access key. All requests are signed.
 #[derive(Clone, Debug)]
-pub struct Door {
+pub struct Endpoint {
     /// `host:port` for HTTP.
     pub address: String,
     pub key: AccessKey,
@@ -61,13 +61,13 @@ impl Cluster {
     }
 
     /// Each node's door.
-    pub fn doors(&self, key: &AccessKey) -> Vec<Door> {
-        let door = |node: &Node| Door { address: node.http_address(), key: key.clone() };
-        self.nodes.iter().map(door).collect()
+    pub fn endpoints(&self, key: &AccessKey) -> Vec<Endpoint> {
+        let endpoint = |node: &Node| Endpoint { address: node.http_address(), key: key.clone() };
+        self.nodes.iter().map(endpoint).collect()
     }
 }
 
-impl Door {
+impl Endpoint {
     /// `path`: a bucket, or `BUCKET/KEY`, not encoded. The request is not signed yet.
     pub fn request(&self, method: &'static str, path: &str) -> Request {
         Request::new(&self.address, method, path)
@@ -75,30 +75,30 @@ impl Door {
 
     /// Signs the request and sends it. Like other clients, sends it again when the node says 503, which means
     /// that nothing was done.
-    pub async fn ask(&self, request: Request) -> io::Result<Answer> {
-        let end = Instant::now() + request.patience;
+    pub async fn send(&self, request: Request) -> io::Result<Response> {
+        let end = Instant::now() + request.timeout;
         loop {
-            let answer = request.clone().signed(&self.key).send().await?;
-            if answer.status != 503 || Instant::now() >= end {
-                return Ok(answer);
+            let response = request.clone().signed(&self.key).send().await?;
+            if response.status != 503 || Instant::now() >= end {
+                return Ok(response);
             }
             tokio::time::sleep(AGAIN_AFTER).await;
         }
     }
 
-    pub async fn put(&self, path: &str, value: impl Into<Bytes>) -> io::Result<Answer> {
-        self.ask(self.request("PUT", path).body(value)).await
+    pub async fn put(&self, path: &str, value: impl Into<Bytes>) -> io::Result<Response> {
+        self.send(self.request("PUT", path).body(value)).await
     }
 
-    pub async fn get(&self, path: &str) -> io::Result<Answer> {
-        self.ask(self.request("GET", path)).await
+    pub async fn get(&self, path: &str) -> io::Result<Response> {
+        self.send(self.request("GET", path)).await
     }
 
     /// The keys in a bucket that begin with a prefix, without the bucket's name. At most a thousand.
     pub async fn list(&self, bucket: &str, prefix: &str) -> io::Result<Vec<String>> {
         let request = self.request("GET", bucket).query("list-type", "2").query("prefix", prefix);
-        let answer = self.ask(request).await?;
-        assert_eq!(answer.status, 200, "{answer}");
-        Ok(answer.elements("Key"))
+        let response = self.send(request).await?;
+        assert_eq!(response.status, 200, "{response}");
+        Ok(response.elements("Key"))
     }
 }

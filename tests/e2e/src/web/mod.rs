@@ -8,8 +8,8 @@ mod response;
 mod signature;
 mod utc;
 
-pub use access::{AccessKey, Door};
-pub use program::{Program, Running, Said};
+pub use access::{AccessKey, Endpoint};
+pub use program::{Finished, Program, Running};
 pub use request::Request;
-pub use response::Answer;
+pub use response::Response;
 pub use utc::utc;

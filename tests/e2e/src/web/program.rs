@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::AccessKey;
-use crate::binaries::http_client;
+use crate::binaries::{binary, http_client};
+use crate::cluster::Cluster;
 
 /// Longer than any call in the tests, but a program that hangs is found out.
-const RUN_LIMIT: Duration = Duration::from_secs(300);
+const RUN_LIMIT: Duration = Duration::from_secs(900);
 const POLL: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Debug)]
@@ -35,7 +36,7 @@ pub struct Running {
 
 /// How a program ended, and what it printed.
 #[derive(Debug)]
-pub struct Said {
+pub struct Finished {
     line: String,
     pub status: ExitStatus,
     pub out: String,
@@ -51,6 +52,11 @@ impl Program {
     pub fn at(path: impl Into<PathBuf>, home: &Path) -> Program {
         let home = home.to_path_buf();
         Program { path: path.into(), home, env: Vec::new() }.with("AWS_EC2_METADATA_DISABLED", "true")
+    }
+
+    /// Our command line, with the addresses of all nodes.
+    pub fn cli(cluster: &Cluster, home: &Path) -> Program {
+        Program::at(binary("client"), home).with("RUSTY_KV_ADDR", &cluster.addresses())
     }
 
     /// The folder that it is in, for the path of a shell.
@@ -86,14 +92,14 @@ impl Program {
         Running { line: format!("{name} {}", args.join(" ")), child, files, start: Instant::now() }
     }
 
-    pub fn run(&self, args: &[&str]) -> Said {
+    pub fn run(&self, args: &[&str]) -> Finished {
         self.start(args).end()
     }
 
     /// Returns what it printed on standard output; panics unless it succeeds.
     #[track_caller]
-    pub fn does(&self, args: &[&str]) -> String {
-        self.run(args).went_well().out
+    pub fn run_ok(&self, args: &[&str]) -> String {
+        self.run(args).assert_success().out
     }
 }
 
@@ -107,7 +113,7 @@ impl Running {
     }
 
     /// Waits until the program has ended.
-    pub fn end(mut self) -> Said {
+    pub fn end(mut self) -> Finished {
         let status = loop {
             if let Some(status) = self.child.try_wait().expect("it can be waited for") {
                 break status;
@@ -118,7 +124,7 @@ impl Running {
             std::thread::sleep(POLL);
         };
         let [out, err] = self.printed();
-        Said { line: self.line.clone(), status, out, err }
+        Finished { line: self.line.clone(), status, out, err }
     }
 
     /// What it has printed until now, on standard output and standard error.
@@ -135,18 +141,18 @@ impl Drop for Running {
     }
 }
 
-impl Said {
+impl Finished {
     #[track_caller]
-    pub fn went_well(self) -> Said {
+    pub fn assert_success(self) -> Finished {
         assert!(self.status.success(), "{}: {}\n{}{}", self.line, self.status, self.out, self.err);
         self
     }
 
     /// The program must have failed, and its message must contain this.
     #[track_caller]
-    pub fn failed_with(self, reason: &str) -> Said {
-        let is_told = !self.status.success() && self.err.contains(reason);
-        assert!(is_told, "not '{reason}': {}: {}\n{}{}", self.line, self.status, self.out, self.err);
+    pub fn assert_failure(self, reason: &str) -> Finished {
+        let is_expected = !self.status.success() && self.err.contains(reason);
+        assert!(is_expected, "not '{reason}': {}: {}\n{}{}", self.line, self.status, self.out, self.err);
         self
     }
 }

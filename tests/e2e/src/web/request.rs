@@ -7,17 +7,21 @@ use std::time::{Duration, SystemTime};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::signature::sign;
-use super::{AccessKey, Answer};
+use super::{AccessKey, Response};
 
 /// A node repeats a write for half a minute before it says that the outcome is unknown.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// As much as a node sends at a time.
 const BUFFER_BYTES: usize = 64 * 1024;
+/// The characters that S3 signatures require to be percent-encoded.
+const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+const PATH: &AsciiSet = &QUERY.remove(b'/');
 
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -35,7 +39,7 @@ pub struct Request {
     /// The length that the request claims; `None` for the true one. If it claims more, the body ends early.
     pub claimed: Option<u64>,
     /// How long the answer may take.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl Request {
@@ -44,17 +48,18 @@ impl Request {
         Request {
             address: address.into(),
             method,
-            path: format!("/{}", encode(path, b"/")),
+            path: format!("/{}", utf8_percent_encode(path, PATH)),
             query: Vec::new(),
             headers: vec![("host".into(), address.into())],
             body: Vec::new(),
             claimed: None,
-            patience: PATIENCE,
+            timeout: TIMEOUT,
         }
     }
 
     pub fn query(mut self, name: &str, value: &str) -> Request {
-        self.query.push((encode(name, b""), encode(value, b"")));
+        let encode = |text| utf8_percent_encode(text, QUERY).to_string();
+        self.query.push((encode(name), encode(value)));
         self
     }
 
@@ -86,32 +91,32 @@ impl Request {
 
     /// An error means that there was no complete answer. Only if the connection was refused is it certain
     /// that the node did nothing.
-    pub async fn send(&self) -> io::Result<Answer> {
-        timeout(self.patience, self.exchange()).await.unwrap_or_else(|_| {
-            let what = format!("no answer to {} {} within {:?}", self.method, self.path, self.patience);
+    pub async fn send(&self) -> io::Result<Response> {
+        timeout(self.timeout, self.exchange()).await.unwrap_or_else(|_| {
+            let what = format!("no answer to {} {} within {:?}", self.method, self.path, self.timeout);
             Err(io::Error::new(io::ErrorKind::TimedOut, what))
         })
     }
 
-    async fn exchange(&self) -> io::Result<Answer> {
+    async fn exchange(&self) -> io::Result<Response> {
         let mut socket = TcpStream::connect(&self.address).await?;
         socket.set_nodelay(true)?;
         let (incoming, mut outgoing) = socket.split();
         let sending = async {
             outgoing.write_all(self.head().as_bytes()).await?;
-            for piece in &self.body {
-                outgoing.write_all(piece).await?;
+            for chunk in &self.body {
+                outgoing.write_all(chunk).await?;
             }
             match self.claimed {
                 Some(_) => outgoing.shutdown().await,
                 None => Ok(()),
             }
         };
-        let receiving = Answer::read(BufReader::with_capacity(BUFFER_BYTES, incoming), self.method);
+        let receiving = Response::read(BufReader::with_capacity(BUFFER_BYTES, incoming), self.method);
         tokio::pin!(sending, receiving);
         tokio::select! {
             // A refusal may come before everything is sent.
-            answer = &mut receiving => answer,
+            response = &mut receiving => response,
             // If the node takes no more, it has answered, or the connection is lost.
             _ = &mut sending => receiving.await,
         }
@@ -123,19 +128,11 @@ impl Request {
         let query = if query.is_empty() { String::new() } else { format!("?{}", query.join("&")) };
         let headers: String =
             self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-        let bytes = self.claimed.unwrap_or_else(|| self.body.iter().map(|piece| piece.len() as u64).sum());
+        let bytes = self.claimed.unwrap_or_else(|| self.body.iter().map(|chunk| chunk.len() as u64).sum());
         let length = match self.method {
             "PUT" | "POST" => format!("content-length: {bytes}\r\n"),
             _ => String::new(),
         };
         format!("{} {}{query} HTTP/1.1\r\n{headers}{length}connection: close\r\n\r\n", self.method, self.path)
     }
-}
-
-/// Encodes as signatures want it: everything but letters, digits, `-`, `.`, `_`, `~` and these bytes.
-fn encode(text: &str, also_plain: &[u8]) -> String {
-    let is_plain =
-        |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) || also_plain.contains(&byte);
-    let one = |byte: u8| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-    text.bytes().map(one).collect()
 }

@@ -10,24 +10,24 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
 const SHOWN_MAX_BYTES: usize = 2_000;
 
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct Response {
     pub status: u16,
     /// With their names in lower case.
     pub headers: Vec<(String, String)>,
     pub body: Bytes,
 }
 
-impl Answer {
+impl Response {
     /// Reads up to the end of the body. An answer that is cut off is an error.
-    pub(super) async fn read(mut from: impl AsyncBufRead + Unpin, method: &str) -> io::Result<Answer> {
+    pub(super) async fn read(mut from: impl AsyncBufRead + Unpin, method: &str) -> io::Result<Response> {
         loop {
-            let mut answer = head(&mut from).await?;
+            let mut response = head(&mut from).await?;
             // The node may announce that it is ready for the body.
-            if answer.status >= 200 {
-                if method != "HEAD" && !matches!(answer.status, 204 | 304) {
-                    answer.body = answer.read_body(&mut from).await?.into();
+            if response.status >= 200 {
+                if method != "HEAD" && !matches!(response.status, 204 | 304) {
+                    response.body = response.read_body(&mut from).await?.into();
                 }
-                return Ok(answer);
+                return Ok(response);
             }
         }
     }
@@ -69,8 +69,8 @@ impl Answer {
     pub fn elements(&self, name: &str) -> Vec<String> {
         let (start, end) = (format!("<{name}>"), format!("</{name}>"));
         let text = self.text();
-        let behind = text.split(start.as_str()).skip(1);
-        behind.map(|rest| rest.split(end.as_str()).next().unwrap_or_default().to_owned()).collect()
+        let after = text.split(start.as_str()).skip(1);
+        after.map(|rest| rest.split(end.as_str()).next().unwrap_or_default().to_owned()).collect()
     }
 
     /// The status and, behind it, the code of an error of S3: `404 NoSuchKey`.
@@ -80,22 +80,22 @@ impl Answer {
     }
 
     #[track_caller]
-    pub fn expect(self, verdict: &str) -> Answer {
+    pub fn expect(self, verdict: &str) -> Response {
         assert_eq!(self.verdict(), verdict, "{self}");
         self
     }
 
-    /// Like [`expect`](Answer::expect), where more than one answer is right. A status alone means any reason.
+    /// Like [`expect`](Response::expect), where more than one answer is right. A status alone means any reason.
     #[track_caller]
-    pub fn expect_one_of(self, verdicts: &[&str]) -> Answer {
-        let told = self.verdict();
-        let is_right = |verdict: &&str| told == *verdict || told.split(' ').next() == Some(*verdict);
+    pub fn expect_one_of(self, verdicts: &[&str]) -> Response {
+        let actual = self.verdict();
+        let is_right = |verdict: &&str| actual == *verdict || actual.split(' ').next() == Some(*verdict);
         assert!(verdicts.iter().any(is_right), "instead of {verdicts:?} came {self}");
         self
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}", self.status)?;
         for (name, value) in &self.headers {
@@ -106,7 +106,7 @@ impl fmt::Display for Answer {
     }
 }
 
-async fn head(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Answer> {
+async fn head(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Response> {
     let first = line(from).await?;
     let status = first.split(' ').nth(1).and_then(|status| status.parse().ok());
     let status = status.ok_or_else(|| malformed(&format!("no answer of HTTP: {first}")))?;
@@ -114,7 +114,7 @@ async fn head(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<Answer> {
     loop {
         let line = line(from).await?;
         if line.is_empty() {
-            return Ok(Answer { status, headers, body: Bytes::new() });
+            return Ok(Response { status, headers, body: Bytes::new() });
         }
         let (name, value) = line.split_once(':').ok_or_else(|| malformed("a header without a name"))?;
         headers.push((name.to_lowercase(), value.trim().to_owned()));
@@ -150,15 +150,15 @@ fn malformed(what: &str) -> io::Error {
 mod tests {
     use super::*;
 
-    async fn read(text: &str) -> io::Result<Answer> {
-        Answer::read(text.as_bytes(), "GET").await
+    async fn read(text: &str) -> io::Result<Response> {
+        Response::read(text.as_bytes(), "GET").await
     }
 
     #[tokio::test]
     async fn reads_exactly_one_response() {
-        let answer =
+        let response =
             read("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabcd").await;
-        assert_eq!(answer.unwrap().text(), "abc");
+        assert_eq!(response.unwrap().text(), "abc");
         let chunked =
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n1;x\r\nd\r\n0\r\n\r\n";
         assert_eq!(read(chunked).await.unwrap().text(), "abcd");
@@ -171,7 +171,10 @@ mod tests {
     async fn parses_s3_error_code() {
         let body = "<Error><Code>NoSuchKey</Code><Key>a</Key></Error>";
         let text = format!("HTTP/1.1 404 Not Found\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        let answer = read(&text).await.unwrap();
-        assert_eq!((answer.verdict().as_str(), answer.elements("Key")), ("404 NoSuchKey", vec!["a".into()]));
+        let response = read(&text).await.unwrap();
+        assert_eq!(
+            (response.verdict().as_str(), response.elements("Key")),
+            ("404 NoSuchKey", vec!["a".into()])
+        );
     }
 }

@@ -2,21 +2,22 @@
 
 use std::time::SystemTime;
 
+use ring::digest::{SHA256, digest};
+use ring::hmac;
+
 use super::{AccessKey, Request, utc};
 
 const REGION: &str = "us-east-1";
 /// A longer body is sent unsigned, as most programs do.
 const SIGNED_BODY_MAX_BYTES: usize = 1 << 20;
-/// The block size of SHA-256.
-const BLOCK_BYTES: usize = 64;
 
 /// Adds the headers that prove the access key. They cover method, path, query, headers and, if it is short,
 /// the body.
 pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
     let time = utc(at).replace(['-', ':'], "") + "Z";
     let day = &time[..8];
-    let payload = match request.body.iter().map(|piece| piece.len()).sum::<usize>() {
-        0..=SIGNED_BODY_MAX_BYTES => hex(&sha256(&request.body.concat())),
+    let payload = match request.body.iter().map(|chunk| chunk.len()).sum::<usize>() {
+        0..=SIGNED_BODY_MAX_BYTES => hex::encode(digest(&SHA256, &request.body.concat())),
         _ => "UNSIGNED-PAYLOAD".into(),
     };
     request.headers.push(("x-amz-content-sha256".into(), payload.clone()));
@@ -34,12 +35,12 @@ pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
         format!("{}\n{}\n{}\n{lines}\n{names}\n{payload}", request.method, request.path, query.join("&"));
 
     let scope = format!("{day}/{REGION}/s3/aws4_request");
-    let statement = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex(&sha256(canonical.as_bytes())));
+    let statement =
+        format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex::encode(digest(&SHA256, canonical.as_bytes())));
     let secret = format!("AWS4{}", key.secret).into_bytes();
-    let for_today = [day, REGION, "s3", "aws4_request"]
-        .iter()
-        .fold(secret, |secret, part| hmac(&secret, part.as_bytes()).to_vec());
-    let signature = hex(&hmac(&for_today, statement.as_bytes()));
+    let for_today =
+        [day, REGION, "s3", "aws4_request"].iter().fold(secret, |secret, part| hmac_sha256(&secret, part));
+    let signature = hex::encode(hmac_sha256(&for_today, &statement));
     let proof = format!(
         "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={signature}",
         key.id
@@ -47,23 +48,8 @@ pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
     request.headers.push(("authorization".into(), proof));
 }
 
-fn hmac(key: &[u8], message: &[u8]) -> [u8; 32] {
-    let mut block = [0; BLOCK_BYTES];
-    match key.len() {
-        0..=BLOCK_BYTES => block[..key.len()].copy_from_slice(key),
-        _ => block[..32].copy_from_slice(&sha256(key)),
-    }
-    let inner = sha256(&[&block.map(|byte| byte ^ 0x36)[..], message].concat());
-    sha256(&[&block.map(|byte| byte ^ 0x5c)[..], &inner].concat())
-}
-
-fn sha256(bytes: &[u8]) -> [u8; 32] {
-    // An authority is known by the SHA-256 of its certificate, whatever the bytes are.
-    trust::hash_of(bytes)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+fn hmac_sha256(key: &[u8], message: &str) -> Vec<u8> {
+    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), message.as_bytes()).as_ref().to_vec()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
-use e2e::{Cluster, Way, eventually};
+use e2e::{Cluster, Discovery, eventually};
 
 /// Longer than it takes until a node is shown as silent, and longer than a slow machine keeps a running node
 /// silent.
@@ -14,52 +14,52 @@ const RETURN_LIMIT_S: u64 = 90;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn only_same_board_is_auto_replaced() {
-    let mut cluster = Cluster::new("returning", 3, Way::Mdns);
+    let mut cluster = Cluster::new("returning", 3, Discovery::Mdns);
     cluster.set("RUSTY_KV_CLUSTER_REPLACE_AFTER_S", &REPLACE_AFTER_S.to_string());
     for (number, node) in cluster.nodes.iter_mut().enumerate() {
         node.env.push(("RUSTY_KV_NODE_BOARD".into(), format!("board {number}")));
     }
     cluster.start();
     let leader = cluster.settled().await;
-    cluster.told(&["set", "key", "value"], 0);
+    cluster.cli(&["set", "key", "value"], 0);
     let victim = cluster.followers(leader)[0];
     let old = cluster.kv(victim).status().await.unwrap().node_id;
     cluster.nodes[victim].kill();
     fs::remove_dir_all(cluster.nodes[victim].data_dir()).unwrap();
-    let mut stranger = cluster.outsider("stranger");
-    stranger.env.push(("RUSTY_KV_NODE_BOARD".into(), "board 9".into()));
-    stranger.start();
+    let mut other = cluster.outsider("stranger");
+    other.env.push(("RUSTY_KV_NODE_BOARD".into(), "board 9".into()));
+    other.start();
     cluster.nodes[victim].start();
 
     // Users do not have to wait for the replacement to see this: the leader already knows which node it was.
-    let new = cluster.outside(victim).await;
+    let new = cluster.wait_pending(victim).await;
     let earlier = async || {
         cluster
-            .led()
+            .leader_status()
             .await
             .pending
             .into_iter()
             .map(|node| (node.node_id, node.earlier_id))
             .collect::<Vec<_>>()
     };
-    let told = eventually(30, "its earlier self is known", earlier, |now| now.contains(&(new, old))).await;
+    let pending = eventually(30, "its earlier self is known", earlier, |now| now.contains(&(new, old))).await;
     assert!(
-        told.iter().all(|(node, earlier)| *node == new || *earlier == 0),
-        "a strange board was nobody: {told:x?}"
+        pending.iter().all(|(node, earlier)| *node == new || *earlier == 0),
+        "a strange board was nobody: {pending:x?}"
     );
 
     let replaced = async || {
-        let status = cluster.led().await;
+        let status = cluster.leader_status().await;
         let voters: Vec<u64> =
             status.members.iter().filter(|member| member.voter).map(|member| member.node_id).collect();
         (voters.len(), voters.contains(&old), status.members.len())
     };
     eventually(RETURN_LIMIT_S, "the board is back in its place", replaced, |now| *now == (3, false, 3)).await;
     assert_ne!(new, old);
-    assert!(cluster.led().await.members.iter().any(|member| member.node_id == new && member.voter));
-    cluster.told(&["wait", "--healthy"], 0);
+    assert!(cluster.leader_status().await.members.iter().any(|member| member.node_id == new && member.voter));
+    cluster.cli(&["wait", "--healthy"], 0);
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(cluster.led().await.members.len(), 3, "the strange board still waits");
-    stranger.kill();
+    assert_eq!(cluster.leader_status().await.members.len(), 3, "the strange board still waits");
+    other.kill();
     cluster.assert_no_panics();
 }

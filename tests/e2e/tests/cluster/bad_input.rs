@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::Kind;
 use e2e::calls::{Calls, get, set};
-use e2e::{Cluster, Failure, Kv, Node, SmallDisk, Way, call_raw, eventually, skip, within};
+use e2e::{Cluster, Discovery, Failure, Kv, Node, SmallDisk, call_raw, eventually, skip, within};
 use proto::v1::call_request::Call;
 use proto::v1::call_response::Answer;
 use proto::v1::peer_frame::{self, Hello};
@@ -113,7 +113,7 @@ async fn invalid_batched_calls() {
 
     // Each call is refused separately, and the stream continues.
     let mut calls = Calls::open(&kv).await.unwrap();
-    let senseless = [
+    let invalid = [
         (Some(set(b"", "value")), Reason::KeySize),
         (Some(set(&[b'k'; KEY_MAX_BYTES + 1], "value")), Reason::KeySize),
         (Some(set(b"key", vec![0; INLINE_MAX_BYTES + 1])), Reason::ValueSize),
@@ -129,7 +129,7 @@ async fn invalid_batched_calls() {
         ),
         (None, Reason::Malformed),
     ];
-    for (tag, (call, reason)) in (u64::MAX - 10..).zip(senseless) {
+    for (tag, (call, reason)) in (u64::MAX - 10..).zip(invalid) {
         calls.send(tag, call).await.unwrap();
         let (answered, answer) = calls.next().await.unwrap();
         assert_eq!(answered, tag);
@@ -171,7 +171,7 @@ async fn invalid_batched_calls() {
     sender.await.unwrap();
     // The client has closed its side of the stream, so the node closes its side, too.
     assert!(answers.answers.message().await.unwrap().is_none());
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -232,7 +232,7 @@ async fn clients_that_never_read() {
         sender.abort();
         drop(calls);
     }
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -253,7 +253,7 @@ async fn calls_without_quorum() {
         .map(|index| Pid::from_raw(cluster.nodes[*index].pid() as i32).unwrap())
         .collect();
     for pid in &followers {
-        halt(*pid).await;
+        suspend(*pid).await;
     }
     calls.send(1, Some(set(b"key", "other"))).await.unwrap();
     calls.send(2, Some(get(b"key"))).await.unwrap();
@@ -277,13 +277,13 @@ async fn calls_without_quorum() {
     let (tag, answer) = calls.next().await.unwrap();
     let Ok(Answer::Get(found)) = answer else { panic!("{answer:?}") };
     assert!(tag == 3 && (found.value == "value" || found.value == "other"), "{found:?}");
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 /// One thread receives the signal and then stops the others. On a busy machine they continue and answer until
 /// that thread is scheduled.
-async fn halt(pid: Pid) {
+async fn suspend(pid: Pid) {
     kill_process(pid, Signal::STOP).unwrap();
     let halted = async || {
         let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap().flatten();
@@ -358,7 +358,7 @@ async fn invalid_peers() {
 
     assert_eq!(kv.status().await.unwrap().term, status.term, "an impostor unseated the leader");
     kv.set(b"key", "value").await.unwrap();
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -366,7 +366,7 @@ async fn invalid_peers() {
 #[ignore = "runs the cluster"]
 async fn silent_connections_are_closed() {
     const CONNECTIONS_MAX: usize = 16;
-    let mut cluster = Cluster::new("bad-callers", 3, Way::Peers);
+    let mut cluster = Cluster::new("bad-callers", 3, Discovery::Peers);
     for node in &mut cluster.nodes {
         node.env.push(("RUSTY_KV_LIMITS_MAX_CONNECTIONS".into(), CONNECTIONS_MAX.to_string()));
     }
@@ -395,7 +395,7 @@ async fn silent_connections_are_closed() {
     )
     .await
     .unwrap();
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -405,14 +405,14 @@ async fn broken_invariant_exits() {
     let mut cluster = Cluster::of_three("bad-leader").await;
     let leader = cluster.settled().await;
     cluster.kv(leader).set(b"key", "value").await.unwrap();
-    cluster.equal().await;
+    cluster.converged().await;
     let follower = cluster.followers(leader)[0];
     let kv = cluster.kv(follower);
     let (of_leader, before) = (cluster.kv(leader).status().await.unwrap(), kv.status().await.unwrap());
 
     // Only a cluster that has lost committed entries would write another entry in this place.
     let term = before.term + 1;
-    let crc = crc32(&[&term.to_le_bytes()[..], &1u64.to_le_bytes(), &[0]].concat());
+    let crc = crc32fast::hash(&[&term.to_le_bytes()[..], &1u64.to_le_bytes(), &[0]].concat());
     let other = v1::LogEntry { term, index: 1, payload: Some(v1::log_entry::Payload::Noop(true)), crc };
     let append = v1::peer_message::Append {
         prev: Some(v1::LogId::default()),
@@ -443,7 +443,7 @@ async fn broken_invariant_exits() {
     cluster.client(Duration::from_secs(20)).await.set(b"key", "other", None).await.unwrap();
     cluster.nodes[follower].start();
     cluster.settled().await;
-    cluster.equal().await;
+    cluster.converged().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -451,7 +451,7 @@ async fn broken_invariant_exits() {
 async fn invalid_data_directories() {
     let mut cluster = Cluster::of_three("bad-directories").await;
     cluster.kv(cluster.settled().await).set(b"key", "value").await.unwrap();
-    cluster.equal().await;
+    cluster.converged().await;
 
     // Two processes use the same directory.
     let mut second = cluster.outsider("second");
@@ -482,7 +482,7 @@ async fn invalid_data_directories() {
 
     cluster.start();
     cluster.settled().await;
-    cluster.equal().await;
+    cluster.converged().await;
     for node in &cluster.nodes {
         assert_eq!(node.kv().get(b"key").await.unwrap().as_deref(), Some(&b"value"[..]), "{}", node.name);
     }
@@ -493,7 +493,7 @@ async fn invalid_data_directories() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn full_disks() {
-    let mut cluster = Cluster::new("bad-disk", 3, Way::Peers);
+    let mut cluster = Cluster::new("bad-disk", 3, Discovery::Peers);
     let mut disks = Vec::new();
     for index in 0..cluster.nodes.len() {
         match SmallDisk::mount(cluster.path(), &format!("disk{index}"), 320 * MIB) {
@@ -513,12 +513,12 @@ async fn full_disks() {
     // A follower lacks free space. The others are a quorum with enough free space.
     let follower = cluster.followers(leader)[0];
     disks[follower].fill_but(30 * MIB);
-    room(&cluster, follower, true).await;
+    wait_for_disk_state(&cluster, follower, true).await;
     write(&client, &mut written, 20).await.expect("two of three have room");
 
     // The leader lacks free space. Only new values are refused.
     disks[leader].fill_but(30 * MIB);
-    room(&cluster, leader, true).await;
+    wait_for_disk_state(&cluster, leader, true).await;
     let refusal =
         eventually(20, "new values are refused", || client.set(b"one more", "value", None), Result::is_err)
             .await
@@ -530,22 +530,22 @@ async fn full_disks() {
     let deleted = client.delete(&key(written.pop().unwrap()), None).await.expect("deletes go on");
     assert_eq!(deleted, client::Deleted::Done);
     assert!(client.get(&key(0)).await.unwrap().is_some());
-    disks[leader].relieve();
-    disks[follower].relieve();
-    room(&cluster, leader, false).await;
-    room(&cluster, follower, false).await;
+    disks[leader].free_up();
+    disks[follower].free_up();
+    wait_for_disk_state(&cluster, leader, false).await;
+    wait_for_disk_state(&cluster, follower, false).await;
     eventually(20, "writes go on", || client.set(b"one more", "value", None), Result::is_ok).await.unwrap();
 
     // The disk of a follower is completely full. The node may end with an error or wait. The others serve
     // requests, and the follower recovers once there is free space again.
     disks[follower].fill();
-    room(&cluster, follower, true).await;
+    wait_for_disk_state(&cluster, follower, true).await;
     write(&client, &mut written, 200).await.expect("two of three have room");
     client
         .put(b"large3", client::Source::Bytes(vec![4; 2_000_000].into()), None, &mut |_, _| {})
         .await
         .expect("two of three have room");
-    disks[follower].relieve();
+    disks[follower].free_up();
     revive(&mut cluster.nodes[follower]);
     cluster.settled().await;
 
@@ -571,7 +571,7 @@ async fn full_disks() {
     tokio::time::sleep(Duration::from_millis(500)).await;
     disks[leader].fill();
     tokio::time::sleep(Duration::from_secs(4)).await;
-    disks[leader].relieve();
+    disks[leader].free_up();
     revive(&mut cluster.nodes[leader]);
     cluster.settled().await;
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -583,7 +583,7 @@ async fn full_disks() {
     );
     written.extend(acknowledged);
     cluster.settled().await;
-    cluster.equal().await;
+    cluster.converged().await;
     for node in &cluster.nodes {
         let kv = node.kv();
         for number in &written {
@@ -620,13 +620,13 @@ fn rejected<T: std::fmt::Debug>(answer: Result<T, Failure>, reason: Reason) {
 
 /// The last log index, once the node's status has reached `at_least`.
 async fn log_end(kv: &Kv, at_least: u64) -> u64 {
-    let told = eventually(
+    let reported = eventually(
         10,
         "the log grows",
         || kv.status(),
         |status| status.as_ref().is_ok_and(|status| status.last_index >= at_least),
     );
-    told.await.unwrap().last_index
+    reported.await.unwrap().last_index
 }
 
 fn header(key: &[u8]) -> UploadRequest {
@@ -675,9 +675,9 @@ async fn refuses(node: &mut Node, why: &str) {
     let before = node.log_text().len();
     node.start();
     let status = node.wait_for_end(20);
-    let said = node.log_text().split_off(before);
-    assert!(!status.success(), "{} ended as if all were well: {said}", node.name);
-    assert!(said.contains(why), "{} does not say \"{why}\": {said}", node.name);
+    let printed = node.log_text().split_off(before);
+    assert!(!status.success(), "{} ended as if all were well: {printed}", node.name);
+    assert!(printed.contains(why), "{} does not say \"{why}\": {printed}", node.name);
 }
 
 /// Increases the format version in the anchor's two slots of 4 KiB. Each slot contains a length, a format
@@ -688,16 +688,11 @@ fn of_next_version(mut anchor: Vec<u8>) -> Vec<u8> {
         let length = usize::from(u16::from_le_bytes([length[0], length[1]]));
         if length > 0 {
             sealed[0] += 1;
-            let crc = crc32(&sealed[..length - 4]);
+            let crc = crc32fast::hash(&sealed[..length - 4]);
             sealed[length - 4..length].copy_from_slice(&crc.to_le_bytes());
         }
     }
     anchor
-}
-
-fn crc32(bytes: &[u8]) -> u32 {
-    let step = |crc: u32, _| if crc & 1 == 1 { (crc >> 1) ^ 0xedb8_8320 } else { crc >> 1 };
-    !bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))
 }
 
 fn swap(one: &Path, two: &Path) {
@@ -707,13 +702,13 @@ fn swap(one: &Path, two: &Path) {
     fs::rename(&aside, two).unwrap();
 }
 
-async fn room(cluster: &Cluster, index: usize, low: bool) {
+async fn wait_for_disk_state(cluster: &Cluster, index: usize, low: bool) {
     let kv = cluster.kv(index);
     // A node whose disk was completely full may have ended. It then counts as having no free space.
-    let told = |status: &Result<StatusResponse, Status>| {
+    let reported = |status: &Result<StatusResponse, Status>| {
         status.as_ref().map_or(low, |status| status.room_low == low)
     };
-    let _ = eventually(20, "the node sees how full its disk is", || kv.status(), told).await;
+    let _ = eventually(20, "the node sees how full its disk is", || kv.status(), reported).await;
 }
 
 /// Restarts a node if it ended because its disk was full.

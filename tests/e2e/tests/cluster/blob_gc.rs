@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use client::{Condition, Source, Written};
-use e2e::{Cluster, Noise, Way, eventually};
+use e2e::{Cluster, Discovery, Noise, eventually};
 
-const IMAGE_BYTES: u64 = 200_000;
+const BLOB_BYTES: u64 = 200_000;
 const KEPT: u64 = 2;
 const DELETED: u64 = 3;
 /// The number of times that the same content is uploaded again around its own collection.
@@ -15,7 +15,7 @@ const TURNS: u64 = 6;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn unreferenced_blobs_are_collected() {
-    let mut cluster = Cluster::new("collection", 3, Way::Peers);
+    let mut cluster = Cluster::new("collection", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     cluster.start();
     let leader = cluster.settled().await;
@@ -25,12 +25,12 @@ async fn unreferenced_blobs_are_collected() {
     }
     // A second key that refers to the same content keeps it.
     put(&client, "second name", 0).await;
-    images(&cluster, KEPT + DELETED).await;
+    wait_for_blobs(&cluster, KEPT + DELETED).await;
     client.delete(b"image/0", None).await.unwrap();
     for number in KEPT..KEPT + DELETED {
         client.delete(format!("image/{number}").as_bytes(), None).await.unwrap();
     }
-    images(&cluster, KEPT).await;
+    wait_for_blobs(&cluster, KEPT).await;
 
     // The same content is uploaded again just after it was deleted from one disk, when the others may be
     // about to delete it.
@@ -53,15 +53,15 @@ async fn unreferenced_blobs_are_collected() {
             tokio::time::sleep(Duration::from_millis(170 * turn)).await;
         }
         put(&client, "again", 100).await;
-        let expected = Some((IMAGE_BYTES, Noise::new(100, IMAGE_BYTES).hash()));
+        let expected = Some((BLOB_BYTES, Noise::new(100, BLOB_BYTES).hash()));
         for node in &cluster.nodes {
             assert_eq!(node.kv().digest(b"again").await.unwrap(), expected, "{} in turn {turn}", node.name);
         }
     }
-    images(&cluster, KEPT + 1).await;
+    wait_for_blobs(&cluster, KEPT + 1).await;
     // The image then stays.
     tokio::time::sleep(Duration::from_secs(3)).await;
-    images(&cluster, KEPT + 1).await;
+    wait_for_blobs(&cluster, KEPT + 1).await;
     let collected: usize =
         cluster.nodes.iter().map(|node| node.count_logged("blobs that nothing refers to are unlinked")).sum();
     println!(
@@ -70,29 +70,29 @@ async fn unreferenced_blobs_are_collected() {
     );
     for node in &cluster.nodes {
         for (key, number) in [("image/1", 1), ("second name", 0), ("again", 100)] {
-            let expected = Some((IMAGE_BYTES, Noise::new(number, IMAGE_BYTES).hash()));
+            let expected = Some((BLOB_BYTES, Noise::new(number, BLOB_BYTES).hash()));
             assert_eq!(node.kv().digest(key.as_bytes()).await.unwrap(), expected, "{}: {key}", node.name);
         }
     }
 
     // Content to which no key ever referred is deleted, too.
-    let source = Source::Pipe("noise".into(), Box::new(Noise::new(101, IMAGE_BYTES)));
+    let source = Source::Pipe("noise".into(), Box::new(Noise::new(101, BLOB_BYTES)));
     let refused = client.put(b"image/1", source, Some(Condition::Absent), &mut |_, _| {}).await.unwrap();
     assert!(matches!(refused, Written::ConditionFalse(Some(_))), "{refused:?}");
-    images(&cluster, KEPT + 1).await;
+    wait_for_blobs(&cluster, KEPT + 1).await;
 
     // A node that was down during the deletion also deletes the images later.
     let absent = cluster.followers(leader)[1];
     cluster.nodes[absent].kill();
     client.delete(b"again", None).await.unwrap();
     cluster.nodes[absent].start();
-    images(&cluster, KEPT).await;
-    cluster.equal().await;
+    wait_for_blobs(&cluster, KEPT).await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 /// Waits until every disk holds this many images.
-async fn images(cluster: &Cluster, count: u64) {
+async fn wait_for_blobs(cluster: &Cluster, count: u64) {
     let held = async || cluster.nodes.iter().map(|node| node.blobs().len() as u64).collect::<Vec<_>>();
     eventually(40, &format!("every disk holds {count} images"), held, |held| {
         held.iter().all(|held| *held == count)
@@ -101,5 +101,5 @@ async fn images(cluster: &Cluster, count: u64) {
 }
 
 async fn put(client: &client::Client, key: &str, seed: u64) {
-    Noise::new(seed, IMAGE_BYTES).store(client, key).await;
+    Noise::new(seed, BLOB_BYTES).store(client, key).await;
 }

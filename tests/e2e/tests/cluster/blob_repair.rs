@@ -28,8 +28,8 @@ async fn damaged_blob_is_fetched_again() {
         let file = eventually(20, "it has the blob", || async { blob_of(node.data_dir()) }, Option::is_some)
             .await
             .unwrap();
-        let whole = || async { fs::read(&file).is_ok_and(|bytes| bytes == content) };
-        let mended = || eventually(20, "the node has fetched it again", whole, |whole| *whole);
+        let intact = || async { fs::read(&file).is_ok_and(|bytes| bytes == content) };
+        let repaired = || eventually(20, "the node has fetched it again", intact, |intact| *intact);
 
         // A flipped bit is detected when the whole value is read. A client that asks only this node still
         // gets the correct value.
@@ -41,18 +41,18 @@ async fn damaged_blob_is_fetched_again() {
             &["--addr", &node.address(), "download", "photo", &restored.to_string_lossy()],
         );
         assert!(fs::read(&restored).unwrap() == content, "other bytes were downloaded");
-        mended().await;
+        repaired().await;
 
         // A truncated or missing file is detected before the node sends any of it, even if only a part was
         // requested.
         fs::File::options().write(true).open(&file).unwrap().set_len(1_500_000).unwrap();
         assert_eq!(part(&node.kv(), 1_000_000, 1_000_000).await, content.slice(1_000_000..2_000_000));
-        mended().await;
+        repaired().await;
         fs::remove_file(&file).unwrap();
         assert_eq!(node.kv().digest(b"photo").await.unwrap(), Some((SIZE_BYTES as u64, hash)));
-        mended().await;
+        repaired().await;
     }
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -63,7 +63,7 @@ async fn upload_replaces_damaged_blob() {
     let content = content(2);
     let client = cluster.client(Duration::from_secs(30)).await;
     client.put(b"one", Source::Bytes(content.clone()), None, &mut |_, _| {}).await.unwrap();
-    cluster.equal().await;
+    cluster.converged().await;
     for node in &cluster.nodes {
         let file = eventually(20, "it has the blob", || async { blob_of(node.data_dir()) }, Option::is_some)
             .await
@@ -87,12 +87,7 @@ async fn upload_replaces_damaged_blob() {
 }
 
 fn content(seed: u64) -> Bytes {
-    let mut noise = Noise::new(seed, SIZE_BYTES as u64);
-    let mut bytes = Vec::new();
-    while let Some(chunk) = noise.chunk(SIZE_BYTES) {
-        bytes.extend_from_slice(&chunk);
-    }
-    bytes.into()
+    Noise::new(seed, SIZE_BYTES as u64).into_bytes()
 }
 
 /// The only blob on this disk.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use e2e::{Cluster, Way, eventually};
+use e2e::{Cluster, Discovery, eventually};
 use proto::v1::StatusResponse;
 use tokio::task::JoinSet;
 
@@ -18,10 +18,10 @@ const VALUE_BYTES: usize = 2_500;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn missed_entries_are_sent_once() {
-    let mut cluster = Cluster::new("catch-up", 3, Way::Peers).patient();
+    let mut cluster = Cluster::new("catch-up", 3, Discovery::Peers).with_slow_timing();
     cluster.start();
     let leader = cluster.settled().await;
-    cluster.equal().await;
+    cluster.converged().await;
     let absent = cluster.followers(leader)[0];
     let absent_status = status(&cluster, absent).await;
     cluster.nodes[absent].kill();
@@ -63,7 +63,7 @@ async fn missed_entries_are_sent_once() {
         "{sent} entries were sent for {missed} missed and {written_meanwhile} written meanwhile"
     );
     println!("{missed} entries missed, {written_meanwhile} written meanwhile, {sent} sent");
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 

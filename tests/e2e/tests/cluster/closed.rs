@@ -8,8 +8,8 @@ use std::process::Output;
 use std::time::{Duration, Instant};
 
 use e2e::{
-    Node, Scratch, application, client, connect_with, eventually, free_ports, invented_board, token_in,
-    within,
+    Node, Scratch, admit_request, client, connect_with, eventually, expect_exit, fake_identity, free_ports,
+    token_in, within,
 };
 use proto::v1::admit_request::Who;
 use proto::v1::{ClientApplicant, NodeApplicant};
@@ -68,16 +68,20 @@ impl Boards {
     /// administrator logs in.
     async fn close(&self) {
         self.first_is_up().await;
-        let token = token_in(&told(
+        let token = token_in(&expect_exit(
             &self.on_board(0, &["cluster", "create", "--voters", &self.nodes.len().to_string()]),
             0,
         ));
         for number in [1, 2] {
-            told(&self.on_board(number, &["--addr", &self.nodes[0].address(), "cluster", "join", &token]), 0);
+            expect_exit(
+                &self.on_board(number, &["--addr", &self.nodes[0].address(), "cluster", "join", &token]),
+                0,
+            );
         }
-        let admin = token_in(&told(&self.by_root(&["token", "new", "--client", "--role", "admin"]), 0));
-        told(&self.ask("admin", 1, &["login", &admin]), 0);
-        let members = async || told(&self.ask("admin", 0, &["member", "list"]), 0);
+        let admin =
+            token_in(&expect_exit(&self.by_root(&["token", "new", "--client", "--role", "admin"]), 0));
+        expect_exit(&self.ask("admin", 1, &["login", &admin]), 0);
+        let members = async || expect_exit(&self.ask("admin", 0, &["member", "list"]), 0);
         let settled =
             |list: &String| list.matches("  voter").count() == 3 && !list.contains("change in progress");
         eventually(30, "three voters are up", members, settled).await;
@@ -98,14 +102,6 @@ impl Boards {
     }
 }
 
-/// Returns the output of a command after checking its exit code.
-#[track_caller]
-fn told(output: &Output, code: i32) -> String {
-    let (out, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert_eq!(output.status.code(), Some(code), "{out}{error}");
-    format!("{out}{error}")
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn tokens_and_logins_control_access() {
@@ -113,29 +109,29 @@ async fn tokens_and_logins_control_access() {
     within(90, "the boards come together", boards.close()).await;
 
     // A provisioning tool may repeat both commands on every run.
-    assert!(told(&boards.on_board(0, &["cluster", "create"]), 0).contains("already"));
-    let token = token_in(&told(&boards.ask("admin", 2, &["token", "new", "--uses", "1"]), 0));
-    assert!(told(&boards.on_board(2, &["cluster", "join", &token]), 0).contains("already"));
+    assert!(expect_exit(&boards.on_board(0, &["cluster", "create"]), 0).contains("already"));
+    let token = token_in(&expect_exit(&boards.ask("admin", 2, &["token", "new", "--uses", "1"]), 0));
+    assert!(expect_exit(&boards.on_board(2, &["cluster", "join", &token]), 0).contains("already"));
 
-    told(&boards.ask("admin", 0, &["set", "cam/1", "picture"]), 0);
-    told(&boards.ask("admin", 1, &["set", "door", "open"]), 0);
+    expect_exit(&boards.ask("admin", 0, &["set", "cam/1", "picture"]), 0);
+    expect_exit(&boards.ask("admin", 1, &["set", "door", "open"]), 0);
 
     // A client without a login gets nothing from any node, whatever protocol it uses.
-    told(&boards.ask("guest", 0, &["--timeout", "2s", "get", "door"]), 5);
+    expect_exit(&boards.ask("guest", 0, &["--timeout", "2s", "get", "door"]), 5);
     let mut plain = TcpStream::connect(boards.nodes[0].address()).await.unwrap();
     plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
-    let mut heard = Vec::new();
-    let _reset = within(10, "it is shown the door", plain.read_to_end(&mut heard)).await;
+    let mut received = Vec::new();
+    let _reset = within(10, "it is shown the door", plain.read_to_end(&mut received)).await;
     assert!(
-        heard.len() < 64 && !heard.windows(6).any(|some| some == b"\0\0\0\x04\x01\0"),
-        "no HTTP/2 is spoken: {heard:?}"
+        received.len() < 64 && !received.windows(6).any(|some| some == b"\0\0\0\x04\x01\0"),
+        "no HTTP/2 is spoken: {received:?}"
     );
 
     // A login allows only what its role permits.
     let reader = ["token", "new", "--client", "--role", "read", "--prefix", "cam/"];
-    let reader = token_in(&told(&boards.ask("admin", 0, &reader), 0));
-    told(&boards.ask("camera", 0, &["login", &reader]), 0);
-    assert_eq!(told(&boards.ask("camera", 1, &["get", "cam/1"]), 0), "picture");
+    let reader = token_in(&expect_exit(&boards.ask("admin", 0, &reader), 0));
+    expect_exit(&boards.ask("camera", 0, &["login", &reader]), 0);
+    assert_eq!(expect_exit(&boards.ask("camera", 1, &["get", "cam/1"]), 0), "picture");
     for refused in [
         &["get", "door"][..],
         &["set", "cam/1", "x"],
@@ -147,44 +143,49 @@ async fn tokens_and_logins_control_access() {
         let expected = if refused[0] == "member" { 0 } else { 5 };
         assert_eq!(code, Some(expected), "{refused:?}");
     }
-    assert!(told(&boards.ask("camera", 0, &["set", "cam/1", "x"]), 5).contains("role write"));
+    assert!(expect_exit(&boards.ask("camera", 0, &["set", "cam/1", "x"]), 5).contains("role write"));
 
     // A token for boards admits no user, and a token for users admits no board. A token that is used up or
     // revoked admits nobody.
-    assert!(told(&boards.ask("guest", 0, &["login", &token]), 5).contains("for boards"));
-    let once = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0));
-    told(&boards.ask("friend", 0, &["login", &once]), 0);
-    assert!(told(&boards.ask("guest", 0, &["login", &once]), 5).contains("used up"));
+    assert!(expect_exit(&boards.ask("guest", 0, &["login", &token]), 5).contains("for boards"));
+    let once =
+        token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0));
+    expect_exit(&boards.ask("friend", 0, &["login", &once]), 0);
+    assert!(expect_exit(&boards.ask("guest", 0, &["login", &once]), 5).contains("used up"));
     // The answer may get lost, so repeating the same request does not count as a second use.
-    let once = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0))
-        .parse()
-        .unwrap();
-    let (mut door, exporter) = connect_with(&once, &boards.nodes[0].address()).await;
-    let somebody = || application(&once, &exporter, Who::Client(ClientApplicant { name: "somebody".into() }));
+    let once =
+        token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0))
+            .parse()
+            .unwrap();
+    let (mut admission, exporter) = connect_with(&once, &boards.nodes[0].address()).await;
+    let somebody =
+        || admit_request(&once, &exporter, Who::Client(ClientApplicant { name: "somebody".into() }));
     let request = somebody();
     for _ in 0..2 {
-        door.admit(request.clone()).await.expect("it has paid");
+        admission.admit(request.clone()).await.expect("it has paid");
     }
-    assert!(door.admit(somebody()).await.expect_err("another one has not").message().contains("used up"));
-    let gone = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
-    let shown = told(&boards.ask("admin", 0, &["token", "show"]), 0);
+    assert!(
+        admission.admit(somebody()).await.expect_err("another one has not").message().contains("used up")
+    );
+    let gone = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    let shown = expect_exit(&boards.ask("admin", 0, &["token", "show"]), 0);
     for id in shown.lines().filter_map(|line| line.split_whitespace().next()) {
-        told(&boards.ask("admin", 0, &["token", "revoke", id]), 0);
+        expect_exit(&boards.ask("admin", 0, &["token", "revoke", id]), 0);
     }
-    assert!(told(&boards.ask("guest", 0, &["login", &gone]), 5).contains("not known"));
+    assert!(expect_exit(&boards.ask("guest", 0, &["login", &gone]), 5).contains("not known"));
 
     // If a user has logins for two clusters of the same name, each address selects the right one, even after
     // the other cluster is gone.
     let other = Boards::up::<1>("closed-other");
     other.first_is_up().await;
-    told(&other.on_board(0, &["cluster", "create"]), 0);
-    let guest = token_in(&told(&other.by_root(&["token", "new", "--client"]), 0));
+    expect_exit(&other.on_board(0, &["cluster", "create"]), 0);
+    let other_token = token_in(&expect_exit(&other.by_root(&["token", "new", "--client"]), 0));
     let at_other = |args: &[&str]| {
         client(&boards.home("friend"), &[&["--addr", &other.nodes[0].address()], args].concat())
     };
-    told(&at_other(&["login", &guest]), 0);
-    told(&at_other(&["get", "door"]), 1);
-    assert_eq!(told(&boards.ask("friend", 1, &["get", "door"]), 0), "open");
+    expect_exit(&at_other(&["login", &other_token]), 0);
+    expect_exit(&at_other(&["get", "door"]), 1);
+    assert_eq!(expect_exit(&boards.ask("friend", 1, &["get", "door"]), 0), "open");
     drop(other);
     // A client with any login does not use an open cluster either, because anybody could run it.
     let [port] = free_ports();
@@ -200,7 +201,7 @@ async fn tokens_and_logins_control_access() {
         |code| *code == Some(0),
     )
     .await;
-    assert!(told(&at_open("friend"), 5).contains("open cluster"));
+    assert!(expect_exit(&at_open("friend"), 5).contains("open cluster"));
     drop(open);
 
     // All this still holds after a restart.
@@ -210,8 +211,8 @@ async fn tokens_and_logins_control_access() {
     }
     let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
     eventually(30, "they are up again", healthy, |code| *code == Some(0)).await;
-    assert_eq!(told(&boards.ask("friend", 2, &["get", "door"]), 0), "open");
-    told(&boards.ask("guest", 2, &["--timeout", "2s", "get", "door"]), 5);
+    assert_eq!(expect_exit(&boards.ask("friend", 2, &["get", "door"]), 0), "open");
+    expect_exit(&boards.ask("guest", 2, &["--timeout", "2s", "get", "door"]), 5);
     for private in ["papers.toml", "control.sock"] {
         assert_eq!(mode(&boards.nodes[1].data_dir().join(private)), 0o600, "{private}");
     }
@@ -222,12 +223,12 @@ async fn tokens_and_logins_control_access() {
 async fn ca_rotation() {
     let mut boards = Boards::up::<3>("rotation");
     within(90, "the boards come together", boards.close()).await;
-    told(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
-    let token = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    expect_exit(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
+    let token = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
     for friend in ["present", "absent"] {
-        told(&boards.ask(friend, 0, &["login", &token]), 0);
+        expect_exit(&boards.ask(friend, 0, &["login", &token]), 0);
     }
-    let before = papers(&boards.home("present"));
+    let before = login_text(&boards.home("present"));
     // Restarting the nodes stores their current state on disk. Later changes are only in the log.
     for node in &mut boards.nodes {
         assert!(node.stop(Signal::TERM).status.success());
@@ -236,29 +237,42 @@ async fn ca_rotation() {
     let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
     eventually(30, "they are up again", healthy, |code| *code == Some(0)).await;
 
-    assert!(told(&boards.ask("admin", 1, &["ca", "rotate", "--finish"]), 0).contains("nothing to finish"));
-    assert!(told(&boards.ask("admin", 1, &["ca", "rotate"]), 0).contains("in addition to the old one"));
-    assert!(told(&boards.ask("admin", 2, &["ca", "rotate"]), 0).contains("already"));
-    let heard = async || told(&boards.ask("admin", 0, &["ca", "show"]), 0).matches("trusts them").count();
-    eventually(20, "every board has heard", heard, |boards| *boards == 3).await;
+    assert!(
+        expect_exit(&boards.ask("admin", 1, &["ca", "rotate", "--finish"]), 0).contains("nothing to finish")
+    );
+    assert!(
+        expect_exit(&boards.ask("admin", 1, &["ca", "rotate"]), 0).contains("in addition to the old one")
+    );
+    assert!(expect_exit(&boards.ask("admin", 2, &["ca", "rotate"]), 0).contains("already"));
+    let received =
+        async || expect_exit(&boards.ask("admin", 0, &["ca", "show"]), 0).matches("trusts them").count();
+    eventually(20, "every board has heard", received, |boards| *boards == 3).await;
     // Boards issue certificates of the new authority only after the time that all of them need to learn of
     // it.
     tokio::time::sleep(Duration::from_secs(7)).await;
     for number in 0..3 {
-        assert_eq!(told(&boards.ask("present", number, &["get", "door"]), 0), "open");
+        assert_eq!(expect_exit(&boards.ask("present", number, &["get", "door"]), 0), "open");
     }
-    assert_ne!(papers(&boards.home("present")), before, "the login has a certificate of the new authority");
+    assert_ne!(
+        login_text(&boards.home("present")),
+        before,
+        "the login has a certificate of the new authority"
+    );
     // The old token is still valid, because boards still present the authority that it names.
-    told(&boards.ask("late", 2, &["login", &token]), 0);
-    assert_eq!(told(&boards.ask("late", 1, &["get", "door"]), 0), "open");
+    expect_exit(&boards.ask("late", 2, &["login", &token]), 0);
+    assert_eq!(expect_exit(&boards.ask("late", 1, &["get", "door"]), 0), "open");
 
     // The rotation cannot be completed while a board is down that does not know the new authority.
     boards.nodes[2].kill();
-    let stopped = told(&boards.ask("admin", 0, &["ca", "rotate", "--finish", "--timeout", "4s"]), 3);
+    let stopped = expect_exit(&boards.ask("admin", 0, &["ca", "rotate", "--finish", "--timeout", "4s"]), 3);
     assert!(stopped.contains("board3"), "{stopped}");
     boards.nodes[2].start();
-    assert!(told(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("no longer trusted"));
-    assert!(told(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("nothing to finish"));
+    assert!(
+        expect_exit(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("no longer trusted")
+    );
+    assert!(
+        expect_exit(&boards.ask("admin", 0, &["ca", "rotate", "--finish"]), 0).contains("nothing to finish")
+    );
 
     let trusted = async || boards.nodes.iter().map(trusted_by).collect::<Vec<_>>();
     eventually(20, "no board trusts the old authority", trusted, |trusted| {
@@ -278,17 +292,19 @@ async fn ca_rotation() {
     let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
     eventually(30, "they believe each other", healthy, |code| *code == Some(0)).await;
     for friend in ["present", "late"] {
-        assert_eq!(told(&boards.ask(friend, 2, &["get", "door"]), 0), "open", "{friend}");
+        assert_eq!(expect_exit(&boards.ask(friend, 2, &["get", "door"]), 0), "open", "{friend}");
     }
-    let locked_out = told(&boards.ask("absent", 0, &["--timeout", "2s", "get", "door"]), 5);
+    let locked_out = expect_exit(&boards.ask("absent", 0, &["--timeout", "2s", "get", "door"]), 5);
     assert!(locked_out.contains("rusty-kv login"), "{locked_out}");
     // Waiting longer does not help, whichever other nodes are down.
     boards.nodes[2].kill();
     let all = boards.nodes.iter().map(Node::address).collect::<Vec<_>>().join(",");
     for until in ["--ready", "--healthy"] {
         let begun = Instant::now();
-        let ended =
-            told(&client(&boards.home("absent"), &["--addr", &all, "--timeout", "90s", "wait", until]), 5);
+        let ended = expect_exit(
+            &client(&boards.home("absent"), &["--addr", &all, "--timeout", "90s", "wait", until]),
+            5,
+        );
         assert!(
             ended.contains("rusty-kv login") && begun.elapsed() < Duration::from_secs(45),
             "after {:?}: {ended}",
@@ -296,12 +312,12 @@ async fn ca_rotation() {
         );
     }
     assert!(
-        told(&boards.ask("guest", 0, &["--timeout", "2s", "login", &token]), 5).contains("token"),
+        expect_exit(&boards.ask("guest", 0, &["--timeout", "2s", "login", &token]), 5).contains("token"),
         "the old authority is what it names"
     );
-    let token = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
-    told(&boards.ask("absent", 0, &["login", &token]), 0);
-    assert_eq!(told(&boards.ask("absent", 1, &["get", "door"]), 0), "open");
+    let token = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    expect_exit(&boards.ask("absent", 0, &["login", &token]), 0);
+    assert_eq!(expect_exit(&boards.ask("absent", 1, &["get", "door"]), 0), "open");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -309,24 +325,27 @@ async fn ca_rotation() {
 async fn wiped_board_rejoins_as_voter() {
     let mut boards = Boards::up::<4>("empty");
     within(90, "the boards come together", boards.close()).await;
-    told(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
-    let token = token_in(&told(&boards.ask("admin", 0, &["token", "new"]), 0));
+    expect_exit(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
+    let token = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new"]), 0));
 
     // This board is admitted as the planned fourth voter, but is wiped before it receives the answer. The
     // next board that joins finds no free place.
-    let vanished = Who::Node(NodeApplicant { me: Some(invented_board(NOBODY, "rusty-kv")) });
-    let (mut door, exporter) = connect_with(&token.parse().unwrap(), &boards.nodes[0].address()).await;
-    door.admit(application(&token.parse().unwrap(), &exporter, vanished)).await.expect("it has a token");
-    told(&boards.on_board(3, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
+    let vanished = Who::Node(NodeApplicant { me: Some(fake_identity(NOBODY, "rusty-kv")) });
+    let (mut admission, exporter) = connect_with(&token.parse().unwrap(), &boards.nodes[0].address()).await;
+    admission
+        .admit(admit_request(&token.parse().unwrap(), &exporter, vanished))
+        .await
+        .expect("it has a token");
+    expect_exit(&boards.on_board(3, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
 
     boards.nodes[2].kill();
     fs::remove_dir_all(boards.nodes[2].data_dir()).unwrap();
     boards.nodes[2].start();
     let socket = boards.nodes[2].data_dir().join("control.sock");
     eventually(10, "the board is up", async || socket.exists(), |up| *up).await;
-    told(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
+    expect_exit(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
     let members = async || {
-        let text = told(&boards.ask("admin", 0, &["member", "list"]), 0);
+        let text = expect_exit(&boards.ask("admin", 0, &["member", "list"]), 0);
         (text.matches("board3").count(), text.matches("  voter").count(), text)
     };
     eventually(
@@ -338,7 +357,7 @@ async fn wiped_board_rejoins_as_voter() {
     .await;
     let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
     eventually(30, "all voters are up", healthy, |code| *code == Some(0)).await;
-    assert_eq!(told(&boards.ask("admin", 2, &["get", "door"]), 0), "open");
+    assert_eq!(expect_exit(&boards.ask("admin", 2, &["get", "door"]), 0), "open");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -346,44 +365,46 @@ async fn wiped_board_rejoins_as_voter() {
 async fn local_status_without_quorum() {
     let mut boards = Boards::up::<3>("alone");
     within(90, "the boards come together", boards.close()).await;
-    let token = token_in(&told(&boards.by_root(&["token", "new"]), 0));
+    let token = token_in(&expect_exit(&boards.by_root(&["token", "new"]), 0));
     // A power failure. The credentials on one card are readable by other users, and those on another card are
     // damaged.
     boards.nodes.iter_mut().for_each(Node::kill);
-    let papers: Vec<PathBuf> = boards.nodes.iter().map(|node| node.data_dir().join("papers.toml")).collect();
-    fs::set_permissions(&papers[0], fs::Permissions::from_mode(0o644)).unwrap();
-    fs::write(&papers[2], "format = 1\n").unwrap();
+    let files: Vec<PathBuf> = boards.nodes.iter().map(|node| node.data_dir().join("papers.toml")).collect();
+    fs::set_permissions(&files[0], fs::Permissions::from_mode(0o644)).unwrap();
+    fs::write(&files[2], "format = 1\n").unwrap();
 
     boards.nodes[0].start();
     let status = async || boards.by_root(&["status"]);
-    let status =
-        told(&eventually(20, "the first board is up", status, |told| told.status.success()).await, 0);
+    let status = expect_exit(
+        &eventually(20, "the first board is up", status, |output| output.status.success()).await,
+        0,
+    );
     for part in
         ["unavailable", "1 of 3 voters is up", "board2 does not answer", "what the node of this board knows"]
     {
         assert!(status.contains(part), "{part}: {status}");
     }
-    told(&boards.by_root(&["status", "--check"]), 11);
-    assert!(told(&boards.by_root(&["--timeout", "2s", "get", "door"]), 3).contains("quorum"));
-    let joined = told(&boards.on_board(0, &["cluster", "join", &token]), 3);
+    expect_exit(&boards.by_root(&["status", "--check"]), 11);
+    assert!(expect_exit(&boards.by_root(&["--timeout", "2s", "get", "door"]), 3).contains("quorum"));
+    let joined = expect_exit(&boards.on_board(0, &["cluster", "join", &token]), 3);
     assert!(
         joined.contains("already")
             && joined.contains("no other board answers")
             && joined.contains("cluster recover"),
         "{joined}"
     );
-    assert_eq!(mode(&papers[0]), 0o600);
+    assert_eq!(mode(&files[0]), 0o600);
     assert_eq!(boards.nodes[0].count_logged("others than the node's user could read its key"), 1);
 
     boards.nodes[2].start();
     assert!(!boards.nodes[2].wait_for_end(20).success());
-    let damaged = format!("{} is damaged", papers[2].display());
+    let damaged = format!("{} is damaged", files[2].display());
     assert!(
         boards.nodes[2].log_text().contains(&damaged)
             && boards.nodes[2].log_text().contains("join anew with a token")
     );
     boards.nodes[1].start();
-    told(&boards.by_root(&["wait", "--ready"]), 0);
+    expect_exit(&boards.by_root(&["wait", "--ready"]), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -413,43 +434,45 @@ async fn removed_board_must_be_wiped() {
         "--data-dir",
         &data_dir,
     ];
-    let refused = told(&client(&boards.home("root"), &recover), 5);
+    let refused = expect_exit(&client(&boards.home("root"), &recover), 5);
     assert!(
         refused.contains("the cluster has a leader") && refused.contains("2 of 3 voters answer"),
         "{refused}"
     );
 
     boards.nodes[2].start();
-    told(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
-    let removed = told(&boards.ask("admin", 0, &["member", "remove", "board3", "--yes"]), 0);
+    expect_exit(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
+    let removed = expect_exit(&boards.ask("admin", 0, &["member", "remove", "board3", "--yes"]), 0);
     assert!(
         removed.contains("card of board3") && removed.contains("rusty-kv ca rotate --finish"),
         "{removed}"
     );
     // The removed node continues to run but has no authority. A client that contacts it first goes on to the
     // other nodes.
-    let friend = token_in(&told(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
+    let friend = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
     let both = [2, 0].map(|number| boards.nodes[number].address()).join(",");
-    told(&client(&boards.home("friend"), &["--addr", &both, "login", &friend]), 0);
+    expect_exit(&client(&boards.home("friend"), &["--addr", &both, "login", &friend]), 0);
     // The old id is never accepted again, and the message says how to join again.
-    let token = token_in(&told(&boards.ask("admin", 0, &["token", "new"]), 0));
-    let out =
-        told(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 5);
+    let token = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new"]), 0));
+    let out = expect_exit(
+        &boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]),
+        5,
+    );
     assert!(out.contains("was removed") && out.contains(&format!("move {data_dir} away")), "{out}");
     boards.nodes[2].stop(Signal::TERM);
-    let refused = told(&client(&boards.home("root"), &recover), 5);
+    let refused = expect_exit(&client(&boards.home("root"), &recover), 5);
     assert!(refused.contains("removed"), "{refused}");
     fs::remove_dir_all(&data_dir).unwrap();
     boards.nodes[2].start();
     let socket = boards.nodes[2].socket();
     eventually(10, "the board is up", async || socket.exists(), |up| *up).await;
     // Without a token, the cluster would wait for the node in vain.
-    let id = told(&boards.nodes[2].told_on_board(&["-o", "json", "status"]), 0);
+    let id = expect_exit(&boards.nodes[2].local_cli(&["-o", "json", "status"]), 0);
     let id = id.split("\"node_id\":\"").nth(1).expect("it says who it is")[..16].to_owned();
-    let refused = told(&boards.ask("admin", 0, &["member", "add", &id]), 1);
+    let refused = expect_exit(&boards.ask("admin", 0, &["member", "add", &id]), 1);
     assert!(refused.contains("no node is called"), "{refused}");
-    told(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
-    told(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
+    expect_exit(&boards.on_board(2, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 0);
+    expect_exit(&boards.ask("admin", 0, &["wait", "--healthy"]), 0);
 }
 
 /// A user mistook unreachable boards for lost ones and made a new cluster from the data on one card. In that
@@ -472,7 +495,7 @@ async fn quorum_ignores_recovered_board() {
         "--data-dir",
         &data_dir,
     ];
-    told(&client(&boards.home("root"), &recover), 0);
+    expect_exit(&client(&boards.home("root"), &recover), 0);
 
     boards.nodes.iter_mut().for_each(Node::start);
     let refused = async || boards.nodes[0].log_text();
@@ -483,7 +506,7 @@ async fn quorum_ignores_recovered_board() {
     let end = Instant::now() + GO_ON_TIME;
     while Instant::now() < end {
         assert_eq!(write(), Some(0));
-        assert_eq!(told(&boards.ask("admin", 2, &["--timeout", "5s", "get", "door"]), 0), "open");
+        assert_eq!(expect_exit(&boards.ask("admin", 2, &["--timeout", "5s", "get", "door"]), 0), "open");
     }
 }
 
@@ -495,7 +518,7 @@ async fn cluster_name_must_match() {
     let up = async || UnixStream::connect(&socket).is_ok();
     eventually(10, "the first board is up", up, |up| *up).await;
     let create = ["cluster", "create", "--cluster", "attic"];
-    let refused = told(&boards.on_board(0, &create), 2);
+    let refused = expect_exit(&boards.on_board(0, &create), 2);
     assert!(refused.contains("\"rusty-kv\", not to \"attic\"") && refused.contains("[cluster]"), "{refused}");
 
     // The service runs under the default name until it is configured.
@@ -503,13 +526,16 @@ async fn cluster_name_must_match() {
     boards.nodes[0].args.extend(["--cluster", "attic"].map(String::from));
     boards.nodes[0].start();
     eventually(10, "it is up again", up, |up| *up).await;
-    let token = token_in(&told(&boards.on_board(0, &create), 0));
-    assert!(told(&boards.on_board(0, &create), 0).contains("already"));
+    let token = token_in(&expect_exit(&boards.on_board(0, &create), 0));
+    assert!(expect_exit(&boards.on_board(0, &create), 0).contains("already"));
     assert!(
-        told(&boards.on_board(0, &["cluster", "create", "--cluster", "barn"]), 2).contains("keeps its name")
+        expect_exit(&boards.on_board(0, &["cluster", "create", "--cluster", "barn"]), 2)
+            .contains("keeps its name")
     );
-    let other =
-        told(&boards.on_board(1, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]), 5);
+    let other = expect_exit(
+        &boards.on_board(1, &["--addr", &boards.nodes[0].address(), "cluster", "join", &token]),
+        5,
+    );
     assert!(
         other.contains("\"rusty-kv\"") && other.contains("\"attic\"") && other.contains("cluster.name"),
         "{other}"
@@ -518,12 +544,12 @@ async fn cluster_name_must_match() {
 
 /// The authorities in a node's credentials.
 fn trusted_by(node: &Node) -> Vec<toml::Value> {
-    let papers = fs::read_to_string(node.data_dir().join("papers.toml")).unwrap();
-    papers.parse::<toml::Table>().unwrap()["authorities"].as_array().unwrap().clone()
+    let text = fs::read_to_string(node.data_dir().join("papers.toml")).unwrap();
+    text.parse::<toml::Table>().unwrap()["authorities"].as_array().unwrap().clone()
 }
 
 /// The contents of a user's only login file.
-fn papers(home: &Path) -> String {
+fn login_text(home: &Path) -> String {
     let logins = home.join(".config/rusty-kv/logins");
     let [login] = &Vec::from_iter(fs::read_dir(logins).unwrap().flatten())[..] else { panic!("one login") };
     fs::read_to_string(login.path()).unwrap()

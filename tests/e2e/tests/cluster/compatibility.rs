@@ -36,11 +36,11 @@ fn open_clusters() {
         let nodes = start(&scratch, set, &["n1", "n2", "n3"], first_port, &[]);
         let listed = listing(&fs::read(scratch.path().join(format!("{set}.ls"))).unwrap());
         for node in &nodes {
-            let told =
+            let cli =
                 |args: &[&str]| client_ok(scratch.path(), &[&["--addr", &node.address()], args].concat());
-            told(&["wait", "--healthy", "--timeout", FORM_LIMIT]);
-            assert_eq!(listing(&told(&["list", "-o", "json"])), listed, "{set}, {}", node.name);
-            assert!(told(&["get", PICTURE]) == picture, "{set}, {}: other bytes", node.name);
+            cli(&["wait", "--healthy", "--timeout", FORM_LIMIT]);
+            assert_eq!(listing(&cli(&["list", "-o", "json"])), listed, "{set}, {}", node.name);
+            assert!(cli(&["get", PICTURE]) == picture, "{set}, {}: other bytes", node.name);
         }
     }
 }
@@ -53,13 +53,13 @@ fn closed_cluster() {
     let nodes = start(&scratch, "closed", &["c1", "c2"], 42_061, &["--cluster", "attic"]);
     for node in &nodes {
         // The login may only read keys that begin with "cam/".
-        let told = |args: &[&str]| {
+        let cli = |args: &[&str]| {
             client(scratch.path(), &[&["--addr", &node.address(), "--timeout", FORM_LIMIT], args].concat())
         };
-        let value = told(&["get", "cam/1"]);
+        let value = cli(&["get", "cam/1"]);
         assert_eq!(String::from_utf8_lossy(&value.stdout).trim(), "one", "{}: {value:?}", node.name);
     }
-    let root = nodes[0].told_on_board(&["list", "-o", "json"]);
+    let root = nodes[0].local_cli(&["list", "-o", "json"]);
     assert_eq!(
         listing(&root.stdout),
         listing(&fs::read(scratch.path().join("closed.ls")).unwrap()),

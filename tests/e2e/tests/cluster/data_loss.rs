@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use e2e::{Cluster, Load, Noise, Plan, Way, eventually};
+use e2e::{Cluster, Discovery, Load, Noise, Plan, copy_dir, eventually};
 use rustix::process::Signal;
 use tokio::time::timeout;
 
@@ -19,8 +19,8 @@ const PLAN: Plan = Plan {
     pause: Duration::from_millis(5),
     timeout: Duration::from_secs(20),
 };
-const IMAGE_BYTES: u64 = 300_000;
-const IMAGES: u64 = 3;
+const BLOB_BYTES: u64 = 300_000;
+const BLOBS: u64 = 3;
 /// More entries than an anchor may lag.
 const FORGOTTEN: u64 = 1_500;
 const ACKNOWLEDGED: u64 = 40;
@@ -31,8 +31,8 @@ const PROBE_LIMIT: Duration = Duration::from_secs(3);
 #[ignore = "runs the cluster"]
 async fn stale_log_makes_a_new_node() {
     let mut cluster = Cluster::of_three("suspect-older").await;
-    put_images(&cluster).await;
-    cluster.equal().await;
+    put_blobs(&cluster).await;
+    cluster.converged().await;
     let leader = cluster.settled().await;
     let [victim, other] = [cluster.followers(leader)[0], cluster.followers(leader)[1]];
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
@@ -41,7 +41,7 @@ async fn stale_log_makes_a_new_node() {
     copy_dir(&raft, &older);
     cluster.nodes[victim].start();
     let load = Load::start(&cluster, PLAN).await;
-    load.goes_on(FORGOTTEN).await;
+    load.wait_for_progress(FORGOTTEN).await;
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
     fs::remove_dir_all(&raft).unwrap();
     copy_dir(&older, &raft);
@@ -64,13 +64,13 @@ async fn stale_log_makes_a_new_node() {
     )
     .await;
     cluster.nodes[other].start();
-    load.goes_on(ACKNOWLEDGED).await;
+    load.wait_for_progress(ACKNOWLEDGED).await;
 
-    cluster.told(&["member", "replace", &old, &new], 0);
-    cluster.told(&["wait", "--healthy"], 0);
+    cluster.cli(&["member", "replace", &old, &new], 0);
+    cluster.cli(&["wait", "--healthy"], 0);
     // Now the node counts for a quorum.
     cluster.nodes[other].kill();
-    load.goes_on(ACKNOWLEDGED).await;
+    load.wait_for_progress(ACKNOWLEDGED).await;
     cluster.nodes[other].start();
     load.verify(&cluster).await;
     assert!(
@@ -85,8 +85,8 @@ async fn stale_log_makes_a_new_node() {
 #[ignore = "runs the cluster"]
 async fn leader_detects_stale_directory() {
     let mut cluster = Cluster::of_three("suspect-copy").await;
-    put_images(&cluster).await;
-    cluster.equal().await;
+    put_blobs(&cluster).await;
+    cluster.converged().await;
     let leader = cluster.settled().await;
     let victim = cluster.followers(leader)[0];
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
@@ -95,7 +95,7 @@ async fn leader_detects_stale_directory() {
     copy_dir(&data, &older);
     cluster.nodes[victim].start();
     let load = Load::start(&cluster, PLAN).await;
-    load.goes_on(FORGOTTEN / 10).await;
+    load.wait_for_progress(FORGOTTEN / 10).await;
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
     fs::remove_dir_all(&data).unwrap();
     copy_dir(&older, &data);
@@ -104,9 +104,9 @@ async fn leader_detects_stale_directory() {
     let status = cluster.nodes[victim].wait_for_end(20);
     assert_eq!(status.code(), Some(1), "it ends, so that nothing counts on it: {status}");
     let [old, new] = comes_back_as_a_new_node(&mut cluster, victim).await;
-    cluster.told(&["member", "replace", &old, &new], 0);
-    cluster.told(&["wait", "--healthy"], 0);
-    load.goes_on(ACKNOWLEDGED).await;
+    cluster.cli(&["member", "replace", &old, &new], 0);
+    cluster.cli(&["wait", "--healthy"], 0);
+    load.wait_for_progress(ACKNOWLEDGED).await;
     load.verify(&cluster).await;
 }
 
@@ -114,8 +114,8 @@ async fn leader_detects_stale_directory() {
 #[ignore = "runs the cluster"]
 async fn lost_tail_or_anchor_makes_a_new_node() {
     let mut cluster = Cluster::of_three("suspect-tail").await;
-    put_images(&cluster).await;
-    cluster.equal().await;
+    put_blobs(&cluster).await;
+    cluster.converged().await;
     let load = Load::start(&cluster, PLAN).await;
     type Harm = fn(&Path);
     let harm: [(&str, Harm); 2] = [
@@ -131,12 +131,12 @@ async fn lost_tail_or_anchor_makes_a_new_node() {
     for (what, harm) in harm {
         let leader = cluster.settled().await;
         let victim = cluster.followers(leader)[0];
-        load.goes_on(FORGOTTEN / 3).await;
+        load.wait_for_progress(FORGOTTEN / 3).await;
         assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
         harm(cluster.nodes[victim].data_dir());
         println!("{}: {what}", cluster.nodes[victim].name);
         let [old, new] = comes_back_as_a_new_node(&mut cluster, victim).await;
-        cluster.told(&["member", "replace", &old, &new], 0);
+        cluster.cli(&["member", "replace", &old, &new], 0);
     }
     load.verify(&cluster).await;
 }
@@ -146,10 +146,10 @@ async fn lost_tail_or_anchor_makes_a_new_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn total_loss_forms_no_empty_cluster() {
-    let mut cluster = Cluster::new("suspect-all", 1, Way::Alone);
+    let mut cluster = Cluster::new("suspect-all", 1, Discovery::Alone);
     cluster.start();
     cluster.settled().await;
-    put_images(&cluster).await;
+    put_blobs(&cluster).await;
     cluster.kv(0).set(b"key", "x").await.unwrap();
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
     let data = cluster.nodes[0].data_dir().to_owned();
@@ -173,7 +173,7 @@ async fn total_loss_forms_no_empty_cluster() {
     let back = "rm -r raft anchor state* && mv aside.1/* . && rmdir aside.1";
     assert!(Command::new("sh").args(["-c", back]).current_dir(&data).status().unwrap().success());
     let data = data.to_str().unwrap();
-    cluster.told(
+    cluster.cli(
         &[
             "--timeout",
             "2s",
@@ -195,7 +195,7 @@ async fn total_loss_forms_no_empty_cluster() {
         |value| value.as_deref() == Some(b"x"),
     )
     .await;
-    for number in 0..IMAGES {
+    for number in 0..BLOBS {
         cluster.kv(0).digest(format!("image/{number}").as_bytes()).await.expect("the image is whole");
     }
     cluster.assert_no_panics();
@@ -208,13 +208,13 @@ async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [Stri
         let node = &cluster.nodes[victim];
         (node.blobs(), node.set_aside(), node.count_logged("the disk has forgotten"))
     };
-    assert_eq!(blobs.len() as u64, IMAGES, "there are images to keep");
-    let before = cluster.led().await;
+    assert_eq!(blobs.len() as u64, BLOBS, "there are images to keep");
+    let before = cluster.leader_status().await;
     let name = cluster.nodes[victim].name.clone();
     let is_victim = |member: &&proto::v1::Member| member.name == name;
     let old = before.members.iter().find(is_victim).expect("it is a member").node_id;
     cluster.nodes[victim].start();
-    let new = cluster.outside(victim).await;
+    let new = cluster.wait_pending(victim).await;
     let node = &cluster.nodes[victim];
     assert_eq!(
         (node.set_aside(), node.count_logged("the disk has forgotten")),
@@ -223,7 +223,7 @@ async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [Stri
     );
     assert_eq!(node.blobs(), blobs, "images do not lie; they stay");
     assert_ne!(old, new);
-    let after = cluster.led().await;
+    let after = cluster.leader_status().await;
     let voters = |status: &proto::v1::StatusResponse| -> BTreeMap<u64, bool> {
         status.members.iter().map(|member| (member.node_id, member.voter)).collect()
     };
@@ -236,14 +236,13 @@ async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [Stri
     [format!("{old:016x}"), format!("{new:016x}")]
 }
 
-async fn put_images(cluster: &Cluster) {
+async fn put_blobs(cluster: &Cluster) {
     let client = cluster.client(Duration::from_secs(30)).await;
-    for number in 0..IMAGES {
-        Noise::new(number, IMAGE_BYTES).store(&client, &format!("image/{number}")).await;
+    for number in 0..BLOBS {
+        Noise::new(number, BLOB_BYTES).store(&client, &format!("image/{number}")).await;
     }
     for node in &cluster.nodes {
-        eventually(20, "it has its copies", async || node.blobs(), |blobs| blobs.len() as u64 == IMAGES)
-            .await;
+        eventually(20, "it has its copies", async || node.blobs(), |blobs| blobs.len() as u64 == BLOBS).await;
     }
 }
 
@@ -254,9 +253,4 @@ fn newest_segment(raft: &Path) -> PathBuf {
         .collect();
     segments.sort();
     segments.pop().expect("a log has a segment")
-}
-
-fn copy_dir(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().expect("cp runs");
-    assert!(copied.success(), "{} cannot be copied", from.display());
 }

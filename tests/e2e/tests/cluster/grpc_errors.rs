@@ -1,7 +1,7 @@
 //! What other clients receive: errors that the gRPC libraries of other languages can read.
 
 use dial::Channel;
-use e2e::{Cluster, Way};
+use e2e::{Cluster, Discovery};
 use proto::details;
 use proto::v1::kv_client::KvClient;
 use proto::v1::{DownloadRequest, Outcome, Reason, SetRequest};
@@ -18,7 +18,7 @@ async fn refusals(mut service: KvClient<Channel>) -> [Status; 2] {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn error_details_are_readable() {
-    let mut cluster = Cluster::new("details", 1, Way::Alone);
+    let mut cluster = Cluster::new("details", 1, Discovery::Alone);
     cluster.start();
     cluster.settled().await;
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.nodes[0].address())).unwrap();

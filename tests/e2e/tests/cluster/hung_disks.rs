@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, SmallDisk, Way, eventually, skip};
+use e2e::{Cluster, Discovery, SmallDisk, eventually, skip};
 
 const DISK_BYTES: u64 = 320 << 20;
 /// `doctor` ends within this time, whatever the disk does.
@@ -13,7 +13,7 @@ const DOCTOR_LIMIT: Duration = Duration::from_secs(30);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn hung_disk_is_reported_and_not_counted() {
-    let mut cluster = Cluster::new("hanging-disks", 3, Way::Peers);
+    let mut cluster = Cluster::new("hanging-disks", 3, Discovery::Peers);
     let mut disks = Vec::new();
     for index in 0..cluster.nodes.len() {
         match SmallDisk::mount(cluster.path(), &format!("disk{index}"), DISK_BYTES) {
@@ -24,30 +24,32 @@ async fn hung_disk_is_reported_and_not_counted() {
     }
     cluster.start();
     let leader = cluster.settled().await;
-    cluster.told(&["set", "before", "x"], 0);
-    cluster.told(&["wait", "--healthy"], 0);
+    cluster.cli(&["set", "before", "x"], 0);
+    cluster.cli(&["wait", "--healthy"], 0);
     let [one, other] = cluster.followers(leader)[..] else { panic!("three nodes have two followers") };
 
     // One disk hangs. The cluster continues, but must not come to depend on that node.
     let frozen = disks[one].freeze();
-    let refused = cluster.told(&["member", "remove", &cluster.nodes[other].name, "--yes"], 5);
+    let refused = cluster.cli(&["member", "remove", &cluster.nodes[other].name, "--yes"], 5);
     assert!(refused.contains(&cluster.nodes[one].name), "{refused}");
-    cluster.told(&["set", "with one", "x"], 0);
-    let told = eventually(
+    cluster.cli(&["set", "with one", "x"], 0);
+    let status = eventually(
         30,
         "it is told of",
         || async { cluster.command(&["status", "--check"]) },
-        |said| said.status.code() == Some(10),
+        |output| output.status.code() == Some(10),
     )
     .await;
-    let told = String::from_utf8_lossy(&told.stdout).into_owned();
-    assert!(told.contains(&format!("the disk of {} has not finished", cluster.nodes[one].name)), "{told}");
-    cluster.told(&["can-stop", &cluster.nodes[other].name], 10);
+    let status = String::from_utf8_lossy(&status.stdout).into_owned();
+    assert!(
+        status.contains(&format!("the disk of {} has not finished", cluster.nodes[one].name)),
+        "{status}"
+    );
+    cluster.cli(&["can-stop", &cluster.nodes[other].name], 10);
 
     // On the board itself, the examination ends in time and reports the problem, too.
     let start = Instant::now();
-    let examined =
-        String::from_utf8_lossy(&cluster.nodes[one].told_on_board(&["doctor"]).stdout).into_owned();
+    let examined = String::from_utf8_lossy(&cluster.nodes[one].local_cli(&["doctor"]).stdout).into_owned();
     println!("the examination of a board whose disk hangs took {:.1?}", start.elapsed());
     assert!(
         start.elapsed() < DOCTOR_LIMIT && examined.contains("a small write did not end"),
@@ -57,7 +59,7 @@ async fn hung_disk_is_reported_and_not_counted() {
 
     // Two disks hang, so nothing can be written.
     let frozen_too = disks[other].freeze();
-    cluster.told(&["--timeout", "2s", "set", "with two", "x"], 4);
+    cluster.cli(&["--timeout", "2s", "set", "with two", "x"], 4);
     eventually(
         30,
         "it is told of",
@@ -66,16 +68,16 @@ async fn hung_disk_is_reported_and_not_counted() {
     )
     .await;
     // If the request were accepted now, it would be executed later, once the disks work again.
-    let refused = cluster.told(&["member", "remove", &cluster.nodes[other].name, "--yes"], 5);
+    let refused = cluster.cli(&["member", "remove", &cluster.nodes[other].name, "--yes"], 5);
     assert!(refused.contains("fewer than a quorum"), "{refused}");
     drop((frozen, frozen_too));
     cluster.settled().await;
-    cluster.told(&["wait", "--healthy"], 0);
+    cluster.cli(&["wait", "--healthy"], 0);
     assert_eq!(
-        cluster.told(&["get", "with two"], 0),
+        cluster.cli(&["get", "with two"], 0),
         "x",
         "its outcome was unknown; it is in the log of the leader, and nobody took it back"
     );
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }

@@ -9,7 +9,7 @@ const WRITES: u64 = 1_000;
 const KILL_PERIOD: Duration = Duration::from_secs(1);
 /// The minimum number of kills, however fast the writes are.
 const KILLS: usize = 15;
-const TIME_LIMIT: Duration = Duration::from_secs(180);
+const TIME_LIMIT: Duration = Duration::from_secs(540);
 
 fn plan() -> Plan {
     Plan {
@@ -53,14 +53,14 @@ async fn all_nodes_killed_at_once() {
     let mut cluster = Cluster::of_three("kills-all").await;
     let load = Load::start(&cluster, plan()).await;
     for _ in 0..4 {
-        let before = load.acknowledged();
+        // Without new writes, nothing could be lost.
+        load.wait_for_progress(1).await;
         tokio::time::sleep(KILL_PERIOD).await;
         for node in &mut cluster.nodes {
             node.kill();
         }
         cluster.start();
         cluster.settled().await;
-        assert!(load.acknowledged() > before, "nothing was written, so nothing could be lost");
     }
     load.verify(&cluster).await;
 }

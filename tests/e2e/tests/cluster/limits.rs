@@ -14,7 +14,7 @@ use e2e::frames::{
     FRAME_SIZE_ERROR, Frame, Frames, GOAWAY, HEADERS, PING, PROTOCOL_ERROR, REFUSED_STREAM, RST_STREAM,
     SETTINGS, WINDOW_UPDATE, deaf, frame, headers,
 };
-use e2e::{Cluster, Failure, Kv, Noise, Pass, SlowSync, Way, call_raw, eventually, within};
+use e2e::{Cluster, Discovery, Failure, Kv, Noise, SlowSync, TlsClient, call_raw, eventually, within};
 use prost::Message;
 use proto::v1::upload_request::{End, Header, Part};
 use proto::v1::{CallRequest, DownloadRequest, ListRequest, Reason, UploadRequest};
@@ -49,7 +49,7 @@ const WRITE_BYTES: usize = 60 * KIB;
 
 /// A cluster of one node with low limits. It is not started.
 fn small(test: &str, streams: u32) -> Cluster {
-    let mut cluster = Cluster::new(test, 1, Way::Alone);
+    let mut cluster = Cluster::new(test, 1, Discovery::Alone);
     cluster.nodes[0].config = format!(
         "[limits]\nmax_streams_per_connection = {streams}\nmax_connections = {CONNECTIONS}\nmax_uploads = \
          {UPLOADS}\n"
@@ -70,12 +70,12 @@ fn call(stream: u32, path: &str) -> Frame {
 /// Fills the stream's window. Data that the node reads before it answers makes space in the window again.
 /// Returns the number of bytes sent.
 async fn fill(frames: &mut Frames, stream: u32) -> usize {
-    let (mut room, mut sent) = (STREAM_WINDOW_BYTES, 0);
-    while room > 0 {
-        for bytes in (0..room).step_by(FRAME_BYTES).map(|start| FRAME_BYTES.min(room - start)) {
+    let (mut window, mut sent) = (STREAM_WINDOW_BYTES, 0);
+    while window > 0 {
+        for bytes in (0..window).step_by(FRAME_BYTES).map(|start| FRAME_BYTES.min(window - start)) {
             frames.send(&[frame(DATA, 0, stream, &vec![0; bytes])]).await.unwrap();
         }
-        (sent, room) = (sent + room, 0);
+        (sent, window) = (sent + window, 0);
         tokio::time::sleep(Duration::from_millis(100)).await;
         frames.send(&[frame(PING, 0, 0, b"12345678")]).await.unwrap();
         loop {
@@ -85,7 +85,7 @@ async fn fill(frames: &mut Frames, stream: u32) -> usize {
                 .expect("the connection lasts");
             match frame.kind {
                 PING => break,
-                WINDOW_UPDATE if frame.stream == stream => room += frame.reason() as usize,
+                WINDOW_UPDATE if frame.stream == stream => window += frame.reason() as usize,
                 WINDOW_UPDATE => {}
                 _ => panic!("{sent} bytes are too many: {frame:?}"),
             }
@@ -113,7 +113,7 @@ async fn http2_limits() {
     // Total size of the headers: a request below the limit is processed. At the limit only that request is
     // refused, and the connection continues.
     let mut frames = Frames::open(&address).await.unwrap();
-    for (stream, bytes, heard) in
+    for (stream, bytes, accepted) in
         [(1, HEADER_LIST_BYTES - 1, true), (3, HEADER_LIST_BYTES, false), (5, HEADER_LIST_BYTES - 1, true)]
     {
         let block = headers(NO_SUCH_METHOD, Some(bytes));
@@ -123,7 +123,7 @@ async fn http2_limits() {
             .await
             .unwrap();
         let answer = answer(&mut frames, stream).await;
-        assert_eq!(answer.is_ok(), heard, "{bytes} bytes: {answer:?}");
+        assert_eq!(answer.is_ok(), accepted, "{bytes} bytes: {answer:?}");
     }
 
     // Headers that never end.
@@ -137,8 +137,11 @@ async fn http2_limits() {
 
     // Streams of one connection: an additional one is refused until another has ended.
     let mut frames = Frames::open(&address).await.unwrap();
-    let told = frames.next_of(&[SETTINGS]).await.unwrap();
-    assert!(told.payload.chunks(6).any(|setting| setting == [0, 3, 0, 0, 0, STREAMS as u8]), "{told:?}");
+    let settings = frames.next_of(&[SETTINGS]).await.unwrap();
+    assert!(
+        settings.payload.chunks(6).any(|setting| setting == [0, 3, 0, 0, 0, STREAMS as u8]),
+        "{settings:?}"
+    );
     frames.send(&[frame(SETTINGS, ACK, 0, &[])]).await.unwrap();
     for number in 0..=STREAMS {
         let stream = 2 * number + 1;
@@ -293,9 +296,10 @@ async fn peer_connection_limits() {
     let address = cluster.nodes[0].address();
 
     // The credentials belong to another member, which uses some of these places itself.
-    let pass = Pass::showing(&Forger::stolen(cluster.nodes[1].data_dir())).unwrap();
+    let tls = TlsClient::with_credentials(&Forger::stolen(cluster.nodes[1].data_dir())).unwrap();
     let enter = async || {
-        let mut wire = Wire::open(&pass, &address).await.ok()?;
+        let mut wire = Wire::open(&tls, &address).await.ok()?;
+        within(10, "the node answers or closes the connection", wire.readable()).await;
         tokio::time::sleep(Duration::from_millis(20)).await;
         (!wire.is_ended().await).then_some(wire)
     };
@@ -334,8 +338,7 @@ fn unknown_field(bytes: usize) -> Bytes {
     // Field number 1000 with type bytes, then the length in four bytes of seven bits each.
     let mut message = vec![0xc2, 0x3e];
     let length = bytes - message.len() - 4;
-    message
-        .extend((0..4).map(|place| (length >> (7 * place)) as u8 & 0x7f | if place < 3 { 0x80 } else { 0 }));
+    message.extend((0..4).map(|byte| (length >> (7 * byte)) as u8 & 0x7f | if byte < 3 { 0x80 } else { 0 }));
     message.resize(bytes, 0);
     message.into()
 }
@@ -346,16 +349,9 @@ async fn stalled_clients_time_out() {
     let cluster = up(small("limits-slow", 2 * LISTS)).await;
     let address = cluster.nodes[0].address();
     let kv = cluster.kv(0);
-    let mut large = Vec::new();
-    let mut noise = Noise::new(3, 8 << 20);
-    while let Some(chunk) = noise.chunk(FRAME_BYTES) {
-        large.extend_from_slice(&chunk);
-    }
+    let large = Noise::new(3, 8 << 20).into_bytes();
     let client = cluster.client(Duration::from_secs(30)).await;
-    client
-        .put(b"large", Source::Bytes(large.into()), None, &mut |_, _| {})
-        .await
-        .expect("a large value is stored");
+    client.put(b"large", Source::Bytes(large), None, &mut |_, _| {}).await.expect("a large value is stored");
     // The keys are so long that a list of them needs several messages.
     let mut calls = Calls::open(&kv).await.unwrap();
     for number in 0..300 {
@@ -410,7 +406,7 @@ async fn stalled_clients_time_out() {
         let third = Kv::new(&address);
         let refused = within(10, "the places are taken", async {
             loop {
-                if let Err(refused) = whole_upload(&third).await {
+                if let Err(refused) = small_upload(&third).await {
                     return refused;
                 }
                 // The third upload may have started first and taken the place of one of the others.
@@ -443,7 +439,7 @@ async fn stalled_clients_time_out() {
         let after = begun.elapsed().as_secs();
         assert_eq!(given_up.reason, Reason::TooSlow, "{}", given_up.message);
         assert!((20..36).contains(&after), "{after} s");
-        whole_upload(&third).await.expect("its place is free");
+        small_upload(&third).await.expect("its place is free");
         assert!(kv.get(b"trickle").await.unwrap().is_none());
         within(60, "the slow upload ends", camera).await.unwrap().expect("and is whole");
         assert_eq!(
@@ -472,7 +468,7 @@ async fn stalled_clients_time_out() {
 
 /// This many answers that the client does not read may be in progress. Another one is accepted when one of
 /// them ends.
-async fn long_answers(address: &str, path: &str, request: &impl Message, places: u32) {
+async fn long_answers(address: &str, path: &str, request: &impl Message, limit: u32) {
     let mut frames = Frames::open(address).await.unwrap();
     frames.send(&[deaf()]).await.unwrap();
     let message =
@@ -483,11 +479,11 @@ async fn long_answers(address: &str, path: &str, request: &impl Message, places:
         // A refusal consists only of the first headers.
         answer(frames, stream).await.flags & END_STREAM == 0
     };
-    for number in 0..=places {
-        assert_eq!(is_taken(&mut frames, number).await, number < places, "{path} number {number}");
+    for number in 0..=limit {
+        assert_eq!(is_taken(&mut frames, number).await, number < limit, "{path} number {number}");
     }
     frames.send(&[frame(RST_STREAM, 0, 1, &[0, 0, 0, 8])]).await.unwrap();
-    let mut number = places;
+    let mut number = limit;
     let again = async {
         while !is_taken(&mut frames, number + 1).await {
             number += 1;
@@ -528,7 +524,7 @@ async fn upload(kv: &Kv, key: &[u8]) -> (Parts, tokio::task::JoinHandle<Result<(
     (parts, ended)
 }
 
-async fn whole_upload(kv: &Kv) -> Result<(), Failure> {
+async fn small_upload(kv: &Kv) -> Result<(), Failure> {
     let hash = blake3::hash(b"x").as_bytes().to_vec().into();
     let parts = [
         Part::Header(Header { key: "third".into(), ..Default::default() }),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, Way, eventually, free_ports};
+use e2e::{Cluster, Discovery, eventually, free_ports};
 use proto::v1::StatusResponse;
 use rustix::process::Signal;
 
@@ -17,8 +17,8 @@ const WATCH_TIME: Duration = Duration::from_secs(5);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn two_clusters_stay_apart() {
-    let mut first = Cluster::new("mdns-first", 3, Way::Mdns);
-    let mut second = Cluster::new("mdns-second", 3, Way::Mdns);
+    let mut first = Cluster::new("mdns-first", 3, Discovery::Mdns);
+    let mut second = Cluster::new("mdns-second", 3, Discovery::Mdns);
     let start = Instant::now();
     // The nodes start alternately, so that each cluster sees nodes of the other before its own are complete.
     for (one, other) in first.nodes.iter_mut().zip(&mut second.nodes) {
@@ -48,7 +48,7 @@ async fn two_clusters_stay_apart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn extra_nodes_stay_pending() {
-    let mut cluster = Cluster::new("mdns-outside", 3, Way::Mdns);
+    let mut cluster = Cluster::new("mdns-outside", 3, Discovery::Mdns);
     cluster.start();
     let leader = cluster.settled().await;
     let wiped = cluster.followers(leader)[0];
@@ -92,7 +92,7 @@ async fn extra_nodes_stay_pending() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn survives_port_changes() {
-    let mut cluster = Cluster::new("mdns-move", 3, Way::Mdns);
+    let mut cluster = Cluster::new("mdns-move", 3, Discovery::Mdns);
     cluster.start();
     cluster.settled().await;
     let members = member_ids(&cluster).await;
@@ -111,7 +111,7 @@ async fn survives_port_changes() {
         assert_eq!(cluster.kv(index).get(b"key").await.unwrap().as_deref(), Some(&b"before"[..]));
     }
     cluster.client(Duration::from_secs(10)).await.set(b"key", "after", None).await.unwrap();
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 

@@ -4,11 +4,9 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
-use e2e::{Cluster, Load, Node, Plan, Way, client, eventually, within};
+use e2e::{Cluster, Discovery, Load, Node, Plan, client, copy_dir, eventually, within};
 use proto::v1::StatusResponse;
 use rustix::process::Signal;
 
@@ -29,26 +27,26 @@ const REFUSED_LIMIT: Duration = Duration::from_secs(2);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn grow_and_shrink() {
-    let mut cluster = Cluster::new("grow", MOST, Way::Alone);
+    let mut cluster = Cluster::new("grow", MOST, Discovery::Alone);
     cluster.nodes[0].start();
     cluster.settled().await;
-    cluster.told(&["can-stop", "node1"], 10);
+    cluster.cli(&["can-stop", "node1"], 10);
     let load = Load::start(&cluster, PLAN).await;
     for index in 1..MOST {
         cluster.nodes[index].start();
-        cluster.outside(index).await;
+        cluster.wait_pending(index).await;
         let name = cluster.nodes[index].name.clone();
-        cluster.told(&["member", "add", &name], 0);
-        assert_eq!(voters(&cluster.led().await).len(), index + 1);
+        cluster.cli(&["member", "add", &name], 0);
+        assert_eq!(voters(&cluster.leader_status().await).len(), index + 1);
         cluster.settled().await;
-        load.goes_on(BETWEEN).await;
+        load.wait_for_progress(BETWEEN).await;
         if index == 2 {
-            cluster.told(&["wait", "--healthy"], 0);
-            cluster.told(&["status", "--check"], 0);
-            cluster.told(&["can-stop", &name], 0);
+            cluster.cli(&["wait", "--healthy"], 0);
+            cluster.cli(&["status", "--check"], 0);
+            cluster.cli(&["can-stop", &name], 0);
             // Requesting the current state is not an error.
-            cluster.told(&["member", "add", &name], 0);
-            assert_eq!(voters(&cluster.led().await).len(), index + 1);
+            cluster.cli(&["member", "add", &name], 0);
+            assert_eq!(voters(&cluster.leader_status().await).len(), index + 1);
         }
     }
     let growth = load.longest_gap();
@@ -60,18 +58,18 @@ async fn grow_and_shrink() {
         let leader = cluster.settled().await;
         let goes = if left % 2 == 0 { leader } else { cluster.followers(leader)[0] };
         let node = cluster.nodes.remove(goes);
-        cluster.told(&["member", "remove", &node.name, "--yes"], 0);
+        cluster.cli(&["member", "remove", &node.name, "--yes"], 0);
         gone.push(node);
-        assert_eq!(voters(&cluster.led().await).len(), left);
-        load.goes_on(BETWEEN).await;
+        assert_eq!(voters(&cluster.leader_status().await).len(), left);
+        load.wait_for_progress(BETWEEN).await;
     }
     let shrinking = load.longest_gap();
     println!(
         "the longest time without an acknowledged write: {growth:.2?} while it grew, {shrinking:.2?} while \
          it shrank"
     );
-    cluster.told(&["member", "remove", &cluster.nodes[0].name, "--yes"], 5);
-    let term = cluster.led().await.term;
+    cluster.cli(&["member", "remove", &cluster.nodes[0].name, "--yes"], 5);
+    let term = cluster.leader_status().await.term;
     for node in &gone {
         let kv = node.kv();
         let served = tokio::time::timeout(REFUSED_LIMIT, async {
@@ -80,14 +78,14 @@ async fn grow_and_shrink() {
         assert!(!matches!(served.await, Ok(true)), "{} is no member, and serves", node.name);
         node.assert_no_panic();
     }
-    assert_eq!(cluster.led().await.term, term, "whoever is out calls no elections");
+    assert_eq!(cluster.leader_status().await.term, term, "whoever is out calls no elections");
     load.verify(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn concurrent_removals_keep_quorum() {
-    let mut cluster = Cluster::new("removed-at-once", MOST, Way::Peers);
+    let mut cluster = Cluster::new("removed-at-once", MOST, Discovery::Peers);
     cluster.start();
     let leader = cluster.settled().await;
     let followers = cluster.followers(leader);
@@ -104,9 +102,9 @@ async fn concurrent_removals_keep_quorum() {
     });
     codes.sort_unstable();
     assert_eq!(codes, [0, 0, 5]);
-    cluster.told(&["set", "after", "x"], 0);
+    cluster.cli(&["set", "after", "x"], 0);
     // A removed node that still runs refers readers to other nodes and does not let them wait.
-    let members = cluster.led().await.members;
+    let members = cluster.leader_status().await.members;
     let is_out = |index: &&usize| members.iter().all(|member| member.name != cluster.nodes[**index].name);
     let out = cluster.nodes[*followers[1..].iter().find(is_out).expect("two are out")].address();
     let read =
@@ -118,37 +116,37 @@ async fn concurrent_removals_keep_quorum() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn replace_wiped_node() {
-    let mut cluster = Cluster::new("wiped", 3, Way::Peers).patient();
+    let mut cluster = Cluster::new("wiped", 3, Discovery::Peers).with_slow_timing();
     cluster.start();
     cluster.settled().await;
     let load = Load::start(&cluster, PLAN).await;
-    load.goes_on(BETWEEN).await;
+    load.wait_for_progress(BETWEEN).await;
     let leader = cluster.settled().await;
     let wiped = cluster.followers(leader)[0];
-    let before = voters(&cluster.led().await);
+    let before = voters(&cluster.leader_status().await);
     let old = cluster.kv(wiped).status().await.unwrap().node_id;
     assert!(cluster.nodes[wiped].stop(Signal::TERM).status.success());
     let copy = cluster.path().join("copy");
     copy_dir(cluster.nodes[wiped].data_dir(), &copy);
     fs::remove_dir_all(cluster.nodes[wiped].data_dir()).unwrap();
     verdict(&cluster, 10).await;
-    cluster.told(&["can-stop", &cluster.nodes[leader].name], 10);
-    cluster.told(&["wait", "--healthy", "--timeout", "1s"], 3);
-    cluster.told(&["wait", "--ready"], 0);
+    cluster.cli(&["can-stop", &cluster.nodes[leader].name], 10);
+    cluster.cli(&["wait", "--healthy", "--timeout", "1s"], 3);
+    cluster.cli(&["wait", "--ready"], 0);
 
     cluster.nodes[wiped].start();
-    let new = cluster.outside(wiped).await;
+    let new = cluster.wait_pending(wiped).await;
     assert!(new != old && !before.contains(&new));
-    assert_eq!(voters(&cluster.led().await), before, "nobody is let in without being asked for");
-    cluster.told(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}")], 0);
+    assert_eq!(voters(&cluster.leader_status().await), before, "nobody is let in without being asked for");
+    cluster.cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}")], 0);
     let expected: BTreeSet<u64> = before.iter().copied().filter(|id| *id != old).chain([new]).collect();
-    assert_eq!(voters(&cluster.led().await), expected);
-    cluster.told(&["wait", "--healthy"], 0);
-    cluster.told(&["can-stop", &cluster.nodes[leader].name], 0);
-    load.goes_on(BETWEEN).await;
+    assert_eq!(voters(&cluster.leader_status().await), expected);
+    cluster.cli(&["wait", "--healthy"], 0);
+    cluster.cli(&["can-stop", &cluster.nodes[leader].name], 0);
+    load.wait_for_progress(BETWEEN).await;
 
     // The old card is found and started again. The members ignore this node, and it serves no client.
-    let of_leader = cluster.led().await;
+    let of_leader = cluster.leader_status().await;
     let mut drawer = Node::new(cluster.path(), "drawer", e2e::free_ports::<1>()[0]);
     drawer.set_data_dir(&copy);
     drawer.args = cluster.nodes[wiped].args.clone();
@@ -162,19 +160,19 @@ async fn replace_wiped_node() {
     )
     .await
     .unwrap();
-    load.goes_on(BETWEEN).await;
+    load.wait_for_progress(BETWEEN).await;
     let served = async { kv.set(b"key", "x").await.is_ok() || kv.get(b"load/0").await.is_ok() };
     assert!(
         !tokio::time::timeout(REFUSED_LIMIT, served).await.unwrap_or(false),
         "a node that was replaced serves"
     );
-    let after = cluster.led().await;
+    let after = cluster.leader_status().await;
     assert_eq!(
         (after.term, after.node_id, voters(&after)),
         (of_leader.term, of_leader.node_id, expected),
         "the old one did harm"
     );
-    cluster.told(&["member", "add", &format!("{old:016x}")], 5);
+    cluster.cli(&["member", "add", &format!("{old:016x}")], 5);
     drawer.assert_no_panic();
     drop(drawer);
     load.verify(&cluster).await;
@@ -185,21 +183,21 @@ async fn replace_wiped_node() {
 async fn leader_transfer_under_load() {
     let mut cluster = Cluster::of_three("hand-over").await;
     let load = Load::start(&cluster, PLAN).await;
-    load.goes_on(BETWEEN).await;
+    load.wait_for_progress(BETWEEN).await;
     load.longest_gap();
     let mut longest = Duration::ZERO;
     for number in 0..HAND_OVERS {
         let leader = cluster.settled().await;
-        let heir = cluster.followers(leader)[number / 2 % 2];
-        let name = cluster.nodes[heir].name.clone();
+        let successor = cluster.followers(leader)[number / 2 % 2];
+        let name = cluster.nodes[successor].name.clone();
         // Alternately, the cluster and the operator choose the new leader.
         let (before, chosen) = (cluster.kv(leader).status().await.unwrap(), number % 2 == 0);
         let command = ["leader", "transfer", &name];
-        cluster.told(if chosen { &command } else { &command[..2] }, 0);
+        cluster.cli(if chosen { &command } else { &command[..2] }, 0);
         let now = cluster.settled().await;
-        assert!(if chosen { now == heir } else { now != leader }, "{number}: {now} leads");
+        assert!(if chosen { now == successor } else { now != leader }, "{number}: {now} leads");
         assert!(cluster.kv(now).status().await.unwrap().term > before.term);
-        load.goes_on(BETWEEN).await;
+        load.wait_for_progress(BETWEEN).await;
         longest = longest.max(load.longest_gap());
     }
     println!(
@@ -208,10 +206,10 @@ async fn leader_transfer_under_load() {
         load.unknown()
     );
     let leader = cluster.settled().await;
-    cluster.told(&["can-stop", &cluster.nodes[leader].name], 0);
+    cluster.cli(&["can-stop", &cluster.nodes[leader].name], 0);
     load.longest_gap();
     assert!(cluster.nodes[leader].stop(Signal::TERM).status.success());
-    load.goes_on(BETWEEN).await;
+    load.wait_for_progress(BETWEEN).await;
     println!("the longest when the leader was told to terminate: {:.2?}", load.longest_gap());
     cluster.nodes[leader].start();
     load.verify(&cluster).await;
@@ -221,36 +219,36 @@ async fn leader_transfer_under_load() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn removed_name_can_be_reused() {
-    let mut cluster = Cluster::new("ghost", 3, Way::Alone);
+    let mut cluster = Cluster::new("ghost", 3, Discovery::Alone);
     cluster.nodes[0].start();
     cluster.settled().await;
-    cluster.told(&["leader", "transfer"], 3);
+    cluster.cli(&["leader", "transfer"], 3);
     for index in [1, 2] {
         cluster.nodes[index].start();
-        cluster.outside(index).await;
-        cluster.told(&["member", "add", &cluster.nodes[index].name.clone()], 0);
+        cluster.wait_pending(index).await;
+        cluster.cli(&["member", "add", &cluster.nodes[index].name.clone()], 0);
     }
     let name = cluster.nodes[2].name.clone();
     let old = cluster.kv(2).status().await.unwrap().node_id;
-    cluster.told(&["member", "remove", "node9", "--yes"], 1);
-    cluster.told(&["member", "remove", &name, "--yes"], 0);
-    cluster.told(&["member", "remove", &name, "--yes"], 1);
-    cluster.told(&["member", "remove", &format!("{old:016x}"), "--yes"], 0);
+    cluster.cli(&["member", "remove", "node9", "--yes"], 1);
+    cluster.cli(&["member", "remove", &name, "--yes"], 0);
+    cluster.cli(&["member", "remove", &name, "--yes"], 1);
+    cluster.cli(&["member", "remove", &format!("{old:016x}"), "--yes"], 0);
 
-    let list = async || cluster.told(&["member", "list"], 0);
-    let said = eventually(30, "the removed board is told of", list, |said| {
-        said.contains("was removed; wipe its board")
+    let list = async || cluster.cli(&["member", "list"], 0);
+    let printed = eventually(30, "the removed board is told of", list, |printed| {
+        printed.contains("was removed; wipe its board")
     })
     .await;
-    assert!(!said.contains("member add"), "{said}");
-    assert!(cluster.told(&["member", "add", &name], 5).contains("its id cannot be used again"));
+    assert!(!printed.contains("member add"), "{printed}");
+    assert!(cluster.cli(&["member", "add", &name], 5).contains("its id cannot be used again"));
     assert!(cluster.nodes[2].stop(Signal::TERM).status.success());
     fs::remove_dir_all(cluster.nodes[2].data_dir()).unwrap();
     cluster.nodes[2].start();
-    let new = cluster.outside(2).await;
-    cluster.told(&["member", "add", &name], 0);
-    assert!(voters(&cluster.led().await).contains(&new));
-    cluster.told(&["wait", "--healthy"], 0);
+    let new = cluster.wait_pending(2).await;
+    cluster.cli(&["member", "add", &name], 0);
+    assert!(voters(&cluster.leader_status().await).contains(&new));
+    cluster.cli(&["wait", "--healthy"], 0);
     cluster.assert_no_panics();
 }
 
@@ -262,52 +260,47 @@ async fn health_check_exit_codes() {
     let leader = cluster.settled().await;
     let [first, second] = [cluster.followers(leader)[0], cluster.followers(leader)[1]];
     let name = |index: usize| format!("node{}", index + 1);
-    cluster.told(&["wait", "--healthy"], 0);
+    cluster.cli(&["wait", "--healthy"], 0);
     for index in 0..3 {
-        cluster.told(&["can-stop", &name(index)], 0);
+        cluster.cli(&["can-stop", &name(index)], 0);
     }
-    cluster.told(&["status", "--check"], 0);
+    cluster.cli(&["status", "--check"], 0);
 
     cluster.nodes[first].kill();
     // The two remaining voters would wait forever for the dead one, from which the leader has received a
     // message only a moment ago.
-    cluster.told(&["member", "remove", &name(second), "--yes"], 5);
-    assert_eq!(voters(&cluster.led().await).len(), 3);
+    cluster.cli(&["member", "remove", &name(second), "--yes"], 5);
+    assert_eq!(voters(&cluster.leader_status().await).len(), 3);
     verdict(&cluster, 10).await;
-    cluster.told(&["can-stop", &name(second)], 10);
-    cluster.told(&["can-stop", &name(leader)], 10);
+    cluster.cli(&["can-stop", &name(second)], 10);
+    cluster.cli(&["can-stop", &name(leader)], 10);
     // This node is already down.
-    cluster.told(&["can-stop", &name(first)], 0);
-    cluster.told(&["wait", "--ready"], 0);
-    cluster.told(&["wait", "--healthy", "--timeout", "1s"], 3);
+    cluster.cli(&["can-stop", &name(first)], 0);
+    cluster.cli(&["wait", "--ready"], 0);
+    cluster.cli(&["wait", "--healthy", "--timeout", "1s"], 3);
 
     cluster.nodes[second].kill();
     verdict(&cluster, 11).await;
-    cluster.told(&["can-stop", &name(leader)], 10);
-    cluster.told(&["wait", "--ready", "--timeout", "1s"], 3);
-    cluster.told(&["member", "remove", &name(first), "--yes", "--timeout", "2s"], 3);
-    cluster.told(&["leader", "transfer", "--timeout", "2s"], 3);
+    cluster.cli(&["can-stop", &name(leader)], 10);
+    cluster.cli(&["wait", "--ready", "--timeout", "1s"], 3);
+    cluster.cli(&["member", "remove", &name(first), "--yes", "--timeout", "2s"], 3);
+    cluster.cli(&["leader", "transfer", "--timeout", "2s"], 3);
 
     cluster.nodes[first].start();
     cluster.nodes[second].start();
-    cluster.told(&["wait", "--healthy"], 0);
-    cluster.told(&["status", "--check"], 0);
-    assert_eq!(voters(&cluster.led().await).len(), 3, "what was not executed did not happen");
-    within(30, "they agree", cluster.equal()).await;
+    cluster.cli(&["wait", "--healthy"], 0);
+    cluster.cli(&["status", "--check"], 0);
+    assert_eq!(voters(&cluster.leader_status().await).len(), 3, "what was not executed did not happen");
+    within(30, "they agree", cluster.converged()).await;
     cluster.assert_no_panics();
 }
 
 /// Waits until `status --check` ends with this exit code.
 async fn verdict(cluster: &Cluster, code: i32) {
-    let told = async || cluster.command(&["status", "--check"]).status.code();
-    eventually(30, "the verdict changes", told, |now| *now == Some(code)).await;
+    let check = async || cluster.command(&["status", "--check"]).status.code();
+    eventually(30, "the verdict changes", check, |now| *now == Some(code)).await;
 }
 
 fn voters(status: &StatusResponse) -> BTreeSet<u64> {
     status.members.iter().filter(|member| member.voter).map(|member| member.node_id).collect()
-}
-
-fn copy_dir(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().expect("cp runs");
-    assert!(copied.success(), "{} cannot be copied", from.display());
 }

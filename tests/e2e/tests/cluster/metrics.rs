@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use client::Source;
-use e2e::{Cluster, Node, Scratch, Way, eventually, free_ports, promtool, skip, within};
+use e2e::{Cluster, Discovery, Node, Scratch, eventually, free_ports, output_text, promtool, skip, within};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -24,27 +24,27 @@ const FORECAST: &str = "rusty_kv_disk_full_seconds";
 const PROMTOOL_MISSING: &str = "promtool is not there: the stage could not fetch Debian's package prometheus";
 
 /// A node and its port for metrics.
-struct Watched {
+struct Monitored {
     name: String,
     port: u16,
 }
 
 #[derive(Debug)]
-struct Answer {
+struct Response {
     status: u16,
     body: String,
 }
 
-impl Answer {
+impl Response {
     /// The value of one series, which is named as Prometheus writes it.
-    fn figure(&self, series: &str) -> Option<f64> {
+    fn value(&self, series: &str) -> Option<f64> {
         let value = self.body.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '))?;
         Some(value.parse().expect("a number"))
     }
 
     #[track_caller]
     fn has(&self, series: &str) -> f64 {
-        self.figure(series).unwrap_or_else(|| panic!("{series} is missing in\n{}", self.body))
+        self.value(series).unwrap_or_else(|| panic!("{series} is missing in\n{}", self.body))
     }
 
     fn families(&self) -> BTreeSet<String> {
@@ -56,18 +56,18 @@ impl Answer {
     }
 }
 
-impl Watched {
+impl Monitored {
     /// Takes effect at the node's next start.
-    fn new(node: &mut Node, port: u16) -> Watched {
+    fn new(node: &mut Node, port: u16) -> Monitored {
         node.env.push(("RUSTY_KV_NETWORK_METRICS".into(), format!("127.0.0.1:{port}")));
-        Watched { name: node.name.clone(), port }
+        Monitored { name: node.name.clone(), port }
     }
 
-    async fn told(&self, request: &str) -> Answer {
-        self.answered(&format!("{request} HTTP/1.1\r\nHost: {}\r\n\r\n", self.name)).await
+    async fn request(&self, request: &str) -> Response {
+        self.send(&format!("{request} HTTP/1.1\r\nHost: {}\r\n\r\n", self.name)).await
     }
 
-    async fn answered(&self, bytes: &str) -> Answer {
+    async fn send(&self, bytes: &str) -> Response {
         let asking = async {
             let mut socket = TcpStream::connect(("127.0.0.1", self.port)).await?;
             socket.write_all(bytes.as_bytes()).await?;
@@ -78,34 +78,34 @@ impl Watched {
         let text =
             within(30, "an answer", asking).await.unwrap_or_else(|error| panic!("{}: {error}", self.name));
         let (head, body) = text.split_once("\r\n\r\n").expect("a head and a body");
-        Answer { status: head[9..12].parse().expect("a status"), body: body.into() }
+        Response { status: head[9..12].parse().expect("a status"), body: body.into() }
     }
 
-    async fn figures(&self) -> Answer {
-        let answer = self.told("GET /metrics").await;
-        assert_eq!(answer.status, 200, "{answer:?}");
-        answer
+    async fn metrics(&self) -> Response {
+        let response = self.request("GET /metrics").await;
+        assert_eq!(response.status, 200, "{response:?}");
+        response
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn metrics_track_events() {
-    let mut cluster = Cluster::new("metrics", 3, Way::Mdns);
+    let mut cluster = Cluster::new("metrics", 3, Discovery::Mdns);
     let name = cluster.name().to_owned();
     let ports = free_ports::<3>();
-    let mut watched = Vec::new();
+    let mut monitored = Vec::new();
     for (node, port) in cluster.nodes.iter_mut().zip(ports) {
         node.args = ["--cluster", &name, "--interface", "lo"].map(String::from).into();
-        watched.push(Watched::new(node, port));
+        monitored.push(Monitored::new(node, port));
     }
     let leader = cluster.close(3).await;
-    for node in &watched {
-        assert_eq!(node.told("GET /livez").await.status, 200);
-        eventually(20, "it serves", || node.told("GET /readyz"), |answer| answer.status == 200).await;
+    for node in &monitored {
+        assert_eq!(node.request("GET /livez").await.status, 200);
+        eventually(20, "it serves", || node.request("GET /readyz"), |response| response.status == 200).await;
     }
 
-    let before = watched[leader].figures().await;
+    let before = monitored[leader].metrics().await;
     let client = cluster.client(Duration::from_secs(30)).await;
     client.set(b"small", vec![7; 100], None).await.expect("the cluster serves");
     client
@@ -113,8 +113,8 @@ async fn metrics_track_events() {
         .await
         .expect("the cluster serves");
     client.get(b"small").await.expect("the cluster serves");
-    cluster.equal().await;
-    let after = watched[leader].figures().await;
+    cluster.converged().await;
+    let after = monitored[leader].metrics().await;
     for (series, least) in [
         ("rusty_kv_request_duration_seconds_count{request=\"write\"}", 2.0),
         ("rusty_kv_request_duration_seconds_count{request=\"upload\"}", 1.0),
@@ -127,8 +127,8 @@ async fn metrics_track_events() {
         assert!(grown >= least, "{series} has grown by {grown}");
     }
     let mut reads = 0.0;
-    for node in &watched {
-        reads += node.figures().await.has("rusty_kv_request_duration_seconds_count{request=\"read\"}");
+    for node in &monitored {
+        reads += node.metrics().await.has("rusty_kv_request_duration_seconds_count{request=\"read\"}");
     }
     assert!(reads >= 1.0, "whichever node was asked has counted it");
     assert_eq!(
@@ -144,8 +144,8 @@ async fn metrics_track_events() {
         |made| made.status.success(),
     )
     .await;
-    cluster.told(&["bucket", "set", "door", "--keep", "30d"], 0);
-    cluster.told(&["backup", &cluster.path().join("backup").to_string_lossy()], 0);
+    cluster.cli(&["bucket", "set", "door", "--keep", "30d"], 0);
+    cluster.cli(&["backup", &cluster.path().join("backup").to_string_lossy()], 0);
     let but_forecast = |mut families: BTreeSet<String>| {
         families.remove(FORECAST);
         families
@@ -154,32 +154,36 @@ async fn metrics_track_events() {
     let all = eventually(
         20,
         "a leader of a closed cluster tells everything that the page promises, and no more",
-        || watched[leader].figures(),
-        |answer| but_forecast(answer.families()) == page,
+        || monitored[leader].metrics(),
+        |response| but_forecast(response.families()) == page,
     )
     .await;
     lint(&all.body);
 
-    let heir = &watched[cluster.followers(leader)[0]];
-    let changes = heir.figures().await.has("rusty_kv_leader_changes_total");
+    let successor = &monitored[cluster.followers(leader)[0]];
+    let changes = successor.metrics().await.has("rusty_kv_leader_changes_total");
     cluster.nodes[leader].kill();
     let next = cluster.settled().await;
-    let changed = |answer: &Answer| answer.figure("rusty_kv_leader_changes_total") > Some(changes);
-    eventually(20, "the change of the lead is counted", || heir.figures(), changed).await;
+    let changed = |response: &Response| response.value("rusty_kv_leader_changes_total") > Some(changes);
+    eventually(20, "the change of the lead is counted", || successor.metrics(), changed).await;
 
     cluster.nodes[next].kill();
     let last = (0..3).find(|index| ![leader, next].contains(index)).expect("three less two");
-    let alone = &watched[last];
-    let refused =
-        eventually(20, "it does not serve", || alone.told("GET /readyz"), |answer| answer.status == 503)
-            .await;
+    let alone = &monitored[last];
+    let refused = eventually(
+        20,
+        "it does not serve",
+        || alone.request("GET /readyz"),
+        |response| response.status == 503,
+    )
+    .await;
     assert!(refused.body.contains("fewer than a quorum") && refused.body.lines().count() == 1, "{refused:?}");
-    assert_eq!(alone.told("GET /livez").await.status, 200, "a restart would not help");
+    assert_eq!(alone.request("GET /livez").await.status, 200, "a restart would not help");
     eventually(
         20,
         "no leader is known",
-        || alone.figures(),
-        |answer| answer.figure("rusty_kv_has_leader") == Some(0.0),
+        || alone.metrics(),
+        |response| response.value("rusty_kv_has_leader") == Some(0.0),
     )
     .await;
     cluster.assert_no_panics();
@@ -188,23 +192,23 @@ async fn metrics_track_events() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs a node"]
 async fn metrics_listener_limits() {
-    let mut cluster = Cluster::new("metrics-limits", 1, Way::Mdns);
-    let node = Watched::new(&mut cluster.nodes[0], free_ports::<1>()[0]);
+    let mut cluster = Cluster::new("metrics-limits", 1, Discovery::Mdns);
+    let node = Monitored::new(&mut cluster.nodes[0], free_ports::<1>()[0]);
     // The node belongs to no cluster, and reports that.
     cluster.nodes[0].args.truncate(2);
     cluster.start();
     cluster.nodes[0].logged("metrics are told here", 60).await;
-    assert_eq!(node.figures().await.has("rusty_kv_member"), 0.0);
-    assert_eq!(node.told("GET /livez").await.status, 200);
-    let outside = node.told("GET /readyz").await;
+    assert_eq!(node.metrics().await.has("rusty_kv_member"), 0.0);
+    assert_eq!(node.request("GET /livez").await.status, 200);
+    let outside = node.request("GET /readyz").await;
     assert!(outside.status == 503 && outside.body.contains("belongs to no cluster"), "{outside:?}");
 
-    assert_eq!(node.told("POST /metrics").await.status, 405);
-    assert_eq!(node.told("GET /").await.status, 404);
-    let head = node.told("HEAD /metrics").await;
+    assert_eq!(node.request("POST /metrics").await.status, 405);
+    assert_eq!(node.request("GET /").await.status, 404);
+    let head = node.request("HEAD /metrics").await;
     assert_eq!((head.status, head.body.as_str()), (200, ""));
     let endless = format!("GET /{}", "x".repeat(HEAD_BYTES - 5));
-    assert_eq!(node.answered(&endless).await.status, 431);
+    assert_eq!(node.send(&endless).await.status, 431);
 
     let mut silent = Vec::new();
     for _ in 0..CONNECTIONS {
@@ -212,7 +216,7 @@ async fn metrics_listener_limits() {
     }
     let asked = tokio::time::Instant::now();
     assert_eq!(
-        node.told("GET /livez").await.status,
+        node.request("GET /livez").await.status,
         200,
         "it has its turn when the silent ones are sent away"
     );
@@ -227,9 +231,8 @@ fn alert_rules() {
     let scratch = Scratch::new("alerts");
     let run = |args: &[&str], file: &Path| {
         let output = Command::new(&promtool).args(args).arg(file).output().expect("promtool starts");
-        let said =
-            [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-        assert!(output.status.success(), "{args:?} {}: {said}", file.display());
+        let printed = output_text(&output);
+        assert!(output.status.success(), "{args:?} {}: {printed}", file.display());
     };
     run(&["check", "rules"], &root().join("packaging/prometheus/rusty-kv.rules.yml"));
     run(&["test", "rules"], &root().join("tests/e2e/rules/rusty-kv.test.yml"));
@@ -255,7 +258,7 @@ fn alert_rules() {
 }
 
 /// Checks names, types and help texts with promtool.
-fn lint(figures: &str) {
+fn lint(metrics: &str) {
     let Some(promtool) = promtool() else { return skip(PROMTOOL_MISSING) };
     let mut process = Command::new(promtool);
     let process = process
@@ -264,10 +267,14 @@ fn lint(figures: &str) {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let mut process = process.spawn().expect("promtool starts");
-    process.stdin.take().expect("piped").write_all(figures.as_bytes()).expect("promtool reads");
+    process.stdin.take().expect("piped").write_all(metrics.as_bytes()).expect("promtool reads");
     let output = process.wait_with_output().expect("promtool ends");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.is_empty(), "{said}{}", String::from_utf8_lossy(&output.stdout));
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success() && printed.is_empty(),
+        "{printed}{}",
+        String::from_utf8_lossy(&output.stdout)
+    );
 }
 
 /// The names of the metrics in the documentation's table.

@@ -4,11 +4,11 @@
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, ServiceManager, Way, eventually, free_ports, network_reserving, skip};
+use e2e::{Cluster, Discovery, ServiceManager, eventually, free_ports, network_reserving, skip};
 
 const WATCHDOG: Duration = Duration::from_secs(30);
 /// The node informs the service manager after two seconds.
-const TOLD_S: u64 = 10;
+const NOTIFY_LIMIT_S: u64 = 10;
 
 /// A connection from `port` that is held until this is dropped. The far end closes first, so that the port is
 /// free at once.
@@ -39,7 +39,7 @@ impl Drop for Held {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn node_waits_for_busy_ports() {
-    let mut cluster = Cluster::new("ports", 1, Way::Alone);
+    let mut cluster = Cluster::new("ports", 1, Discovery::Alone);
     let [metrics] = free_ports();
     cluster.nodes[0].env.push(("RUSTY_KV_NETWORK_METRICS".into(), format!("127.0.0.1:{metrics}")));
     let manager = ServiceManager::of(&mut cluster.nodes[0], WATCHDOG);
@@ -47,17 +47,17 @@ async fn node_waits_for_busy_ports() {
     let held = Held::new(port);
     let start = Instant::now();
     cluster.start();
-    manager.hears(start, &format!("STATUS=waiting for port {port}"), TOLD_S).await;
-    manager.hears(start, "EXTEND_TIMEOUT_USEC=", TOLD_S).await;
-    assert!(!manager.heard(start).contains(&"READY=1".into()), "it does not listen yet");
+    manager.wait_for(start, &format!("STATUS=waiting for port {port}"), NOTIFY_LIMIT_S).await;
+    manager.wait_for(start, "EXTEND_TIMEOUT_USEC=", NOTIFY_LIMIT_S).await;
+    assert!(!manager.messages(start).contains(&"READY=1".into()), "it does not listen yet");
     drop(held);
     cluster.settled().await;
-    assert!(manager.heard(start).contains(&"READY=1".into()));
+    assert!(manager.messages(start).contains(&"READY=1".into()));
 
-    let is_told = async || TcpStream::connect(("127.0.0.1", metrics)).is_ok();
-    assert!(!is_told().await, "the other port is still held");
+    let is_listening = async || TcpStream::connect(("127.0.0.1", metrics)).is_ok();
+    assert!(!is_listening().await, "the other port is still held");
     drop(watched);
-    eventually(TOLD_S, "metrics are told", is_told, |told| *told).await;
+    eventually(NOTIFY_LIMIT_S, "metrics are told", is_listening, |open| *open).await;
     let warnings = cluster.nodes[0].log_text().matches("cannot listen for those who ask for metrics").count();
     assert_eq!(warnings, 1, "it says so once");
     cluster.assert_no_panics();

@@ -21,13 +21,13 @@ fn data_survives_ctrl_c() {
         assert!(stop.status.success(), "{}: {}", node.name, stop.status);
         assert!(stop.took < STOP_LIMIT, "{} took {:?} to stop", node.name, stop.took);
     };
-    with_the_readmes_ports(|| story("ctrl-c", ctrl_c));
+    with_the_readmes_ports(|| scenario("ctrl-c", ctrl_c));
 }
 
 #[test]
 #[ignore = "runs the cluster"]
 fn data_survives_sigkill() {
-    with_the_readmes_ports(|| story("sigkill", Node::kill));
+    with_the_readmes_ports(|| scenario("sigkill", Node::kill));
 }
 
 #[test]
@@ -66,11 +66,11 @@ async fn waits_for_busy_port() {
     assert!(node.stop(Signal::TERM).status.success());
 }
 
-fn with_the_readmes_ports(story: impl FnOnce() + Send) {
-    with_fixed_ports(PORTS[0]..=PORTS[2], story);
+fn with_the_readmes_ports(scenario: impl FnOnce() + Send) {
+    with_fixed_ports(PORTS[0]..=PORTS[2], scenario);
 }
 
-fn story(test: &str, end: impl Fn(&mut Node)) {
+fn scenario(test: &str, end: impl Fn(&mut Node)) {
     let scratch = Scratch::new(&format!("verbatim-{test}"));
     let home = scratch.path();
     let picture: Vec<u8> =

@@ -1,13 +1,10 @@
-//! A node looks the key of a single read up before the leader has confirmed the read. The answer is never older
-//! for that.
+//! Reads at a follower are linearizable.
 
 use std::time::Duration;
 
 use e2e::{Cluster, calls::Calls};
 
 const WRITES: u32 = 200;
-/// A node looks early only after two reads between which it has applied nothing.
-const READS_AFTER_EACH: u32 = 2;
 
 /// A follower has not applied a write yet when the leader acknowledges it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -15,12 +12,13 @@ const READS_AFTER_EACH: u32 = 2;
 async fn follower_read_sees_latest_write() {
     let cluster = Cluster::of_three("single-reader").await;
     let leader = cluster.settled().await;
-    let writer = cluster.client_beside(leader, Duration::from_secs(15)).await;
+    let writer = cluster.client_at_node(leader, Duration::from_secs(15)).await;
     let mut reader = Calls::open(&cluster.kv(cluster.followers(leader)[0])).await.unwrap();
     for number in 0..WRITES {
         let value = number.to_string();
         writer.set(b"counter", value.clone(), None).await.unwrap();
-        for _ in 0..READS_AFTER_EACH {
+        // The second read finds the node with nothing left to apply.
+        for _ in 0..2 {
             assert_eq!(reader.get(b"counter").await.unwrap(), Some(value.clone().into()));
         }
     }

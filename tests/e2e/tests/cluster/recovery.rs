@@ -8,30 +8,30 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use client::Source;
-use e2e::{Cluster, Node, Way, binary, eventually, skip};
+use e2e::{Cluster, Discovery, Node, binary, eventually, output_text, skip};
 use rustix::process::{Signal, geteuid};
 
-const IMAGE_BYTES: usize = 300_000;
+const BLOB_BYTES: usize = 300_000;
 const VALUES: u64 = 50;
 const NOBODY: u32 = 65_534;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn recover_from_one_survivor() {
-    let mut cluster = Cluster::new("recovery", 3, Way::Mdns);
+    let mut cluster = Cluster::new("recovery", 3, Discovery::Mdns);
     cluster.start();
     cluster.settled().await;
     let client = cluster.client(Duration::from_secs(20)).await;
     for number in 0..VALUES {
         client.set(format!("key{number}").as_bytes(), format!("value{number}"), None).await.unwrap();
     }
-    client.put(b"image", Source::Bytes(vec![7; IMAGE_BYTES].into()), None, &mut |_, _| {}).await.unwrap();
-    cluster.equal().await;
+    client.put(b"image", Source::Bytes(vec![7; BLOB_BYTES].into()), None, &mut |_, _| {}).await.unwrap();
+    cluster.converged().await;
     let leader = cluster.settled().await;
     let [survivor, lost] = [cluster.followers(leader)[0], cluster.followers(leader)[1]];
 
     let refused = recover(&cluster, &cluster.nodes[survivor]);
-    assert_eq!(refused.status.code(), Some(5), "a majority answers: {}", said(&refused));
+    assert_eq!(refused.status.code(), Some(5), "a majority answers: {}", output_text(&refused));
     // A wrong address, or stopping the node first, does not lead to a second cluster either: the data
     // directory contains the addresses of the others soon after the node has learned them.
     let noted = async || {
@@ -48,10 +48,10 @@ async fn recover_from_one_survivor() {
         refused.status.code(),
         Some(5),
         "a majority answers, wherever it is looked for: {}",
-        said(&refused)
+        output_text(&refused)
     );
     cluster.nodes[survivor].start();
-    cluster.equal().await;
+    cluster.converged().await;
 
     // One board is lost together with its card. Of the other one, the card survives.
     cluster.nodes[leader].kill();
@@ -61,30 +61,34 @@ async fn recover_from_one_survivor() {
     let named = async || cluster.kv(survivor).status().await.ok().map(|status| status.leader_id);
     eventually(30, "the survivor misses its leader", named, |leader| *leader == Some(0)).await;
     let running = recover(&cluster, &cluster.nodes[survivor]);
-    assert_eq!(running.status.code(), Some(3), "it still runs: {}", said(&running));
+    assert_eq!(running.status.code(), Some(3), "it still runs: {}", output_text(&running));
     assert!(
-        said(&running).contains("is in use") && !said(&running).contains("LAST INDEX"),
+        output_text(&running).contains("is in use") && !output_text(&running).contains("LAST INDEX"),
         "{}",
-        said(&running)
+        output_text(&running)
     );
     assert!(cluster.nodes[survivor].stop(Signal::TERM).status.success());
     let wrong = recover_with(&cluster, &cluster.nodes[survivor], "127.0.0.1:1", "another");
-    assert_eq!(wrong.status.code(), Some(2), "{}", said(&wrong));
-    assert!(said(&wrong).contains(&format!("(it is called {})", cluster.name())), "{}", said(&wrong));
+    assert_eq!(wrong.status.code(), Some(2), "{}", output_text(&wrong));
+    assert!(
+        output_text(&wrong).contains(&format!("(it is called {})", cluster.name())),
+        "{}",
+        output_text(&wrong)
+    );
     let lost_names = [leader, lost].map(|index| cluster.nodes[index].name.as_str());
     for part in
         [&["this machine (stopped)", "Data that only these nodes hold is lost"][..], &lost_names].concat()
     {
-        assert!(said(&wrong).contains(part), "{part}: {}", said(&wrong));
+        assert!(output_text(&wrong).contains(part), "{part}: {}", output_text(&wrong));
     }
     let kept = &cluster.nodes[survivor].name;
     assert!(
-        said(&wrong).lines().all(|line| !line.starts_with("Data that only") || !line.contains(kept)),
+        output_text(&wrong).lines().all(|line| !line.starts_with("Data that only") || !line.contains(kept)),
         "{}",
-        said(&wrong)
+        output_text(&wrong)
     );
     let recovered = recover(&cluster, &cluster.nodes[survivor]);
-    assert_eq!(recovered.status.code(), Some(0), "{}", said(&recovered));
+    assert_eq!(recovered.status.code(), Some(0), "{}", output_text(&recovered));
 
     cluster.nodes[survivor].start();
     let kv = cluster.kv(survivor);
@@ -113,11 +117,11 @@ async fn recover_from_one_survivor() {
         cluster.nodes[index].args =
             vec!["--cluster".into(), cluster.name().into(), "--interface".into(), "lo".into()];
         cluster.nodes[index].start();
-        let id = cluster.outside(index).await;
-        cluster.told(&["member", "add", &format!("{id:016x}")], 0);
+        let id = cluster.wait_pending(index).await;
+        cluster.cli(&["member", "add", &format!("{id:016x}")], 0);
     }
-    cluster.told(&["wait", "--healthy"], 0);
-    cluster.equal().await;
+    cluster.cli(&["wait", "--healthy"], 0);
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -128,14 +132,14 @@ async fn recovery_keeps_file_owner() {
     if !geteuid().is_root() {
         return skip("only root can give a directory to another user");
     }
-    let mut cluster = Cluster::new("owner", 1, Way::Alone);
+    let mut cluster = Cluster::new("owner", 1, Discovery::Alone);
     cluster.start();
     cluster.settled().await;
     cluster.nodes[0].kill();
     let data = cluster.nodes[0].data_dir().to_owned();
     each_below(&data, &mut |path| lchown(path, Some(NOBODY), Some(NOBODY)).unwrap());
     let recovered = recover(&cluster, &cluster.nodes[0]);
-    assert_eq!(recovered.status.code(), Some(0), "{}", said(&recovered));
+    assert_eq!(recovered.status.code(), Some(0), "{}", output_text(&recovered));
     each_below(&data, &mut |path| {
         assert_eq!(path.symlink_metadata().unwrap().uid(), NOBODY, "{}", path.display())
     });
@@ -159,8 +163,4 @@ fn recover_with(cluster: &Cluster, node: &Node, addresses: &str, name: &str) -> 
     command.args(["--yes", name, "--data-dir", &data_dir]).env("HOME", cluster.path());
     command.env("RUSTY_KV_CLUSTER_NAME", cluster.name()).env_remove("RUSTY_KV_ADDR");
     command.output().expect("the client runs")
-}
-
-fn said(output: &Output) -> String {
-    [&output.stdout[..], &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned()).concat()
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use e2e::{Cluster, SmallDisk, Way, skip, within};
+use e2e::{Cluster, Discovery, SmallDisk, skip, within};
 use rustix::process::Signal;
 
 const MIB: u64 = 1 << 20;
@@ -14,7 +14,7 @@ const STOPS: u64 = 25;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn clean_shutdown_on_full_disk() {
-    let mut cluster = Cluster::new("full-stop", 3, Way::Peers);
+    let mut cluster = Cluster::new("full-stop", 3, Discovery::Peers);
     let disk = match SmallDisk::mount(cluster.path(), "disk", DISK_BYTES) {
         Ok(disk) => disk,
         Err(reason) => return skip(&reason),
@@ -36,7 +36,7 @@ async fn clean_shutdown_on_full_disk() {
             "stop {stop}: {ended}; see {}",
             cluster.nodes[0].log_path().display()
         );
-        disk.relieve();
+        disk.free_up();
         cluster.nodes[0].start();
     }
     cluster.settled().await;

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use client::Kind;
-use e2e::{Cluster, SlowSync, Way, eventually};
+use e2e::{Cluster, Discovery, SlowSync, eventually};
 
 const SYNC_MS: u64 = 500;
 const WATCH_TIME: Duration = Duration::from_secs(20);
@@ -12,7 +12,7 @@ const WATCH_TIME: Duration = Duration::from_secs(20);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn slow_syncs_keep_the_leader() {
-    let mut cluster = Cluster::new("slow-sync", 3, Way::Peers);
+    let mut cluster = Cluster::new("slow-sync", 3, Discovery::Peers);
     let slow = SlowSync::new(cluster.path(), SYNC_MS);
     for node in &mut cluster.nodes {
         node.env.extend(slow.env());

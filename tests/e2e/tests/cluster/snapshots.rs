@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::{Cluster, Load, Noise, Plan, SmallDisk, Way, eventually, skip};
+use e2e::{Cluster, Discovery, Load, Noise, Plan, SmallDisk, eventually, skip};
 use rustix::process::Signal;
 use tokio::task::JoinSet;
 
@@ -21,9 +21,9 @@ const LARGE_WRITES: u64 = 1_600;
 const LARGE_BYTES: usize = 60_000;
 const WRITERS: u64 = 16;
 /// The absent node has the first group of images and lacks the second.
-const IMAGES_BEFORE: u64 = 3;
-const IMAGES_MEANWHILE: u64 = 2;
-const IMAGE_BYTES: u64 = 1 << 20;
+const BLOBS_BEFORE: u64 = 3;
+const BLOBS_MEANWHILE: u64 = 2;
+const BLOB_BYTES: u64 = 1 << 20;
 const ACKNOWLEDGED: u64 = 100;
 /// A quarter of this size is too small for the state.
 const DISK_BYTES: u64 = 400 << 20;
@@ -33,26 +33,26 @@ const TRIES_END_TIME: Duration = Duration::from_secs(20);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn snapshot_survives_leader_kill() {
-    let mut cluster = Cluster::new("snapshots", 3, Way::Peers);
+    let mut cluster = Cluster::new("snapshots", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "1000");
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
     cluster.start();
     let leader = cluster.settled().await;
-    put_images(&cluster, 0..IMAGES_BEFORE).await;
-    cluster.equal().await;
+    put_blobs(&cluster, 0..BLOBS_BEFORE).await;
+    cluster.converged().await;
     let absent = cluster.followers(leader)[0];
     let had = eventually(
         20,
         "it has its copies",
         async || cluster.nodes[absent].blobs(),
-        |blobs| blobs.len() as u64 == IMAGES_BEFORE,
+        |blobs| blobs.len() as u64 == BLOBS_BEFORE,
     )
     .await;
     let last = cluster.kv(absent).status().await.unwrap().last_index;
     cluster.nodes[absent].kill();
     let writing = Instant::now();
     write_large_values(&cluster).await;
-    put_images(&cluster, IMAGES_BEFORE..IMAGES_BEFORE + IMAGES_MEANWHILE).await;
+    put_blobs(&cluster, BLOBS_BEFORE..BLOBS_BEFORE + BLOBS_MEANWHILE).await;
     println!("{LARGE_WRITES} values of {LARGE_BYTES} bytes written in {:.1?}", writing.elapsed());
     for present in cluster.followers(absent) {
         let kv = cluster.kv(present);
@@ -67,7 +67,7 @@ async fn snapshot_survives_leader_kill() {
     }
 
     let load = Load::start(&cluster, PLAN).await;
-    load.goes_on(ACKNOWLEDGED).await;
+    load.wait_for_progress(ACKNOWLEDGED).await;
     cluster.nodes[absent].start();
     let start = Instant::now();
     while cluster.nodes[absent].count_logged("fetching a snapshot") == 0 {
@@ -93,20 +93,20 @@ async fn snapshot_survives_leader_kill() {
         "the snapshot is in force {:.1?} after the start, with the giver killed on the way",
         start.elapsed()
     );
-    load.goes_on(ACKNOWLEDGED).await;
+    load.wait_for_progress(ACKNOWLEDGED).await;
     cluster.nodes[giver].start();
     load.verify(&cluster).await;
 
     let node = &cluster.nodes[absent];
     let has = node.blobs();
-    assert_eq!(has.len() as u64, IMAGES_BEFORE + IMAGES_MEANWHILE);
+    assert_eq!(has.len() as u64, BLOBS_BEFORE + BLOBS_MEANWHILE);
     assert!(
         had.iter().all(|(name, file)| has.get(name) == Some(file)),
         "what it had was fetched again: {had:?}, {has:?}"
     );
-    assert!(node.count_logged("fetched a blob that was missing here") as u64 <= IMAGES_MEANWHILE);
-    for number in 0..IMAGES_BEFORE + IMAGES_MEANWHILE {
-        let expected = Some((IMAGE_BYTES, Noise::new(number, IMAGE_BYTES).hash()));
+    assert!(node.count_logged("fetched a blob that was missing here") as u64 <= BLOBS_MEANWHILE);
+    for number in 0..BLOBS_BEFORE + BLOBS_MEANWHILE {
+        let expected = Some((BLOB_BYTES, Noise::new(number, BLOB_BYTES).hash()));
         assert_eq!(node.kv().digest(format!("image/{number}").as_bytes()).await.unwrap(), expected);
     }
     for number in (0..LARGE_WRITES).step_by(97) {
@@ -125,7 +125,7 @@ async fn snapshot_survives_leader_kill() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn snapshot_waits_for_free_space() {
-    let mut cluster = Cluster::new("snapshot-too-large", 3, Way::Peers);
+    let mut cluster = Cluster::new("snapshot-too-large", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "1000");
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
     let disk = match SmallDisk::mount(cluster.path(), "disk", DISK_BYTES) {
@@ -151,25 +151,26 @@ async fn snapshot_waits_for_free_space() {
     tokio::time::sleep(TRIES_END_TIME).await;
     assert!(cluster.nodes[small].is_running());
     assert_eq!(cluster.nodes[small].count_logged("fetching a snapshot"), 1);
-    disk.relieve();
+    disk.free_up();
     cluster.nodes[small].logged("a snapshot is in force", 90).await;
-    cluster.equal().await;
+    cluster.converged().await;
 }
 
 /// An operator who needs free space can compact the logs at once, without any effect on clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn new_node_joins_after_compaction() {
-    let mut cluster = Cluster::new("compact", 2, Way::Alone);
+    let mut cluster = Cluster::new("compact", 2, Discovery::Alone);
     cluster.nodes[0].start();
     cluster.settled().await;
     let load = Load::start(&cluster, PLAN).await;
-    load.goes_on(ACKNOWLEDGED).await;
-    cluster.told(&["compact"], 0);
-    eventually(10, "the log is cut", async || cluster.led().await.mark_index, |mark| *mark > 0).await;
+    load.wait_for_progress(ACKNOWLEDGED).await;
+    cluster.cli(&["compact"], 0);
+    eventually(10, "the log is cut", async || cluster.leader_status().await.mark_index, |mark| *mark > 0)
+        .await;
     cluster.nodes[1].start();
-    cluster.outside(1).await;
-    cluster.told(&["member", "add", "node2"], 0);
+    cluster.wait_pending(1).await;
+    cluster.cli(&["member", "add", "node2"], 0);
     assert!(
         cluster.nodes[1].count_logged("a snapshot is in force") > 0,
         "there is no other way to what is gone from the log"
@@ -177,7 +178,7 @@ async fn new_node_joins_after_compaction() {
     // A snapshot remains after the process that fetched it has ended.
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
-    load.goes_on(ACKNOWLEDGED).await;
+    load.wait_for_progress(ACKNOWLEDGED).await;
     load.verify(&cluster).await;
 }
 
@@ -203,9 +204,9 @@ fn large(number: u64) -> Bytes {
     Noise::new(number, LARGE_BYTES as u64).chunk(LARGE_BYTES).expect("it is not empty")
 }
 
-async fn put_images(cluster: &Cluster, numbers: std::ops::Range<u64>) {
+async fn put_blobs(cluster: &Cluster, numbers: std::ops::Range<u64>) {
     let client = cluster.client(Duration::from_secs(30)).await;
     for number in numbers {
-        Noise::new(number, IMAGE_BYTES).store(&client, &format!("image/{number}")).await;
+        Noise::new(number, BLOB_BYTES).store(&client, &format!("image/{number}")).await;
     }
 }

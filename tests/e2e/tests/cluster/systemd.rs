@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use e2e::{Cluster, ServiceManager, SlowSync, Way, eventually};
+use e2e::{Cluster, Discovery, ServiceManager, SlowSync, eventually};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
@@ -22,20 +22,20 @@ fn supervised(cluster: &mut Cluster) -> Vec<ServiceManager> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn ready_without_quorum() {
-    let mut cluster = Cluster::new("phases", 3, Way::Peers);
+    let mut cluster = Cluster::new("phases", 3, Discovery::Peers);
     let managers = supervised(&mut cluster);
     let start = Instant::now();
     cluster.nodes[0].start();
-    managers[0].hears(start, "READY=1", READY_S).await;
-    managers[0].hears(start, "STATUS=in no cluster yet: sees 1 of 3 nodes", PHASE_S).await;
+    managers[0].wait_for(start, "READY=1", READY_S).await;
+    managers[0].wait_for(start, "STATUS=in no cluster yet: sees 1 of 3 nodes", PHASE_S).await;
 
     cluster.nodes[1].start();
     cluster.nodes[2].start();
     let leader = cluster.settled().await;
-    managers[leader].hears(start, "STATUS=leader of 3 members", PHASE_S).await;
+    managers[leader].wait_for(start, "STATUS=leader of 3 members", PHASE_S).await;
     for follower in cluster.followers(leader) {
         managers[follower]
-            .hears(start, &format!("STATUS=follower of {}", cluster.nodes[leader].name), PHASE_S)
+            .wait_for(start, &format!("STATUS=follower of {}", cluster.nodes[leader].name), PHASE_S)
             .await;
     }
 
@@ -49,15 +49,15 @@ async fn ready_without_quorum() {
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     let restart = Instant::now();
     cluster.nodes[0].start();
-    managers[0].hears(restart, "READY=1", READY_S).await;
-    managers[0].hears(restart, "STATUS=waiting for node", PHASE_S).await;
-    let told = managers[0]
-        .heard(restart)
+    managers[0].wait_for(restart, "READY=1", READY_S).await;
+    managers[0].wait_for(restart, "STATUS=waiting for node", PHASE_S).await;
+    let messages = managers[0]
+        .messages(restart)
         .into_iter()
         .find(|line| line.starts_with("STATUS=waiting"))
         .expect("just heard");
     for part in ["node2", "node3", ": 2 of 3 voters must be up"] {
-        assert!(told.contains(part), "{told}");
+        assert!(messages.contains(part), "{messages}");
     }
     let alone = cluster.nodes[0].stop(Signal::TERM);
     println!("without a successor it stopped in {:?}", alone.took);
@@ -68,25 +68,25 @@ async fn ready_without_quorum() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn stopping_leader_hands_over() {
-    let mut cluster = Cluster::new("handover", 3, Way::Peers);
+    let mut cluster = Cluster::new("handover", 3, Discovery::Peers);
     let managers = supervised(&mut cluster);
     let start = Instant::now();
     cluster.start();
     let leader = cluster.settled().await;
     // No other message for the service manager is pending, and every possible successor has all entries.
-    managers[leader].hears(start, "STATUS=leader of 3 members", PHASE_S).await;
-    cluster.equal().await;
+    managers[leader].wait_for(start, "STATUS=leader of 3 members", PHASE_S).await;
+    cluster.converged().await;
     let stop = Instant::now();
     let ended = cluster.nodes[leader].stop(Signal::TERM);
     assert!(ended.status.success());
-    let told = managers[leader].heard(stop);
+    let messages = managers[leader].messages(stop);
     let steps = [
         "STOPPING=1",
         "STATUS=stopping: another node takes the lead",
         "STATUS=stopping: requests under way end",
         "STATUS=stopping: the state is written to the disk",
     ];
-    assert_eq!(told.into_iter().filter(|line| line != "WATCHDOG=1").collect::<Vec<_>>(), steps);
+    assert_eq!(messages.into_iter().filter(|line| line != "WATCHDOG=1").collect::<Vec<_>>(), steps);
     let log = cluster.nodes[leader].log_text();
     assert!(!log.contains("no other node took over in time"), "{log}");
     let successor = cluster.settled().await;
@@ -97,11 +97,11 @@ async fn stopping_leader_hands_over() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn idle_node_only_feeds_watchdog() {
-    let mut cluster = Cluster::new("idle", 3, Way::Mdns);
+    let mut cluster = Cluster::new("idle", 3, Discovery::Mdns);
     let managers = supervised(&mut cluster);
     cluster.start();
     let leader = cluster.settled().await;
-    managers[leader].hears(Instant::now() - IDLE_TIME, "STATUS=leader of 3 members", PHASE_S).await;
+    managers[leader].wait_for(Instant::now() - IDLE_TIME, "STATUS=leader of 3 members", PHASE_S).await;
     // Waits until streams and mDNS announcements have settled.
     sleep(IDLE_TIME / 2).await;
     let logs: Vec<String> = cluster.nodes.iter().map(|node| node.log_text()).collect();
@@ -109,24 +109,33 @@ async fn idle_node_only_feeds_watchdog() {
     sleep(IDLE_TIME).await;
     for ((node, manager), before) in cluster.nodes.iter().zip(&managers).zip(logs) {
         assert_eq!(node.log_text()[before.len()..], *"", "{} logs while it is idle", node.name);
-        assert!(manager.heard(idle).iter().all(|line| line == "WATCHDOG=1"), "{:?}", manager.heard(idle));
-        assert!(manager.longest_hunger(idle) < WATCHDOG, "{}: {:?}", node.name, manager.longest_hunger(idle));
+        assert!(
+            manager.messages(idle).iter().all(|line| line == "WATCHDOG=1"),
+            "{:?}",
+            manager.messages(idle)
+        );
+        assert!(
+            manager.longest_watchdog_gap(idle) < WATCHDOG,
+            "{}: {:?}",
+            node.name,
+            manager.longest_watchdog_gap(idle)
+        );
     }
 
     // A stopped process sends no watchdog messages.
     let frozen = Instant::now();
     cluster.nodes[leader].signal(Signal::STOP);
     sleep(WATCHDOG * 2).await;
-    assert!(managers[leader].longest_hunger(frozen) > WATCHDOG);
+    assert!(managers[leader].longest_watchdog_gap(frozen) > WATCHDOG);
     cluster.nodes[leader].signal(Signal::CONT);
-    managers[leader].hears(frozen + WATCHDOG, "WATCHDOG=1", PHASE_S).await;
+    managers[leader].wait_for(frozen + WATCHDOG, "WATCHDOG=1", PHASE_S).await;
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn sighup_reloads_config() {
-    let mut cluster = Cluster::new("reload", 1, Way::Alone);
+    let mut cluster = Cluster::new("reload", 1, Discovery::Alone);
     let managers = supervised(&mut cluster);
     cluster.start();
     cluster.settled().await;
@@ -141,10 +150,10 @@ async fn sighup_reloads_config() {
         fs::write(&file, written).unwrap();
         let asked = Instant::now();
         cluster.nodes[0].signal(Signal::HUP);
-        manager.hears(asked, "READY=1", PHASE_S).await;
+        manager.wait_for(asked, "READY=1", PHASE_S).await;
         node.logged(logged, PHASE_S).await;
-        let told = manager.heard(asked);
-        let answer: Vec<&str> = told
+        let messages = manager.messages(asked);
+        let answer: Vec<&str> = messages
             .iter()
             .map(|line| line.split('=').next().unwrap())
             .filter(|name| *name != "WATCHDOG")
@@ -157,7 +166,7 @@ async fn sighup_reloads_config() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn hung_disk_trips_watchdog() {
-    let mut cluster = Cluster::new("stalled", 3, Way::Peers);
+    let mut cluster = Cluster::new("stalled", 3, Discovery::Peers);
     let managers = supervised(&mut cluster);
     // In the same proportion as a sync of 20 s to the packaged watchdog of 30 s.
     let slow = SlowSync::new(&subdirectory(&cluster, "slow"), 2_000);
@@ -169,7 +178,7 @@ async fn hung_disk_trips_watchdog() {
     let client = cluster.client(Duration::from_secs(30)).await;
     client.set(b"first", "x", None).await.unwrap();
     // Elections with such disks take long, and this test is not about them.
-    cluster.told(&["leader", "transfer", "node1"], 0);
+    cluster.cli(&["leader", "transfer", "node1"], 0);
 
     let stalled = Instant::now();
     slow.begin();
@@ -184,11 +193,11 @@ async fn hung_disk_trips_watchdog() {
     }
     println!(
         "{writes} writes; longest hunger {:?}",
-        managers.iter().map(|manager| manager.longest_hunger(stalled)).collect::<Vec<_>>()
+        managers.iter().map(|manager| manager.longest_watchdog_gap(stalled)).collect::<Vec<_>>()
     );
-    assert!(managers[0].longest_hunger(stalled) < WATCHDOG);
-    assert!(managers[1].longest_hunger(stalled) < WATCHDOG, "a slow disk is no reason to start anew");
-    assert!(managers[2].longest_hunger(stalled) > WATCHDOG, "nobody would notice that the disk hangs");
+    assert!(managers[0].longest_watchdog_gap(stalled) < WATCHDOG);
+    assert!(managers[1].longest_watchdog_gap(stalled) < WATCHDOG, "a slow disk is no reason to start anew");
+    assert!(managers[2].longest_watchdog_gap(stalled) > WATCHDOG, "nobody would notice that the disk hangs");
     cluster.nodes[2].logged("a watchdog would now restart it part=disk", 1).await;
     cluster.assert_no_panics();
 }
@@ -196,20 +205,20 @@ async fn hung_disk_trips_watchdog() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn slow_start_extends_timeout() {
-    let mut cluster = Cluster::new("patience", 1, Way::Alone);
+    let mut cluster = Cluster::new("patience", 1, Discovery::Alone);
     let managers = supervised(&mut cluster);
     let slow = SlowSync::new(cluster.path(), 500);
     cluster.nodes[0].env.extend(slow.env());
     slow.begin();
     let start = Instant::now();
     cluster.start();
-    managers[0].hears(start, "READY=1", 60).await;
-    let told = managers[0].heard(start);
-    println!("ready after {:?}: {told:?}", start.elapsed());
+    managers[0].wait_for(start, "READY=1", 60).await;
+    let messages = managers[0].messages(start);
+    println!("ready after {:?}: {messages:?}", start.elapsed());
     assert!(
-        told[0].starts_with("EXTEND_TIMEOUT_USEC=")
-            && told[1].starts_with("STATUS=opening the data directory"),
-        "{told:?}"
+        messages[0].starts_with("EXTEND_TIMEOUT_USEC=")
+            && messages[1].starts_with("STATUS=opening the data directory"),
+        "{messages:?}"
     );
 }
 

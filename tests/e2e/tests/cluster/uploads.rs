@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::Source;
-use e2e::{Cluster, Noise, eventually, within};
+use e2e::{Cluster, Node, Noise, eventually, files_below, within};
 use proto::v1::UploadRequest;
 use proto::v1::upload_request::{Header, Part};
 
 const MIB: u64 = 1024 * 1024;
-const RESIDENT_MAX_BYTES: u64 = 150 * MIB;
 const CHUNK_BYTES: usize = 64 * 1024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -19,18 +18,11 @@ async fn large_upload_uses_little_memory() {
     let noise = Noise::new(1, 1024 * MIB);
     let hash = noise.clone().hash();
     put(&cluster, "large", noise).await;
-    let held_by_all = |statuses: &Vec<Option<proto::v1::StatusResponse>>| {
-        statuses.iter().all(|s| s.as_ref().is_some_and(|s| s.blobs_missing == 0))
-    };
-    eventually(120, "each node has its copy", || cluster.statuses(), held_by_all).await;
+    cluster.blobs_replicated(120).await;
     for node in &cluster.nodes {
         assert_eq!(node.kv().digest(b"large").await.unwrap(), Some((1024 * MIB, hash)), "{}", node.name);
     }
-    for node in &cluster.nodes {
-        let peak = node.memory().peak;
-        println!("{}: {} MiB at most", node.name, peak / MIB);
-        assert!(peak < RESIDENT_MAX_BYTES, "{} took {} MiB", node.name, peak / MIB);
-    }
+    cluster.nodes.iter().for_each(Node::assert_little_memory);
     cluster.assert_no_panics();
 }
 
@@ -41,11 +33,7 @@ async fn upload_survives_leader_kill() {
     let leader = cluster.settled().await;
     let noise = Noise::new(2, 64 * MIB);
     let hash = noise.clone().hash();
-    let mut contents = Vec::new();
-    let mut copy = noise.clone();
-    while let Some(chunk) = copy.chunk(CHUNK_BYTES) {
-        contents.extend_from_slice(&chunk);
-    }
+    let contents = noise.into_bytes();
 
     // The leader dies when half of the value was sent. The client starts again at the next leader.
     let (half, halfway) = tokio::sync::oneshot::channel();
@@ -59,13 +47,13 @@ async fn upload_survives_leader_kill() {
                 let _ = half.send(());
             }
         };
-        client.put(b"photo", Source::Bytes(contents.into()), None, &mut progress).await
+        client.put(b"photo", Source::Bytes(contents), None, &mut progress).await
     });
     within(30, "half of the upload", halfway).await.unwrap();
     cluster.nodes[leader].kill();
     within(90, "the upload", upload).await.unwrap().expect("the upload starts again at the new leader");
     cluster.nodes[leader].start();
-    cluster.equal().await;
+    cluster.converged().await;
     for node in &cluster.nodes {
         assert_eq!(node.kv().digest(b"photo").await.unwrap(), Some((64 * MIB, hash)), "{}", node.name);
     }
@@ -104,7 +92,7 @@ async fn aborted_upload_stores_nothing() {
         let expected = Some((MIB, Noise::new(4, MIB).hash()));
         assert_eq!(node.kv().digest(b"photo").await.unwrap(), expected, "{}", node.name);
     }
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -125,9 +113,9 @@ async fn follower_fetches_missed_blobs() {
     // The test looks at the disk, because a blob counts as missing only after a while, in case its upload is
     // still in progress.
     let blobs = cluster.nodes[absent].data_dir().join("blobs");
-    eventually(60, "all blobs lie on its disk", || async { bytes_below(&blobs) }, |bytes| *bytes >= 25 * MIB)
-        .await;
-    cluster.equal().await;
+    let stored = async || files_below(&blobs).iter().map(|(_, meta)| meta.len()).sum::<u64>();
+    eventually(60, "all blobs are on its disk", stored, |bytes| *bytes >= 25 * MIB).await;
+    cluster.converged().await;
     // Each of the other nodes is down once, so neither is needed for the data. (They cannot both be down,
     // because reads need a leader to be current.)
     for other in cluster.followers(absent) {
@@ -146,14 +134,4 @@ async fn follower_fetches_missed_blobs() {
 async fn put(cluster: &Cluster, key: &str, noise: Noise) {
     let client = cluster.client(Duration::from_secs(60)).await;
     within(180, "the upload", noise.store(&client, key)).await;
-}
-
-/// Files may appear and disappear during the count.
-fn bytes_below(dir: &std::path::Path) -> u64 {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    let sizes = entries.map(|entry| {
-        let path = entry.path();
-        if path.is_dir() { bytes_below(&path) } else { path.metadata().map_or(0, |meta| meta.len()) }
-    });
-    sizes.sum()
 }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use e2e::web::{AccessKey, Door, Request};
-use e2e::{Cluster, Way};
+use e2e::web::{AccessKey, Endpoint, Request};
+use e2e::{Cluster, Discovery};
 
 const VALUE: &str = "for nobody else";
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -18,42 +18,42 @@ struct Attempt {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn unauthenticated_requests_are_rejected() {
-    let cluster = Cluster::new("http-intruders", 3, Way::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("http-intruders", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     let revoked = cluster.access_key("lost phone", &[]).await;
     cluster.bucket("cams").await;
-    let doors = cluster.doors(&key);
-    doors[0].put("cams/private.txt", VALUE).await.unwrap().expect("200");
-    cluster.told(&["key", "revoke", &revoked.id], 0);
+    let endpoints = cluster.endpoints(&key);
+    endpoints[0].put("cams/private.txt", VALUE).await.unwrap().expect("200");
+    cluster.cli(&["key", "revoke", &revoked.id], 0);
 
-    for door in &doors {
-        for Attempt { what, request, expected } in attempts(door, &revoked, dates_count(&cluster)) {
+    for endpoint in &endpoints {
+        for Attempt { what, request, expected } in attempts(endpoint, &revoked, dates_count(&cluster)) {
             println!("{what}");
-            let answer = request.send().await.unwrap_or_else(|error| panic!("{what}: {error}"));
-            let answer = answer.expect_one_of(expected);
-            let told = format!("{answer}");
+            let response = request.send().await.unwrap_or_else(|error| panic!("{what}: {error}"));
+            let response = response.expect_one_of(expected);
+            let text = format!("{response}");
             for secret in [VALUE, &key.secret, &revoked.secret] {
-                assert!(!told.contains(secret), "{what}: the answer tells a secret: {told}");
+                assert!(!text.contains(secret), "{what}: the answer tells a secret: {text}");
             }
         }
-        let kept = door.get("cams/private.txt").await.unwrap().expect("200");
+        let kept = endpoint.get("cams/private.txt").await.unwrap().expect("200");
         assert_eq!(kept.text(), VALUE);
-        assert_eq!(door.list("cams", "").await.unwrap(), ["private.txt"]);
+        assert_eq!(endpoint.list("cams", "").await.unwrap(), ["private.txt"]);
     }
     cluster.assert_no_panics();
 }
 
 /// Whether the nodes' clocks count as right. Otherwise they do not judge the dates of signatures.
 fn dates_count(cluster: &Cluster) -> bool {
-    cluster.told(&["bucket", "list", "-o", "json"], 0).contains("\"created\"")
+    cluster.cli(&["bucket", "list", "-o", "json"], 0).contains("\"created\"")
 }
 
-fn attempts(door: &Door, revoked: &AccessKey, dates_count: bool) -> Vec<Attempt> {
-    let key = &door.key;
+fn attempts(endpoint: &Endpoint, revoked: &AccessKey, dates_count: bool) -> Vec<Attempt> {
+    let key = &endpoint.key;
     let guessed = AccessKey { secret: "guessed".into(), ..key.clone() };
     let unknown = AccessKey { id: "NOBODY".into(), ..key.clone() };
-    let get = || door.request("GET", "cams/private.txt");
-    let put = || door.request("PUT", "cams/private.txt").body("overwritten");
+    let get = || endpoint.request("GET", "cams/private.txt");
+    let put = || endpoint.request("PUT", "cams/private.txt").body("overwritten");
     let changed = |mut request: Request, change: fn(&mut Request)| {
         change(&mut request);
         request
@@ -67,7 +67,7 @@ fn attempts(door: &Door, revoked: &AccessKey, dates_count: bool) -> Vec<Attempt>
     const NOT_SIGNED: &[&str] = &["403 SignatureDoesNotMatch"];
     attempt("a read without a key", get(), NOT_PROVEN);
     attempt("a write without a key", put(), NOT_PROVEN);
-    attempt("a listing without a key", door.request("GET", "cams").query("list-type", "2"), NOT_PROVEN);
+    attempt("a listing without a key", endpoint.request("GET", "cams").query("list-type", "2"), NOT_PROVEN);
     attempt("a read with a guessed password", get().with_password(&guessed), NOT_PROVEN);
     attempt("a write with a guessed password", put().with_password(&guessed), NOT_PROVEN);
     attempt("a read with a guessed secret", get().signed(&guessed), NOT_SIGNED);
@@ -76,7 +76,7 @@ fn attempts(door: &Door, revoked: &AccessKey, dates_count: bool) -> Vec<Attempt>
     attempt("a read with a revoked key", get().signed(revoked), &["403 InvalidAccessKeyId"]);
     attempt("a revoked key as a password", get().with_password(revoked), NOT_PROVEN);
 
-    let other = door.request("GET", "cams/public.txt").signed(key);
+    let other = endpoint.request("GET", "cams/public.txt").signed(key);
     attempt(
         "a signed path that was changed",
         changed(other, |request| request.path = "/cams/private.txt".into()),
@@ -118,8 +118,12 @@ fn attempts(door: &Door, revoked: &AccessKey, dates_count: bool) -> Vec<Attempt>
     // A browser adds the password by itself, whatever page makes it send something.
     let foreign = |request: Request| request.with_password(key).header("origin", "http://elsewhere.example");
     attempt("a write from a foreign page", foreign(put()), &["403"]);
-    attempt("a deletion from a foreign page", foreign(door.request("DELETE", "cams/private.txt")), &["403"]);
-    let form = door.request("POST", "cams/").header("content-type", "text/plain").body("x");
+    attempt(
+        "a deletion from a foreign page",
+        foreign(endpoint.request("DELETE", "cams/private.txt")),
+        &["403"],
+    );
+    let form = endpoint.request("POST", "cams/").header("content-type", "text/plain").body("x");
     let form = form.with_password(key).header("sec-fetch-site", "cross-site");
     attempt("a picture from a foreign page", form, &["403"]);
     attempts

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use e2e::web::{Answer, Door};
-use e2e::{Cluster, Way, eventually, within};
+use e2e::web::{Endpoint, Response};
+use e2e::{Cluster, Discovery, eventually, within};
 use linearizability::{Action, Call, Held, History, STEPS_MAX, Told, When, check};
 use tokio::task::JoinSet;
 
@@ -39,7 +39,7 @@ enum Fate {
 /// All that the writers of one key share.
 struct Race {
     key: u64,
-    doors: Vec<Door>,
+    endpoints: Vec<Endpoint>,
     start: Instant,
     writes: AtomicU64,
     done: AtomicU64,
@@ -50,10 +50,10 @@ struct Race {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn only_one_create_wins() {
-    let (mut cluster, doors) = cluster("http-creations").await;
+    let (mut cluster, endpoints) = cluster("http-creations").await;
     for key in 0..CREATIONS {
         let leader = cluster.settled().await;
-        let race = Race::new(key, &doors);
+        let race = Race::new(key, &endpoints);
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             let race = race.clone();
@@ -91,26 +91,26 @@ async fn only_one_create_wins() {
         assert!(done == 0 || last.is_some(), "key {key} was created, and is gone");
         judge(&history);
     }
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn counter_loses_no_increment() {
-    let (mut cluster, doors) = cluster("http-counters").await;
+    let (mut cluster, endpoints) = cluster("http-counters").await;
     for key in 0..COUNTERS {
         let leader = cluster.settled().await;
-        let race = Race::new(key, &doors);
+        let race = Race::new(key, &endpoints);
         let mut history = History::new();
         assert_eq!(race.put(0, None, &mut history).await, Fate::Done, "nobody else creates the counter");
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             writers.spawn(race.clone().increment(writer));
         }
-        race.goes_on("at first").await;
+        race.wait_for_progress("at first").await;
         cluster.nodes[leader].kill();
-        race.goes_on("after the leader has died").await;
+        race.wait_for_progress("after the leader has died").await;
         cluster.nodes[leader].start();
         cluster.settled().await;
         race.stop.store(true, Ordering::Relaxed);
@@ -123,16 +123,16 @@ async fn counter_loses_no_increment() {
         assert!((done..=done + unknown).contains(&last), "counter {key} is {last}");
         judge(&history);
     }
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
-async fn cluster(test: &str) -> (Cluster, Vec<Door>) {
-    let cluster = Cluster::new(test, 3, Way::Peers).serving_http().formed().await;
+async fn cluster(test: &str) -> (Cluster, Vec<Endpoint>) {
+    let cluster = Cluster::new(test, 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("writers", &[]).await;
     cluster.bucket("race").await;
-    let doors = cluster.doors(&key);
-    (cluster, doors)
+    let endpoints = cluster.endpoints(&key);
+    (cluster, endpoints)
 }
 
 #[track_caller]
@@ -141,10 +141,10 @@ fn judge(history: &History) {
 }
 
 impl Race {
-    fn new(key: u64, doors: &[Door]) -> Arc<Race> {
+    fn new(key: u64, endpoints: &[Endpoint]) -> Arc<Race> {
         Arc::new(Race {
             key,
-            doors: doors.into(),
+            endpoints: endpoints.into(),
             start: Instant::now(),
             writes: AtomicU64::new(0),
             done: AtomicU64::new(0),
@@ -162,8 +162,8 @@ impl Race {
     }
 
     /// The same client always uses the same node.
-    fn door(&self, client: u64) -> &Door {
-        &self.doors[client as usize % self.doors.len()]
+    fn endpoint(&self, client: u64) -> &Endpoint {
+        &self.endpoints[client as usize % self.endpoints.len()]
     }
 
     /// Creates the counter, or increments it if it still is what was read.
@@ -177,9 +177,9 @@ impl Race {
         };
         let action = |told| Action::Put { value, when, told };
         let call = Call::new(client, self.key, action(None), self.now());
-        let door = self.door(client);
-        let request = door.request("PUT", &self.path()).header(header, condition);
-        let fate = fate(door.ask(request.body(format!("{next} {value}"))).await);
+        let endpoint = self.endpoint(client);
+        let request = endpoint.request("PUT", &self.path()).header(header, condition);
+        let fate = fate(endpoint.send(request.body(format!("{next} {value}"))).await);
         match fate {
             Fate::Done => {
                 history.done(call, action(Some(Told::Done { revision: Some(next) })), self.now());
@@ -198,19 +198,19 @@ impl Race {
     /// The counter with its ETag. `Err` if the node does not answer.
     async fn get(&self, client: u64, history: &mut History) -> Result<Option<(Held, String)>, String> {
         let call = Call::new(client, self.key, Action::Get { found: None }, self.now());
-        let answer = self.door(client).get(&self.path()).await.map_err(|error| error.to_string())?;
-        let found = match answer.status {
+        let response = self.endpoint(client).get(&self.path()).await.map_err(|error| error.to_string())?;
+        let found = match response.status {
             200 => {
-                let text = answer.text();
+                let text = response.text();
                 let parsed = text.split_once(' ').and_then(|(revision, value)| {
                     Some(Held { revision: revision.parse().ok()?, value: value.parse().ok()? })
                 });
-                let held = parsed.unwrap_or_else(|| panic!("nobody wrote this: {answer}"));
-                Some((held, answer.header("etag").expect("each value has an ETag").to_owned()))
+                let held = parsed.unwrap_or_else(|| panic!("nobody wrote this: {response}"));
+                Some((held, response.header("etag").expect("each value has an ETag").to_owned()))
             }
             404 => None,
-            500.. => return Err(answer.to_string()),
-            _ => panic!("a read was refused: {answer}"),
+            500.. => return Err(response.to_string()),
+            _ => panic!("a read was refused: {response}"),
         };
         history.done(call, Action::Get { found: found.as_ref().map(|(held, _)| *held) }, self.now());
         Ok(found)
@@ -228,7 +228,7 @@ impl Race {
         history
     }
 
-    async fn goes_on(&self, when: &str) {
+    async fn wait_for_progress(&self, when: &str) {
         let before = self.done.load(Ordering::Relaxed);
         let what = format!("the counter is incremented {when}");
         let done = async || self.done.load(Ordering::Relaxed);
@@ -238,9 +238,9 @@ impl Race {
     /// Reads the counter from each node. All must have the same.
     async fn read_everywhere(&self, history: &mut History) -> Option<Held> {
         let mut found = Vec::new();
-        for reader in 0..self.doors.len() as u64 {
+        for reader in 0..self.endpoints.len() as u64 {
             // `LAST_READER` keeps the numbers of the clients apart, and not the nodes.
-            let client = LAST_READER * self.doors.len() as u64 + reader;
+            let client = LAST_READER * self.endpoints.len() as u64 + reader;
             let read =
                 self.get(client, history).await.unwrap_or_else(|error| panic!("no last read: {error}"));
             found.push(read.map(|(held, _)| held));
@@ -250,14 +250,14 @@ impl Race {
     }
 }
 
-fn fate(answer: io::Result<Answer>) -> Fate {
-    match answer {
-        Ok(answer) => match answer.status {
+fn fate(response: io::Result<Response>) -> Fate {
+    match response {
+        Ok(response) => match response.status {
             200 => Fate::Done,
             409 | 412 => Fate::Refused,
             503 => Fate::NotExecuted,
             500.. => Fate::Unknown,
-            _ => panic!("an unexpected answer to a conditional write: {answer}"),
+            _ => panic!("an unexpected answer to a conditional write: {response}"),
         },
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Fate::NotExecuted,
         Err(_) => Fate::Unknown,

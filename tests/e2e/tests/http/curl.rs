@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::web::{AccessKey, Program};
-use e2e::{Cluster, Way, skip};
+use e2e::{Cluster, Discovery, skip};
 
 use super::files::{assert_same, export_authority, write};
 
@@ -21,12 +21,12 @@ impl Curl {
     fn ask(&self, args: &[&str]) -> (String, String) {
         let always =
             ["--silent", "--show-error", "--user", &self.login, "--write-out", "%{stderr}%{http_code}"];
-        let said = self.program.run(&[&always, args].concat()).went_well();
-        (said.err, said.out)
+        let output = self.program.run(&[&always, args].concat()).assert_success();
+        (output.err, output.out)
     }
 
     #[track_caller]
-    fn does(&self, args: &[&str]) -> String {
+    fn run_ok(&self, args: &[&str]) -> String {
         let (status, out) = self.ask(args);
         assert!(status.starts_with('2'), "{args:?}: {status}: {out}");
         out
@@ -36,7 +36,7 @@ impl Curl {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn put_get_resume_and_post() {
-    let cluster = Cluster::new("http-curl", 3, Way::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("http-curl", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();
     let Some(program) = Program::find("curl", &home) else { return skip("curl is not installed") };
@@ -51,19 +51,19 @@ async fn put_get_resume_and_post() {
     write(&file("2.jpg"), 2, PICTURE_BYTES);
 
     // A file keeps its name if the address ends with a slash.
-    user.does(&["-T", "1.jpg", &url(0, "/cams/mine/")]);
+    user.run_ok(&["-T", "1.jpg", &url(0, "/cams/mine/")]);
     let stored = url(1, "/cams/mine/1.jpg");
-    user.does(&["-o", "whole.jpg", &stored]);
+    user.run_ok(&["-o", "whole.jpg", &stored]);
     assert_same(&file("whole.jpg"), &file("1.jpg"));
-    let head = user.does(&["--head", &stored]).to_lowercase();
+    let head = user.run_ok(&["--head", &stored]).to_lowercase();
     for line in ["content-length: 500000", "content-type: image/jpeg", "etag:", "last-modified:"] {
         assert!(head.contains(line), "no {line} in {head}");
     }
-    user.does(&["-r", "499990-", "-o", "end", &stored]);
-    let whole = fs::read(file("1.jpg")).unwrap();
-    assert_eq!(fs::read(file("end")).unwrap(), whole[499_990..]);
-    fs::write(file("part.jpg"), &whole[..123_456]).unwrap();
-    user.does(&["-C", "-", "-o", "part.jpg", &stored]);
+    user.run_ok(&["-r", "499990-", "-o", "end", &stored]);
+    let content = fs::read(file("1.jpg")).unwrap();
+    assert_eq!(fs::read(file("end")).unwrap(), content[499_990..]);
+    fs::write(file("part.jpg"), &content[..123_456]).unwrap();
+    user.run_ok(&["-C", "-", "-o", "part.jpg", &stored]);
     assert_same(&file("part.jpg"), &file("1.jpg"));
 
     // A camera posts pictures, one as the whole body and one in a form, and the nodes name them.
@@ -74,7 +74,7 @@ async fn put_get_resume_and_post() {
     assert!(first < second, "{second} does not come after {first}");
     for (path, picture) in [(first.as_str(), "1.jpg"), (&second, "2.jpg"), ("/cams/front/latest", "2.jpg")] {
         for node in 0..cluster.nodes.len() {
-            user.does(&["-o", "fetched.jpg", &url(node, path)]);
+            user.run_ok(&["-o", "fetched.jpg", &url(node, path)]);
             assert_same(&file("fetched.jpg"), &file(picture));
         }
     }
@@ -83,10 +83,10 @@ async fn put_get_resume_and_post() {
     // https is on the same port.
     export_authority(&cluster, &file("ca.pem"));
     let encrypted = stored.replace("http:", "https:");
-    user.does(&["--cacert", "ca.pem", "-o", "encrypted.jpg", &encrypted]);
+    user.run_ok(&["--cacert", "ca.pem", "-o", "encrypted.jpg", &encrypted]);
     assert_same(&file("encrypted.jpg"), &file("1.jpg"));
 
-    user.does(&["-X", "DELETE", &stored]);
+    user.run_ok(&["-X", "DELETE", &stored]);
     assert_eq!(user.ask(&[&stored]).0, "404");
     cluster.assert_no_panics();
 }
@@ -94,13 +94,13 @@ async fn put_get_resume_and_post() {
 /// Posts a picture and returns the path that it was given.
 #[track_caller]
 fn posted(curl: &Curl, args: &[&str]) -> String {
-    let (status, answer) = curl.ask(args);
-    assert_eq!(status, "201", "{answer}");
-    let location = answer.lines().find_map(|line| {
+    let (status, response) = curl.ask(args);
+    assert_eq!(status, "201", "{response}");
+    let location = response.lines().find_map(|line| {
         let (name, value) = line.split_once(':')?;
         name.eq_ignore_ascii_case("location").then(|| value.trim().to_owned())
     });
-    let location = location.unwrap_or_else(|| panic!("nobody knows where it is: {answer}"));
+    let location = location.unwrap_or_else(|| panic!("nobody knows where it is: {response}"));
     let path = location.find("/cams/front/").map(|at| location[at..].to_owned());
     let path = path.unwrap_or_else(|| panic!("it is elsewhere: {location}"));
     assert!(path.ends_with(".jpg") && path.contains('T'), "{path} does not tell the time");

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use e2e::{Cluster, Noise};
+use e2e::{Cluster, Noise, files_below, output_text};
 
 /// Writes a file that depends only on `seed`, in a folder that is made if necessary.
 pub fn write(path: &Path, seed: u64, bytes: u64) {
@@ -24,27 +24,14 @@ pub fn date(path: &Path, seed: u64) {
 #[track_caller]
 pub fn assert_same(one: &Path, other: &Path) {
     let output = Command::new("diff").args(["--recursive", "--brief"]).args([one, other]).output().unwrap();
-    let said =
-        [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).concat();
-    assert!(output.status.success(), "they differ:\n{said}");
+    let printed = output_text(&output);
+    assert!(output.status.success(), "they differ:\n{printed}");
 }
 
 /// The times of all files below a folder.
-pub fn dates(folder: &Path) -> BTreeMap<String, SystemTime> {
-    let mut found = BTreeMap::new();
-    let mut folders = vec![folder.to_path_buf()];
-    while let Some(next) = folders.pop() {
-        for entry in fs::read_dir(next).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                folders.push(path);
-            } else {
-                let name = path.strip_prefix(folder).unwrap().to_string_lossy().into_owned();
-                found.insert(name, path.metadata().unwrap().modified().unwrap());
-            }
-        }
-    }
-    found
+pub fn dates(folder: &Path) -> BTreeMap<PathBuf, SystemTime> {
+    let files = files_below(folder).into_iter();
+    files.map(|(path, meta)| (path.strip_prefix(folder).unwrap().into(), meta.modified().unwrap())).collect()
 }
 
 /// Writes the certificate that browsers and programs need for https.

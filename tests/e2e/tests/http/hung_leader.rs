@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use client::Source;
 use e2e::web::Request;
-use e2e::{Cluster, SlowSync, Way, free_ports};
+use e2e::{Cluster, Discovery, SlowSync, free_ports};
 
 /// Longer than the test.
 const SYNC_MS: u64 = 3_600_000;
@@ -14,7 +14,8 @@ const TIMED_OUT: &str = "rusty_kv_proposals_failed_total{outcome=\"unknown\"}";
 #[ignore = "run by the stage `http`"]
 async fn write_follows_the_new_leader() {
     for asks_leader in [false, true] {
-        let mut cluster = Cluster::new("http-hung-leader", 3, Way::Peers).patient().serving_http();
+        let mut cluster =
+            Cluster::new("http-hung-leader", 3, Discovery::Peers).with_slow_timing().serving_http();
         let metrics = free_ports::<3>().map(|port| format!("127.0.0.1:{port}"));
         let mut disks = Vec::new();
         for index in 0..cluster.nodes.len() {
@@ -26,7 +27,7 @@ async fn write_follows_the_new_leader() {
         }
         let cluster = cluster.formed().await;
         cluster.bucket("cams").await;
-        let doors = cluster.doors(&cluster.access_key("camera", &[]).await);
+        let endpoints = cluster.endpoints(&cluster.access_key("camera", &[]).await);
         let leader = cluster.settled().await;
         let follower = cluster.followers(leader)[0];
         let timed_out = async || {
@@ -38,17 +39,17 @@ async fn write_follows_the_new_leader() {
         let client = cluster.client(Duration::from_secs(60)).await;
 
         disks[leader].begin();
-        let door = &doors[if asks_leader { leader } else { follower }];
+        let endpoint = &endpoints[if asks_leader { leader } else { follower }];
         // A second execution would find the key, and fail.
-        let put = door.request("PUT", "cams/1.jpg").header("if-none-match", "*").body("picture");
-        let put = put.signed(&door.key);
+        let put = endpoint.request("PUT", "cams/1.jpg").header("if-none-match", "*").body("picture");
+        let put = put.signed(&endpoint.key);
         // A large value over gRPC waits for the leader's own disk, and has to start again at the next leader.
         let (large, progress) = (Source::Bytes(vec![7; 300_000].into()), &mut |_, _| {});
         let (put, uploaded) = tokio::join!(put.send(), client.put(b"large", large, None, progress));
         put.unwrap().expect("200");
         uploaded.expect("the new leader takes it");
         assert_eq!(timed_out().await, before, "the write waited for the former leader's timeout");
-        assert_eq!(doors[follower].get("cams/1.jpg").await.unwrap().text(), "picture");
+        assert_eq!(endpoints[follower].get("cams/1.jpg").await.unwrap().text(), "picture");
         cluster.assert_no_panics();
     }
 }

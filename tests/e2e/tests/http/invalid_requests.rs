@@ -1,33 +1,33 @@
 //! Requests that are mistyped, or come from a client with the wrong settings, fail and change nothing.
 
-use e2e::web::{Door, Request};
-use e2e::{Cluster, Way};
+use e2e::web::{Endpoint, Request};
+use e2e::{Cluster, Discovery};
 
 const RULE: &str = "<LifecycleConfiguration><Rule><Filter/><Status>Enabled</Status>\
     <Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>";
 
 /// With the buckets `cams` and `photos`, and the file `photos/1.jpg`.
-async fn one_node(test: &str) -> (Cluster, Door) {
-    let cluster = Cluster::new(test, 1, Way::Alone).serving_http().formed().await;
+async fn one_node(test: &str) -> (Cluster, Endpoint) {
+    let cluster = Cluster::new(test, 1, Discovery::Alone).serving_http().formed().await;
     cluster.bucket("cams").await;
     cluster.bucket("photos").await;
-    let door = cluster.doors(&cluster.access_key("laptop", &[]).await).remove(0);
-    door.put("photos/1.jpg", "picture").await.unwrap().expect("200");
-    (cluster, door)
+    let endpoint = cluster.endpoints(&cluster.access_key("laptop", &[]).await).remove(0);
+    endpoint.put("photos/1.jpg", "picture").await.unwrap().expect("200");
+    (cluster, endpoint)
 }
 
-async fn assert_unchanged(cluster: &Cluster, door: &Door) {
-    assert_eq!(cluster.told(&["bucket", "list"], 0), "cams\nphotos\n");
-    assert_eq!(door.get("photos/1.jpg").await.unwrap().text(), "picture");
+async fn assert_unchanged(cluster: &Cluster, endpoint: &Endpoint) {
+    assert_eq!(cluster.cli(&["bucket", "list"], 0), "cams\nphotos\n");
+    assert_eq!(endpoint.get("photos/1.jpg").await.unwrap().text(), "picture");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn bucket_in_the_host_is_rejected() {
-    let (cluster, door) = one_node("http-hosts").await;
+    let (cluster, endpoint) = one_node("http-hosts").await;
     let at = |host: &str, method, path: &str| Request {
         headers: vec![("host".into(), format!("{host}:50080"))],
-        ..door.request(method, path)
+        ..endpoint.request(method, path)
     };
     let mut rejected = vec![
         at("cams.example.com", "GET", "").query("list-type", "2"),
@@ -40,33 +40,38 @@ async fn bucket_in_the_host_is_rejected() {
         rejected.extend([at(host, "GET", ""), at(host, "PUT", "empty.txt"), at(host, "DELETE", "cams")]);
     }
     for request in rejected {
-        let answer = door.ask(request.clone()).await.unwrap();
-        assert!(answer.status == 400 && answer.text().contains("path-style"), "{request:?}: {answer}");
+        let response = endpoint.send(request.clone()).await.unwrap();
+        assert!(response.status == 400 && response.text().contains("path-style"), "{request:?}: {response}");
     }
-    assert_unchanged(&cluster, &door).await;
+    assert_unchanged(&cluster, &endpoint).await;
 
     for host in ["node1.local", "s3.node1.lan", "cams.lan", "cams.example.com", "nas.home.lan", "10.0.0.1"] {
         for (method, path) in [("GET", ""), ("PUT", "new"), ("GET", "photos/1.jpg")] {
-            door.ask(at(host, method, path)).await.unwrap().expect("200");
+            endpoint.send(at(host, method, path)).await.unwrap().expect("200");
         }
-        door.ask(at(host, "DELETE", "new")).await.unwrap().expect("204");
+        endpoint.send(at(host, "DELETE", "new")).await.unwrap().expect("204");
     }
     for host in ["files.node1.lan", "cams.home.example.com"] {
         for (method, path) in [("PUT", "cams"), ("PUT", "cams/1.jpg"), ("GET", "photos")] {
-            door.ask(at(host, method, path)).await.unwrap().expect("200");
+            endpoint.send(at(host, method, path)).await.unwrap().expect("200");
         }
     }
-    at("cams.node1.lan", "GET", "photos/1.jpg").with_password(&door.key).send().await.unwrap().expect("200");
+    at("cams.node1.lan", "GET", "photos/1.jpg")
+        .with_password(&endpoint.key)
+        .send()
+        .await
+        .unwrap()
+        .expect("200");
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn mistyped_request_changes_nothing() {
-    let (cluster, door) = one_node("http-typos").await;
-    let lifecycle = |method| door.request(method, "cams").query("lifecycle", "");
-    door.ask(lifecycle("PUT").body(RULE.replace("30", "90"))).await.unwrap().expect("200");
-    cluster.told(&["bucket", "set", "cams", "--max", "1kb"], 0);
+    let (cluster, endpoint) = one_node("http-typos").await;
+    let lifecycle = |method| endpoint.request(method, "cams").query("lifecycle", "");
+    endpoint.send(lifecycle("PUT").body(RULE.replace("30", "90"))).await.unwrap().expect("200");
+    cluster.cli(&["bucket", "set", "cams", "--max", "1kb"], 0);
 
     let typos = [
         ("Enabled", "enabled"),
@@ -80,22 +85,22 @@ async fn mistyped_request_changes_nothing() {
     ];
     let mut mistyped = typos.map(|(right, wrong)| lifecycle("PUT").body(RULE.replace(right, wrong))).to_vec();
     mistyped.extend([
-        door.request("DELETE", "cams").query("lifecyle", ""),
+        endpoint.request("DELETE", "cams").query("lifecyle", ""),
         lifecycle("DELETE").query("id", "other"),
-        door.request("PUT", "photos/1.jpg").query("lifecycle", "").body(RULE),
-        door.request("PUT", "photos/1.jpg").query("partNumber", "2").body("part"),
-        door.request("DELETE", "photos/1.jpg").query("uploadid", "7"),
+        endpoint.request("PUT", "photos/1.jpg").query("lifecycle", "").body(RULE),
+        endpoint.request("PUT", "photos/1.jpg").query("partNumber", "2").body("part"),
+        endpoint.request("DELETE", "photos/1.jpg").query("uploadid", "7"),
     ]);
     for request in mistyped {
-        let answer = door.ask(request.clone()).await.unwrap();
-        assert_eq!(answer.status, 400, "{request:?}: {answer}");
-        assert_eq!(door.ask(lifecycle("GET")).await.unwrap().elements("Days"), ["90"], "{request:?}");
+        let response = endpoint.send(request.clone()).await.unwrap();
+        assert_eq!(response.status, 400, "{request:?}: {response}");
+        assert_eq!(endpoint.send(lifecycle("GET")).await.unwrap().elements("Days"), ["90"], "{request:?}");
     }
-    assert_unchanged(&cluster, &door).await;
+    assert_unchanged(&cluster, &endpoint).await;
 
     // S3 does not know the size of a bucket, so that rule stays.
-    door.ask(lifecycle("DELETE")).await.unwrap().expect("204");
-    let post = door.request("POST", "cams/").body(vec![7; 2_000]).with_password(&door.key);
+    endpoint.send(lifecycle("DELETE")).await.unwrap().expect("204");
+    let post = endpoint.request("POST", "cams/").body(vec![7; 2_000]).with_password(&endpoint.key);
     post.send().await.unwrap().expect("507");
     cluster.assert_no_panics();
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use e2e::web::Program;
-use e2e::{Cluster, Way, skip};
+use e2e::{Cluster, Discovery, skip};
 
 use super::files::{assert_same, export_authority, write};
 
@@ -13,7 +13,7 @@ const PROGRAMS: [&str; 4] = ["curl", "rclone", "restic", "aws"];
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn printed_commands_work() {
-    let cluster = Cluster::new("http-recipes", 3, Way::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("http-recipes", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     write(&home.join("picture.jpg"), 1, 300_000);
     write(&home.join("photos/2.jpg"), 2, 300_000);
@@ -41,14 +41,14 @@ async fn printed_commands_work() {
     let shell = Program::at("sh", &home)
         .with("PATH", &format!("{}:{path}", folders.join(":")))
         .with("RESTIC_PASSWORD", "garden");
-    shell.does(&["-ec", &lines.join("\n")]);
+    shell.run_ok(&["-ec", &lines.join("\n")]);
 
     for (key, file) in [("photos/picture.jpg", "picture.jpg"), ("photos/2.jpg", "photos/2.jpg")] {
         let back = home.join("back.jpg");
         fs::remove_file(&back).unwrap_or_default();
-        cluster.told(&["download", key, &back.to_string_lossy()], 0);
+        cluster.cli(&["download", key, &back.to_string_lossy()], 0);
         assert_same(&back, &home.join(file));
     }
-    cluster.told(&["get", "photos/restic/config"], 0);
+    cluster.cli(&["get", "photos/restic/config"], 0);
     cluster.assert_no_panics();
 }

@@ -4,9 +4,9 @@ use std::fs;
 use std::time::Duration;
 
 use e2e::web::{AccessKey, Program};
-use e2e::{Cluster, Way, skip};
+use e2e::{Cluster, Discovery, skip};
 
-use super::failover::{beside, outlives_the_leader};
+use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, date, dates, write};
 
 const SMALL_FILES: u64 = 60;
@@ -18,7 +18,7 @@ const IN_PARTS: [&str; 2] = ["--s3-upload-cutoff=5M", "--s3-chunk-size=5M"];
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn sync_survives_leader_kill() {
-    let mut cluster = Cluster::new("http-rclone", 3, Way::Peers).serving_http().formed().await;
+    let mut cluster = Cluster::new("http-rclone", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     let source = home.join("photos");
     for seed in 0..SMALL_FILES {
@@ -37,23 +37,23 @@ async fn sync_survives_leader_kill() {
         let rclone = configured(&rclone, provider, &beside(&cluster, leader), &key);
         let there = format!("there:photos/{provider}");
         let run = |verb: &str, from: &str, to: &str| {
-            let said = rclone.run(&[&[verb, from, to], &IN_PARTS[..]].concat()).went_well();
+            let output = rclone.run(&[&[verb, from, to], &IN_PARTS[..]].concat()).assert_success();
             assert!(
-                !said.err.contains("ERROR"),
+                !output.err.contains("ERROR"),
                 "{provider}: {verb} worked only when it was repeated: {}",
-                said.err
+                output.err
             );
         };
         let is_equal = || {
             run("check", "photos", &there);
-            let dry = rclone.run(&["sync", "photos", &there, "--dry-run"]).went_well();
+            let dry = rclone.run(&["sync", "photos", &there, "--dry-run"]).assert_success();
             assert!(!dry.err.contains("--dry-run"), "{provider}: something is left to do: {}", dry.err);
         };
 
         let slowly = ["copy", "photos", &there, "--bwlimit=5M"];
         let copying = rclone.start(&[&slowly[..], &IN_PARTS].concat());
         tokio::time::sleep(BEGINNING).await;
-        outlives_the_leader(&mut cluster, leader, copying).await;
+        survives_leader_kill(&mut cluster, leader, copying).await;
         is_equal();
 
         // Two files get other bytes, one gets another time only, and one goes.
@@ -68,10 +68,10 @@ async fn sync_survives_leader_kill() {
         run("copy", &there, &back);
         assert_same(&source, &home.join(&back));
         assert_eq!(dates(&home.join(&back)), dates(&source), "{provider}");
-        rclone.does(&["purge", &there]);
-        assert_eq!(rclone.does(&["lsf", "there:photos"]), "", "{provider}");
+        rclone.run_ok(&["purge", &there]);
+        assert_eq!(rclone.run_ok(&["lsf", "there:photos"]), "", "{provider}");
     }
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -80,11 +80,11 @@ fn name(seed: u64) -> String {
     format!("Köln & more/{}/picture {seed} +1.jpg", seed % 7)
 }
 
-fn configured(rclone: &Program, provider: &str, door: &str, key: &AccessKey) -> Program {
+fn configured(rclone: &Program, provider: &str, endpoint: &str, key: &AccessKey) -> Program {
     let settings = [
         ("TYPE", "s3"),
         ("PROVIDER", provider),
-        ("ENDPOINT", &format!("http://{door}")),
+        ("ENDPOINT", &format!("http://{endpoint}")),
         ("ACCESS_KEY_ID", &key.id),
         ("SECRET_ACCESS_KEY", &key.secret),
     ];

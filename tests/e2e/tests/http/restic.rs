@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use e2e::web::Program;
-use e2e::{Cluster, Way, eventually, skip};
+use e2e::{Cluster, Discovery, eventually, skip};
 
-use super::failover::{beside, outlives_the_leader};
+use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, write};
 
 /// Besides some that are large.
@@ -19,7 +19,7 @@ const PACK_MIB: &str = "4";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn backup_survives_leader_kill() {
-    let mut cluster = Cluster::new("http-restic", 3, Way::Peers).serving_http().formed().await;
+    let mut cluster = Cluster::new("http-restic", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     let source = home.join("photos");
     let Some(restic) = Program::find("restic", &home) else { return skip("restic could not be fetched") };
@@ -37,30 +37,30 @@ async fn backup_survives_leader_kill() {
         .with_key(&key)
         .with("RESTIC_REPOSITORY", &format!("s3:http://{}/backup/pi", beside(&cluster, leader)))
         .with("RESTIC_PASSWORD", "garden");
-    restic.does(&["init"]);
+    restic.run_ok(&["init"]);
     let before = cluster.nodes[leader].blobs().len();
     let limits = ["--limit-upload", UPLOAD_KIB_PER_S, "--pack-size", PACK_MIB];
     let backup = restic.start(&[&["backup", "photos"], &limits[..]].concat());
     let stored = async || cluster.nodes[leader].blobs().len().saturating_sub(before);
     eventually(60, "the first files of the backup are stored", stored, |stored| *stored > 1).await;
-    let said = outlives_the_leader(&mut cluster, leader, backup).await;
-    println!("{}restic repeated {} calls", said.out, said.err.matches("retrying").count());
-    restic.does(&["check", "--read-data"]);
+    let output = survives_leader_kill(&mut cluster, leader, backup).await;
+    println!("{}restic repeated {} calls", output.out, output.err.matches("retrying").count());
+    restic.run_ok(&["check", "--read-data"]);
     restore(&restic, &home, "first");
 
     // The second backup sends only what is new; what only the first one had is removed.
     fs::remove_file(source.join("film 1.mp4")).unwrap();
     write(&source.join("film 2.mp4"), 1, 8_400_000);
-    restic.does(&["backup", "photos"]);
-    restic.does(&["forget", "--keep-last", "1", "--prune", "--max-unused", "0"]);
-    restic.does(&["check", "--read-data"]);
+    restic.run_ok(&["backup", "photos"]);
+    restic.run_ok(&["forget", "--keep-last", "1", "--prune", "--max-unused", "0"]);
+    restic.run_ok(&["check", "--read-data"]);
     restore(&restic, &home, "second");
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 #[track_caller]
 fn restore(restic: &Program, home: &Path, folder: &str) {
-    restic.does(&["restore", "latest", "--target", folder]);
+    restic.run_ok(&["restore", "latest", "--target", folder]);
     assert_same(&home.join("photos"), &home.join(folder).join("photos"));
 }

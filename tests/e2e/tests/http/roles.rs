@@ -1,72 +1,76 @@
 //! An access key opens what its role and its prefix say, whatever a path is made to look like.
 
-use e2e::web::{AccessKey, Door};
-use e2e::{Cluster, Way};
+use e2e::web::{AccessKey, Endpoint};
+use e2e::{Cluster, Discovery};
 
 const DENIED: &str = "403 AccessDenied";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn role_and_prefix_are_enforced() {
-    let cluster = Cluster::new("http-roles", 3, Way::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("http-roles", 3, Discovery::Peers).serving_http().formed().await;
     let owner = cluster.access_key("owner", &[]).await;
     let viewer = cluster.access_key("viewer", &["--role", "read", "--prefix", "cams/front/"]).await;
     let camera = cluster.access_key("camera", &["--role", "add", "--prefix", "cams/front/"]).await;
     cluster.bucket("cams").await;
     cluster.bucket("diary").await;
-    let doors = cluster.doors(&owner);
+    let endpoints = cluster.endpoints(&owner);
     for path in ["cams/front/1.jpg", "cams/back/1.jpg", "diary/today"] {
-        doors[0].put(path, path.to_owned()).await.unwrap().expect("200");
+        endpoints[0].put(path, path.to_owned()).await.unwrap().expect("200");
     }
 
-    for (number, owner) in doors.iter().enumerate() {
-        let by = |key: &AccessKey| Door { key: key.clone(), ..owner.clone() };
+    for (number, owner) in endpoints.iter().enumerate() {
+        let by = |key: &AccessKey| Endpoint { key: key.clone(), ..owner.clone() };
         read_only(&by(&viewer)).await;
         store_only(&by(&camera), &format!("cams/front/by-{number}.jpg")).await;
     }
     // Each camera's picture, and what the sneaking ones have stored in their own folder.
-    let everything = doors[0].list("cams", "").await.unwrap();
-    for number in 0..doors.len() {
+    let everything = endpoints[0].list("cams", "").await.unwrap();
+    for number in 0..endpoints.len() {
         assert!(everything.contains(&format!("front/by-{number}.jpg")), "{everything:?}");
     }
     let elsewhere: Vec<_> = everything.iter().filter(|name| !name.starts_with("front/")).collect();
     assert_eq!(elsewhere, ["back/1.jpg"], "a camera wrote outside of its folder");
-    assert_eq!(doors[0].list("diary", "").await.unwrap(), ["today"]);
+    assert_eq!(endpoints[0].list("diary", "").await.unwrap(), ["today"]);
     for path in ["cams/front/1.jpg", "cams/back/1.jpg", "diary/today"] {
-        assert_eq!(doors[1].get(path).await.unwrap().expect("200").text(), path);
+        assert_eq!(endpoints[1].get(path).await.unwrap().expect("200").text(), path);
     }
     cluster.assert_no_panics();
 }
 
-async fn read_only(door: &Door) {
-    door.get("cams/front/1.jpg").await.unwrap().expect("200");
+async fn read_only(endpoint: &Endpoint) {
+    endpoint.get("cams/front/1.jpg").await.unwrap().expect("200");
     // Nobody learns which keys there are outside of the own part.
     for path in ["cams/back/1.jpg", "cams/back/none.jpg", "diary/today", "diary/none", "none/none"] {
-        door.get(path).await.unwrap().expect(DENIED);
+        endpoint.get(path).await.unwrap().expect(DENIED);
     }
-    door.put("cams/front/2.jpg", "x").await.unwrap().expect(DENIED);
-    door.put("cams/front/1.jpg", "x").await.unwrap().expect(DENIED);
-    door.ask(door.request("DELETE", "cams/front/1.jpg")).await.unwrap().expect(DENIED);
-    door.ask(door.request("POST", "cams/front/3.jpg").query("uploads", "")).await.unwrap().expect(DENIED);
+    endpoint.put("cams/front/2.jpg", "x").await.unwrap().expect(DENIED);
+    endpoint.put("cams/front/1.jpg", "x").await.unwrap().expect(DENIED);
+    endpoint.send(endpoint.request("DELETE", "cams/front/1.jpg")).await.unwrap().expect(DENIED);
+    endpoint
+        .send(endpoint.request("POST", "cams/front/3.jpg").query("uploads", ""))
+        .await
+        .unwrap()
+        .expect(DENIED);
 
-    let listed = door.list("cams", "").await.unwrap();
+    let listed = endpoint.list("cams", "").await.unwrap();
     assert!(listed.iter().all(|name| name.starts_with("front/")), "{listed:?}");
-    let other = door.request("GET", "diary").query("list-type", "2");
-    door.ask(other).await.unwrap().expect_one_of(&[DENIED, "404 NoSuchBucket"]);
-    let buckets = door.get("").await.unwrap().expect("200");
+    let other = endpoint.request("GET", "diary").query("list-type", "2");
+    endpoint.send(other).await.unwrap().expect_one_of(&[DENIED, "404 NoSuchBucket"]);
+    let buckets = endpoint.get("").await.unwrap().expect("200");
     assert_eq!(buckets.elements("Name"), ["cams"], "{buckets}");
 }
 
-async fn store_only(door: &Door, path: &str) {
-    door.put(path, "new").await.unwrap().expect("200");
-    door.put(path, "newer").await.unwrap().expect_one_of(&[DENIED, "412 PreconditionFailed"]);
-    door.get(path).await.unwrap().expect(DENIED);
-    door.ask(door.request("DELETE", path)).await.unwrap().expect(DENIED);
-    door.ask(door.request("GET", "cams").query("list-type", "2")).await.unwrap().expect(DENIED);
-    door.put("cams/back/2.jpg", "x").await.unwrap().expect(DENIED);
-    door.put("diary/tomorrow", "x").await.unwrap().expect(DENIED);
-    let copy = door.request("PUT", "cams/front/copy").header("x-amz-copy-source", "/diary/today");
-    door.ask(copy).await.unwrap().expect(DENIED);
+async fn store_only(endpoint: &Endpoint, path: &str) {
+    endpoint.put(path, "new").await.unwrap().expect("200");
+    endpoint.put(path, "newer").await.unwrap().expect_one_of(&[DENIED, "412 PreconditionFailed"]);
+    endpoint.get(path).await.unwrap().expect(DENIED);
+    endpoint.send(endpoint.request("DELETE", path)).await.unwrap().expect(DENIED);
+    endpoint.send(endpoint.request("GET", "cams").query("list-type", "2")).await.unwrap().expect(DENIED);
+    endpoint.put("cams/back/2.jpg", "x").await.unwrap().expect(DENIED);
+    endpoint.put("diary/tomorrow", "x").await.unwrap().expect(DENIED);
+    let copy = endpoint.request("PUT", "cams/front/copy").header("x-amz-copy-source", "/diary/today");
+    endpoint.send(copy).await.unwrap().expect(DENIED);
 
     // A path may look as if it led out of the folder. It may be refused, or be the name of a key in the
     // folder.
@@ -80,12 +84,12 @@ async fn store_only(door: &Door, path: &str) {
         "/cams%2Fback/2.jpg",
         "/./cams/back/2.jpg",
     ] {
-        let mut request = door.request("PUT", "").body("sneaked");
+        let mut request = endpoint.request("PUT", "").body("sneaked");
         request.path = path.into();
-        for request in [request.clone().with_password(&door.key), request.signed(&door.key)] {
-            let answer = request.send().await.unwrap_or_else(|error| panic!("{path}: {error}"));
-            println!("{path}: {}", answer.verdict());
-            assert!(answer.status < 500, "{path}: {answer}");
+        for request in [request.clone().with_password(&endpoint.key), request.signed(&endpoint.key)] {
+            let response = request.send().await.unwrap_or_else(|error| panic!("{path}: {error}"));
+            println!("{path}: {}", response.verdict());
+            assert!(response.status < 500, "{path}: {response}");
         }
     }
 }

@@ -9,15 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use client::{Client, Kind, Sink, Value};
-use e2e::{Card, Cluster, Noise, Way, blob_file, client_command, eventually, skip};
+use e2e::{Card, Cluster, Discovery, Noise, blob_file, client_command, eventually, skip};
 use serde_json::Value as Json;
 
-const IMAGE_BYTES: u64 = 1_500_000;
-const IMAGES: u64 = 24;
+const BLOB_BYTES: u64 = 1_500_000;
+const BLOBS: u64 = 24;
 const SMALL: u64 = 400;
 
-async fn image(client: &Client, key: &str, seed: u64) {
-    Noise::new(seed, IMAGE_BYTES).store(client, key).await;
+async fn put_blob(client: &Client, key: &str, seed: u64) {
+    Noise::new(seed, BLOB_BYTES).store(client, key).await;
 }
 
 async fn number(client: &Client, key: &str) -> Option<u64> {
@@ -50,10 +50,10 @@ fn command(cluster: &Cluster, args: &[&str]) -> Command {
 #[track_caller]
 fn json(cluster: &Cluster, args: &[&str], code: i32) -> Json {
     let output = cluster.command(&[&["-o", "json"], args].concat());
-    let said = String::from_utf8_lossy(&output.stdout);
+    let printed = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(code), "{args:?}: {said}{errors}");
-    said.lines().last().map(|line| serde_json::from_str(line).unwrap()).unwrap_or_default()
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}{errors}");
+    printed.lines().last().map(|line| serde_json::from_str(line).unwrap()).unwrap_or_default()
 }
 
 /// Any of the files in the subfolders of a folder.
@@ -67,11 +67,11 @@ fn file_in(dir: &Path) -> PathBuf {
 async fn backup_under_load_is_consistent() {
     let mut old = Cluster::of_three("backup").await;
     let client = old.client(Duration::from_secs(30)).await;
-    old.told(&["bucket", "create", "cams", "--keep", "30d"], 0);
-    for seed in 0..IMAGES {
-        image(&client, &format!("cams/{seed}"), seed).await;
+    old.cli(&["bucket", "create", "cams", "--keep", "30d"], 0);
+    for seed in 0..BLOBS {
+        put_blob(&client, &format!("cams/{seed}"), seed).await;
     }
-    image(&client, "the same as cams/3", 3).await;
+    put_blob(&client, "the same as cams/3", 3).await;
     for seed in 0..SMALL {
         client.set(format!("small/{seed}").as_bytes(), seed.to_string(), None).await.unwrap();
     }
@@ -96,10 +96,10 @@ async fn backup_under_load_is_consistent() {
     // The second one has the few keys that have changed, and no image.
     let second = json(&old, &["backup", &dir], 0);
     assert!(second["new_files"].as_u64().unwrap() <= 8, "{second}");
-    assert!(second["new_bytes"].as_u64().unwrap() < IMAGE_BYTES, "{second}");
+    assert!(second["new_bytes"].as_u64().unwrap() < BLOB_BYTES, "{second}");
     assert_eq!(second["number"], 2);
     let verified = json(&old, &["backup", "--verify", &dir], 0);
-    assert_eq!((&verified["backups"], &verified["images"]), (&2.into(), &IMAGES.into()), "{verified}");
+    assert_eq!((&verified["backups"], &verified["images"]), (&2.into(), &BLOBS.into()), "{verified}");
     let age = async || old.kv(leader).status().await.ok().and_then(|status| status.backup_age_s);
     eventually(20, "the cluster knows of it", age, Option::is_some).await;
 
@@ -109,11 +109,11 @@ async fn backup_under_load_is_consistent() {
     let client = new.client(Duration::from_secs(30)).await;
     let restored = json(&new, &["restore", "--number", "1", &dir], 0);
     println!("{restored}");
-    for seed in 0..IMAGES {
-        let expected = Some((IMAGE_BYTES, Noise::new(seed, IMAGE_BYTES).hash()));
+    for seed in 0..BLOBS {
+        let expected = Some((BLOB_BYTES, Noise::new(seed, BLOB_BYTES).hash()));
         assert_eq!(new.kv(0).digest(format!("cams/{seed}").as_bytes()).await.unwrap(), expected, "{seed}");
     }
-    let twin = Some((IMAGE_BYTES, Noise::new(3, IMAGE_BYTES).hash()));
+    let twin = Some((BLOB_BYTES, Noise::new(3, BLOB_BYTES).hash()));
     assert_eq!(new.kv(1).digest(b"the same as cams/3").await.unwrap(), twin);
     for seed in 0..SMALL {
         assert_eq!(number(&client, &format!("small/{seed}")).await, Some(seed));
@@ -129,8 +129,8 @@ async fn backup_under_load_is_consistent() {
     client.delete(b"cams/7", None).await.unwrap();
     let again = json(&new, &["restore", "--number", "1", &dir], 1);
     assert_eq!((&again["keys"], &again["kept"]), (&1.into(), &1.into()), "{again}");
-    let said = new.told(&["restore", "--number", "1", &dir], 1);
-    assert!(said.contains("small/7"), "{said}");
+    let printed = new.cli(&["restore", "--number", "1", &dir], 1);
+    assert!(printed.contains("small/7"), "{printed}");
     json(&new, &["restore", "--number", "1", "--prefix", "small/", "--overwrite", &dir], 0);
     assert_eq!(number(&client, "small/7").await, Some(7));
 
@@ -139,9 +139,9 @@ async fn backup_under_load_is_consistent() {
     let mut bytes = fs::read(&damaged).unwrap();
     bytes[70_000] ^= 1;
     fs::write(&damaged, bytes).unwrap();
-    let said = new.told(&["backup", "--verify", &dir], 6);
-    assert!(said.contains("cams/") && said.contains(damaged.to_str().unwrap()), "{said}");
-    new.equal().await;
+    let printed = new.cli(&["backup", "--verify", &dir], 6);
+    assert!(printed.contains("cams/") && printed.contains(damaged.to_str().unwrap()), "{printed}");
+    new.converged().await;
     new.assert_no_panics();
 }
 
@@ -155,7 +155,7 @@ async fn unplugged_disk_keeps_earlier_backup() {
     };
     let client = cluster.client(Duration::from_secs(30)).await;
     for seed in 0..8 {
-        image(&client, &format!("first/{seed}"), seed).await;
+        put_blob(&client, &format!("first/{seed}"), seed).await;
     }
     let dir = card.path().join("home").to_str().unwrap().to_owned();
     let on_card = |card: &Card, args: &[&str]| {
@@ -178,7 +178,7 @@ async fn unplugged_disk_keeps_earlier_backup() {
     assert_eq!(code(&mut on_card(&card, &["backup", &dir])), Some(0));
 
     for seed in 100..120 {
-        image(&client, &format!("second/{seed}"), seed).await;
+        put_blob(&client, &format!("second/{seed}"), seed).await;
     }
     let mut backup = begun(&card).await;
     card.cut();
@@ -186,8 +186,8 @@ async fn unplugged_disk_keeps_earlier_backup() {
     assert_eq!(ended.code(), Some(7));
     card.restore();
     let verified = on_card(&card, &["-o", "json", "backup", "--verify", &dir]).output().unwrap();
-    let said: Json = serde_json::from_slice(&verified.stdout).unwrap();
-    assert_eq!((verified.status.code(), &said["images"]), (Some(0), &8.into()), "{said}");
+    let printed: Json = serde_json::from_slice(&verified.stdout).unwrap();
+    assert_eq!((verified.status.code(), &printed["images"]), (Some(0), &8.into()), "{printed}");
 
     // Killed in the middle, it goes on from what is there.
     let mut backup = begun(&card).await;
@@ -198,28 +198,28 @@ async fn unplugged_disk_keeps_earlier_backup() {
 
     // A full disk is a failure of this backup alone.
     for seed in 200..240 {
-        image(&client, &format!("third/{seed}"), seed).await;
+        put_blob(&client, &format!("third/{seed}"), seed).await;
     }
     assert_eq!(code(&mut on_card(&card, &["backup", &dir])), Some(7));
     let verified = on_card(&card, &["-o", "json", "backup", "--verify", &dir]).output().unwrap();
-    let said: Json = serde_json::from_slice(&verified.stdout).unwrap();
-    assert_eq!((verified.status.code(), &said["backups"]), (Some(0), &2.into()), "{said}");
+    let printed: Json = serde_json::from_slice(&verified.stdout).unwrap();
+    assert_eq!((verified.status.code(), &printed["backups"]), (Some(0), &2.into()), "{printed}");
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn backup_pins_deleted_blobs() {
-    let mut cluster = Cluster::new("moment", 3, Way::Peers);
+    let mut cluster = Cluster::new("moment", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     cluster.start();
     cluster.settled().await;
     let client = cluster.client(Duration::from_secs(30)).await;
     for seed in 0..2 {
-        image(&client, &format!("image/{seed}"), seed).await;
+        put_blob(&client, &format!("image/{seed}"), seed).await;
     }
-    let moment = client.freeze().await.unwrap();
-    let records = moment.keys(b"image/", &Default::default()).await.unwrap();
+    let snapshot = client.freeze().await.unwrap();
+    let records = snapshot.keys(b"image/", &Default::default()).await.unwrap();
     client.delete(b"image/0", None).await.unwrap();
     let held = async || {
         let mut held: Vec<usize> = cluster.nodes.iter().map(|node| node.blobs().len()).collect();
@@ -229,9 +229,9 @@ async fn backup_pins_deleted_blobs() {
     eventually(40, "all other nodes have deleted it", held, |held| held == &[1, 1, 2]).await;
     let path = cluster.path().join("copy");
     let mut sink = Sink::file(&path).await.unwrap();
-    moment.download(&records[0], &mut sink, &mut |_, _| {}).await.unwrap();
-    assert_eq!(*blake3::hash(&fs::read(&path).unwrap()).as_bytes(), Noise::new(0, IMAGE_BYTES).hash());
-    drop(moment);
+    snapshot.download(&records[0], &mut sink, &mut |_, _| {}).await.unwrap();
+    assert_eq!(*blake3::hash(&fs::read(&path).unwrap()).as_bytes(), Noise::new(0, BLOB_BYTES).hash());
+    drop(snapshot);
     eventually(40, "it goes with the moment", held, |held| held == &[1, 1, 1]).await;
     cluster.assert_no_panics();
 }
@@ -239,7 +239,7 @@ async fn backup_pins_deleted_blobs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn low_disk_ends_backup_snapshot() {
-    let mut cluster = Cluster::new("short", 3, Way::Peers);
+    let mut cluster = Cluster::new("short", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     let disk = rustix::fs::statvfs(cluster.path()).unwrap();
     // New data is still taken, but there is less than twice that.
@@ -249,15 +249,15 @@ async fn low_disk_ends_backup_snapshot() {
     cluster.settled().await;
     let client = cluster.client(Duration::from_secs(30)).await;
     for seed in 0..2 {
-        image(&client, &format!("image/{seed}"), seed).await;
+        put_blob(&client, &format!("image/{seed}"), seed).await;
     }
-    let moment = client.freeze().await.unwrap();
+    let snapshot = client.freeze().await.unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
-    assert_eq!(moment.keys(b"", &Default::default()).await.unwrap().len(), 2, "it is in nobody's way");
+    assert_eq!(snapshot.keys(b"", &Default::default()).await.unwrap().len(), 2, "it is in nobody's way");
     client.delete(b"image/0", None).await.unwrap();
     let held = async || cluster.nodes.iter().map(|node| node.blobs().len()).collect::<Vec<_>>();
     eventually(40, "all nodes have deleted it", held, |held| held == &[1, 1, 1]).await;
-    let over = moment.keys(b"", &Default::default()).await;
+    let over = snapshot.keys(b"", &Default::default()).await;
     assert!(matches!(over, Err(client::SnapshotError::Over(_))), "{over:?}");
     assert_eq!(client.freeze().await.unwrap().keys(b"", &Default::default()).await.unwrap().len(), 1);
     cluster.assert_no_panics();
@@ -269,7 +269,7 @@ async fn restore_repairs_lost_blob() {
     let cluster = Cluster::of_three("lost").await;
     let client = cluster.client(Duration::from_secs(30)).await;
     for seed in 0..4 {
-        image(&client, &format!("image/{seed}"), seed).await;
+        put_blob(&client, &format!("image/{seed}"), seed).await;
     }
     for node in &cluster.nodes {
         eventually(20, "it has its copies", async || node.blobs().len(), |held| *held == 4).await;
@@ -289,28 +289,28 @@ async fn restore_repairs_lost_blob() {
         bytes[700_000] ^= 1;
         fs::write(path, bytes).unwrap();
     };
-    let hash = |seed| Noise::new(seed, IMAGE_BYTES).hash();
+    let hash = |seed| Noise::new(seed, BLOB_BYTES).hash();
     cluster.nodes.iter().for_each(|node| damage(&node.blob_file(&hash(0))));
-    assert!(cluster.told(&["scrub"], 6).contains("image/0"));
+    assert!(cluster.cli(&["scrub"], 6).contains("image/0"));
     let restored = json(&cluster, &["restore", &dir, "--prefix", "image/0"], 0);
     assert_eq!((&restored["keys"], &restored["unchanged"]), (&1.into(), &0.into()), "{restored}");
-    assert_eq!(cluster.kv(0).digest(b"image/0").await.unwrap(), Some((IMAGE_BYTES, hash(0))));
-    assert_eq!(cluster.told(&["scrub"], 0).matches("all intact").count(), 3);
+    assert_eq!(cluster.kv(0).digest(b"image/0").await.unwrap(), Some((BLOB_BYTES, hash(0))));
+    assert_eq!(cluster.cli(&["scrub"], 0).matches("all intact").count(), 3);
 
     let damaged = blob_file(&Path::new(&dir).join("images"), &hash(1));
     damage(&damaged);
     let new = Cluster::of_three("lost-new").await;
-    let said = new.told(&["restore", &dir], 6);
-    assert!(said.contains(damaged.to_str().unwrap()) && said.contains("backup --verify"), "{said}");
-    assert!(said.contains("3 keys") && said.contains("1 failed"), "{said}");
-    assert!(new.told(&["restore", &dir, "--prefix", "nothere/"], 1).contains("no key that begins with"));
+    let printed = new.cli(&["restore", &dir], 6);
+    assert!(printed.contains(damaged.to_str().unwrap()) && printed.contains("backup --verify"), "{printed}");
+    assert!(printed.contains("3 keys") && printed.contains("1 failed"), "{printed}");
+    assert!(new.cli(&["restore", &dir, "--prefix", "nothere/"], 1).contains("no key that begins with"));
 
     // Both clusters write to the same folder, and the new one keeps only its own last backup.
-    new.told(&["backup", &dir, "--keep", "1"], 0);
-    new.told(&["backup", &dir, "--keep", "1"], 0);
-    let said = new.told(&["restore", &dir], 2);
+    new.cli(&["backup", &dir, "--keep", "1"], 0);
+    new.cli(&["backup", &dir, "--keep", "1"], 0);
+    let printed = new.cli(&["restore", &dir], 2);
     let choices = [number, number + 2].map(|number| format!("--number {number} "));
-    assert!(choices.iter().all(|choice| said.contains(choice)), "{said}");
+    assert!(choices.iter().all(|choice| printed.contains(choice)), "{printed}");
     cluster.assert_no_panics();
     new.assert_no_panics();
 }
@@ -320,26 +320,26 @@ async fn restore_repairs_lost_blob() {
 async fn fences_grow_and_revoked_keys_stay_revoked() {
     let fence = |cluster: &Cluster| -> u64 {
         cluster
-            .told(&["-q", "lock", "report", "--", "/bin/sh", "-c", "echo $RUSTY_KV_FENCE"], 0)
+            .cli(&["-q", "lock", "report", "--", "/bin/sh", "-c", "echo $RUSTY_KV_FENCE"], 0)
             .trim()
             .parse()
             .unwrap()
     };
-    let mut old = Cluster::new("generation-0", 1, Way::Alone).formed().await;
+    let mut old = Cluster::new("generation-0", 1, Discovery::Alone).formed().await;
     let key = old.access_key("camera", &[]).await;
     for generation in 1..=3 {
         let dir = old.path().join("disk").to_str().unwrap().to_owned();
-        old.told(&["backup", &dir], 0);
+        old.cli(&["backup", &dir], 0);
         let before = fence(&old);
-        let new = Cluster::new(&format!("generation-{generation}"), 1, Way::Alone).formed().await;
-        let said = new.told(&["restore", "--access-keys", &dir], 0);
-        assert!(said.contains("1 access key valid again"), "{said}");
+        let new = Cluster::new(&format!("generation-{generation}"), 1, Discovery::Alone).formed().await;
+        let printed = new.cli(&["restore", "--access-keys", &dir], 0);
+        assert!(printed.contains("1 access key valid again"), "{printed}");
         let after = fence(&new);
         assert!(before + 1_000_000_000 < after && after < 1 << 53, "{before} {after}");
         if generation == 3 {
-            new.told(&["key", "revoke", &key.id], 0);
-            assert!(new.told(&["restore", "--access-keys", &dir], 0).contains("stays revoked"));
-            assert!(!new.told(&["key", "list"], 0).contains(&key.id));
+            new.cli(&["key", "revoke", &key.id], 0);
+            assert!(new.cli(&["restore", "--access-keys", &dir], 0).contains("stays revoked"));
+            assert!(!new.cli(&["key", "list"], 0).contains(&key.id));
         }
         old = new;
     }

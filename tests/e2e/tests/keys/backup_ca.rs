@@ -3,30 +3,25 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use e2e::{Cluster, client, eventually, token_in};
+use e2e::{Cluster, client, eventually, expect_exit, token_in};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn logins_survive_restore() {
     let mut old = Cluster::closed_of_three("authority").await;
-    old.told(&["set", "greeting", "hello"], 0);
-    let https = old.told(&["ca", "export"], 0);
+    old.cli(&["set", "greeting", "hello"], 0);
+    let https = old.cli(&["ca", "export"], 0);
     let dir = old.path().join("disk");
     let dir = dir.to_str().unwrap();
 
-    let told = |output: std::process::Output, code: i32| {
-        let said = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        assert_eq!(output.status.code(), Some(code), "{said:?}");
-        said.concat()
-    };
     // Without the option, no private key is in the backup, and a login alone never gets one.
-    told(old.nodes[0].told_on_board(&["backup", dir]), 0);
+    expect_exit(&old.nodes[0].local_cli(&["backup", dir]), 0);
     assert!(!old.path().join("disk/authorities").exists());
     assert_ne!(
         client(old.path(), &["--addr", &old.addresses(), "backup", "--authority", dir]).status.code(),
         Some(0)
     );
-    told(old.nodes[0].told_on_board(&["backup", "--authority", dir]), 0);
+    expect_exit(&old.nodes[0].local_cli(&["backup", "--authority", dir]), 0);
     let file = fs::read_dir(old.path().join("disk/authorities")).unwrap().next().unwrap().unwrap().path();
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     let file = file.to_str().unwrap();
@@ -42,22 +37,23 @@ async fn logins_survive_restore() {
         eventually(60, "a new board is up", is_up, |up| *up).await;
     }
     let create = ["cluster", "create", "--authority", file];
-    let made = told(boards[0].told_on_board(&create), 0);
-    assert!(told(boards[0].told_on_board(&create), 0).contains("already"));
+    let made = expect_exit(&boards[0].local_cli(&create), 0);
+    assert!(expect_exit(&boards[0].local_cli(&create), 0).contains("already"));
     // Whoever repeats it on the next board gets no second cluster with the same logins.
-    assert!(told(boards[1].told_on_board(&create), 5).contains("cluster join"));
+    assert!(expect_exit(&boards[1].local_cli(&create), 5).contains("cluster join"));
     let join = ["--addr", &boards[0].address(), "cluster", "join", &token_in(&made)];
-    told(boards[1].told_on_board(&join), 0);
+    expect_exit(&boards[1].local_cli(&join), 0);
 
     // An old board that comes back has a valid certificate, and stays outside.
     old.nodes[0].start();
     let is_up = async || std::os::unix::net::UnixStream::connect(old.nodes[0].socket()).is_ok();
     eventually(60, "the old board is up", is_up, |up| *up).await;
-    assert!(told(old.nodes[0].told_on_board(&join), 5).contains("goes on without this board"));
+    assert!(expect_exit(&old.nodes[0].local_cli(&join), 5).contains("goes on without this board"));
 
     // The administrator has the login of the old cluster, and no other.
     let address = boards[1].address();
-    let ask = |args: &[&str], code| told(client(old.path(), &[&["--addr", &address], args].concat()), code);
+    let ask =
+        |args: &[&str], code| expect_exit(&client(old.path(), &[&["--addr", &address], args].concat()), code);
     ask(&["restore", dir], 0);
     assert!(ask(&["get", "greeting"], 0).contains("hello"));
     assert_eq!(ask(&["ca", "export"], 0), https);

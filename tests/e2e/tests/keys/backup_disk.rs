@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 use std::process::Command;
 use std::time::Duration;
 
-use e2e::{Card, Cluster, Noise, Way, client_command, skip};
+use e2e::{Card, Cluster, Discovery, Noise, client_command, output_text, skip};
 
 const CARD_BYTES: u64 = 96 << 20;
 
@@ -17,15 +17,15 @@ fn run(cluster: &Cluster, enter: &[String], args: &[&str], code: i32) -> String 
     command.args(&enter[1..]).arg(inner.get_program()).args(inner.get_args());
     let output =
         command.env_clear().env("HOME", cluster.path()).env("PATH", "/usr/bin:/bin").output().unwrap();
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{args:?}: {said}");
-    said
+    let printed = output_text(&output);
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {printed}");
+    printed
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn full_disk_recovers() {
-    let cluster = Cluster::new("full-usb", 1, Way::Alone).formed().await;
+    let cluster = Cluster::new("full-usb", 1, Discovery::Alone).formed().await;
     let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
         Ok(card) => card,
         Err(reason) => return skip(&reason),
@@ -49,8 +49,8 @@ async fn full_disk_recovers() {
         backup(&[], 0);
     }
     night(4, 28).await;
-    let said = backup(&[], 7);
-    assert!(said.contains("--keep N") && !said.contains("deleted"), "seven are wanted: {said}");
+    let printed = backup(&[], 7);
+    assert!(printed.contains("--keep N") && !printed.contains("deleted"), "seven are wanted: {printed}");
     assert!(backup(&["--keep", "3"], 0).contains("deleted backup 1 from"));
     night(5, 28).await;
     assert!(backup(&[], 0).contains("deleted backup 2 from"), "the next night needs no help");
@@ -63,15 +63,15 @@ async fn full_disk_recovers() {
     night(7, 9).await;
     Noise::new(99, CARD_BYTES).store(&client, "video").await;
     assert!(backup(&[], 7).contains("video is not saved"));
-    let said = backup(&["--verify"], 0);
-    assert!(said.contains("backup 6 is incomplete") && said.contains("6 files"), "{said}");
+    let printed = backup(&["--verify"], 0);
+    assert!(printed.contains("backup 6 is incomplete") && printed.contains("6 files"), "{printed}");
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn verify_reads_the_disk() {
-    let cluster = Cluster::new("cached", 1, Way::Alone).formed().await;
+    let cluster = Cluster::new("cached", 1, Discovery::Alone).formed().await;
     let card = match Card::insert(cluster.path(), "usb", CARD_BYTES) {
         Ok(card) => card,
         Err(reason) => return skip(&reason),
@@ -80,7 +80,7 @@ async fn verify_reads_the_disk() {
     let picture = [&b"the picture"[..], &[7; 100_000]].concat();
     let file = cluster.path().join("picture");
     fs::write(&file, picture).unwrap();
-    cluster.told(&["upload", "cams/a", file.to_str().unwrap()], 0);
+    cluster.cli(&["upload", "cams/a", file.to_str().unwrap()], 0);
     client.set(b"small", "the value", None).await.unwrap();
     let dir = card.path().join("home").to_str().unwrap().to_owned();
     run(&cluster, &card.enter(), &["backup", &dir], 0);
@@ -99,7 +99,7 @@ async fn verify_reads_the_disk() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn unmounted_disk_is_refused() {
-    let cluster = Cluster::new("unmounted", 1, Way::Alone).formed().await;
+    let cluster = Cluster::new("unmounted", 1, Discovery::Alone).formed().await;
     let (usb, fstab) = (cluster.path().join("usb"), cluster.path().join("fstab"));
     fs::create_dir(&usb).unwrap();
     fs::write(&fstab, format!("LABEL=backup {} ext4 nofail 0 2\n", usb.display())).unwrap();

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use client::watch::{Cause, Watched, What};
 use client::{Client, Kind, Source, Transacted, Value};
-use e2e::{Cluster, Way, eventually, within};
+use e2e::{Cluster, Discovery, eventually, within};
 use rustix::process::Signal;
 
-use super::{LIMIT_S, TIMEOUT, learnt, restart_leader};
+use super::{LIMIT_S, TIMEOUT, ready_client, restart_leader};
 
 /// A key ends so soon after its time while there is a leader. Most of it allows for a busy machine.
 const LATE: Duration = Duration::from_secs(5);
@@ -55,11 +55,11 @@ async fn is_there(client: &Client, key: &str) -> bool {
 async fn keys_never_expire_early() {
     const KEYS: usize = 24;
     let mut cluster = Cluster::of_three("expiry").await;
-    let client = learnt(&cluster).await;
+    let client = ready_client(&cluster).await;
     let Some(Value::Inline(first, _)) = client.get(b"first").await.unwrap() else { panic!("just written") };
     let mut watchers = Vec::new();
     for node in 0..3 {
-        let client = cluster.client_beside(node, TIMEOUT).await;
+        let client = cluster.client_at_node(node, TIMEOUT).await;
         watchers.push(tokio::spawn(ends(client, first.modify_revision, KEYS)));
     }
     let mut written = Vec::new();
@@ -112,11 +112,11 @@ async fn keys_never_expire_early() {
     println!("under one leader, a key ended {:?} after its time", age - ttl);
     assert!(age >= ttl, "{age:?}");
     assert!(is_there(&client, &permanent).await, "a value without a time to live replaced it");
-    cluster.equal().await;
+    cluster.converged().await;
 
     // A new leader writes an entry, and a busy machine may cause an election.
     let last = || async {
-        let leader = cluster.led().await;
+        let leader = cluster.leader_status().await;
         (leader.term, leader.last_index)
     };
     loop {
@@ -136,23 +136,23 @@ async fn keys_never_expire_early() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn cli_sets_and_copies_ttl() {
-    let cluster = Cluster::new("expiry-commands", 1, Way::Alone).formed().await;
-    let client = learnt(&cluster).await;
-    cluster.told(&["bucket", "create", "cams"], 0);
+    let cluster = Cluster::new("expiry-commands", 1, Discovery::Alone).formed().await;
+    let client = ready_client(&cluster).await;
+    cluster.cli(&["bucket", "create", "cams"], 0);
     let large = cluster.path().join("large");
     std::fs::write(&large, vec![7; 65_537]).unwrap();
-    let refused = cluster.told(&["set", "a", "--file", large.to_str().unwrap(), "--ttl", "3s"], 5);
+    let refused = cluster.cli(&["set", "a", "--file", large.to_str().unwrap(), "--ttl", "3s"], 5);
     assert!(refused.contains("a value with a time to live has at most 64 KiB"), "{refused}");
-    assert!(cluster.told(&["set", "a", "1", "--ttl", "30"], 2).contains("unit"));
+    assert!(cluster.cli(&["set", "a", "1", "--ttl", "30"], 2).contains("unit"));
 
-    let told = cluster.told(&["-o", "json", "set", "a", "1", "--ttl", "10s", "--if-absent"], 0);
-    assert!(told.contains(r#""key":"a","result":"done","create_revision":"#), "{told}");
-    let told = cluster.told(&["set", "a", "2", "--ttl", "10s", "--if-absent"], 1);
-    assert!(told.contains("a is left as it is: the key has revision"), "{told}");
-    cluster.told(&["copy", "a", "b"], 0);
-    cluster.told(&["copy", "a", "cams/c"], 0);
-    cluster.told(&["set", "kept", "1", "--ttl", "10s"], 0);
-    cluster.told(&["set", "kept", "2"], 0);
+    let output = cluster.cli(&["-o", "json", "set", "a", "1", "--ttl", "10s", "--if-absent"], 0);
+    assert!(output.contains(r#""key":"a","result":"done","create_revision":"#), "{output}");
+    let output = cluster.cli(&["set", "a", "2", "--ttl", "10s", "--if-absent"], 1);
+    assert!(output.contains("a is left as it is: the key has revision"), "{output}");
+    cluster.cli(&["copy", "a", "b"], 0);
+    cluster.cli(&["copy", "a", "cams/c"], 0);
+    cluster.cli(&["set", "kept", "1", "--ttl", "10s"], 0);
+    cluster.cli(&["set", "kept", "2"], 0);
     let copies = ["a", "b", "cams/c"];
     for key in copies {
         assert!(is_there(&client, key).await, "{key} is gone early");

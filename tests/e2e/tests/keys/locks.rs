@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use e2e::web::{Program, Running, Said};
-use e2e::{Cluster, Way, binary, eventually, on_lan, skip, token_in, within};
+use e2e::web::{Finished, Program, Running};
+use e2e::{Cluster, Discovery, binary, eventually, on_lan, skip, token_in, within};
 use rustix::process::{Pid, Signal, test_kill_process};
 use tokio::task::{JoinSet, spawn_blocking};
 
@@ -28,19 +28,19 @@ const FROZEN: Duration = Duration::from_secs(7);
 
 /// The command line on machines that know all nodes. All have the same home.
 fn machine(cluster: &Cluster) -> Program {
-    cluster.command_line(cluster.path())
+    Program::cli(cluster, cluster.path())
 }
 
 async fn alone(test: &str) -> Cluster {
-    Cluster::new(test, 1, Way::Alone).formed().await
+    Cluster::new(test, 1, Discovery::Alone).formed().await
 }
 
 /// The numbers in the order in which they were written. Panics if two commands ran at the same time.
 fn fences(home: &Path) -> Vec<u64> {
     let text = fs::read_to_string(home.join("sections")).unwrap_or_default();
     // The last line may be half written.
-    let whole = &text[..text.rfind('\n').unwrap_or(0)];
-    let mut fences: Vec<u64> = whole.lines().map(|line| line.parse().expect("a number")).collect();
+    let complete = &text[..text.rfind('\n').unwrap_or(0)];
+    let mut fences: Vec<u64> = complete.lines().map(|line| line.parse().expect("a number")).collect();
     assert!(fences.is_sorted(), "two commands ran at the same time: {fences:?}");
     fences.dedup();
     fences
@@ -52,7 +52,7 @@ async fn begun(cluster: &Cluster, count: usize) {
     eventually(30, "commands run", taken, |taken| *taken >= count).await;
 }
 
-async fn end_of(running: Running) -> Said {
+async fn end_of(running: Running) -> Finished {
     within(60, "the program ends", spawn_blocking(|| running.end())).await.expect("it was waited for")
 }
 
@@ -71,9 +71,9 @@ impl Crowd {
                 while !is_over.load(Ordering::Relaxed) {
                     let args =
                         ["--timeout", "60s", "lock", "shared", "--ttl", "5s", "--", "sh", "-c", SECTION];
-                    let said = machine.run(&args);
+                    let output = machine.run(&args);
                     // A leader that is away for longer than the lease may cost the lock.
-                    assert!(matches!(said.status.code(), Some(0 | 124)), "{said:?}");
+                    assert!(matches!(output.status.code(), Some(0 | 124)), "{output:?}");
                 }
             });
         }
@@ -94,7 +94,7 @@ impl Drop for Crowd {
     }
 }
 
-async fn goes_on(cluster: &Cluster) {
+async fn wait_for_progress(cluster: &Cluster) {
     begun(cluster, fences(cluster.path()).len() + 3).await;
 }
 
@@ -104,10 +104,10 @@ async fn mutual_exclusion_under_failover() {
     let mut cluster = Cluster::of_three("locks").await;
     let crowd = Crowd::start(&cluster);
     for _ in 0..2 {
-        goes_on(&cluster).await;
+        wait_for_progress(&cluster).await;
         let leader = cluster.settled().await;
         cluster.nodes[leader].kill();
-        goes_on(&cluster).await;
+        wait_for_progress(&cluster).await;
         cluster.nodes[leader].start();
 
         let leader = cluster.settled().await;
@@ -115,10 +115,10 @@ async fn mutual_exclusion_under_failover() {
         tokio::time::sleep(FROZEN).await;
         cluster.nodes[leader].signal(Signal::CONT);
     }
-    goes_on(&cluster).await;
+    wait_for_progress(&cluster).await;
     within(60, "all machines are done", crowd.end()).await;
     println!("{} commands ran", fences(cluster.path()).len());
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -146,7 +146,7 @@ fn partitioned_holder_stops_first() {
         assert_eq!(first.status.code(), Some(124), "{first:?}");
         assert_eq!(fences(cluster.path()).len(), 1, "nobody else has begun");
         println!("ended after {:?}", start.elapsed());
-        end_of(second).await.went_well();
+        end_of(second).await.assert_success();
         println!("the other one was done after {:?}", start.elapsed());
         assert_eq!(fences(cluster.path()).len(), 2);
     });
@@ -166,7 +166,7 @@ async fn killed_holder_loses_lease() {
     let command = Pid::from_raw(command.trim().parse().expect("a number")).expect("a process");
     let is_gone = async || test_kill_process(command).is_err();
     eventually(5, "its command ends with it", is_gone, |gone| *gone).await;
-    end_of(machine(&cluster).start(&["lock", "shared", "--", "sh", "-c", SECTION])).await.went_well();
+    end_of(machine(&cluster).start(&["lock", "shared", "--", "sh", "-c", SECTION])).await.assert_success();
     // The last renewal was up to a sixth of the lease before.
     assert!(killed.elapsed() > LEASE * 4 / 5, "{:?}", killed.elapsed());
     println!("free and used again after {:?}", killed.elapsed());
@@ -178,8 +178,8 @@ async fn killed_holder_loses_lease() {
 async fn signals_and_exit_codes() {
     let cluster = alone("locks-codes").await;
     let machine = machine(&cluster);
-    let said = machine.run(&["lock", "a", "--", "sh", "-c", "echo out; echo err >&2; exit 7"]);
-    assert_eq!((said.status.code(), &said.out[..], &said.err[..]), (Some(7), "out\n", "err\n"));
+    let output = machine.run(&["lock", "a", "--", "sh", "-c", "echo out; echo err >&2; exit 7"]);
+    assert_eq!((output.status.code(), &output.out[..], &output.err[..]), (Some(7), "out\n", "err\n"));
     let killed = machine.run(&["lock", "a", "--", "sh", "-c", "kill -9 $$"]);
     assert_eq!(killed.status.code(), Some(128 + 9));
     let missing = machine.run(&["lock", "a", "--", "./missing"]);
@@ -189,10 +189,10 @@ async fn signals_and_exit_codes() {
     begun(&cluster, 1).await;
     let late = machine.run(&["--timeout", "1s", "lock", "a", "--", "true"]);
     assert_eq!(late.status.code(), Some(125), "{late:?}");
-    late.failed_with("a is held by");
+    late.assert_failure("a is held by");
     holder.signal(Signal::TERM);
     assert_eq!(end_of(holder).await.status.code(), Some(9));
-    machine.run(&["--timeout", "1s", "lock", "a", "--", "true"]).went_well();
+    machine.run(&["--timeout", "1s", "lock", "a", "--", "true"]).assert_success();
 }
 
 /// Starts a job whose child runs `child` and then waits for the file `go`. Returns once that child runs.
@@ -211,9 +211,9 @@ async fn job_with_child(cluster: &Cluster, verb: &str, child: &str, job: &str) -
 /// Waits for the lock, and returns whether the process still ran when it got it.
 fn next_holder_meets(cluster: &Cluster, pid: &str) -> bool {
     let look = format!("grep -qs '^State:.[^Z]' /proc/{pid}/status");
-    let said = machine(cluster).run(&["--timeout", "60s", "lock", "job", "--", "sh", "-c", &look]);
-    assert!(matches!(said.status.code(), Some(0..=2)), "{said:?}");
-    said.status.success()
+    let output = machine(cluster).run(&["--timeout", "60s", "lock", "job", "--", "sh", "-c", &look]);
+    assert!(matches!(output.status.code(), Some(0..=2)), "{output:?}");
+    output.status.success()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -253,12 +253,12 @@ async fn waits_for_children_not_daemons() {
         eventually(30, "it says why it waits", stderr, |text| text.contains("job stays locked")).await;
         machine(&cluster)
             .run(&["--timeout", "1s", "lock", "job", "--", "true"])
-            .failed_with("job is held by");
+            .assert_failure("job is held by");
         go();
         assert_eq!(end_of(holder).await.status.code(), Some(code));
     }
     let (holder, pid) = job_with_child(&cluster, "lock", "", "setsid sh child >/dev/null 2>&1 &").await;
-    end_of(holder).await.went_well();
+    end_of(holder).await.assert_success();
     assert!(next_holder_meets(&cluster, &pid));
     go();
 }
@@ -274,7 +274,7 @@ async fn elected_service_fails_over() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(fences(cluster.path()).len(), 1, "one of them waits");
     first.signal(Signal::TERM);
-    end_of(first).await.went_well();
+    end_of(first).await.assert_success();
     // The second command ends by itself, and is started again.
     begun(&cluster, 3).await;
     second.signal(Signal::TERM);
@@ -284,7 +284,7 @@ async fn elected_service_fails_over() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn python_example() {
-    let cluster = Cluster::new("locks-python", 3, Way::Peers);
+    let cluster = Cluster::new("locks-python", 3, Discovery::Peers);
     let Some(python) = python(cluster.path()) else { return skip(NO_PYTHON) };
     let mut cluster = cluster.formed().await;
     let script = "for i in $(seq 150); do echo $RUSTY_KV_FENCE >> sections; sleep 0.1; done; exit 3";
@@ -297,23 +297,23 @@ async fn python_example() {
     let next = machine(&cluster).start(&["lock", "shared", "--", "sh", "-c", SECTION]);
     let example = end_of(example).await;
     assert_eq!(example.status.code(), Some(3), "{example:?}");
-    end_of(next).await.went_well();
+    end_of(next).await.assert_success();
     assert_eq!(fences(cluster.path()).len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn login_prefix_is_enforced() {
-    let cluster = Cluster::new("locks-closed", 1, Way::Mdns).closed().await;
+    let cluster = Cluster::new("locks-closed", 1, Discovery::Mdns).closed().await;
     let home = cluster.path().join("camera");
     fs::create_dir(&home).expect("the scratch directory is writable");
     let camera = Program::at(binary("client"), &home);
     for (role, code) in [("read", 125), ("write", 0)] {
         let new = ["token", "new", "--client", "--role", role, "--prefix", "cams/"];
-        let token = token_in(&cluster.told(&new, 0));
-        camera.run(&["login", &token]).went_well();
-        let said = camera.run(&["lock", "cams/front", "--", "true"]);
-        assert_eq!(said.status.code(), Some(code), "{said:?}");
+        let token = token_in(&cluster.cli(&new, 0));
+        camera.run(&["login", &token]).assert_success();
+        let output = camera.run(&["lock", "cams/front", "--", "true"]);
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
         let other = camera.run(&["lock", "door", "--", "true"]);
         assert_eq!(other.status.code(), Some(125), "{other:?}");
     }

@@ -27,7 +27,7 @@ const KILL_PERIOD: Duration = Duration::from_millis(2_500);
 const NO_PYTHON: &str = "the gRPC library for Python could not be fetched";
 
 /// Waits until all members understand what belongs to watches and transactions.
-async fn learnt(cluster: &Cluster) -> Client {
+async fn ready_client(cluster: &Cluster) -> Client {
     let client = cluster.client(TIMEOUT).await;
     let first = || async { client.transact(&Transaction::new().set(b"first", "1")).await };
     eventually(LIMIT_S, "all members understand it", first, Result::is_ok).await.expect("just seen");

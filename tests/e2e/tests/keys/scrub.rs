@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use e2e::{Cluster, Noise, eventually};
 
-const IMAGES: u64 = 8;
-const IMAGE_BYTES: u64 = 700_000;
+const BLOBS: u64 = 8;
+const BLOB_BYTES: u64 = 700_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn repairs_damaged_blobs() {
     let cluster = Cluster::of_three("scrub").await;
-    put_images(&cluster).await;
+    put_blobs(&cluster).await;
     // Readers would find the damage as well, so they ask the board whose card is good.
     let (stops, reader) = (Arc::new(AtomicBool::new(false)), cluster.kv(2));
     let reading = {
@@ -25,9 +25,9 @@ async fn repairs_damaged_blobs() {
         tokio::spawn(async move {
             let mut read = 0;
             while !stops.load(Ordering::Relaxed) {
-                let number = read % IMAGES;
+                let number = read % BLOBS;
                 let found = reader.digest(key(number).as_bytes()).await.expect("it serves");
-                assert_eq!(found, Some((IMAGE_BYTES, image(number).hash())));
+                assert_eq!(found, Some((BLOB_BYTES, blob(number).hash())));
                 read += 1;
             }
             read
@@ -37,21 +37,21 @@ async fn repairs_damaged_blobs() {
     flip(&cluster, 0, 0);
     shorten(&cluster, 0, 1);
     flip(&cluster, 1, 2);
-    let said = cluster.told(&["scrub"], 0);
-    println!("{said}");
+    let printed = cluster.cli(&["scrub"], 0);
+    println!("{printed}");
     for (node, found) in [(0, "2 damaged and repaired"), (1, "1 damaged and repaired"), (2, "all intact")] {
-        let line = format!("{}: {IMAGES} images read", cluster.nodes[node].name);
-        let line = said.lines().find(|said| said.starts_with(&line)).expect("each board reports");
+        let line = format!("{}: {BLOBS} images read", cluster.nodes[node].name);
+        let line = printed.lines().find(|printed| printed.starts_with(&line)).expect("each board reports");
         assert!(line.ends_with(found), "{line}");
     }
     for (node, number) in [(0, 0), (0, 1), (1, 2)] {
-        assert_eq!(blake3::hash(&fs::read(file(&cluster, node, number)).unwrap()), image(number).hash());
+        assert_eq!(blake3::hash(&fs::read(file(&cluster, node, number)).unwrap()), blob(number).hash());
     }
     assert_eq!(cluster.nodes[0].count_logged("the copy of a blob on this disk is damaged"), 2);
-    assert_eq!(cluster.told(&["scrub"], 0).matches("all intact").count(), 3);
+    assert_eq!(cluster.cli(&["scrub"], 0).matches("all intact").count(), 3);
     stops.store(true, Ordering::Relaxed);
     println!("{} images read meanwhile", reading.await.expect("the reader saw what was stored"));
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -59,12 +59,12 @@ async fn repairs_damaged_blobs() {
 #[ignore = "run by the stage `keys`"]
 async fn reports_and_keeps_lost_blob() {
     let mut cluster = Cluster::of_three("scrub-lost").await;
-    put_images(&cluster).await;
+    put_blobs(&cluster).await;
     (0..3).for_each(|node| flip(&cluster, node, 3));
-    let said = cluster.told(&["scrub"], 6);
-    assert!(said.contains(&key(3)) && !said.contains(&key(4)), "{said}");
+    let printed = cluster.cli(&["scrub"], 6);
+    assert!(printed.contains(&key(3)) && !printed.contains(&key(4)), "{printed}");
     let damaged = || (0..3).map(|node| fs::read(file(&cluster, node, 3)).unwrap()).collect::<Vec<_>>();
-    assert!(damaged().iter().all(|bytes| bytes.len() as u64 == IMAGE_BYTES), "the copies stay");
+    assert!(damaged().iter().all(|bytes| bytes.len() as u64 == BLOB_BYTES), "the copies stay");
 
     // The finding survives a restart: nobody may count on such a copy.
     cluster.nodes[0].kill();
@@ -73,43 +73,43 @@ async fn reports_and_keeps_lost_blob() {
     let lacks = async || cluster.kv(0).status().await.map_or(0, |status| status.blobs_missing);
     eventually(30, "it knows of the damage without reading", lacks, |missing| *missing == 1).await;
 
-    put_image(&cluster, 3).await;
-    assert_eq!(cluster.told(&["scrub"], 0).matches("all intact").count(), 3);
-    cluster.equal().await;
+    put_blob(&cluster, 3).await;
+    assert_eq!(cluster.cli(&["scrub"], 0).matches("all intact").count(), 3);
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
-async fn put_images(cluster: &Cluster) {
-    for number in 0..IMAGES {
-        put_image(cluster, number).await;
+async fn put_blobs(cluster: &Cluster) {
+    for number in 0..BLOBS {
+        put_blob(cluster, number).await;
     }
     for node in &cluster.nodes {
-        let has_all = |blobs: &std::collections::BTreeMap<String, u64>| blobs.len() as u64 == IMAGES;
+        let has_all = |blobs: &std::collections::BTreeMap<String, u64>| blobs.len() as u64 == BLOBS;
         eventually(20, "it has its copies", async || node.blobs(), has_all).await;
     }
 }
 
-async fn put_image(cluster: &Cluster, number: u64) {
+async fn put_blob(cluster: &Cluster, number: u64) {
     let client = cluster.client(Duration::from_secs(30)).await;
-    image(number).store(&client, &key(number)).await;
+    blob(number).store(&client, &key(number)).await;
 }
 
 fn key(number: u64) -> String {
     format!("image/{number}.jpg")
 }
 
-fn image(number: u64) -> Noise {
-    Noise::new(number, IMAGE_BYTES)
+fn blob(number: u64) -> Noise {
+    Noise::new(number, BLOB_BYTES)
 }
 
 /// The file of an image on the disk of a node.
 fn file(cluster: &Cluster, node: usize, number: u64) -> PathBuf {
-    cluster.nodes[node].blob_file(&image(number).hash())
+    cluster.nodes[node].blob_file(&blob(number).hash())
 }
 
 /// Changes one byte in the middle of an image, on each node another one.
 fn flip(cluster: &Cluster, node: usize, number: u64) {
-    let (file, at) = (file(cluster, node, number), IMAGE_BYTES / 2 + node as u64);
+    let (file, at) = (file(cluster, node, number), BLOB_BYTES / 2 + node as u64);
     let file = File::options().read(true).write(true).open(file).unwrap();
     let mut byte = [0];
     file.read_exact_at(&mut byte, at).unwrap();
@@ -118,5 +118,5 @@ fn flip(cluster: &Cluster, node: usize, number: u64) {
 
 fn shorten(cluster: &Cluster, node: usize, number: u64) {
     let file = File::options().write(true).open(file(cluster, node, number)).unwrap();
-    file.set_len(IMAGE_BYTES / 3).unwrap();
+    file.set_len(BLOB_BYTES / 3).unwrap();
 }

@@ -5,11 +5,10 @@
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use e2e::{Cluster, Load, Noise, Plan, ServiceManager, Way, eventually};
+use e2e::{Cluster, Discovery, Load, Noise, Plan, ServiceManager, eventually, failing_reads};
 use rustix::process::Signal;
 
 const PLAN: Plan = Plan {
@@ -31,7 +30,7 @@ const FIRST_BLOCKS: u64 = 128 << 10;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn damaged_tables_are_fetched_again() {
-    let mut cluster = Cluster::new("damage-start", 3, Way::Peers);
+    let mut cluster = Cluster::new("damage-start", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
     let mut cluster = cluster.formed().await;
     fill(&cluster).await;
@@ -42,7 +41,7 @@ async fn damaged_tables_are_fetched_again() {
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
     damage(cluster.nodes[victim].data_dir(), 0);
     cluster.nodes[victim].start();
-    load.goes_on(100).await;
+    load.wait_for_progress(100).await;
     comes_back(&cluster, victim, id, 1).await;
     load.verify(&cluster).await;
 }
@@ -50,7 +49,7 @@ async fn damaged_tables_are_fetched_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn unreadable_tables_are_fetched_again() {
-    let mut cluster = Cluster::new("damage-reads", 3, Way::Peers);
+    let mut cluster = Cluster::new("damage-reads", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
     let mut cluster = cluster.formed().await;
     fill(&cluster).await;
@@ -59,18 +58,18 @@ async fn unreadable_tables_are_fetched_again() {
     let id = cluster.kv(victim).status().await.unwrap().node_id;
     assert!(cluster.nodes[victim].stop(Signal::TERM).status.success());
     let state = tables(cluster.nodes[victim].data_dir())[0].parent().unwrap().to_owned();
-    let failing = reads_fail_below(&state, cluster.path());
+    let failing = failing_reads(&state, cluster.path());
     cluster.nodes[victim].env.extend(failing);
     cluster.nodes[victim].start();
     comes_back(&cluster, victim, id, 1).await;
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn runtime_damage_is_repaired_on_restart() {
-    let mut cluster = Cluster::new("damage-run", 3, Way::Mdns);
+    let mut cluster = Cluster::new("damage-run", 3, Discovery::Mdns);
     cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", LOG_KEEP_MIB);
     let mut cluster = cluster.closed().await;
     fill(&cluster).await;
@@ -105,15 +104,15 @@ async fn runtime_damage_is_repaired_on_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn scrub_reports_damaged_tables() {
-    let mut cluster = Cluster::new("damage-scrub", 1, Way::Alone).formed().await;
+    let mut cluster = Cluster::new("damage-scrub", 1, Discovery::Alone).formed().await;
     fill(&cluster).await;
     assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
     cluster.start();
     cluster.settled().await;
-    assert!(cluster.told(&["scrub"], 0).contains("all intact"));
+    assert!(cluster.cli(&["scrub"], 0).contains("all intact"));
     // The node has all blocks in its cache by now.
     damage(cluster.nodes[0].data_dir(), FIRST_BLOCKS);
-    assert!(cluster.told(&["scrub"], 6).contains("the database is damaged"));
+    assert!(cluster.cli(&["scrub"], 6).contains("the database is damaged"));
     let status = String::from_utf8(cluster.command(&["status"]).stdout).unwrap();
     assert!(status.contains("degraded") && status.contains("is damaged"), "{status}");
 }
@@ -124,13 +123,13 @@ async fn damage_everywhere_deletes_nothing() {
     let mut cluster = Cluster::of_three("damage-all").await;
     fill(&cluster).await;
     let id = cluster.kv(2).status().await.unwrap().node_id;
-    let mut whole = Vec::new();
+    let mut intact = Vec::new();
     for node in &mut cluster.nodes {
         assert!(node.stop(Signal::TERM).status.success());
         let tables: Vec<_> =
             tables(node.data_dir()).into_iter().map(|path| (fs::read(&path).unwrap(), path)).collect();
         damage(node.data_dir(), 0);
-        whole.push(tables);
+        intact.push(tables);
     }
     let damaged: Vec<_> = cluster.nodes.iter().map(|node| contents(node.data_dir())).collect();
     let (manager, begun) = (ServiceManager::of(&mut cluster.nodes[2], WATCHDOG), Instant::now());
@@ -138,8 +137,8 @@ async fn damage_everywhere_deletes_nothing() {
     for node in &cluster.nodes {
         node.logged("no leader with a majority gives the state yet; waiting. Nothing is deleted", 30).await;
     }
-    manager.hears(begun, "STATUS=the database is damaged; waiting for a leader", 30).await;
-    manager.hears(begun, "EXTEND_TIMEOUT_USEC=", 30).await;
+    manager.wait_for(begun, "STATUS=the database is damaged; waiting for a leader", 30).await;
+    manager.wait_for(begun, "EXTEND_TIMEOUT_USEC=", 30).await;
     for (node, damaged) in cluster.nodes.iter().zip(damaged) {
         assert_eq!(node.set_aside(), 0);
         assert!(contents(node.data_dir()) == damaged, "{} has changed its tables", node.name);
@@ -147,7 +146,7 @@ async fn damage_everywhere_deletes_nothing() {
 
     // Two cards can be read again after all. Their nodes have noted the damage and ask for the state, too,
     // but do not wait for ever: the third board needs somebody to ask.
-    for (node, tables) in cluster.nodes.iter_mut().zip(whole).take(2) {
+    for (node, tables) in cluster.nodes.iter_mut().zip(intact).take(2) {
         assert!(node.stop(Signal::TERM).status.success());
         for (bytes, path) in tables {
             fs::write(path, bytes).unwrap();
@@ -166,7 +165,7 @@ async fn fill(cluster: &Cluster) {
     for number in 0..VALUES {
         cluster.kv(leader).set(key(number).as_bytes(), value(number)).await.unwrap();
     }
-    cluster.equal().await;
+    cluster.converged().await;
 }
 
 /// Waits until the node has fetched its state, and checks that it is the same node and serves everything.
@@ -189,23 +188,6 @@ fn key(number: u64) -> String {
 
 fn value(number: u64) -> Bytes {
     Noise::new(number, VALUE_BYTES).into_bytes()
-}
-
-/// The environment of a node that cannot read the tables in the directory `state`. `scratch`: where to put the
-/// library that sees to it.
-fn reads_fail_below(state: &Path, scratch: &Path) -> [(String, String); 2] {
-    let library = scratch.join("failing_reads.so");
-    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the rigs");
-    let source = Path::new(&own).join("shim/failing_reads.c");
-    let mut compiler = Command::new("cc");
-    compiler
-        .args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"])
-        .arg(&library)
-        .arg(source)
-        .arg("-ldl");
-    assert!(compiler.status().unwrap().success());
-    let text = |path: &Path| path.to_str().unwrap().to_owned();
-    [("LD_PRELOAD".into(), text(&library)), ("FAILING_READS".into(), text(state))]
 }
 
 /// The files of the database that hold keys and values.

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bytes::Bytes;
 use client::watch::{Watched, What};
 use client::{Check, Client, Kind, Transacted, Transaction, Value};
-use e2e::{Cluster, Way, client, eventually, token_in, within};
+use e2e::{Cluster, Discovery, client, eventually, token_in, within};
 
-use super::{LIMIT_S, TIMEOUT, learnt, restart_leaders};
+use super::{LIMIT_S, TIMEOUT, ready_client, restart_leaders};
 
 const ACCOUNTS: u64 = 8;
 const EACH: u64 = 50;
@@ -109,17 +109,17 @@ async fn auditor(client: Client, begin: u64) -> usize {
 #[ignore = "run by the stage `keys`"]
 async fn transfers_survive_leader_kills() {
     let mut cluster = Cluster::of_three("transactions").await;
-    let client = learnt(&cluster).await;
+    let client = ready_client(&cluster).await;
     let open = (0..ACCOUNTS).fold(Transaction::new(), |open, number| put(open, &account(number), EACH));
     let Transacted::Done { revision } = client.transact(&open).await.unwrap() else { panic!("no condition") };
     let (tally, stop) = (Arc::new(Tally::default()), Arc::new(AtomicBool::new(false)));
     let (mut clerks, mut auditors) = (Vec::new(), Vec::new());
     for number in 0..CLERKS {
-        let client = cluster.client_beside(number % 3, TIMEOUT).await;
+        let client = cluster.client_at_node(number % 3, TIMEOUT).await;
         clerks.push(tokio::spawn(clerk(client, number as u64, tally.clone(), stop.clone())));
     }
     for node in 0..3 {
-        let client = cluster.client_beside(node, TIMEOUT).await;
+        let client = cluster.client_at_node(node, TIMEOUT).await;
         auditors.push(tokio::spawn(auditor(client, revision)));
     }
     restart_leaders(&mut cluster).await;
@@ -148,23 +148,23 @@ async fn transfers_survive_leader_kills() {
         left += balance(&client, &account(number)).await.0;
     }
     assert_eq!(left, ACCOUNTS * EACH);
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn cli_txn_is_atomic() {
-    let cluster = Cluster::new("transactions-commands", 1, Way::Alone).formed().await;
-    let client = learnt(&cluster).await;
-    cluster.told(&["set", "anna", "10"], 0);
+    let cluster = Cluster::new("transactions-commands", 1, Discovery::Alone).formed().await;
+    let client = ready_client(&cluster).await;
+    cluster.cli(&["set", "anna", "10"], 0);
     let file = cluster.path().join("pay.txt");
     let text = b"# Anna pays Ben.\nif anna value 10\nif 'b\xffn' absent\nset anna 7\nset 'b\xffn' \"3 \"\n";
     std::fs::write(&file, text).unwrap();
     let pay = ["txn", file.to_str().expect("it is text")];
-    assert!(cluster.told(&pay, 0).contains("committed: 2 sets, 0 deletes"));
-    let told = cluster.told(&[&pay[..], &["-o", "json"]].concat(), 1);
-    assert!(told.starts_with(r#"{"key":"anna","line":2,"result":"condition_false"}"#), "{told}");
+    assert!(cluster.cli(&pay, 0).contains("committed: 2 sets, 0 deletes"));
+    let output = cluster.cli(&[&pay[..], &["-o", "json"]].concat(), 1);
+    assert!(output.starts_with(r#"{"key":"anna","line":2,"result":"condition_false"}"#), "{output}");
     let Some(Value::Inline(meta, value)) = client.get(b"b\xffn").await.unwrap() else { panic!("no key") };
     assert_eq!(value, "3 ");
     let Some(Value::Inline(of_anna, value)) = client.get(b"anna").await.unwrap() else { panic!("no key") };
@@ -175,10 +175,10 @@ async fn cli_txn_is_atomic() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn login_prefix_is_enforced() {
-    let cluster = Cluster::new("transactions-closed", 1, Way::Alone).closed().await;
-    learnt(&cluster).await;
+    let cluster = Cluster::new("transactions-closed", 1, Discovery::Alone).closed().await;
+    ready_client(&cluster).await;
     let token = ["token", "new", "--client", "--role", "write", "--prefix", "anna/"];
-    let token = token_in(&cluster.told(&token, 0));
+    let token = token_in(&cluster.cli(&token, 0));
     let (home, address) = (cluster.path().join("anna"), cluster.nodes[0].address());
     std::fs::create_dir_all(&home).unwrap();
     let run = |args: &[&str]| client(&home, &[&["--addr", &address], args].concat());
@@ -191,9 +191,12 @@ async fn login_prefix_is_enforced() {
     ] {
         std::fs::write(home.join("text"), text).unwrap();
         let output = run(&["txn", "text"]);
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{text}: {said}");
-        assert!(code == 0 || said.contains("bound to keys that begin with \"anna/\""), "{text}: {said}");
+        let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{text}: {printed}");
+        assert!(
+            code == 0 || printed.contains("bound to keys that begin with \"anna/\""),
+            "{text}: {printed}"
+        );
     }
     cluster.assert_no_panics();
 }

@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use client::watch::{KeyChanged, Watched, What};
 use client::{Client, Deleted, Kind, Transacted, Transaction, Written};
-use e2e::web::Running;
-use e2e::{Cluster, Way, detail, eventually, skip, within};
+use e2e::web::{Program, Running};
+use e2e::{Cluster, Discovery, detail, eventually, skip, within};
 use proto::v1::keys_client::KeysClient;
 use proto::v1::{Reason, WatchRequest};
 use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-use super::{KILLS, LIMIT_S, NO_PYTHON, TIMEOUT, learnt, python, restart_leader, restart_leaders};
+use super::{KILLS, LIMIT_S, NO_PYTHON, TIMEOUT, python, ready_client, restart_leader, restart_leaders};
 
 const CROWD: usize = 1_000;
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/examples/watch.py");
@@ -30,15 +30,15 @@ fn seen(change: &KeyChanged) -> Seen {
 
 /// What the writers were told.
 #[derive(Default)]
-struct Told {
+struct Results {
     puts: BTreeMap<u64, BTreeSet<Bytes>>,
     deletes: usize,
     unknown: usize,
 }
 
 /// Writes, deletes and changes keys together until it is told to stop.
-async fn write(client: Client, number: usize, told: Arc<Mutex<Told>>, stop: Arc<AtomicBool>) {
-    let key = |place: usize| Bytes::from(format!("w/{number}/{place}"));
+async fn write(client: Client, number: usize, results: Arc<Mutex<Results>>, stop: Arc<AtomicBool>) {
+    let key = |slot: usize| Bytes::from(format!("w/{number}/{slot}"));
     for round in 0.. {
         if stop.load(Ordering::Relaxed) {
             return;
@@ -53,20 +53,20 @@ async fn write(client: Client, number: usize, told: Arc<Mutex<Told>>, stop: Arc<
                 })
             }
             1 => client.delete(&key(0), None).await.map(|deleted| {
-                told.lock().unwrap().deletes += usize::from(deleted == Deleted::Done);
+                results.lock().unwrap().deletes += usize::from(deleted == Deleted::Done);
                 None
             }),
-            place => client.set(&key(place), value(), None).await.map(|written| match written {
-                Written::Done(meta) => Some((meta.modify_revision, vec![key(place)])),
+            slot => client.set(&key(slot), value(), None).await.map(|written| match written {
+                Written::Done(meta) => Some((meta.modify_revision, vec![key(slot)])),
                 Written::ConditionFalse(_) => panic!("there is no condition"),
             }),
         };
         match outcome {
             Ok(Some((revision, keys))) => {
-                told.lock().unwrap().puts.entry(revision).or_default().extend(keys);
+                results.lock().unwrap().puts.entry(revision).or_default().extend(keys);
             }
             Ok(None) => {}
-            Err(error) if error.kind == Kind::Unknown => told.lock().unwrap().unknown += 1,
+            Err(error) if error.kind == Kind::Unknown => results.lock().unwrap().unknown += 1,
             Err(error) => panic!("{error}"),
         }
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -100,7 +100,7 @@ async fn watched(client: Client, from: Option<u64>) -> Vec<Seen> {
 #[ignore = "run by the stage `keys`"]
 async fn changes_arrive_once_and_in_order() {
     let mut cluster = Cluster::of_three("watch-kills").await;
-    let client = learnt(&cluster).await;
+    let client = ready_client(&cluster).await;
     let begin = match client.set(b"w/begin", "1", None).await.unwrap() {
         Written::Done(meta) => meta.modify_revision,
         other => panic!("{other:?}"),
@@ -108,17 +108,22 @@ async fn changes_arrive_once_and_in_order() {
     let mut watchers = Vec::new();
     for node in 0..3 {
         for _ in 0..2 {
-            let client = cluster.client_beside(node, TIMEOUT).await;
+            let client = cluster.client_at_node(node, TIMEOUT).await;
             watchers.push(tokio::spawn(watched(client, Some(begin))));
         }
     }
-    let (told, stop) = (Arc::new(Mutex::new(Told::default())), Arc::new(AtomicBool::new(false)));
+    let (results, stop) = (Arc::new(Mutex::new(Results::default())), Arc::new(AtomicBool::new(false)));
     let mut writers = Vec::new();
     for number in 0..4 {
-        writers.push(tokio::spawn(write(cluster.client(TIMEOUT).await, number, told.clone(), stop.clone())));
+        writers.push(tokio::spawn(write(
+            cluster.client(TIMEOUT).await,
+            number,
+            results.clone(),
+            stop.clone(),
+        )));
     }
     restart_leaders(&mut cluster).await;
-    let puts = async || told.lock().unwrap().puts.len();
+    let puts = async || results.lock().unwrap().puts.len();
     eventually(LIMIT_S, "enough is written to show something", puts, |puts| *puts > 100).await;
     stop.store(true, Ordering::Relaxed);
     for writer in writers {
@@ -136,21 +141,21 @@ async fn changes_arrive_once_and_in_order() {
     for (number, other) in histories.iter().enumerate() {
         assert!(other == history, "watcher {number} was told something else");
     }
-    let told = told.lock().unwrap();
+    let results = results.lock().unwrap();
     let mut puts: BTreeMap<u64, BTreeSet<Bytes>> = BTreeMap::new();
     for (revision, key, _) in history.iter().filter(|(_, _, is_put)| *is_put) {
         puts.entry(*revision).or_default().insert(key.clone());
     }
-    for (revision, keys) in &told.puts {
+    for (revision, keys) in &results.puts {
         assert_eq!(puts.get(revision), Some(keys), "revision {revision}");
     }
     let deletes = history.iter().filter(|(_, _, is_put)| !is_put).count();
     println!(
         "{} writes and {deletes} deletes, {KILLS} kills, {} outcomes unknown",
-        told.puts.len(),
-        told.unknown
+        results.puts.len(),
+        results.unknown
     );
-    assert!(puts.len() <= told.puts.len() + told.unknown + 1 && deletes >= told.deletes);
+    assert!(puts.len() <= results.puts.len() + results.unknown + 1 && deletes >= results.deletes);
     cluster.assert_no_panics();
 }
 
@@ -160,21 +165,26 @@ async fn initial_listing_misses_no_change() {
     const KEYS: usize = 4_000;
     const WATCHERS: usize = 12;
     let mut cluster = Cluster::of_three("watch-all").await;
-    let client = learnt(&cluster).await;
+    let client = ready_client(&cluster).await;
     for first in (0..KEYS).step_by(100) {
         let some = (first..first + 100).fold(Transaction::new(), |some, number| {
             some.set(format!("w/{:02}/{number}", number % 97).as_bytes(), "old")
         });
         client.transact(&some).await.unwrap();
     }
-    let (told, stop) = (Arc::new(Mutex::new(Told::default())), Arc::new(AtomicBool::new(false)));
+    let (results, stop) = (Arc::new(Mutex::new(Results::default())), Arc::new(AtomicBool::new(false)));
     let mut writers = Vec::new();
     for number in [1, 30, 60, 90] {
-        writers.push(tokio::spawn(write(cluster.client(TIMEOUT).await, number, told.clone(), stop.clone())));
+        writers.push(tokio::spawn(write(
+            cluster.client(TIMEOUT).await,
+            number,
+            results.clone(),
+            stop.clone(),
+        )));
     }
     let mut watchers = Vec::new();
     for number in 0..WATCHERS {
-        let client = cluster.client_beside(number % 3, TIMEOUT).await;
+        let client = cluster.client_at_node(number % 3, TIMEOUT).await;
         watchers.push(tokio::spawn(watched(client, Some(0))));
         tokio::time::sleep(Duration::from_millis(100)).await;
         if number == WATCHERS / 2 {
@@ -219,31 +229,31 @@ async fn prints(program: &Running, what: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn cli_reconnects_and_runs_commands() {
-    let mut cluster = Cluster::new("watch-commands", 1, Way::Alone).formed().await;
-    learnt(&cluster).await;
-    cluster.told(&["set", "cams/a", "12"], 0);
+    let mut cluster = Cluster::new("watch-commands", 1, Discovery::Alone).formed().await;
+    ready_client(&cluster).await;
+    cluster.cli(&["set", "cams/a", "12"], 0);
     let home = cluster.path().join("watcher");
     std::fs::create_dir(&home).expect("the scratch directory is writable");
-    let user = cluster.command_line(&home);
+    let user = Program::cli(&cluster, &home);
     let line = "echo \"$RUSTY_KV_TYPE:$RUSTY_KV_KEY:$RUSTY_KV_REVISION\" >> commands
                 test \"$RUSTY_KV_KEY\" != cams/b";
     let watcher = user.start(&["watch", "cams/", "--from", "0", "--exec", line]);
     prints(&watcher, "put cams/a\ncurrent\n").await;
-    cluster.told(&["set", "other", "1"], 0);
-    cluster.told(&["set", "cams/b", "1"], 0);
-    cluster.told(&["set", "cams/$(touch owned)", "1"], 0);
+    cluster.cli(&["set", "other", "1"], 0);
+    cluster.cli(&["set", "cams/b", "1"], 0);
+    cluster.cli(&["set", "cams/$(touch owned)", "1"], 0);
     cluster.nodes[0].stop(Signal::TERM);
     prints(&watcher, "waiting for the cluster").await;
     cluster.start();
     cluster.settled().await;
-    cluster.told(&["delete", "cams/a"], 0);
+    cluster.cli(&["delete", "cams/a"], 0);
     let commands = async || std::fs::read_to_string(home.join("commands")).unwrap_or_default();
     eventually(LIMIT_S, "the last command runs", commands, |text| text.contains("delete:cams/a:")).await;
     watcher.signal(Signal::INT);
-    let said = watcher.end().went_well();
-    assert_eq!(said.out, "put cams/a\ncurrent\nput cams/b\nput cams/$(touch owned)\ndelete cams/a\n");
-    for told in ["the command for put cams/b: exit status: 1", "the cluster is back"] {
-        assert!(said.err.contains(told), "{}", said.err);
+    let output = watcher.end().assert_success();
+    assert_eq!(output.out, "put cams/a\ncurrent\nput cams/b\nput cams/$(touch owned)\ndelete cams/a\n");
+    for line in ["the command for put cams/b: exit status: 1", "the cluster is back"] {
+        assert!(output.err.contains(line), "{}", output.err);
     }
     let commands = commands().await;
     let commands: Vec<&str> =
@@ -252,13 +262,13 @@ async fn cli_reconnects_and_runs_commands() {
     assert!(!home.join("owned").exists(), "a key was run as a command");
 
     // The node has started since, and knows nothing from before.
-    let late = cluster.told(&["watch", "--from", "2"], 1);
+    let late = cluster.cli(&["watch", "--from", "2"], 1);
     let begin =
         late.split("--from ").nth(1).and_then(|rest| rest.split(' ').next()).expect("it is told").to_owned();
     let next = user.start(&["-o", "json", "watch", "--from", &begin]);
     prints(&next, "{\"type\":\"delete\",\"key\":\"cams/a\",\"revision\":").await;
     next.signal(Signal::TERM);
-    next.end().went_well();
+    next.end().assert_success();
     cluster.assert_no_panics();
 }
 
@@ -269,7 +279,7 @@ async fn python_example() {
     let home = cluster.path().join("python");
     std::fs::create_dir_all(&home).unwrap();
     let Some(python) = python(&home) else { return skip(NO_PYTHON) };
-    let client = learnt(&cluster).await;
+    let client = ready_client(&cluster).await;
     let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.address()).collect();
     let example = python
         .start(&[&[EXAMPLE, "w/"][..], &addresses.iter().map(String::as_str).collect::<Vec<_>>()].concat());
@@ -286,11 +296,11 @@ async fn python_example() {
     client.delete(b"w/beat", None).await.unwrap();
     prints(&example, "delete w/beat\n").await;
     example.signal(Signal::TERM);
-    let said = example.end();
+    let output = example.end();
     let lines: Vec<&str> =
-        said.out.lines().filter_map(|line| line.split_once(' ')).map(|line| line.1).collect();
+        output.out.lines().filter_map(|line| line.split_once(' ')).map(|line| line.1).collect();
     let end = lines.iter().position(|line| *line != "put w/beat").expect("it saw the end");
-    assert_eq!(lines[end..], ["put w/while it was away", "delete w/beat"], "{}", said.err);
+    assert_eq!(lines[end..], ["put w/while it was away", "delete w/beat"], "{}", output.err);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -298,11 +308,11 @@ async fn python_example() {
 async fn slow_watcher_gets_too_old() {
     // More than a node keeps.
     const WRITES: usize = 600;
-    let cluster = Cluster::new("watch-slow", 1, Way::Alone).formed().await;
-    let client = learnt(&cluster).await;
+    let cluster = Cluster::new("watch-slow", 1, Discovery::Alone).formed().await;
+    let client = ready_client(&cluster).await;
     let request = WatchRequest::default();
     let mut slow = KeysClient::new(cluster.kv(0).channel()).watch(request).await.unwrap().into_inner();
-    let reader = tokio::spawn(watched(cluster.client_beside(0, TIMEOUT).await, None));
+    let reader = tokio::spawn(watched(cluster.client_at_node(0, TIMEOUT).await, None));
     let mut last = slow.message().await.unwrap().expect("the first message comes at once").complete;
     let begin = last;
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -320,8 +330,8 @@ async fn slow_watcher_gets_too_old() {
     assert_eq!(end.reason(), Reason::TooOld);
     assert!(end.begin_after > last, "{} after {last}", end.begin_after);
     // The library asks all nodes, and says the same.
-    let told = client.watch(b"", Some(begin)).next().await.unwrap();
-    let Watched::TooOld { begin_after } = told else { panic!("{told:?}") };
+    let event = client.watch(b"", Some(begin)).next().await.unwrap();
+    let Watched::TooOld { begin_after } = event else { panic!("{event:?}") };
     let rest = watched(client.clone(), Some(begin_after)).await;
     assert!((100..WRITES).contains(&rest.len()), "{} changes are left", rest.len());
     cluster.assert_no_panics();
@@ -359,7 +369,7 @@ async fn time_of_a_write(client: &Client) -> [Duration; 2] {
 #[ignore = "run by the stage `keys`"]
 async fn idle_watchers_do_not_slow_writes() {
     let cluster = Cluster::of_three("watch-crowd").await;
-    let client = learnt(&cluster).await;
+    let client = ready_client(&cluster).await;
     let leader = cluster.settled().await;
     time_of_a_write(&client).await;
     let alone = time_of_a_write(&client).await;

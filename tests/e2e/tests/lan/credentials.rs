@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use e2e::attack::{Door, Forger, Outpost, Relay, Siege, knock_as_node, knock_as_user};
+use e2e::attack::{AttackHost, Forger, Probe, Relay, Target, probe_as_node, probe_as_user};
 use e2e::{
-    Cluster, Failure, Kv, Pass, application, connect_with, eventually, invented_board, on_lan, token_in,
+    Cluster, Failure, Kv, TlsClient, admit_request, connect_with, eventually, fake_identity, on_lan, token_in,
 };
 use proto::v1::admin_client::AdminClient;
 use proto::v1::admit_request::Who as Applicant;
@@ -31,69 +31,70 @@ fn invalid_credentials_are_rejected() {
         let mut cluster = Cluster::on_lan("lan-papers", &lan.boards[..VOTERS + 1]);
         let forger = Forger::of_cluster(&mut cluster).await;
         cluster.close(VOTERS).await;
-        let (removed_id, removed_papers) = remove_the_last(&mut cluster).await;
+        let (removed_id, removed_credentials) = remove_the_last(&mut cluster).await;
         let mut newcomers = Cluster::on_lan("lan-papers-new", &lan.boards[VOTERS + 1..VOTERS + 2]);
         newcomers.nodes[0].args = ["--cluster", cluster.name()].map(String::from).into();
         newcomers.start();
         let token: Token = cluster.token().parse().unwrap();
         let client_token: Token =
-            token_in(&cluster.told(&["token", "new", "--client", "--role", "admin"], 0)).parse().unwrap();
+            token_in(&cluster.cli(&["token", "new", "--client", "--role", "admin"], 0)).parse().unwrap();
 
-        let siege = Siege::begin(cluster).await;
+        let target = Target::begin(cluster).await;
         let attacker = Attacker {
-            outpost: Outpost::on(&lan.boards[VOTERS + 2]),
+            attack_host: AttackHost::on(&lan.boards[VOTERS + 2]),
             victims: (0..VOTERS)
-                .map(|node| (siege.cluster.nodes[node].address(), siege.status(node).clone()))
+                .map(|node| (target.cluster.nodes[node].address(), target.status(node).clone()))
                 .collect(),
             token: token.clone(),
         };
-        let leader = siege.status(siege.leader).node_id;
-        let leader_address = siege.cluster.nodes[siege.leader].address();
+        let leader = target.status(target.leader).node_id;
+        let leader_address = target.cluster.nodes[target.leader].address();
 
-        siege.withstands("plaintext", attacker.speaks_plainly()).await;
+        target.withstands("plaintext", attacker.probe_plaintext()).await;
 
         let admin = Who::Client { id: 7, grant: Grant { role: Role::Admin, prefix: Vec::new() } };
         let everybody = [Who::Node(NOBODY), Who::Node(leader), admin.clone()];
         let impostor = forger.without_the_key();
-        let before = siege.refused().await;
-        let forged: Vec<Credentials> = everybody.iter().map(|who| impostor.papers_of(who.clone())).collect();
-        siege.withstands("the wrong authority", attacker.knocks_everywhere(&forged, leader)).await;
+        let before = target.refused().await;
+        let forged: Vec<Credentials> =
+            everybody.iter().map(|who| impostor.credentials_of(who.clone())).collect();
+        target.withstands("the wrong authority", attacker.probe_all(&forged, leader)).await;
         let expired: Vec<Credentials> =
-            everybody.iter().map(|who| forger.expired_papers_of(who.clone())).collect();
-        siege.withstands("expired certificates", attacker.knocks_everywhere(&expired, leader)).await;
-        let refused = siege.refused().await - before;
+            everybody.iter().map(|who| forger.expired_credentials_of(who.clone())).collect();
+        target.withstands("expired certificates", attacker.probe_all(&expired, leader)).await;
+        let refused = target.refused().await - before;
         assert!(
             refused >= 2 * everybody.len() as u64 * VOTERS as u64,
             "only {refused} of all that was refused is counted"
         );
 
-        let knocks = attacker.knocks_everywhere(std::slice::from_ref(&removed_papers), removed_id);
-        siege.withstands("a removed member's certificate", knocks).await;
-        let of_client = forger.papers_of(admin);
-        siege
+        let probes = attacker.probe_all(std::slice::from_ref(&removed_credentials), removed_id);
+        target.withstands("a removed member's certificate", probes).await;
+        let of_client = forger.credentials_of(admin);
+        target
             .withstands(
                 "a client's certificate on the peers' service",
-                attacker.speaks_as_nodes(&of_client, [NOBODY, leader]),
+                attacker.probe_as_nodes(&of_client, [NOBODY, leader]),
             )
             .await;
-        let follower = siege.cluster.followers(siege.leader)[0];
-        let of_follower = Forger::stolen(siege.cluster.nodes[follower].data_dir());
-        siege
+        let follower = target.cluster.followers(target.leader)[0];
+        let of_follower = Forger::stolen(target.cluster.nodes[follower].data_dir());
+        target
             .withstands(
                 "a node's certificate in another node's name",
-                attacker.speaks_as_nodes(&of_follower, [NOBODY, leader]),
+                attacker.probe_as_nodes(&of_follower, [NOBODY, leader]),
             )
             .await;
-        siege.withstands("no certificate", attacker.knocks_everywhere(&[], leader)).await;
+        target.withstands("no certificate", attacker.probe_all(&[], leader)).await;
 
-        let before = siege.refused().await;
-        siege.withstands("a replayed join", attacker.replays(&leader_address, &token, &client_token)).await;
-        assert!(siege.refused().await > before, "wrong proofs are counted");
+        let before = target.refused().await;
+        target.withstands("a replayed join", attacker.replays(&leader_address, &token, &client_token)).await;
+        assert!(target.refused().await > before, "wrong proofs are counted");
 
         // Attacks from between two nodes: with invalid credentials, and with those of a former member.
-        let pass = Pass::of_stranger(&token);
+        let tls = TlsClient::anonymous(&token);
         let join = |relay: &Relay| {
-            newcomers.nodes[0].told_on_board(&[
+            newcomers.nodes[0].local_cli(&[
                 "--addr",
                 &relay.address.to_string(),
                 "cluster",
@@ -101,9 +102,10 @@ fn invalid_credentials_are_rejected() {
                 &token.to_string(),
             ])
         };
-        let impostors = impostor.papers_of(Who::Node(leader));
-        let relay = Relay::between(&attacker.outpost, &impostors, pass.clone(), leader_address.clone()).await;
-        let output = siege
+        let impostors = impostor.credentials_of(Who::Node(leader));
+        let relay =
+            Relay::between(&attacker.attack_host, &impostors, tls.clone(), leader_address.clone()).await;
+        let output = target
             .withstands("a relay with papers of its own", async {
                 tokio::task::block_in_place(|| join(&relay))
             })
@@ -114,43 +116,43 @@ fn invalid_credentials_are_rejected() {
             relay.met()
         );
         assert_eq!(relay.believed(), 0, "a joiner spoke to somebody whom the token does not name");
-        let relay = Relay::between(&attacker.outpost, &removed_papers, pass, leader_address).await;
-        let before = siege.refused().await;
-        let output = siege
+        let relay = Relay::between(&attacker.attack_host, &removed_credentials, tls, leader_address).await;
+        let before = target.refused().await;
+        let output = target
             .withstands("a relay with a removed member's papers", async {
                 tokio::task::block_in_place(|| join(&relay))
             })
             .await;
         assert_eq!(output.status.code(), Some(REFUSED), "a relayed proof was taken: {output:?}");
         assert!(relay.believed() > 0, "nothing was relayed");
-        assert!(siege.refused().await > before, "a relayed proof is counted");
+        assert!(target.refused().await > before, "a relayed proof is counted");
         assert!(!newcomers.nodes[0].data_dir().join("papers.toml").exists(), "it has papers from somewhere");
 
-        siege.assert_logged_once(&[attacker.outpost.address]);
-        let members = siege.cluster.led().await.members.len();
+        target.assert_logged_once(&[attacker.attack_host.address]);
+        let members = target.cluster.leader_status().await.members.len();
         assert_eq!(members, VOTERS, "somebody came in");
         // The same token, board and cluster, without an attacker in between.
-        let honest = newcomers.nodes[0].told_on_board(&["cluster", "join", &token.to_string()]);
+        let honest = newcomers.nodes[0].local_cli(&["cluster", "join", &token.to_string()]);
         assert!(honest.status.success(), "{honest:?}");
-        siege.end().await;
+        target.end().await;
     });
 }
 
 struct Attacker {
-    outpost: Outpost,
+    attack_host: AttackHost,
     victims: Vec<(String, StatusResponse)>,
     token: Token,
 }
 
 impl Attacker {
     /// Talks to the nodes as if the cluster were open, with three protocols.
-    async fn speaks_plainly(&self) {
+    async fn probe_plaintext(&self) {
         let victims = self.victims.clone();
-        let speak = move || async move {
+        let run = move || async move {
             for (address, status) in victims {
                 let kv = Kv::new(&address);
-                assert_shut(&knock_as_node(&kv, NOBODY, &status).await);
-                assert_shut(&knock_as_user(&kv).await);
+                assert_denied(&probe_as_node(&kv, NOBODY, &status).await);
+                assert_denied(&probe_as_user(&kv).await);
                 for words in [
                     &b"GET / HTTP/1.1\r\nHost: node\r\n\r\n"[..],
                     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0",
@@ -158,57 +160,58 @@ impl Attacker {
                 ] {
                     let mut socket = TcpStream::connect(&address).await.unwrap();
                     socket.write_all(words).await.unwrap();
-                    let mut heard = Vec::new();
-                    let _reset = timeout(ANSWER_LIMIT, socket.read_to_end(&mut heard))
+                    let mut received = Vec::new();
+                    let _reset = timeout(ANSWER_LIMIT, socket.read_to_end(&mut received))
                         .await
                         .expect("it is shown the door");
                     // The answer is at most a TLS alert.
-                    assert!(heard.len() < 16, "something was answered to plain words: {heard:?}");
+                    assert!(received.len() < 16, "something was answered to plain words: {received:?}");
                 }
             }
         };
-        self.outpost.run(speak).await;
+        self.attack_host.run(run).await;
     }
 
     /// Makes all calls at all nodes, with each of these credentials, or without any.
-    async fn knocks_everywhere(&self, papers: &[Credentials], me: u64) {
-        let mut passes: Vec<Pass> = papers.iter().map(pass).collect();
-        if passes.is_empty() {
-            passes.push(Pass::of_stranger(&self.token));
+    async fn probe_all(&self, credentials: &[Credentials], me: u64) {
+        let mut clients: Vec<TlsClient> = credentials.iter().map(tls).collect();
+        if clients.is_empty() {
+            clients.push(TlsClient::anonymous(&self.token));
         }
         let victims = self.victims.clone();
-        let knock = move || async move {
+        let run = move || async move {
             for (address, status) in &victims {
-                for kv in passes.iter().map(|pass| Kv::with_pass(address, pass)) {
-                    assert_shut(&knock_as_node(&kv, me, status).await);
-                    assert_shut(&knock_as_user(&kv).await);
+                for kv in clients.iter().map(|tls| Kv::with_tls(address, tls)) {
+                    assert_denied(&probe_as_node(&kv, me, status).await);
+                    assert_denied(&probe_as_user(&kv).await);
                 }
             }
         };
-        self.outpost.run(knock).await;
+        self.attack_host.run(run).await;
     }
 
     /// Makes the calls of nodes at all nodes, under several node ids.
-    async fn speaks_as_nodes(&self, papers: &Credentials, names: [u64; 2]) {
-        let (victims, pass) = (self.victims.clone(), pass(papers));
-        let speak = move || async move {
+    async fn probe_as_nodes(&self, credentials: &Credentials, names: [u64; 2]) {
+        let (victims, tls) = (self.victims.clone(), tls(credentials));
+        let run = move || async move {
             for (address, status) in &victims {
                 for me in names {
-                    assert_shut(&knock_as_node(&Kv::with_pass(address, &pass), me, status).await);
+                    assert_denied(&probe_as_node(&Kv::with_tls(address, &tls), me, status).await);
                 }
             }
         };
-        self.outpost.run(speak).await;
+        self.attack_host.run(run).await;
     }
 
     /// Repeats requests that were made, or could have been made, on another connection.
     async fn replays(&self, leader: &str, for_boards: &Token, for_clients: &Token) {
         let applicant = Applicant::Client(ClientApplicant { name: "somebody".into() });
         let (mut honest, exporter) = connect_with(for_clients, leader).await;
-        let recorded = application(for_clients, &exporter, applicant);
+        let recorded = admit_request(for_clients, &exporter, applicant);
         honest.admit(recorded.clone()).await.expect("whoever has a token is let in");
-        let me = invented_board(NOBODY, &self.victims[0].1.cluster_name);
-        let for_a_board = application(for_boards, &exporter, Applicant::Node(NodeApplicant { me: Some(me) }));
+        let me = fake_identity(NOBODY, &self.victims[0].1.cluster_name);
+        let for_a_board =
+            admit_request(for_boards, &exporter, Applicant::Node(NodeApplicant { me: Some(me) }));
         let (leader, token) = (leader.to_owned(), self.token.clone());
         let replay = move || async move {
             for recorded in [recorded, for_a_board] {
@@ -218,7 +221,7 @@ impl Attacker {
                 assert_eq!(failure.reason, Reason::NotAdmitted, "{failure:?}");
             }
         };
-        self.outpost.run(replay).await;
+        self.attack_host.run(replay).await;
     }
 }
 
@@ -240,12 +243,12 @@ async fn remove_the_last(cluster: &mut Cluster) -> (u64, Credentials) {
     (node_id, Forger::stolen(node.data_dir()))
 }
 
-fn pass(papers: &Credentials) -> Pass {
-    Pass::showing(papers).expect("papers have a form")
+fn tls(credentials: &Credentials) -> TlsClient {
+    TlsClient::with_credentials(credentials).expect("papers have a form")
 }
 
 #[track_caller]
-fn assert_shut(doors: &[Door]) {
-    let open: Vec<&Door> = doors.iter().filter(|door| !door.is_shut()).collect();
+fn assert_denied(probes: &[Probe]) {
+    let open: Vec<&Probe> = probes.iter().filter(|probe| !probe.is_denied()).collect();
     assert!(open.is_empty(), "somebody came in: {open:?}");
 }

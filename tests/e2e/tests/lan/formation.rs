@@ -40,7 +40,7 @@ fn cluster_forms_and_is_discovered() {
         client_ok(home, &["set", "greeting", "hello"]);
         assert_eq!(client_ok(home, &["get", "greeting"]), b"hello");
         println!("the command line found it, wrote and read within {:?}", start.elapsed());
-        cluster.equal().await;
+        cluster.converged().await;
         cluster.assert_no_panics();
     });
 }
@@ -83,7 +83,7 @@ fn two_clusters_stay_apart() {
                     Some(cluster.name().as_bytes())
                 );
             }
-            cluster.equal().await;
+            cluster.converged().await;
             cluster.assert_no_panics();
         }
     });
@@ -113,10 +113,11 @@ fn container_bridge_is_ignored() {
             board.network.ip("route add 172.17.0.0/16 dev eth0\n").unwrap();
         }
         for board in lan.boards.iter().chain([&lan.client]) {
-            board.weather().watched.insert(DOCKER_ADDRESS);
+            board.conditions().watched.insert(DOCKER_ADDRESS);
         }
-        let told =
-            || -> u64 { lan.boards.iter().chain([&lan.client]).map(|board| board.weather().spoken).sum() };
+        let mentions = || -> u64 {
+            lan.boards.iter().chain([&lan.client]).map(|board| board.conditions().mentions).sum()
+        };
         let sprung = |traps: &[Trap]| -> u64 { traps.iter().map(Trap::sprung).sum() };
 
         cluster.start();
@@ -139,7 +140,11 @@ fn container_bridge_is_ignored() {
         let seen = String::from_utf8(client_ok(cluster.path(), &["discover"])).unwrap();
         assert!(!seen.contains(&DOCKER_ADDRESS.to_string()), "{seen}");
         load.verify(&cluster).await;
-        assert_eq!((told(), sprung(&traps)), (0, 0), "frames that name {DOCKER_ADDRESS}, connections to it");
+        assert_eq!(
+            (mentions(), sprung(&traps)),
+            (0, 0),
+            "frames that name {DOCKER_ADDRESS}, connections to it"
+        );
 
         // Checks that the instruments work: each attempt is detected.
         let dial = |port: u16| {
@@ -148,10 +153,10 @@ fn container_bridge_is_ignored() {
         assert!(lan.boards[0].network.run(|| dial(ports[1])) && lan.boards[1].network.run(|| dial(ports[2])));
         eventually(10, "traps spring", || async { sprung(&traps) }, |count| *count == 2).await;
         lan.boards[2].network.run(|| dial(ports[0]));
-        let of_board = lan.boards[2].weather().spoken;
+        let of_board = lan.boards[2].conditions().mentions;
         dial(ports[0]);
         assert!(
-            of_board > 0 && lan.client.weather().spoken > 0,
+            of_board > 0 && lan.client.conditions().mentions > 0,
             "a question for an address shows on the cable"
         );
     });

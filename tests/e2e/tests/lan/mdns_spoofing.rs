@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use e2e::attack::{Forger, Liar, Outpost, Relay, Siege};
-use e2e::{Cluster, Pass, client_ok, on_lan, token_in};
+use e2e::attack::{AttackHost, Forger, Relay, Spoofer, Target};
+use e2e::{Cluster, TlsClient, client_ok, on_lan, token_in};
 use proto::v1::StatusResponse;
 use tokio::task::block_in_place;
 use trust::{Token, Who};
@@ -32,28 +32,28 @@ fn spoofed_announcements_are_harmless() {
         }
         others.start();
         let name = cluster.name().to_owned();
-        let siege = Siege::begin(cluster).await;
+        let target = Target::begin(cluster).await;
         let (newcomer, rival) = (0, 1);
 
         // A neighbour's cluster that happens to have the same name.
-        let made = siege
+        let made = target
             .withstands("a second cluster of the same name", async {
-                others.nodes[rival].told_on_board(&["cluster", "create"])
+                others.nodes[rival].local_cli(&["cluster", "create"])
             })
             .await;
         assert!(made.status.success(), "{made:?}");
         // The token identifies the right cluster.
-        let invited = siege.cluster.nodes[0].told_on_board(&["token", "new", "--client"]);
+        let invited = target.cluster.nodes[0].local_cli(&["token", "new", "--client"]);
         let invitation = token_in(&String::from_utf8_lossy(&invited.stdout));
         let log_in = async { block_in_place(|| client_ok(others.path(), &["login", &invitation])) };
-        siege.withstands("a guest who logs in where two clusters are in sight", log_in).await;
+        target.withstands("a guest who logs in where two clusters are in sight", log_in).await;
         // The two clusters do not contact each other, and members that are connected do not search for other
         // nodes.
         let belong = || lan.boards[..VOTERS].iter().chain([&lan.boards[VOTERS + rival]]);
         let begun = || belong().map(|board| board.network.connections_begun()).sum::<u64>();
         tokio::time::sleep(QUIET_AFTER).await;
         let before = begun();
-        siege.withstands("two clusters that leave each other alone", tokio::time::sleep(WATCH_TIME)).await;
+        target.withstands("two clusters that leave each other alone", tokio::time::sleep(WATCH_TIME)).await;
         assert!(
             begun() - before <= 1,
             "{} connections were begun by boards that need none",
@@ -62,76 +62,79 @@ fn spoofed_announcements_are_harmless() {
 
         // The attacker announces every node a second time, at the address of a relay with its own
         // credentials, and also announces many invented nodes of the cluster.
-        let outpost = Outpost::on(&lan.boards[VOTERS + 2]);
-        let token: Token = siege.cluster.token().parse().unwrap();
-        let papers = forger.without_the_key().papers_of(Who::Node(siege.status(0).node_id));
-        let relay =
-            Relay::between(&outpost, &papers, Pass::of_stranger(&token), siege.cluster.nodes[0].address())
-                .await;
-        let liar = Liar::on(&outpost).await;
+        let attack_host = AttackHost::on(&lan.boards[VOTERS + 2]);
+        let token: Token = target.cluster.token().parse().unwrap();
+        let credentials = forger.without_the_key().credentials_of(Who::Node(target.status(0).node_id));
+        let relay = Relay::between(
+            &attack_host,
+            &credentials,
+            TlsClient::anonymous(&token),
+            target.cluster.nodes[0].address(),
+        )
+        .await;
+        let spoofer = Spoofer::on(&attack_host).await;
         let lie = async {
             for node in 0..VOTERS {
-                let truth = siege.status(node);
+                let truth = target.status(node);
                 let record = record(truth, &name, truth.node_id, ["formed", "blank", "promised"][node]);
-                liar.announce(truth.node_id, outpost.address, relay.address.port(), &record);
+                spoofer.announce(truth.node_id, attack_host.address, relay.address.port(), &record);
             }
             for invented in 1..=INVENTED {
-                liar.announce(
+                spoofer.announce(
                     invented,
-                    outpost.address,
+                    attack_host.address,
                     relay.address.port(),
-                    &record(siege.status(0), &name, invented, "formed"),
+                    &record(target.status(0), &name, invented, "formed"),
                 );
             }
             tokio::time::sleep(SPREAD_TIME).await;
         };
-        siege.withstands("every node announced elsewhere, and hundreds more", lie).await;
+        target.withstands("every node announced elsewhere, and hundreds more", lie).await;
 
         // Users and boards that search now still find the cluster.
-        let home = siege.cluster.path();
+        let home = target.cluster.path();
         let set = async { block_in_place(|| client_ok(home, &["set", "found", "it"])) };
-        siege.withstands("a user who looks for it", set).await;
+        target.withstands("a user who looks for it", set).await;
         let join = async {
-            block_in_place(|| others.nodes[newcomer].told_on_board(&["cluster", "join", &token.to_string()]))
+            block_in_place(|| others.nodes[newcomer].local_cli(&["cluster", "join", &token.to_string()]))
         };
-        let joined = siege.withstands("a board that looks for it", join).await;
+        let joined = target.withstands("a board that looks for it", join).await;
         assert!(joined.status.success(), "a board is kept out by lies: {joined:?}");
 
         let goodbyes = async {
             for node in 0..VOTERS {
-                liar.say_goodbye(siege.status(node).node_id);
+                spoofer.say_goodbye(target.status(node).node_id);
             }
             tokio::time::sleep(SPREAD_TIME).await;
         };
-        siege.withstands("goodbyes in everybody's name", goodbyes).await;
-        siege
+        target.withstands("goodbyes in everybody's name", goodbyes).await;
+        target
             .withstands("a user who looks for it afterwards", async {
                 block_in_place(|| client_ok(home, &["set", "found", "it"]))
             })
             .await;
-        drop(liar);
+        drop(spoofer);
 
         assert_eq!(relay.believed(), 0, "somebody spoke to an impostor");
         println!("{} callers came to where the lies lead, and none stayed", relay.met());
         // The new node is the only one that was added, and the other cluster has not changed.
-        let members = siege.cluster.led().await.members;
+        let members = target.cluster.leader_status().await.members;
         assert_eq!(members.len(), VOTERS + 1, "{members:?}");
-        let of_rival = others.nodes[rival].told_on_board(&["status", "-o", "json"]);
+        let of_rival = others.nodes[rival].local_cli(&["status", "-o", "json"]);
         let of_rival: serde_json::Value =
             serde_json::from_slice(&of_rival.stdout).unwrap_or_else(|_| panic!("{of_rival:?}"));
         assert_eq!(of_rival["members"].as_array().map(Vec::len), Some(1), "{of_rival}");
-        siege.assert_logged_once(&[outpost.address, lan.boards[VOTERS + 1].address]);
-        siege.end().await;
+        target.assert_logged_once(&[attack_host.address, lan.boards[VOTERS + 1].address]);
+        target.end().await;
     });
 }
 
 /// The TXT record with which mDNS describes a node.
 fn record(truth: &StatusResponse, cluster: &str, id: u64, state: &str) -> Vec<(&'static str, String)> {
-    let cluster_id: String = truth.cluster_id.iter().map(|byte| format!("{byte:02x}")).collect();
     [
         ("v", "1".into()),
         ("c", cluster.to_owned()),
-        ("i", cluster_id),
+        ("i", hex::encode(&truth.cluster_id)),
         ("n", format!("{id:016x}")),
         ("h", "pi".into()),
         ("s", state.to_owned()),

@@ -41,21 +41,21 @@ fn changes_during_partitions() {
                 if number % 2 == 0 { leader } else { cluster.followers(leader)[number / 2 % VOTERS] };
             churn.propose(&cluster, &statuses, statuses[leader].as_ref().expect("it has just answered"));
             cut_off(&lan, &cluster, victim, cut);
-            load.goes_on(WRITES).await;
-            in_change += usize::from(is_changing(&cluster.led().await));
+            load.wait_for_progress(WRITES).await;
+            in_change += usize::from(is_changing(&cluster.leader_status().await));
             lan.heal();
         }
         followed(&cluster).await;
-        let taken = churn.settle().await;
+        let accepted = churn.settle().await;
         end_changes(&mut cluster, &mut churn, &mut renewed).await;
         let snapshots: usize =
             cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum();
         println!(
-            "{taken:?} and told so; {in_change} cuts met a change, {renewed} boards came back as new ones, \
+            "{accepted:?} and told so; {in_change} cuts met a change, {renewed} boards came back as new ones, \
              {snapshots} snapshots came into force"
         );
         println!("the longest time without an acknowledged write: {:.1?}", load.longest_gap());
-        assert!(taken.replaced > 0 && renewed > 0, "the membership hardly changed");
+        assert!(accepted.replaced > 0 && renewed > 0, "the membership hardly changed");
         assert!(snapshots > 0, "nobody needed what was gone from the logs");
         for node in &cluster.nodes {
             assert_eq!(
@@ -84,7 +84,7 @@ async fn renew(cluster: &mut Cluster) -> usize {
         node.kill();
         fs::remove_dir_all(node.data_dir()).expect("it can be wiped");
         node.start();
-        cluster.let_in(*index).await;
+        cluster.join_node(*index).await;
     }
     removed.len()
 }
@@ -93,7 +93,7 @@ async fn renew(cluster: &mut Cluster) -> usize {
 async fn end_changes(cluster: &mut Cluster, churn: &mut MemberChurn, renewed: &mut usize) {
     for _ in 0..600 {
         *renewed += renew(cluster).await;
-        let leader = cluster.led().await;
+        let leader = cluster.leader_status().await;
         if !is_changing(&leader) {
             if leader.members.len() == cluster.nodes.len() {
                 return;
@@ -102,5 +102,5 @@ async fn end_changes(cluster: &mut Cluster, churn: &mut MemberChurn, renewed: &m
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    panic!("a change does not end: {:?}", cluster.led().await);
+    panic!("a change does not end: {:?}", cluster.leader_status().await);
 }

@@ -48,7 +48,7 @@ fn slow_disks_and_jitter_keep_the_leader() {
                 assert_leads(&before, status, start.elapsed());
             }
         }
-        let frames: Vec<u64> = lan.boards.iter().map(|board| board.weather().arrived).collect();
+        let frames: Vec<u64> = lan.boards.iter().map(|board| board.conditions().arrived).collect();
         println!(
             "{watch_s} s ({WATCH_VARIABLE} makes it another time): one leader in term {}; frames at the \
              boards: {frames:?}",

@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use e2e::boards::{Board, Debian, Shelf};
+use e2e::boards::{Board, Debian, Testbed};
 use e2e::{eventually, skip};
 
 use super::{INSTALL, LIMIT_S, form, install, upgrade};
@@ -24,12 +24,12 @@ const IMPATIENT: &[u8] = b"[Service]\nExecStart=\nExecStart=/usr/bin/rusty-kv --
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
 async fn nightly_backup() {
-    let shelf = match Shelf::set_up("package-backup", Debian::Bookworm) {
-        Ok(shelf) => shelf,
+    let testbed = match Testbed::set_up("package-backup", Debian::Bookworm) {
+        Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    shelf.publish();
-    let boards = ["pi1", "pi2", "pi3"].map(|name| shelf.board(name));
+    testbed.publish();
+    let boards = ["pi1", "pi2", "pi3"].map(|name| testbed.board(name));
     for board in &boards {
         board.booted().await;
         install(board);
@@ -40,40 +40,40 @@ async fn nightly_backup() {
         "mkdir /srv/port {MOUNTED} && mount -t tmpfs -o size=8m port /srv/port && mkdir {DISK} && echo '{DISK} \
          {MOUNTED} none bind,nofail' >>/etc/fstab && systemctl daemon-reload"
     );
-    board.told(&["sh", "-c", &disk], 0);
+    board.exec(&["sh", "-c", &disk], 0);
     store(board, "first");
 
     come_by_timer(board).await;
-    board.told(&["rusty-kv", "set", "door", "open"], 0);
-    let said = back_up(board, 0);
-    assert!(said.contains("2 keys") && said.contains("new: 1 file "), "the image is there: {said}");
+    board.exec(&["rusty-kv", "set", "door", "open"], 0);
+    let printed = back_up(board, 0);
+    assert!(printed.contains("2 keys") && printed.contains("new: 1 file "), "the image is there: {printed}");
 
     fail_without_disk(board);
     fail_on_a_full_disk(board);
     fail_without_leader(board, others).await;
     verify_on_sundays(board);
-    end_with_the_package(&shelf, board);
+    end_with_the_package(&testbed, board);
 }
 
 /// Stores an image that fills more than a third of the disk.
 fn store(board: &Board<'_>, key: &str) {
     let line = format!("head -c 3000000 /dev/urandom >/tmp/image && rusty-kv upload {key} /tmp/image");
-    board.told(&["sh", "-c", &line], 0);
+    board.exec(&["sh", "-c", &line], 0);
 }
 
 /// Starts the service, and returns what the journal has gained since the last call.
 #[track_caller]
 fn back_up(board: &Board<'_>, code: i32) -> String {
     // More starts in a few seconds than systemd allows.
-    board.told(&["systemctl", "reset-failed", SERVICE], 0);
-    board.told(&["systemctl", "start", SERVICE], code);
+    board.exec(&["systemctl", "reset-failed", SERVICE], 0);
+    board.exec(&["systemctl", "start", SERVICE], code);
     assert_eq!(board.property(SERVICE, "ActiveState"), if code == 0 { "inactive" } else { "failed" });
     journal(board)
 }
 
 fn journal(board: &Board<'_>) -> String {
     let script = "journalctl --sync && journalctl --unit \"$1\" --output=cat --cursor-file=/run/read";
-    board.told(&["sh", "-c", script, "sh", SERVICE], 0)
+    board.exec(&["sh", "-c", script, "sh", SERVICE], 0)
 }
 
 /// Enables the timer as the documentation says, and sets another time as an administrator would.
@@ -81,20 +81,20 @@ async fn come_by_timer(board: &Board<'_>) {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/backup.md");
     let page = fs::read_to_string(page).unwrap();
     let enable = page.lines().find(|line| line.starts_with("sudo systemctl enable ")).unwrap();
-    board.told(&["sh", "-c", enable], 0);
+    board.exec(&["sh", "-c", enable], 0);
     assert_eq!(board.property(TIMER, "UnitFileState"), "enabled");
-    assert!(board.told(&["systemctl", "list-timers", TIMER], 0).contains(" 02:3"), "it is due at night");
+    assert!(board.exec(&["systemctl", "list-timers", TIMER], 0).contains(" 02:3"), "it is due at night");
 
     let set_time = |content: &[u8]| {
-        board.told(&["mkdir", "-p", "/etc/systemd/system/rusty-kv-backup@.timer.d"], 0);
+        board.exec(&["mkdir", "-p", "/etc/systemd/system/rusty-kv-backup@.timer.d"], 0);
         board.write("/etc/systemd/system/rusty-kv-backup@.timer.d/time.conf", content);
-        board.told(&["sh", "-c", &format!("systemctl daemon-reload && systemctl restart {TIMER}")], 0);
+        board.exec(&["sh", "-c", &format!("systemctl daemon-reload && systemctl restart {TIMER}")], 0);
     };
     set_time(EVERY_TEN_SECONDS);
     let ended = async || board.run(&["journalctl", "--quiet", "--unit", SERVICE, "--grep", "^Finished "]);
     eventually(LIMIT_S, "a backup", ended, |found| found.status.success()).await;
-    let said = journal(board);
-    assert!(said.contains("backup 1 of \"rusty-kv\"") && said.contains("new: 2 files"), "{said}");
+    let printed = journal(board);
+    assert!(printed.contains("backup 1 of \"rusty-kv\"") && printed.contains("new: 2 files"), "{printed}");
     set_time(b"");
     // One more may have begun meanwhile.
     back_up(board, 0);
@@ -103,78 +103,78 @@ async fn come_by_timer(board: &Board<'_>) {
 /// Nothing is written to the card in the place of the disk.
 fn fail_without_disk(board: &Board<'_>) {
     let pull = format!("umount {MOUNTED} && mv {DISK} /srv/port/pulled && touch {DISK}");
-    board.told(&["sh", "-c", &pull], 0);
-    let said = back_up(board, 1);
-    assert!(said.contains(&format!("the disk of {DIR} cannot be mounted")), "{said}");
-    assert_eq!(board.told(&["ls", MOUNTED], 0), "");
+    board.exec(&["sh", "-c", &pull], 0);
+    let printed = back_up(board, 1);
+    assert!(printed.contains(&format!("the disk of {DIR} cannot be mounted")), "{printed}");
+    assert_eq!(board.exec(&["ls", MOUNTED], 0), "");
 
-    board.told(&["sh", "-c", &format!("rm {DISK} && mv /srv/port/pulled {DISK}")], 0);
-    let (_, next) = said.split_once("Then: ").unwrap_or_else(|| panic!("{said}"));
-    board.told(&["sh", "-c", next.lines().next().unwrap()], 0);
+    board.exec(&["sh", "-c", &format!("rm {DISK} && mv /srv/port/pulled {DISK}")], 0);
+    let (_, next) = printed.split_once("Then: ").unwrap_or_else(|| panic!("{printed}"));
+    board.exec(&["sh", "-c", next.lines().next().unwrap()], 0);
     assert!(journal(board).contains("new: 0 files"));
 }
 
 fn fail_on_a_full_disk(board: &Board<'_>) {
     store(board, "second");
     store(board, "third");
-    let said = back_up(board, 1);
-    assert!(said.contains("No space left on device"), "{said}");
+    let printed = back_up(board, 1);
+    assert!(printed.contains("No space left on device"), "{printed}");
     verify(board);
-    board.told(&["mount", "-o", "remount,size=32m", "/srv/port"], 0);
+    board.exec(&["mount", "-o", "remount,size=32m", "/srv/port"], 0);
     back_up(board, 0);
 }
 
 /// A short absence of the leader is waited for.
 async fn fail_without_leader(board: &Board<'_>, others: &[Board<'_>]) {
     let drop_in = "/run/systemd/system/rusty-kv-backup@.service.d";
-    board.told(&["mkdir", "-p", drop_in], 0);
+    board.exec(&["mkdir", "-p", drop_in], 0);
     board.write(&format!("{drop_in}/impatient.conf"), IMPATIENT);
-    board.told(&["systemctl", "daemon-reload"], 0);
+    board.exec(&["systemctl", "daemon-reload"], 0);
     others.iter().for_each(Board::cut_power);
-    let said = back_up(board, 1);
-    assert!(said.contains("check power and network of pi2"), "{said}");
+    let printed = back_up(board, 1);
+    assert!(printed.contains("check power and network of pi2"), "{printed}");
     verify(board);
 
-    board.told(&["rm", "-r", drop_in], 0);
-    board.told(&["systemctl", "daemon-reload"], 0);
-    board.told(&["systemctl", "start", "--no-block", SERVICE], 0);
+    board.exec(&["rm", "-r", drop_in], 0);
+    board.exec(&["systemctl", "daemon-reload"], 0);
+    board.exec(&["systemctl", "start", "--no-block", SERVICE], 0);
     others.iter().for_each(Board::restore_power);
     let state = async || board.property(SERVICE, "ActiveState");
     eventually(LIMIT_S, "the backup ends", state, |state| state != "activating").await;
-    let said = journal(board);
-    assert!(said.contains("Finished "), "{said}");
+    let printed = journal(board);
+    assert!(printed.contains("Finished "), "{printed}");
 }
 
 /// An image has other bytes than it had, but the same size. Only programs that ask for `date` see a Sunday.
 fn verify_on_sundays(board: &Board<'_>) {
     let damage =
         format!("image=$(find {DIR}/images -type f | head -n 1) && printf x | dd conv=notrunc of=\"$image\"");
-    board.told(&["sh", "-c", &damage], 0);
+    board.exec(&["sh", "-c", &damage], 0);
     for (day, code) in [(6, 0), (7, 1)] {
         board.write("/usr/local/bin/date", format!("#!/bin/sh\necho {day}\n").as_bytes());
-        board.told(&["chmod", "+x", "/usr/local/bin/date"], 0);
-        let said = back_up(board, code);
-        assert_eq!(said.contains("delete the damaged files"), code != 0, "{said}");
+        board.exec(&["chmod", "+x", "/usr/local/bin/date"], 0);
+        let printed = back_up(board, code);
+        assert_eq!(printed.contains("delete the damaged files"), code != 0, "{printed}");
     }
-    board.told(&["rm", "/usr/local/bin/date"], 0);
-    board.told(&["sh", "-c", &format!("rm -r {DIR}/images")], 0);
+    board.exec(&["rm", "/usr/local/bin/date"], 0);
+    board.exec(&["sh", "-c", &format!("rm -r {DIR}/images")], 0);
     back_up(board, 0);
 }
 
 /// An upgrade leaves the timer as it is. A removal stops it until the package is back, and a purge disables it.
-fn end_with_the_package(shelf: &Shelf, board: &Board<'_>) {
+fn end_with_the_package(testbed: &Testbed, board: &Board<'_>) {
     let timer = || (board.property(TIMER, "ActiveState"), board.property(TIMER, "UnitFileState"));
     let is_on = ("active".to_owned(), "enabled".to_owned());
-    shelf.publish_as("0.2.1");
+    testbed.publish_as("0.2.1");
     upgrade(board);
     assert_eq!(timer(), is_on);
-    board.told(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
+    board.exec(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
     assert_eq!(timer().0, "inactive");
-    board.told(INSTALL, 0);
+    board.exec(INSTALL, 0);
     assert_eq!(timer(), is_on);
-    board.told(&["apt-get", "purge", "--yes", "rusty-kv"], 0);
+    board.exec(&["apt-get", "purge", "--yes", "rusty-kv"], 0);
     assert_eq!(timer().0, "inactive");
-    board.told(INSTALL, 0);
+    board.exec(INSTALL, 0);
     assert_eq!(timer(), ("inactive".to_owned(), "disabled".to_owned()));
     verify(board);
 }
@@ -182,5 +182,5 @@ fn end_with_the_package(shelf: &Shelf, board: &Board<'_>) {
 /// All backups on the disk are whole.
 #[track_caller]
 fn verify(board: &Board<'_>) {
-    board.told(&["rusty-kv", "backup", "--verify", DIR], 0);
+    board.exec(&["rusty-kv", "backup", "--verify", DIR], 0);
 }

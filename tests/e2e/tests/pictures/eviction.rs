@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
-use e2e::{Cluster, Noise, SmallDisk, Way, client_command, eventually, skip};
+use e2e::{Cluster, Discovery, Noise, SmallDisk, client_command, eventually, skip};
 use rustix::process::Signal;
 
 const MB: u64 = 1_000_000;
@@ -45,10 +45,10 @@ fn shoot(folder: &Path, day: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stages `stories` and `pictures`"]
 async fn oversized_file_is_rejected_on_every_path() {
-    let cluster = Cluster::new("eviction-size", 1, Way::Alone).serving_http().serving_ftp();
+    let cluster = Cluster::new("eviction-size", 1, Discovery::Alone).serving_http().serving_ftp();
     let cluster = with_rule(cluster, &["--max", "3MB"]).await;
     let key = cluster.access_key("camera", &[]).await;
-    let http = &cluster.doors(&key)[0];
+    let http = &cluster.endpoints(&key)[0];
     cluster.bucket("films").await;
     let (film, path) = (Noise::new(0, 3 * MB + 1).into_bytes(), cluster.path().join("film"));
     fs::write(&path, &film).unwrap();
@@ -57,13 +57,13 @@ async fn oversized_file_is_rejected_on_every_path() {
         http.put(name, Noise::new(1, MB).into_bytes()).await.unwrap().expect("200");
     }
 
-    assert!(cluster.told(&["upload", "cams/film", text(&path)], 5).contains("larger than its whole bucket"));
+    assert!(cluster.cli(&["upload", "cams/film", text(&path)], 5).contains("larger than its whole bucket"));
     let mut piped =
         client_command(cluster.path(), &["--addr", &cluster.addresses(), "upload", "cams/film", "-"]);
     let mut piped = piped.stdin(Stdio::piped()).spawn().unwrap();
     let _rejected_early = piped.stdin.take().unwrap().write_all(&film);
     assert_eq!(piped.wait().unwrap().code(), Some(5));
-    cluster.told(&["cp", "films/1", "cams/film"], 5);
+    cluster.cli(&["cp", "films/1", "cams/film"], 5);
     let ftp = format!("ftp://127.0.0.1:{}/cams/film", cluster.nodes[0].ftp.unwrap());
     let url = |path: &str| format!("http://{}/{path}", cluster.nodes[0].http_address());
     let data = format!("@{}", text(&path));
@@ -78,12 +78,13 @@ async fn oversized_file_is_rejected_on_every_path() {
         let Ok(ended) = curl.status() else { return skip("curl is not installed") };
         assert_eq!(ended.code(), Some(code), "{request:?}");
     }
-    let begun = http.ask(http.request("POST", "cams/film").query("uploads", "")).await.unwrap().expect("200");
+    let begun =
+        http.send(http.request("POST", "cams/film").query("uploads", "")).await.unwrap().expect("200");
     for (number, verdict) in [("1", "200"), ("2", "400 EntityTooLarge")] {
         let part = http.request("PUT", "cams/film").query("partNumber", number);
         let part = part.query("uploadId", &begun.elements("UploadId")[0]).body(film.slice(..1_600_000));
         // The node may close the connection before the body is sent.
-        match http.ask(part).await {
+        match http.send(part).await {
             Ok(response) => drop(response.expect(verdict)),
             Err(error) => assert_ne!(verdict, "200", "{error}"),
         }
@@ -94,7 +95,7 @@ async fn oversized_file_is_rejected_on_every_path() {
     for name in ["films/parts/1", "films/parts/2"] {
         http.put(name, film.slice(..2_000_000)).await.unwrap().expect("200");
     }
-    assert!(cluster.told(&["move", "films/parts/", "cams/"], 5).contains("nothing was moved"));
+    assert!(cluster.cli(&["move", "films/parts/", "cams/"], 5).contains("nothing was moved"));
 
     // A file of exactly that size fits, and stays.
     http.put("cams/film", film.slice(1..)).await.unwrap().expect("200");
@@ -105,37 +106,37 @@ async fn oversized_file_is_rejected_on_every_path() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stages `stories` and `pictures`"]
 async fn old_files_do_not_evict_newer_ones() {
-    let cluster = with_rule(Cluster::new("eviction-old", 1, Way::Alone), &["--max", "3500kB"]).await;
+    let cluster = with_rule(Cluster::new("eviction-old", 1, Discovery::Alone), &["--max", "3500kB"]).await;
     let (folder, backup) = (cluster.path().join("camera"), cluster.path().join("backup"));
     fs::create_dir(&folder).unwrap();
     let sync = ["sync", text(&folder), "cams/"];
     (1..=3).for_each(|day| shoot(&folder, day));
-    cluster.told(&sync, 0);
-    cluster.told(&["set", "settings", "1"], 0);
-    cluster.told(&["backup", text(&backup)], 0);
+    cluster.cli(&sync, 0);
+    cluster.cli(&["set", "settings", "1"], 0);
+    cluster.cli(&["backup", text(&backup)], 0);
     // These are older than the writes of the others, and still newer than their pictures.
     (4..=6).for_each(|day| shoot(&folder, day));
-    cluster.told(&sync, 0);
+    cluster.cli(&sync, 0);
     let newest = ["4.jpg", "5.jpg", "6.jpg"];
     settles_at(&cluster, &newest).await;
 
-    cluster.told(&["delete", "settings"], 0);
+    cluster.cli(&["delete", "settings"], 0);
     let contents = format!("{}/", text(&folder));
     for command in [&sync[..], &["upload", &contents, "--to", "cams/"], &["restore", text(&backup)]] {
-        assert!(cluster.told(command, 1).contains("skipped 3 old files"), "{command:?}");
+        assert!(cluster.cli(command, 1).contains("skipped 3 old files"), "{command:?}");
         assert_eq!(keys(&cluster), newest, "{command:?}");
     }
     assert_eq!(cluster.command(&["get", "settings"]).stdout, b"1");
 
     // What fits comes back, and the user can insist on the rest.
-    cluster.told(&["bucket", "set", "cams", "--max", "4500kB"], 0);
-    assert!(cluster.told(&sync, 1).contains("skipped 2 old files"));
+    cluster.cli(&["bucket", "set", "cams", "--max", "4500kB"], 0);
+    assert!(cluster.cli(&sync, 1).contains("skipped 2 old files"));
     assert_eq!(keys(&cluster), ["3.jpg", "4.jpg", "5.jpg", "6.jpg"]);
     // The backup's smaller size would delete one of them.
-    cluster.told(&["restore", text(&backup), "--overwrite"], 1);
+    cluster.cli(&["restore", text(&backup), "--overwrite"], 1);
     let buckets = String::from_utf8(cluster.command(&["bucket", "list", "-o", "json"]).stdout).unwrap();
     assert!(buckets.contains("4500000"), "{buckets}");
-    cluster.told(&["restore", text(&backup), "--evict-newer"], 0);
+    cluster.cli(&["restore", text(&backup), "--evict-newer"], 0);
     assert!(keys(&cluster).starts_with(&["1.jpg".into(), "2.jpg".into()]));
     cluster.assert_no_panics();
 }
@@ -144,7 +145,7 @@ async fn old_files_do_not_evict_newer_ones() {
 #[ignore = "run by the stage `pictures`"]
 async fn growing_log_file_leaves_the_newest_half() {
     const PICTURES: u64 = 100;
-    let mut cluster = Cluster::new("eviction-log", 1, Way::Alone).with_usual_marks();
+    let mut cluster = Cluster::new("eviction-log", 1, Discovery::Alone).with_usual_marks();
     let card = match SmallDisk::mount(cluster.path(), "card", 512 << 20) {
         Ok(card) => card,
         Err(reason) => return skip(&reason),
@@ -163,7 +164,7 @@ async fn growing_log_file_leaves_the_newest_half() {
 
     let film = cluster.path().join("film");
     File::create(&film).unwrap().set_len(450 * MB).unwrap();
-    assert!(cluster.told(&["upload", "cams/film", text(&film)], 3).contains("does not fit on the disks"));
+    assert!(cluster.cli(&["upload", "cams/film", text(&film)], 3).contains("does not fit on the disks"));
     assert_eq!(keys(&cluster).len() as u64, PICTURES);
 
     // The log takes whatever becomes free, also after a restart.
@@ -186,7 +187,9 @@ async fn growing_log_file_leaves_the_newest_half() {
     assert_eq!(left[0], format!("{:03}.jpg", PICTURES as usize - left.len()), "they are the newest");
 
     let status = async || String::from_utf8(cluster.command(&["status"]).stdout).unwrap();
-    eventually(LIMIT_S, "status says what fills the disk", status, |said| said.contains("other files take"))
-        .await;
+    eventually(LIMIT_S, "status says what fills the disk", status, |output| {
+        output.contains("other files take")
+    })
+    .await;
     cluster.assert_no_panics();
 }

@@ -2,10 +2,9 @@
 //! leader dies, and then it goes on.
 
 use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
-use e2e::{Cluster, Way, eventually};
+use e2e::{Cluster, Discovery, eventually, files_below};
 use rustix::process::Signal;
 
 use super::cli::User;
@@ -20,7 +19,7 @@ const ABSENCE: Duration = Duration::from_secs(1);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn interrupted_transfers_resume() {
-    let mut cluster = Cluster::new("pictures-many", 3, Way::Peers).formed().await;
+    let mut cluster = Cluster::new("pictures-many", 3, Discovery::Peers).formed().await;
     let home = cluster.path().join("user");
     let photos = home.join("photos");
     for seed in 0..PICTURES {
@@ -40,43 +39,44 @@ async fn interrupted_transfers_resume() {
     cluster.nodes[leader].kill();
     tokio::time::sleep(ABSENCE).await;
     cluster.nodes[leader].start();
-    let said = second.end().went_well().err;
-    println!("{said}");
-    assert!(said.contains(" unchanged"), "it began from the start: {said}");
+    let output = second.end().assert_success().err;
+    println!("{output}");
+    assert!(output.contains(" unchanged"), "it began from the start: {output}");
     assert_eq!(user.count("cams/holiday/"), PICTURES as usize);
-    let said = user.looks(&upload);
-    assert!(said.contains(&format!("{PICTURES} unchanged")), "{said}");
+    let unchanged = format!("{PICTURES} unchanged");
+    let output = user.run_ok(&upload).err;
+    assert!(output.contains(&unchanged), "{output}");
 
     let download = ["download", "cams/holiday/", "back"];
     let first = user.start(&download);
-    eventually(60, "some pictures are there", async || files(&home.join("back")), |count| *count >= SOME)
-        .await;
+    eventually(
+        60,
+        "some pictures are there",
+        async || files_below(&home.join("back")).len(),
+        |count| *count >= SOME,
+    )
+    .await;
     first.signal(Signal::INT);
-    let said = first.end();
-    assert_eq!(said.status.code(), Some(EXIT_INTERRUPTED), "{said:?}");
-    let said = user.does(&download).err;
-    println!("{said}");
-    assert!(said.contains(" unchanged"), "it began from the start: {said}");
+    let output = first.end();
+    assert_eq!(output.status.code(), Some(EXIT_INTERRUPTED), "{output:?}");
+    let output = user.run_ok(&download).err;
+    println!("{output}");
+    assert!(output.contains(" unchanged"), "it began from the start: {output}");
     assert_same(&home.join("back"), &photos);
-    user.looks(&download);
+    let output = user.run_ok(&download).err;
+    assert!(output.contains(&unchanged), "{output}");
 
     // A mirror follows what is changed, what is new and what is gone.
     write(&photos.join(name(1)), PICTURES, 70_000);
     write(&photos.join("new folder/a new one.jpg"), PICTURES + 1, 90_000);
     fs::remove_dir_all(photos.join("day 3")).unwrap();
-    user.does(&["sync", "photos", "cams/holiday/", "--delete"]);
-    user.does(&["download", "cams/holiday/", "mirror"]);
+    user.run_ok(&["sync", "photos", "cams/holiday/", "--delete"]);
+    user.run_ok(&["download", "cams/holiday/", "mirror"]);
     assert_same(&home.join("mirror"), &photos);
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 fn name(seed: u64) -> String {
     format!("day {}/Köln & more {seed:05}.jpg", seed % 12)
-}
-
-/// How many files there are in all folders below.
-fn files(folder: &Path) -> usize {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.map(|entry| if entry.path().is_dir() { files(&entry.path()) } else { 1 }).sum()
 }

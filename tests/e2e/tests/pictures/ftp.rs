@@ -3,11 +3,11 @@
 use std::fs;
 use std::time::Duration;
 
-use e2e::web::{AccessKey, Door, Program};
-use e2e::{Cluster, Noise, Way, client_ok, skip};
+use e2e::web::{AccessKey, Endpoint, Program};
+use e2e::{Cluster, Discovery, Noise, client_ok, skip};
 use rustix::process::Signal;
 
-use crate::http::failover::outlives_the_leader;
+use crate::http::failover::survives_leader_kill;
 
 const CAMERA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/ftp_camera.py");
 /// The camera has begun to store pictures by then.
@@ -25,12 +25,12 @@ fn picture(seed: u64, bytes: u64) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn camera_uploads_survive_leader_kill() {
-    let cluster = Cluster::new("pictures-ftp", 3, Way::Peers).serving_http().serving_ftp();
+    let cluster = Cluster::new("pictures-ftp", 3, Discovery::Peers).serving_http().serving_ftp();
     let home = cluster.path().join("camera");
     fs::create_dir(&home).unwrap();
     let Some(python) = Program::find("python", &home) else { return skip("Python could not be fetched") };
     let mut cluster = cluster.formed().await;
-    let (doors, key) = prepared(&cluster).await;
+    let (endpoints, key) = prepared(&cluster).await;
     let camera = python.with("CAMERA_ID", &key.id).with("CAMERA_SECRET", &key.secret);
     let content = picture(1, 400_000);
     fs::write(home.join("picture.jpg"), &content).unwrap();
@@ -39,40 +39,44 @@ async fn camera_uploads_survive_leader_kill() {
     let beside = cluster.followers(leader)[0];
     let port = cluster.nodes[beside].ftp.expect("it serves FTP").to_string();
     let act = |mode: &'static str| [CAMERA, mode, "127.0.0.1", port.as_str(), "picture.jpg"];
-    camera.does(&act("once"));
-    for door in &doors {
-        let stored = door.get("cams/front/2026-12-20/101112.jpg").await.unwrap().expect("200");
+    camera.run_ok(&act("once"));
+    for endpoint in &endpoints {
+        let stored = endpoint.get("cams/front/2026-12-20/101112.jpg").await.unwrap().expect("200");
         assert!(stored.body == content, "other bytes were stored");
     }
 
-    camera.does(&act("break"));
+    camera.run_ok(&act("break"));
     tokio::time::sleep(A_WHILE).await;
-    assert_eq!(doors[0].list("cams", "").await.unwrap(), ["front/2026-12-20/101112.jpg"], "half a picture");
+    assert_eq!(
+        endpoints[0].list("cams", "").await.unwrap(),
+        ["front/2026-12-20/101112.jpg"],
+        "half a picture"
+    );
 
     let steady = camera.start(&act("steady"));
     tokio::time::sleep(BEGINNING).await;
-    let said = outlives_the_leader(&mut cluster, leader, steady).await;
-    let names: Vec<&str> = said.out.lines().collect();
+    let output = survives_leader_kill(&mut cluster, leader, steady).await;
+    let names: Vec<&str> = output.out.lines().collect();
     println!("{} pictures were stored, one after the other", names.len());
     assert!(!names.is_empty());
     cluster.settled().await;
     for name in names {
-        let stored = doors[beside].get(&format!("cams/front/{name}")).await.unwrap().expect("200");
+        let stored = endpoints[beside].get(&format!("cams/front/{name}")).await.unwrap().expect("200");
         assert!(stored.body == content, "{name} has other bytes");
     }
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn curl_upload_list_rename_download() {
-    let cluster = Cluster::new("pictures-curl", 3, Way::Peers).serving_http().serving_ftp();
+    let cluster = Cluster::new("pictures-curl", 3, Discovery::Peers).serving_http().serving_ftp();
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();
     let Some(curl) = Program::find("curl", &home) else { return skip("curl is not installed") };
     let cluster = cluster.formed().await;
-    let (doors, camera) = prepared(&cluster).await;
+    let (endpoints, camera) = prepared(&cluster).await;
     let user = cluster.access_key("user", &["--prefix", "cams/front/"]).await;
     let content = picture(2, 3_000_000);
     fs::write(home.join("picture.jpg"), &content).unwrap();
@@ -82,21 +86,22 @@ async fn curl_upload_list_rename_download() {
     let run = |args: &[&str]| curl.run(&[&quiet, args].concat());
 
     // Old cameras know only the first way to connect for a file.
-    run(&["--disable-epsv", "-T", "picture.jpg", &at(&camera, "old/1.jpg"), "--ftp-create-dirs"]).went_well();
-    run(&["-T", "picture.jpg", &at(&camera, "new/1.jpg"), "--ftp-create-dirs"]).went_well();
-    assert_eq!(doors[2].list("cams", "").await.unwrap(), ["front/new/1.jpg", "front/old/1.jpg"]);
+    run(&["--disable-epsv", "-T", "picture.jpg", &at(&camera, "old/1.jpg"), "--ftp-create-dirs"])
+        .assert_success();
+    run(&["-T", "picture.jpg", &at(&camera, "new/1.jpg"), "--ftp-create-dirs"]).assert_success();
+    assert_eq!(endpoints[2].list("cams", "").await.unwrap(), ["front/new/1.jpg", "front/old/1.jpg"]);
     // With the role add, nothing is replaced or read.
     assert!(!run(&["-T", "picture.jpg", &at(&camera, "old/1.jpg")]).status.success(), "it was replaced");
     assert!(!run(&["-o", "stolen.jpg", &at(&camera, "old/1.jpg")]).status.success(), "it was read");
 
     let (from, to) = ("-RNFR new/1.jpg", "-RNTO new/2.jpg");
-    run(&["--quote", from, "--quote", to, "--list-only", &at(&user, "")]).went_well();
-    let listed = run(&["--list-only", &at(&user, "new/")]).went_well().out;
+    run(&["--quote", from, "--quote", to, "--list-only", &at(&user, "")]).assert_success();
+    let listed = run(&["--list-only", &at(&user, "new/")]).assert_success().out;
     assert_eq!(listed.lines().collect::<Vec<_>>(), ["2.jpg"]);
-    run(&["-o", "back.jpg", &at(&user, "new/2.jpg")]).went_well();
+    run(&["-o", "back.jpg", &at(&user, "new/2.jpg")]).assert_success();
     assert!(fs::read(home.join("back.jpg")).unwrap() == content, "other bytes came back");
     let other = at(&AccessKey { secret: "guessed".into(), ..user.clone() }, "");
-    run(&[&other]).failed_with("Access denied");
+    run(&[&other]).assert_failure("Access denied");
 
     // Keys of other programs lie in no bucket, and no client of FTP reaches them.
     let everywhere = cluster.access_key("everywhere", &[]).await;
@@ -113,15 +118,15 @@ async fn curl_upload_list_rename_download() {
     sending.signal(Signal::KILL);
     assert!(!sending.end().status.success(), "it was to be interrupted");
     tokio::time::sleep(A_WHILE).await;
-    doors[0].get("cams/front/lost.jpg").await.unwrap().expect("404 NoSuchKey");
-    cluster.equal().await;
+    endpoints[0].get("cams/front/lost.jpg").await.unwrap().expect("404 NoSuchKey");
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 /// A door for each node that sees everything, and the access key of a camera.
-async fn prepared(cluster: &Cluster) -> (Vec<Door>, AccessKey) {
+async fn prepared(cluster: &Cluster) -> (Vec<Endpoint>, AccessKey) {
     let owner = cluster.access_key("owner", &[]).await;
     cluster.bucket("cams").await;
     let camera = cluster.access_key("front", &["--role", "add", "--prefix", "cams/front/"]).await;
-    (cluster.doors(&owner), camera)
+    (cluster.endpoints(&owner), camera)
 }

@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use e2e::web::AccessKey;
-use e2e::{Cluster, Way};
+use e2e::{Cluster, Discovery};
 use rustix::net::{SendFlags, send, sockopt::set_socket_linger};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -73,7 +73,7 @@ fn connect(port: u16) -> TcpStream {
 }
 
 async fn one_node(test: &str) -> (Cluster, AccessKey) {
-    let cluster = Cluster::new(test, 1, Way::Alone).serving_ftp().formed().await;
+    let cluster = Cluster::new(test, 1, Discovery::Alone).serving_ftp().formed().await;
     cluster.bucket("cams").await;
     let key = cluster.access_key("camera", &["--prefix", "cams/"]).await;
     (cluster, key)

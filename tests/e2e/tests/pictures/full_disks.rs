@@ -7,21 +7,21 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use e2e::bench::written_bytes_at_rest;
-use e2e::web::Door;
-use e2e::{Cluster, Noise, SmallDisk, Way, eventually, skip};
+use e2e::web::Endpoint;
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, skip};
 use tokio::task::JoinSet;
 
 const MIB: u64 = 1 << 20;
 /// Files of another bucket, which must all stay.
-const PAPERS: u64 = 60;
+const DOCUMENTS: u64 = 60;
 /// Every second one is small enough for the log.
-const PAPER_BYTES: [u64; 2] = [MIB, 5_000];
+const DOCUMENT_BYTES: [u64; 2] = [MIB, 5_000];
 /// The newest pictures are read again, each at another node.
 const READ: u64 = 60;
 /// Beside the pictures there are the marks for free space, the log and the database. More must not be lost.
 const USED_MIN_PERCENT: u64 = 20;
 const PAYLOAD_RATIO_MAX: f64 = 1.1;
-const ROOM_LIMIT_S: u64 = 60;
+const FREE_LIMIT_S: u64 = 60;
 
 struct Plan {
     card_bytes: u64,
@@ -54,7 +54,8 @@ async fn small_pictures_evict_oldest() {
 }
 
 async fn fill(test: &str, plan: &Plan) {
-    let mut cluster = Cluster::new(test, 3, Way::Peers).patient().with_usual_marks().serving_http();
+    let mut cluster =
+        Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks().serving_http();
     let mut cards = Vec::new();
     for index in 0..cluster.nodes.len() {
         match SmallDisk::mount(cluster.path(), &format!("card{index}"), plan.card_bytes) {
@@ -67,10 +68,10 @@ async fn fill(test: &str, plan: &Plan) {
     let key = cluster.access_key("cameras", &[]).await;
     cluster.bucket("cams").await;
     cluster.bucket("papers").await;
-    cluster.told(&["bucket", "set", "cams", "--when-full", "delete-oldest"], 0);
-    let doors = cluster.doors(&key);
-    for number in 0..PAPERS {
-        doors[0].put(&format!("papers/{number}"), paper(number)).await.unwrap().expect("200");
+    cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest"], 0);
+    let endpoints = cluster.endpoints(&key);
+    for number in 0..DOCUMENTS {
+        endpoints[0].put(&format!("papers/{number}"), document(number)).await.unwrap().expect("200");
     }
 
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
@@ -80,8 +81,8 @@ async fn fill(test: &str, plan: &Plan) {
     let mut cameras = JoinSet::new();
     let numbers = Arc::new(Mutex::new(0..pictures));
     for camera in 0..plan.cameras {
-        let door = doors[camera as usize % doors.len()].clone();
-        cameras.spawn(record(door, numbers.clone(), plan.picture_bytes));
+        let endpoint = endpoints[camera as usize % endpoints.len()].clone();
+        cameras.spawn(record(endpoint, numbers.clone(), plan.picture_bytes));
     }
     let (mut stored, mut slowest) = (0, Duration::ZERO);
     while let Some(camera) = cameras.join_next().await {
@@ -109,38 +110,43 @@ async fn fill(test: &str, plan: &Plan) {
     let percent = 100 * kept_bytes / plan.card_bytes;
     assert!(percent >= USED_MIN_PERCENT, "only {percent} % of the card has pictures");
     for number in pictures - READ..pictures {
-        let answer = doors[number as usize % doors.len()].get(&name(number)).await.unwrap().expect("200");
-        assert!(answer.body == picture(number, plan.picture_bytes), "{} has other bytes", name(number));
+        let response =
+            endpoints[number as usize % endpoints.len()].get(&name(number)).await.unwrap().expect("200");
+        assert!(response.body == picture(number, plan.picture_bytes), "{} has other bytes", name(number));
     }
-    for number in 0..PAPERS {
-        let answer = doors[1].get(&format!("papers/{number}")).await.unwrap().expect("200");
-        assert!(answer.body == paper(number), "paper {number} has other bytes");
+    for number in 0..DOCUMENTS {
+        let response = endpoints[1].get(&format!("papers/{number}")).await.unwrap().expect("200");
+        assert!(response.body == document(number), "paper {number} has other bytes");
     }
 
     // Whoever wants room gets it.
-    cluster.told(&["bucket", "set", "cams", "--max", "50MB", "--yes"], 0);
+    cluster.cli(&["bucket", "set", "cams", "--max", "50MB", "--yes"], 0);
     let start = Instant::now();
     let free = async || cards.iter().map(SmallDisk::free_bytes).min().expect("there are three");
     let wanted = plan.card_bytes / 2;
-    let freed = eventually(ROOM_LIMIT_S, "the cards have room again", free, |free| *free >= wanted).await;
+    let freed = eventually(FREE_LIMIT_S, "the cards have room again", free, |free| *free >= wanted).await;
     println!("{} MiB are free after {:.0} s", freed / MIB, start.elapsed().as_secs_f64());
     assert_eq!(self::left(&cluster).last(), Some(&(pictures - 1)), "the newest is gone");
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 /// Stores the next of these pictures, until there are none. Each must be taken when it is first sent. Returns
 /// the bytes stored, and how long the slowest took.
-async fn record(door: Door, numbers: Arc<Mutex<Range<u64>>>, picture_bytes: (u64, u64)) -> (u64, Duration) {
+async fn record(
+    endpoint: Endpoint,
+    numbers: Arc<Mutex<Range<u64>>>,
+    picture_bytes: (u64, u64),
+) -> (u64, Duration) {
     let (mut stored, mut longest) = (0, Duration::ZERO);
     loop {
         let Some(number) = numbers.lock().unwrap().next() else { return (stored, longest) };
         let picture = picture(number, picture_bytes);
         stored += picture.len() as u64;
-        let request = door.request("PUT", &name(number)).body(picture).with_password(&door.key);
+        let request = endpoint.request("PUT", &name(number)).body(picture).with_password(&endpoint.key);
         let start = Instant::now();
-        let answer = request.send().await.unwrap_or_else(|error| panic!("picture {number}: {error}"));
-        answer.expect_one_of(&["200", "201"]);
+        let response = request.send().await.unwrap_or_else(|error| panic!("picture {number}: {error}"));
+        response.expect_one_of(&["200", "201"]);
         longest = longest.max(start.elapsed());
     }
 }
@@ -157,8 +163,8 @@ fn picture(number: u64, picture_bytes: (u64, u64)) -> bytes::Bytes {
     Noise::new(number, size(number, picture_bytes)).into_bytes()
 }
 
-fn paper(number: u64) -> bytes::Bytes {
-    Noise::new(number, PAPER_BYTES[number as usize % PAPER_BYTES.len()]).into_bytes()
+fn document(number: u64) -> bytes::Bytes {
+    Noise::new(number, DOCUMENT_BYTES[number as usize % DOCUMENT_BYTES.len()]).into_bytes()
 }
 
 /// The numbers of the pictures that are there.

@@ -6,10 +6,10 @@ use std::time::Duration;
 use client::Source;
 use e2e::browser::{DESKTOP, PHONE, keys};
 use e2e::web::AccessKey;
-use e2e::{Cluster, Way, skip};
+use e2e::{Cluster, Discovery, skip};
 use serde_json::json;
 
-use super::page_session::{ALL_SHOWN, COUNTS, DAYS, Visit, fill};
+use super::page_session::{ALL_SHOWN, COUNTS, DAYS, PageSession, fill};
 use super::png::view;
 
 pub const NO_BROWSER: &str =
@@ -20,14 +20,16 @@ const ABSENCE: Duration = Duration::from_secs(1);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn survives_node_failures() {
-    let mut cluster = Cluster::new("pictures-page", 3, Way::Peers).serving_http().formed().await;
+    let mut cluster = Cluster::new("pictures-page", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
-    fill(&cluster.doors(&key)[0]).await;
+    fill(&cluster.endpoints(&key)[0]).await;
 
     // The phone asks a node that does not lead, and the leader dies.
     let leader = cluster.settled().await;
     let asked = cluster.followers(leader)[0];
-    let Some(mut phone) = Visit::begin(&cluster, PHONE, asked, &key).await else { return skip(NO_BROWSER) };
+    let Some(mut phone) = PageSession::begin(&cluster, PHONE, asked, &key).await else {
+        return skip(NO_BROWSER);
+    };
     phone.logs_in_by_key().await;
     phone.sees_the_cameras().await;
     cluster.nodes[leader].kill();
@@ -43,7 +45,7 @@ async fn survives_node_failures() {
     // At the desk, another board dies: neither the leader nor the one that is asked.
     let leader = cluster.settled().await;
     let [asked, idle] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
-    let mut desk = Visit::begin(&cluster, DESKTOP, asked, &key).await.expect("the phone had a browser");
+    let mut desk = PageSession::begin(&cluster, DESKTOP, asked, &key).await.expect("the phone had a browser");
     desk.logs_in_by_link(&cluster, asked).await;
     desk.browser.darken(true).await;
     desk.sees_the_cameras().await;
@@ -54,29 +56,31 @@ async fn survives_node_failures() {
     desk.browser.shows("2 of 3 boards up").await;
     cluster.nodes[idle].start();
     desk.ends().await;
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn reconnects_after_restart() {
-    let mut cluster = Cluster::new("pictures-outage", 3, Way::Peers).serving_http().formed().await;
+    let mut cluster = Cluster::new("pictures-outage", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
-    fill(&cluster.doors(&key)[0]).await;
+    fill(&cluster.endpoints(&key)[0]).await;
     let asked = cluster.settled().await;
-    let Some(mut visit) = Visit::begin(&cluster, PHONE, asked, &key).await else { return skip(NO_BROWSER) };
-    visit.logs_in_by_key().await;
-    visit.looks_at_a_day(DAYS[0]).await;
+    let Some(mut session) = PageSession::begin(&cluster, PHONE, asked, &key).await else {
+        return skip(NO_BROWSER);
+    };
+    session.logs_in_by_key().await;
+    session.looks_at_a_day(DAYS[0]).await;
     cluster.nodes[asked].kill();
-    visit.browser.click("[data-key] a", "12:00:00").await;
-    visit.browser.shows("does not answer").await;
-    visit.photograph("no-answer").await;
+    session.browser.click("[data-key] a", "12:00:00").await;
+    session.browser.shows("does not answer").await;
+    session.screenshot("no-answer").await;
     tokio::time::sleep(ABSENCE).await;
     cluster.nodes[asked].start();
-    visit.browser.comes_to("the picture is shown", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
-    visit.browser.shows("All 3 boards up").await;
-    assert!(!visit.browser.shown().await.contains("does not answer"));
+    session.browser.wait_until("the picture is shown", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
+    session.browser.shows("All 3 boards up").await;
+    assert!(!session.browser.shown().await.contains("does not answer"));
     cluster.assert_no_panics();
 }
 
@@ -88,28 +92,33 @@ const KEYS: &str = "return [...document.querySelectorAll('[data-key]')].map(({ d
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn pictures_are_sorted_by_time() {
-    let cluster = Cluster::new("pictures-names", 3, Way::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("pictures-names", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
     let client = cluster.client(CALL_TIMEOUT).await;
     for (hour, name) in (9..).zip(NAMES) {
         let picture = Source::Bytes(view(hour, 0).into());
         client.put(format!("cams/holiday/{name}").as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
     }
-    let Some(mut visit) = Visit::begin(&cluster, PHONE, 1, &key).await else { return skip(NO_BROWSER) };
-    visit.logs_in_by_key().await;
-    visit.browser.click("h2 a", "cams/holiday").await;
-    visit.browser.comes_to("all are shown", ALL_SHOWN, &[json!("[data-key] img"), json!(NAMES.len())]).await;
+    let Some(mut session) = PageSession::begin(&cluster, PHONE, 1, &key).await else {
+        return skip(NO_BROWSER);
+    };
+    session.logs_in_by_key().await;
+    session.browser.click("h2 a", "cams/holiday").await;
+    session
+        .browser
+        .wait_until("all are shown", ALL_SHOWN, &[json!("[data-key] img"), json!(NAMES.len())])
+        .await;
     let newest_first: Vec<String> = NAMES.iter().rev().map(|name| format!("cams/holiday/{name}")).collect();
-    assert_eq!(visit.browser.run(KEYS, &[]).await, json!(newest_first));
-    visit.photograph("names").await;
-    visit.browser.click("[data-key] a", "beach").await;
-    visit.browser.has("h1", "beach").await;
-    visit.browser.comes_to("it is shown large", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
-    visit.browser.press(keys::LEFT).await;
-    visit.browser.has("h1", "20 July 2021").await;
-    visit.browser.press(keys::ESCAPE).await;
-    visit.browser.has("h1", "cams/holiday").await;
-    visit.ends().await;
+    assert_eq!(session.browser.run(KEYS, &[]).await, json!(newest_first));
+    session.screenshot("names").await;
+    session.browser.click("[data-key] a", "beach").await;
+    session.browser.has("h1", "beach").await;
+    session.browser.wait_until("it is shown large", ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
+    session.browser.press(keys::LEFT).await;
+    session.browser.has("h1", "20 July 2021").await;
+    session.browser.press(keys::ESCAPE).await;
+    session.browser.has("h1", "cams/holiday").await;
+    session.ends().await;
     cluster.assert_no_panics();
 }
 
@@ -128,7 +137,7 @@ const TRICKY_CAMERA: &str = "cams/<script>window.struck=4</script>/";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn escapes_names_and_honours_revocation() {
-    let cluster = Cluster::new("pictures-text", 3, Way::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("pictures-text", 3, Discovery::Peers).serving_http().formed().await;
     let key = prepared(&cluster).await;
     let client = cluster.client(CALL_TIMEOUT).await;
     let tricky = TRICKS.map(|name| format!("cams/tricks/{name}"));
@@ -136,48 +145,50 @@ async fn escapes_names_and_honours_revocation() {
         let picture = Source::Bytes(view(hour, 0).into());
         client.put(name.as_bytes(), picture, None, &mut |_, _| {}).await.unwrap();
     }
-    let door = cluster.doors(&key).swap_remove(1);
+    let endpoint = cluster.endpoints(&key).swap_remove(1);
     let script = "<title>calm</title><script>document.title = 'struck'</script>";
     let stored =
-        door.request("PUT", "cams/tricks/page.html").header("content-type", "text/html").body(script);
-    door.ask(stored).await.unwrap().expect("200");
+        endpoint.request("PUT", "cams/tricks/page.html").header("content-type", "text/html").body(script);
+    endpoint.send(stored).await.unwrap().expect("200");
 
-    let Some(mut visit) = Visit::begin(&cluster, DESKTOP, 1, &key).await else { return skip(NO_BROWSER) };
-    visit.logs_in_by_key().await;
-    visit.names(TRICKY_CAMERA.trim_end_matches('/')).await;
-    visit.photograph("tricky-cameras").await;
-    let address = format!("http://{}", door.address);
-    visit.browser.go(&format!("{address}/?folder=cams/tricks/&order=up")).await;
+    let Some(mut session) = PageSession::begin(&cluster, DESKTOP, 1, &key).await else {
+        return skip(NO_BROWSER);
+    };
+    session.logs_in_by_key().await;
+    session.names(TRICKY_CAMERA.trim_end_matches('/')).await;
+    session.screenshot("tricky-cameras").await;
+    let address = format!("http://{}", endpoint.address);
+    session.browser.go(&format!("{address}/?folder=cams/tricks/&order=up")).await;
     for name in TRICKS {
-        visit.names(name).await;
+        session.names(name).await;
     }
-    visit.photograph("tricky-names").await;
+    session.screenshot("tricky-names").await;
     for (key, name) in tricky.iter().zip(TRICKS) {
         let link =
             format!("[data-key={}] a", json!(key).to_string().replace("\\n", "\\a ").replace("\\t", "\\9 "));
-        visit.browser.click(&link, "").await;
-        visit
+        session.browser.click(&link, "").await;
+        session
             .browser
-            .comes_to(&format!("{name:?} is shown"), ALL_SHOWN, &[json!("figure img"), json!(1)])
+            .wait_until(&format!("{name:?} is shown"), ALL_SHOWN, &[json!("figure img"), json!(1)])
             .await;
-        visit.names(name).await;
-        visit.was_not_struck().await;
-        visit.browser.press(keys::ESCAPE).await;
-        visit.browser.comes_to("the list is back", COUNTS, &[json!("figure"), json!(0)]).await;
-        visit.browser.go(&format!("{address}/?folder=cams/tricks/&order=up")).await;
+        session.names(name).await;
+        session.assert_no_script_ran().await;
+        session.browser.press(keys::ESCAPE).await;
+        session.browser.wait_until("the list is back", COUNTS, &[json!("figure"), json!(0)]).await;
+        session.browser.go(&format!("{address}/?folder=cams/tricks/&order=up")).await;
     }
     // A stored page is shown, and its script does not run.
-    visit.browser.go(&format!("{address}/cams/tricks/page.html")).await;
-    assert_eq!(visit.browser.run("return document.title", &[]).await, "calm");
+    session.browser.go(&format!("{address}/cams/tricks/page.html")).await;
+    assert_eq!(session.browser.run("return document.title", &[]).await, "calm");
 
-    visit.browser.go(&address).await;
-    visit.names(TRICKY_CAMERA.trim_end_matches('/')).await;
-    cluster.told(&["key", "revoke", &key.id], 0);
-    visit.browser.has("h1", "Log in").await;
-    visit.photograph("revoked").await;
-    visit.browser.reload().await;
-    visit.browser.has("h1", "Log in").await;
-    assert!(!visit.browser.shown().await.contains("struck"), "it shows what a key had opened");
+    session.browser.go(&address).await;
+    session.names(TRICKY_CAMERA.trim_end_matches('/')).await;
+    cluster.cli(&["key", "revoke", &key.id], 0);
+    session.browser.has("h1", "Log in").await;
+    session.screenshot("revoked").await;
+    session.browser.reload().await;
+    session.browser.has("h1", "Log in").await;
+    assert!(!session.browser.shown().await.contains("struck"), "it shows what a key had opened");
     cluster.assert_no_panics();
 }
 

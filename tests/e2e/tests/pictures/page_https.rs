@@ -9,7 +9,7 @@ use e2e::{Cluster, Lan, on_lan, skip};
 use serde_json::json;
 
 use super::page::NO_BROWSER;
-use super::page_session::{ALL_SHOWN, photographs};
+use super::page_session::{ALL_SHOWN, screenshots};
 use super::png::view;
 
 /// As in the packaged configuration.
@@ -34,21 +34,21 @@ fn redirects_to_https_and_live_board() {
         // A board says nothing before the connection is private.
         browser.go(&format!("http://{}:{HTTP_PORT}/", lan.boards[0].address)).await;
         browser.has("h1", "Go on over https").await;
-        browser.photograph(&photographs().join("phone-lan-https.png")).await;
+        browser.screenshot(&screenshots().join("phone-lan-https.png")).await;
         browser.click("a", "Open the encrypted page").await;
         browser.has("h1", "Log in").await;
         assert!(browser.address().await.starts_with("https://"), "{}", browser.address().await);
         browser.fill("input[name=id]", &key.id).await;
         browser.fill("input[name=secret]", &key.secret).await;
         browser.press(keys::ENTER).await;
-        browser.comes_to("the picture is shown", ALL_SHOWN, &[json!(NEWEST), json!(1)]).await;
+        browser.wait_until("the picture is shown", ALL_SHOWN, &[json!(NEWEST), json!(1)]).await;
         browser.shows("All 3 boards up").await;
 
         cluster.nodes[0].kill();
         browser.shows("does not answer").await;
-        browser.photograph(&photographs().join("phone-lan-dead-board.png")).await;
+        browser.screenshot(&screenshots().join("phone-lan-dead-board.png")).await;
         browser.click("a.elsewhere", "Open").await;
-        browser.comes_to("the next board shows it at once", ALL_SHOWN, &[json!(NEWEST), json!(1)]).await;
+        browser.wait_until("the next board shows it at once", ALL_SHOWN, &[json!(NEWEST), json!(1)]).await;
         let address = browser.address().await;
         let others = lan.boards[1..].iter().map(|board| format!("https://{}:{HTTP_PORT}/", board.address));
         assert!(others.into_iter().any(|other| address == other), "{address} is none of the others");

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use e2e::browser::{Browser, Screen, keys};
-use e2e::web::{AccessKey, Door};
+use e2e::web::{AccessKey, Endpoint};
 use e2e::{Cluster, client_ok, eventually, target_dir};
 use serde_json::{Value, json};
 
@@ -28,23 +28,23 @@ const IS_NAMED: &str =
     "return [...document.querySelectorAll('bdi')].some((known) => known.textContent === arguments[0]);";
 
 /// A browser with the page of one node.
-pub struct Visit {
+pub struct PageSession {
     pub browser: Browser,
     screen: Screen,
-    door: Door,
-    photographs: u32,
+    endpoint: Endpoint,
+    screenshots: u32,
 }
 
 /// Where pictures of the page are left, for people to look at.
-pub fn photographs() -> PathBuf {
+pub fn screenshots() -> PathBuf {
     target_dir().join("pictures/page")
 }
 
 /// Logs the browser in, without looking at anything.
-pub async fn logged_in(browser: &Browser, door: &Door) {
-    browser.go(&format!("http://{}/", door.address)).await;
-    browser.fill("input[name=id]", &door.key.id).await;
-    browser.fill("input[name=secret]", &door.key.secret).await;
+pub async fn logged_in(browser: &Browser, endpoint: &Endpoint) {
+    browser.go(&format!("http://{}/", endpoint.address)).await;
+    browser.fill("input[name=id]", &endpoint.key.id).await;
+    browser.fill("input[name=secret]", &endpoint.key.secret).await;
     browser.press(keys::ENTER).await;
     browser.has("h1", "Cameras").await;
 }
@@ -54,37 +54,42 @@ fn path(day: &str, hour: u32) -> String {
 }
 
 /// Stores three days of one camera, and an hour of another.
-pub async fn fill(door: &Door) {
+pub async fn fill(endpoint: &Endpoint) {
     for day in DAYS {
         for hour in FIRST_HOUR..=LAST_HOUR {
-            door.put(&path(day, hour), view(hour, 0)).await.unwrap().expect("200");
+            endpoint.put(&path(day, hour), view(hour, 0)).await.unwrap().expect("200");
         }
     }
-    door.put("cams/yard/20261219_110000.png", view(11, 60)).await.unwrap().expect("200");
+    endpoint.put("cams/yard/20261219_110000.png", view(11, 60)).await.unwrap().expect("200");
 }
 
-impl Visit {
-    pub async fn begin(cluster: &Cluster, screen: Screen, node: usize, key: &AccessKey) -> Option<Visit> {
+impl PageSession {
+    pub async fn begin(
+        cluster: &Cluster,
+        screen: Screen,
+        node: usize,
+        key: &AccessKey,
+    ) -> Option<PageSession> {
         let browser = Browser::open(cluster.path(), screen).await?;
-        let door = cluster.doors(key).swap_remove(node);
-        Some(Visit { browser, screen, door, photographs: 0 })
+        let endpoint = cluster.endpoints(key).swap_remove(node);
+        Some(PageSession { browser, screen, endpoint, screenshots: 0 })
     }
 
     fn address(&self) -> String {
-        format!("http://{}/", self.door.address)
+        format!("http://{}/", self.endpoint.address)
     }
 
-    pub async fn photograph(&mut self, what: &str) {
-        self.photographs += 1;
-        let name = format!("{}-{:02}-{what}.png", self.screen.name, self.photographs);
-        self.browser.photograph(&photographs().join(name)).await;
+    pub async fn screenshot(&mut self, what: &str) {
+        self.screenshots += 1;
+        let name = format!("{}-{:02}-{what}.png", self.screen.name, self.screenshots);
+        self.browser.screenshot(&screenshots().join(name)).await;
     }
 
     pub async fn logs_in_by_key(&mut self) {
         self.browser.go(&self.address()).await;
         self.browser.has("h1", "Log in").await;
-        self.photograph("log-in").await;
-        let AccessKey { id, secret } = self.door.key.clone();
+        self.screenshot("log-in").await;
+        let AccessKey { id, secret } = self.endpoint.key.clone();
         self.browser.fill("input[name=id]", &id).await;
         self.browser.fill("input[name=secret]", "guessed").await;
         self.browser.press(keys::ENTER).await;
@@ -96,10 +101,10 @@ impl Visit {
 
     /// With the link that `rusty-kv page` prints at a node.
     pub async fn logs_in_by_link(&mut self, cluster: &Cluster, node: usize) {
-        let told =
+        let output =
             client_ok(cluster.path(), &["--addr", &cluster.nodes[node].address(), "page", "-o", "json"]);
-        let told: Value = serde_json::from_slice(&told).expect("it is JSON");
-        let link = told["links"][0].as_str().expect("there is a link");
+        let output: Value = serde_json::from_slice(&output).expect("it is JSON");
+        let link = output["links"][0].as_str().expect("there is a link");
         self.browser.go(link).await;
         self.browser.has("h1", "Cameras").await;
         assert!(!self.browser.address().await.contains("pass"), "the secret stays in the address");
@@ -107,22 +112,24 @@ impl Visit {
 
     pub async fn sees_the_cameras(&mut self) {
         let images = [json!("ul[aria-label=Cameras] img"), json!(2)];
-        self.browser.comes_to("each camera shows its newest picture", ALL_SHOWN, &images).await;
+        self.browser.wait_until("each camera shows its newest picture", ALL_SHOWN, &images).await;
         self.names("cams/front").await;
         self.names("cams/yard").await;
-        self.photograph("cameras").await;
+        self.screenshot("cameras").await;
     }
 
     pub async fn looks_at_a_day(&mut self, day: &str) {
         self.browser.click("h2 a", "cams/front").await;
-        self.browser.comes_to("each day is shown", ALL_SHOWN, &[json!(".days img"), json!(DAYS.len())]).await;
-        self.photograph("days").await;
+        self.browser
+            .wait_until("each day is shown", ALL_SHOWN, &[json!(".days img"), json!(DAYS.len())])
+            .await;
+        self.screenshot("days").await;
         let number = day.rsplit('-').next().expect("a date ends with the day");
         self.browser.click(".days a", &format!("{number} Dec")).await;
         let pictures = LAST_HOUR - FIRST_HOUR + 1;
-        self.browser.comes_to("the day is shown", COUNTS, &[json!("[data-key] a"), json!(pictures)]).await;
-        self.browser.comes_to("none is broken", COUNTS, &[json!(".reason"), json!(0)]).await;
-        self.photograph("day").await;
+        self.browser.wait_until("the day is shown", COUNTS, &[json!("[data-key] a"), json!(pictures)]).await;
+        self.browser.wait_until("none is broken", COUNTS, &[json!(".reason"), json!(0)]).await;
+        self.screenshot("day").await;
     }
 
     /// From noon to its neighbours, and back to the day.
@@ -132,7 +139,7 @@ impl Visit {
             self.browser.press(key).await;
             self.sees_one(day, hour).await;
         }
-        self.photograph("picture").await;
+        self.screenshot("picture").await;
         self.browser.press(keys::ESCAPE).await;
         self.browser.has("h1", "December 2026").await;
         self.browser.has("[data-key] a", "12:00:00").await;
@@ -140,8 +147,8 @@ impl Visit {
 
     async fn sees_one(&self, day: &str, hour: u32) {
         let what = format!("the picture of {hour}:00 is shown");
-        self.browser.comes_to(&what, ENDS_WITH, &[json!(path(day, hour))]).await;
-        self.browser.comes_to(&what, ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
+        self.browser.wait_until(&what, ENDS_WITH, &[json!(path(day, hour))]).await;
+        self.browser.wait_until(&what, ALL_SHOWN, &[json!("figure img"), json!(1)]).await;
         self.browser.has("h1", &format!("{hour:02}:00:00")).await;
     }
 
@@ -151,7 +158,7 @@ impl Visit {
         self.sees_one(day, hour).await;
         self.browser.click(".tools button", "Keep").await;
         self.browser.has(".tools a", "Kept").await;
-        let kept = self.door.get(&format!("kept/{path}")).await.unwrap().expect("200");
+        let kept = self.endpoint.get(&format!("kept/{path}")).await.unwrap().expect("200");
         assert!(kept.body == picture, "other bytes were kept");
 
         self.browser.click(".tools a", "Download").await;
@@ -164,14 +171,14 @@ impl Visit {
 
         self.browser.click(".tools button", "Delete").await;
         self.browser.has("dialog h2", "Delete").await;
-        self.photograph("delete").await;
+        self.screenshot("delete").await;
         self.browser.click("dialog button", "Cancel").await;
-        self.door.get(&path).await.unwrap().expect("200");
+        self.endpoint.get(&path).await.unwrap().expect("200");
         self.browser.press(keys::DELETE).await;
         self.browser.click("dialog button", "Delete").await;
         self.sees_one(day, hour - 1).await;
-        self.door.get(&path).await.unwrap().expect("404 NoSuchKey");
-        self.door.get(&format!("kept/{path}")).await.unwrap().expect("200");
+        self.endpoint.get(&path).await.unwrap().expect("404 NoSuchKey");
+        self.endpoint.get(&format!("kept/{path}")).await.unwrap().expect("200");
     }
 
     /// The start of the page shows a new picture without being loaded again.
@@ -179,28 +186,28 @@ impl Visit {
         self.browser.click("nav a", "Cameras").await;
         self.browser.has("h2 a", "cams/yard").await;
         let name = "20261219_120000.png";
-        self.door.put(&format!("cams/yard/{name}"), view(12, 60)).await.unwrap().expect("200");
+        self.endpoint.put(&format!("cams/yard/{name}"), view(12, 60)).await.unwrap().expect("200");
         let link = [json!(format!("a[href$='{name}']")), json!(1)];
-        self.browser.comes_to("the new picture is shown", COUNTS, &link).await;
+        self.browser.wait_until("the new picture is shown", COUNTS, &link).await;
     }
 
     /// Logs out. What was visited had no errors in its scripts, and asked nobody but the node.
     pub async fn ends(self) {
         self.browser.click("button", "Log out").await;
         self.browser.has("h1", "Log in").await;
-        assert_eq!(self.browser.complaints().await, [""; 0]);
+        assert_eq!(self.browser.errors().await, [""; 0]);
         let asked = self.browser.asked().await;
-        let strangers: Vec<&String> =
+        let foreign: Vec<&String> =
             asked.iter().filter(|asked| !asked.starts_with(&self.address())).collect();
-        assert!(!asked.is_empty() && strangers.is_empty(), "the page asked {strangers:?}");
+        assert!(!asked.is_empty() && foreign.is_empty(), "the page asked {foreign:?}");
     }
 
     /// Waits until the page names something exactly so.
     pub async fn names(&self, name: &str) {
-        self.browser.comes_to(&format!("the page names {name:?}"), IS_NAMED, &[json!(name)]).await;
+        self.browser.wait_until(&format!("the page names {name:?}"), IS_NAMED, &[json!(name)]).await;
     }
 
-    pub async fn was_not_struck(&self) {
+    pub async fn assert_no_script_ran(&self) {
         assert_eq!(
             self.browser.run("return window.struck ?? null", &[]).await,
             Value::Null,

@@ -47,7 +47,7 @@ fn png(width: u32, height: u32, pixel: impl Fn(u32, u32) -> [u8; 3]) -> Vec<u8> 
         file.extend((content.len() as u32).to_be_bytes());
         let named = [&name[..], &content].concat();
         file.extend(&named);
-        file.extend(crc32(&named).to_be_bytes());
+        file.extend(crc32fast::hash(&named).to_be_bytes());
     }
     file
 }
@@ -71,11 +71,4 @@ fn stored(bytes: &[u8]) -> Vec<u8> {
     }
     stream.extend((sum_of_sums << 16 | sum).to_be_bytes());
     stream
-}
-
-fn crc32(bytes: &[u8]) -> u32 {
-    let table: [u32; 256] = std::array::from_fn(|byte| {
-        (0..8).fold(byte as u32, |crc, _| if crc & 1 == 1 { crc >> 1 ^ 0xedb8_8320 } else { crc >> 1 })
-    });
-    !bytes.iter().fold(!0, |crc, byte| table[usize::from(crc as u8 ^ byte)] ^ crc >> 8)
 }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use e2e::web::Program;
-use e2e::{Cluster, Noise, Way, skip};
+use e2e::{Cluster, Discovery, Noise, skip};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::http::aws::STORY;
+use crate::http::aws::BOTO3_CLIENT;
 
 /// Short, but times for which pictures are kept are counted in steps of a minute.
 const KEEP: Duration = Duration::from_secs(60);
@@ -26,14 +26,14 @@ const DAY_S: u64 = 86_400;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn only_expired_pictures_are_deleted() {
-    let mut cluster = Cluster::new("pictures-keep", 3, Way::Peers).serving_http().formed().await;
+    let mut cluster = Cluster::new("pictures-keep", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("camera", &[]).await;
     cluster.bucket("cams").await;
     cluster.bucket("papers").await;
-    let doors = cluster.doors(&key);
-    doors[0].put("papers/1", "stays").await.unwrap().expect("200");
-    cluster.told(&["set", "camshaft", "stays too"], 0);
-    cluster.told(&["bucket", "set", "cams", "--keep", "60s"], 0);
+    let endpoints = cluster.endpoints(&key);
+    endpoints[0].put("papers/1", "stays").await.unwrap().expect("200");
+    cluster.cli(&["set", "camshaft", "stays too"], 0);
+    cluster.cli(&["bucket", "set", "cams", "--keep", "60s"], 0);
 
     let start = Instant::now();
     let (mut stored, mut number) = (BTreeMap::<String, Instant>::new(), 0);
@@ -46,7 +46,7 @@ async fn only_expired_pictures_are_deleted() {
         // The earliest time at which it can have been written.
         stored.insert(name.clone(), Instant::now());
         let picture = Noise::new(number, bytes).into_bytes();
-        doors[1].put(&format!("cams/{name}"), picture).await.unwrap().expect("200");
+        endpoints[1].put(&format!("cams/{name}"), picture).await.unwrap().expect("200");
         number += 1;
 
         let leader = cluster.settled().await;
@@ -64,7 +64,7 @@ async fn only_expired_pictures_are_deleted() {
             cluster.start();
             cluster.settled().await;
         }
-        let listed = doors[2].list("cams", "").await.unwrap();
+        let listed = endpoints[2].list("cams", "").await.unwrap();
         let missing: Vec<String> = stored.keys().filter(|name| !listed.contains(name)).cloned().collect();
         for name in missing {
             let age = stored.remove(&name).expect("just seen").elapsed();
@@ -79,25 +79,25 @@ async fn only_expired_pictures_are_deleted() {
     assert!(gone.iter().map(|(name, _)| name).is_sorted(), "{gone:?}");
     let bucket = bucket(&cluster, "cams");
     assert!(bucket["deleted_objects"].as_u64() >= Some(OLD as u64), "{bucket}");
-    assert_eq!(doors[0].get("papers/1").await.unwrap().expect("200").text(), "stays");
+    assert_eq!(endpoints[0].get("papers/1").await.unwrap().expect("200").text(), "stays");
     assert_eq!(cluster.command(&["get", "camshaft"]).stdout, b"stays too");
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn s3_lifecycle_sets_retention() {
-    let cluster = Cluster::new("pictures-rules", 3, Way::Peers).serving_http();
+    let cluster = Cluster::new("pictures-rules", 3, Discovery::Peers).serving_http();
     let Some(python) = Program::find("python", cluster.path()) else {
         return skip("boto3 could not be fetched");
     };
     let cluster = cluster.formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("cams").await;
-    cluster.told(&["bucket", "set", "cams", "--keep", "30d", "--max", "20GiB"], 0);
+    cluster.cli(&["bucket", "set", "cams", "--keep", "30d", "--max", "20GiB"], 0);
     let url = format!("http://{}", cluster.nodes[0].http_address());
-    python.with_key(&key).does(&[STORY, "rules", &url, "cams"]);
+    python.with_key(&key).run_ok(&[BOTO3_CLIENT, "rules", &url, "cams"]);
     let bucket = bucket(&cluster, "cams");
     assert_eq!(bucket["keep_s"].as_u64(), Some(90 * DAY_S), "{bucket}");
     assert_eq!(bucket["max_bytes"].as_u64(), Some(20 << 30), "another rule was changed: {bucket}");

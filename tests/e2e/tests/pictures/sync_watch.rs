@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::time::Duration;
 
-use e2e::{Cluster, Noise, Way, eventually};
+use e2e::{Cluster, Discovery, Noise, eventually};
 use rustix::process::Signal;
 
 use super::cli::User;
@@ -22,7 +22,7 @@ const LATER_S: u64 = 40;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn watched_folder_survives_outage() {
-    let mut cluster = Cluster::new("pictures-watch", 3, Way::Peers).formed().await;
+    let mut cluster = Cluster::new("pictures-watch", 3, Discovery::Peers).formed().await;
     let home = cluster.path().join("user");
     let folder = home.join("motion");
     write(&folder.join("before.jpg"), 0, 100_000);
@@ -62,10 +62,10 @@ async fn watched_folder_survives_outage() {
         .await;
 
     watch.signal(Signal::INT);
-    let said = watch.end().went_well();
-    println!("{}{}", said.out, said.err);
-    user.does(&["download", "cams/motion/", "back"]);
+    let output = watch.end().assert_success();
+    println!("{}{}", output.out, output.err);
+    user.run_ok(&["download", "cams/motion/", "back"]);
     assert_same(&home.join("back"), &folder);
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }

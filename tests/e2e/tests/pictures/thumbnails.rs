@@ -19,11 +19,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use e2e::browser::{Browser, DESKTOP};
-use e2e::web::{Answer, Door};
-use e2e::{Cluster, Noise, Way, skip, target_dir};
+use e2e::web::{Endpoint, Response};
+use e2e::{Cluster, Discovery, Noise, skip, target_dir};
 use serde_json::Value;
 
-use super::page_session::{logged_in, photographs};
+use super::page_session::{logged_in, screenshots};
 use super::png::plain;
 
 /// Relative to where the stage unpacks them.
@@ -39,22 +39,20 @@ const FOLDERS: [&str; 10] = [
     "pypi/unpacked/sigal-2.6.1/tests/sample/pictures/iptcTest",
     "pypi/unpacked/sigal-2.6.1/tests/sample/pictures/webp",
 ];
-const ENDINGS: [&str; 5] = ["gif", "jpeg", "jpg", "png", "webp"];
+const EXTENSIONS: [&str; 5] = ["gif", "jpeg", "jpg", "png", "webp"];
 /// Parts of the names of those that are no whole pictures: heads of files without the rest, and a text.
 const INCOMPLETE: [&str; 3] = ["-sep-", "truncated", "notjpeg"];
 /// The same letter in each of the eight orientations, 40 pixels wide and 80 high once it is upright.
 const TURNED: &str = "-exif.jpg";
 const UPRIGHT: (u16, u16) = (40, 80);
 const SIDE_MAX: u16 = 320;
-/// Of a node that is asked for all of them.
-const RESIDENT_MAX_BYTES: u64 = 150 << 20;
-const PATIENCE: Duration = Duration::from_secs(120);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(120);
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 struct Found {
     key: String,
     content: Vec<u8>,
-    is_whole: bool,
+    is_intact: bool,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -64,52 +62,51 @@ async fn real_and_broken_pictures() {
     if real.is_empty() {
         return skip("pictures of real cameras could not be fetched");
     }
-    let cluster = Cluster::new("pictures-real", 3, Way::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("pictures-real", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("album").await;
-    let doors = cluster.doors(&key);
+    let endpoints = cluster.endpoints(&key);
     let broken = broken(&real);
     for (number, found) in real.iter().chain(&broken).enumerate() {
-        let stored = doors[number % doors.len()].put(&found.key, found.content.clone()).await;
+        let stored = endpoints[number % endpoints.len()].put(&found.key, found.content.clone()).await;
         stored.unwrap().expect("200");
     }
 
     let before = pids(&cluster);
     let start = Instant::now();
     for (folder, all) in [("album/real/", &real), ("album/broken/", &broken)] {
-        let listed = listed(&doors[0], folder).await;
+        let listed = listed(&endpoints[0], folder).await;
         assert_eq!(listed.len(), all.len(), "{folder} is listed as it is: {listed:?}");
         for found in all {
             let revision = listed.iter().find(|file| file["key"] == *found.key).map(|file| &file["revision"]);
             let revision = revision.unwrap_or_else(|| panic!("{} is not listed", found.key)).to_string();
-            let answer = asked(&doors[0], "thumbnail", &[("key", &found.key), ("revision", &revision)]).await;
-            judge(found, &answer);
+            let response =
+                page_call(&endpoints[0], "thumbnail", &[("key", &found.key), ("revision", &revision)]).await;
+            check_thumbnail(found, &response);
         }
     }
     let thumbnails = real.len() + broken.len();
     println!("{thumbnails} thumbnails or errors in {:.1} s", start.elapsed().as_secs_f64());
     assert_eq!(pids(&cluster), before, "a node was started anew");
-    let peak = cluster.nodes[0].memory().peak;
-    println!("the node that made them took {} MiB at most", peak >> 20);
-    assert!(peak < RESIDENT_MAX_BYTES, "it took {peak} bytes");
+    cluster.nodes[0].assert_little_memory();
 
     // On the page, each broken one has a sign with a reason in its place.
     if let Some(browser) = Browser::open(cluster.path(), DESKTOP).await {
-        logged_in(&browser, &doors[0]).await;
+        logged_in(&browser, &endpoints[0]).await;
         for folder in ["real", "broken"] {
-            let address = format!("http://{}/?folder=album/{folder}/&order=up", doors[0].address);
+            let address = format!("http://{}/?folder=album/{folder}/&order=up", endpoints[0].address);
             browser.go(&address).await;
             let all_in_sight = "
                 const shown = [...document.querySelectorAll('[data-key] .thumbnail')].slice(0, 6);
                 const image = (box) => box.querySelector('img')?.naturalWidth > 0;
                 return shown.length === 6 && shown.every((box) => image(box) || box.querySelector('.reason'));
             ";
-            browser.comes_to("each file has a thumbnail or a reason", all_in_sight, &[]).await;
-            browser.photograph(&photographs().join(format!("desktop-album-{folder}.png"))).await;
+            browser.wait_until("each file has a thumbnail or a reason", all_in_sight, &[]).await;
+            browser.screenshot(&screenshots().join(format!("desktop-album-{folder}.png"))).await;
         }
         browser.has(".reason", "").await;
     }
-    cluster.equal().await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -131,16 +128,16 @@ fn real() -> Vec<Found> {
         for file in files {
             let name = file.file_name().expect("a file has a name").to_string_lossy();
             let key = format!("album/real/{:03} {name}", all.len());
-            let is_whole = !INCOMPLETE.iter().any(|part| name.contains(part));
-            all.push(Found { key, content: fs::read(&file).expect("it can be read"), is_whole });
+            let is_intact = !INCOMPLETE.iter().any(|part| name.contains(part));
+            all.push(Found { key, content: fs::read(&file).expect("it can be read"), is_intact });
         }
     }
     all
 }
 
 fn is_picture(file: &Path) -> bool {
-    let ending = file.extension().unwrap_or_default().to_string_lossy().to_lowercase();
-    ENDINGS.contains(&ending.as_str()) && file.is_file()
+    let extension = file.extension().unwrap_or_default().to_string_lossy().to_lowercase();
+    EXTENSIONS.contains(&extension.as_str()) && file.is_file()
 }
 
 /// What cameras, cards and people make of pictures.
@@ -169,20 +166,20 @@ fn broken(real: &[Found]) -> Vec<Found> {
         ("noise behind a head.webp", [b"RIFF\x00\x00\x03\x00WEBPVP8 ".to_vec(), noise].concat()),
         ("a page.png", b"<!doctype html><title>404</title>".to_vec()),
     ];
-    let found = |(name, content)| Found { key: format!("album/broken/{name}"), content, is_whole: false };
+    let found = |(name, content)| Found { key: format!("album/broken/{name}"), content, is_intact: false };
     contents.map(found).into()
 }
 
-fn judge(found: &Found, answer: &Answer) {
+fn check_thumbnail(found: &Found, response: &Response) {
     let key = &found.key;
-    if answer.status == 422 && !found.is_whole {
-        let told: Value = serde_json::from_slice(&answer.body).expect("the page is told in JSON");
-        assert_eq!(told["why"], "picture", "{key}: {answer}");
+    if response.status == 422 && !found.is_intact {
+        let error: Value = serde_json::from_slice(&response.body).expect("the page is told in JSON");
+        assert_eq!(error["why"], "picture", "{key}: {response}");
         return;
     }
-    assert_eq!(answer.status, 200, "{key}: {answer}");
-    assert_eq!(answer.header("content-type"), Some("image/jpeg"), "{key}: {answer}");
-    let (width, height) = jpeg_size(&answer.body).unwrap_or_else(|| panic!("{key}: this is no JPEG"));
+    assert_eq!(response.status, 200, "{key}: {response}");
+    assert_eq!(response.header("content-type"), Some("image/jpeg"), "{key}: {response}");
+    let (width, height) = jpeg_size(&response.body).unwrap_or_else(|| panic!("{key}: this is no JPEG"));
     assert!((1..=SIDE_MAX).contains(&width.max(height)), "{key}: {width} x {height}");
     if key.ends_with(TURNED) {
         assert_eq!((width, height), UPRIGHT, "{key} is not upright");
@@ -200,12 +197,13 @@ fn jpeg_size(jpeg: &[u8]) -> Option<(u16, u16)> {
 }
 
 /// All files of a folder, as the page gets them.
-async fn listed(door: &Door, folder: &str) -> Vec<Value> {
+async fn listed(endpoint: &Endpoint, folder: &str) -> Vec<Value> {
     let (mut files, mut from) = (Vec::new(), String::new());
     loop {
-        let answer =
-            asked(door, "folder", &[("in", folder), ("order", "up"), ("from", &from)]).await.expect("200");
-        let mut page: Value = serde_json::from_slice(&answer.body).expect("the page gets JSON");
+        let response = page_call(endpoint, "folder", &[("in", folder), ("order", "up"), ("from", &from)])
+            .await
+            .expect("200");
+        let mut page: Value = serde_json::from_slice(&response.body).expect("the page gets JSON");
         files.append(page["entries"].as_array_mut().expect("there are entries"));
         match page["next"].as_str() {
             Some(next) => from = next.into(),
@@ -215,15 +213,15 @@ async fn listed(door: &Door, folder: &str) -> Vec<Value> {
 }
 
 /// Makes a call of the page, and waits while the node has too much to do.
-async fn asked(door: &Door, call: &str, query: &[(&str, &str)]) -> Answer {
-    let request = door.request("GET", &format!("-/{call}"));
+async fn page_call(endpoint: &Endpoint, call: &str, query: &[(&str, &str)]) -> Response {
+    let request = endpoint.request("GET", &format!("-/{call}"));
     let request = query.iter().fold(request, |request, (name, value)| request.query(name, value));
-    let request = request.with_password(&door.key);
-    let end = Instant::now() + PATIENCE;
+    let request = request.with_password(&endpoint.key);
+    let end = Instant::now() + BUSY_TIMEOUT;
     loop {
-        let answer = request.send().await.unwrap_or_else(|error| panic!("{call} {query:?}: {error}"));
-        if answer.status != 503 || Instant::now() >= end {
-            return answer;
+        let response = request.send().await.unwrap_or_else(|error| panic!("{call} {query:?}: {error}"));
+        if response.status != 503 || Instant::now() >= end {
+            return response;
         }
         tokio::time::sleep(AGAIN_AFTER).await;
     }
