@@ -1,6 +1,6 @@
-"""What programs do with boto3, in its present version and with its own defaults.
+"""Exercises the S3 API with the current boto3 and its default settings.
 
-A step that goes wrong ends the story with a traceback. The access key is in the environment, as always with
+A failed step ends the script with a traceback. The access key is in the environment, as always with
 boto3.
 
     boto3_client.py calls URL BUCKET [AUTHORITY]     each kind of call once
@@ -55,7 +55,7 @@ def equal(found: object, expected: object) -> None:
         raise AssertionError(f"{found!r} instead of {expected!r}")
 
 
-class Story:
+class Scenario:
     """One server, and one bucket of it."""
 
     def __init__(self, url: str, bucket: str, authority: str | None) -> None:
@@ -81,13 +81,13 @@ class Story:
         for size in (0, 1_000, 300_000):
             body = noise(size, size)
             etag = self.put(
-                f"objects/{size}.bin", body, ContentType="image/x-own", Metadata={"place": "garden"}
+                f"objects/{size}.bin", body, ContentType="image/x-own", Metadata={"site": "garden"}
             )
             equal(etag, f'"{hashlib.md5(body).hexdigest()}"')
             equal(self.get(f"objects/{size}.bin", ChecksumMode="ENABLED"), body)
             head = self.s3.head_object(Bucket=self.bucket, Key=f"objects/{size}.bin")
-            told = (head["ContentLength"], head["ETag"], head["ContentType"], head["Metadata"])
-            equal(told, (size, etag, "image/x-own", {"place": "garden"}))
+            headers = (head["ContentLength"], head["ETag"], head["ContentType"], head["Metadata"])
+            equal(headers, (size, etag, "image/x-own", {"site": "garden"}))
         equal(self.get("objects/1000.bin", Range="bytes=-10"), noise(1_000, 1_000)[-10:])
         equal(refusal(self.get, key="objects/none"), "NoSuchKey")
 
@@ -114,29 +114,29 @@ class Story:
         etag = self.s3.head_object(Bucket=self.bucket, Key="film.mp4")["ETag"]
         equal(etag.rpartition("-")[2], '4"')
 
-        place = {"Bucket": self.bucket, "Key": "given up"}
-        upload = self.s3.create_multipart_upload(**place)["UploadId"]
-        self.s3.upload_part(**place, UploadId=upload, PartNumber=3, Body=b"part")
-        listed = self.s3.list_parts(**place, UploadId=upload)["Parts"]
+        target = {"Bucket": self.bucket, "Key": "given up"}
+        upload = self.s3.create_multipart_upload(**target)["UploadId"]
+        self.s3.upload_part(**target, UploadId=upload, PartNumber=3, Body=b"part")
+        listed = self.s3.list_parts(**target, UploadId=upload)["Parts"]
         equal([(part["PartNumber"], part["Size"]) for part in listed], [(3, 4)])
         equal(
             [open["Key"] for open in self.s3.list_multipart_uploads(Bucket=self.bucket)["Uploads"]],
             ["given up"],
         )
-        self.s3.abort_multipart_upload(**place, UploadId=upload)
+        self.s3.abort_multipart_upload(**target, UploadId=upload)
         equal(self.s3.list_multipart_uploads(Bucket=self.bucket).get("Uploads", []), [])
 
-    def signed_addresses(self) -> None:
-        """Whoever is given the address needs no key."""
-        # In the region us-east-1, boto3 signs addresses by version 2 unless it is told otherwise.
+    def presigned_urls(self) -> None:
+        """A presigned URL needs no access key."""
+        # In the region us-east-1, boto3 presigns URLs with version 2 by default.
         config = Config(signature_version="s3v4")
         signer: Any = boto3.client("s3", endpoint_url=self.url, verify=self.authority, config=config)
         context = ssl.create_default_context(cafile=self.authority) if self.authority else None
 
         def ask(call: str, body: bytes | None) -> bytes:
-            place = {"Bucket": self.bucket, "Key": "by address"}
-            address = signer.generate_presigned_url(call, Params=place, ExpiresIn=60)
-            request = urllib.request.Request(address, data=body, method="PUT" if body else "GET")
+            target = {"Bucket": self.bucket, "Key": "by address"}
+            url = signer.generate_presigned_url(call, Params=target, ExpiresIn=60)
+            request = urllib.request.Request(url, data=body, method="PUT" if body else "GET")
             # Otherwise urllib names a type that was not signed.
             request.add_header("Content-Type", "")
             with urllib.request.urlopen(request, context=context, timeout=30) as answer:
@@ -200,7 +200,7 @@ class Story:
         equal(self.keys("list_objects"), [])
 
     def rules(self) -> None:
-        """What others have set is shown and replaced. What the server cannot do is refused."""
+        """Existing rules are shown and replaced, and unsupported ones are refused."""
 
         def days(days: int, **more: object) -> dict[str, Any]:
             rule = {"ID": "old", "Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Days": days}}
@@ -225,7 +225,7 @@ class Story:
             self.objects,
             self.conditions,
             self.parts,
-            self.signed_addresses,
+            self.presigned_urls,
             self.copies,
             self.listings,
             self.buckets,
@@ -259,8 +259,8 @@ class Story:
 
 def main() -> None:
     mode, url, bucket, *authority = sys.argv[1:]
-    story = Story(url, bucket, authority[0] if authority else None)
-    {"calls": story.calls, "steady": story.steady, "rules": story.rules}[mode]()
+    scenario = Scenario(url, bucket, authority[0] if authority else None)
+    {"calls": scenario.calls, "steady": scenario.steady, "rules": scenario.rules}[mode]()
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""What cameras do with FTP: some store a picture under another name first, then rename it, and look at it.
+"""Acts like FTP cameras: some store a picture under another name first, then rename it, and look at it.
 
-A step that goes wrong ends the story with a traceback. The access key is in the environment, as CAMERA_ID and
+A failed step ends the script with a traceback. The access key is in the environment, as CAMERA_ID and
 CAMERA_SECRET. The pictures are files in this folder.
 
     ftp_camera.py once HOST PORT PICTURE    one picture, with everything around it that cameras do

@@ -1,11 +1,11 @@
-# Stories of alerts, for `promtool test rules`. One sample a minute.
+# Tests of the alerts, for `promtool test rules`. One sample a minute.
 rule_files:
   - ../../../packaging/prometheus/rusty-kv.rules.yml
 
 evaluation_interval: 1m
 
 tests:
-  # A healthy cluster of three, busy, for two hours: nobody is woken.
+  # A healthy cluster of three, busy, for two hours: no alert fires.
   - interval: 1m
     input_series:
       # One scrape fails now and then, as while the board restarts.

@@ -1,4 +1,4 @@
-/* Makes a disk slow to confirm: every call that waits for it takes SLOW_SYNC_MS longer, as on a cheap card, from the moment on that the
+/* Makes a disk slow to confirm: every call that waits for it takes SLOW_SYNC_MS longer, as on a cheap card, once the
  * file SLOW_SYNC_WHEN exists. Loaded with LD_PRELOAD. */
 #define _GNU_SOURCE
 #include <dlfcn.h>

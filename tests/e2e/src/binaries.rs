@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-/// The server from the control build, which can be told to have a fault (`RUSTY_KV_PLANTED`). The stages that
-/// need it build it.
+/// The server of the control build, in which `RUSTY_KV_PLANTED` enables a planted fault. The stages that need
+/// it build it.
 pub fn control_server() -> PathBuf {
     let path = target_dir().join("controls/server");
 
@@ -29,8 +29,8 @@ pub fn installed(name: &str) -> Option<PathBuf> {
     std::env::split_paths(&path).map(|dir| dir.join(name)).find(|program| program.is_file())
 }
 
-/// A program that people use with S3: `restic`, `rclone`, `aws`, `s3cmd`, or the `python` that has boto3 and
-/// gRPC, all as the stage has fetched them, or `curl` as it is installed. `None` if it is missing.
+/// An S3 client: `restic`, `rclone`, `aws`, `s3cmd`, or the `python` that has boto3 and gRPC, as fetched by
+/// the stage, or the installed `curl`. `None` if it is missing.
 pub fn http_client(name: &str) -> Option<PathBuf> {
     if name == "curl" {
         return installed(name);
@@ -58,13 +58,18 @@ pub fn binary(name: &str) -> PathBuf {
     path
 }
 
-/// The Debian packages for this machine's architecture, made by `cargo xtask dist`.
+/// The Debian packages for this machine's architecture.
 pub fn packages() -> Vec<PathBuf> {
     let kind = if cfg!(target_arch = "aarch64") { "_arm64.deb" } else { "_amd64.deb" };
-    let made = std::fs::read_dir(target_dir().join("dist")).expect("`cargo xtask dist` has run");
+    let made = std::fs::read_dir(dist_dir()).expect("the stage has made the packages");
     made.map(|entry| entry.expect("it can be read").path())
         .filter(|path| path.to_string_lossy().ends_with(kind))
         .collect()
+}
+
+/// Where the stages put the packages that they make for the tests.
+pub fn dist_dir() -> PathBuf {
+    profile_dir().join("dist")
 }
 
 pub fn target_dir() -> PathBuf {

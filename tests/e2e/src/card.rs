@@ -29,7 +29,7 @@ use crate::output::run_tool;
 #[derive(Debug)]
 pub struct Card {
     image: PathBuf,
-    /// The path in the guard's namespace.
+    /// The path in the holder's namespace.
     mount: PathBuf,
     /// The top directory, held open so that a cut takes one call. `None` while the card has no power.
     top: Option<File>,
@@ -88,7 +88,8 @@ impl Card {
     /// Counters of reads, writes and flushes. If they do not change between two calls, nobody is using the
     /// card.
     pub fn activity(&self) -> String {
-        fs::read_to_string(format!("/sys/block/{}/stat", self.device())).expect("a block device tells")
+        fs::read_to_string(format!("/sys/block/{}/stat", self.device()))
+            .expect("a block device has statistics")
     }
 
     /// Every file and its length in bytes, as processes see them.
@@ -116,7 +117,7 @@ impl Card {
         run_tool(self.inside("mount").args(["-t", "ext4", "-o", OPTIONS]).arg(&self.image).arg(&self.mount))?;
         let top = File::open(self.seen_from_outside()).map_err(|error| error.to_string())?;
         rustix::fs::syncfs(&top)
-            .map_err(|error| format!("{} did not come back whole: {error}", self.mount.display()))?;
+            .map_err(|error| format!("{} cannot be synced after mounting: {error}", self.mount.display()))?;
         self.top = Some(top);
         Ok(())
     }
@@ -151,7 +152,7 @@ impl Card {
     }
 }
 
-/// Where the kernel tells about a disk that has this device number.
+/// The sysfs directory of the block device with this number.
 pub(crate) fn about_device(number: u64) -> PathBuf {
     format!("/sys/dev/block/{}:{}", rustix::fs::major(number), rustix::fs::minor(number)).into()
 }
@@ -166,7 +167,7 @@ impl Drop for Card {
 
 fn spawn_holder(mount: &Path) -> Result<Child, String> {
     let mut command = Command::new("unshare");
-    command.args(["--mount", "--propagation", "private", "sh", "-c", HOLDER, "guard"]).arg(mount);
+    command.args(["--mount", "--propagation", "private", "sh", "-c", HOLDER, "holder"]).arg(mount);
     let spawned =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).process_group(0).spawn();
     let mut holder = spawned.map_err(|error| format!("unshare does not start: {error}"))?;

@@ -34,8 +34,8 @@ pub enum Discovery {
 
 /// The configuration in the Debian package, which suits memory cards and Wi-Fi.
 const PACKAGED_CONFIG: &str = include_str!("../../../packaging/rusty-kv.toml");
-/// Where the first node takes files over FTP, and how many such ports each node has. They are below those
-/// that tests choose.
+/// The first passive FTP port, and the number of such ports per node. They are below the range of
+/// [`free_port`].
 const FTP_FILES_PORT: u16 = 20_000;
 const FTP_FILES_PORTS: usize = 40;
 /// The port of the node on each board of a LAN.
@@ -123,8 +123,8 @@ impl Cluster {
         self
     }
 
-    /// With the marks for free space that a board has. They decide how often the database merges its tables,
-    /// so measurements need them.
+    /// Uses the default free-space marks. They determine how often the database compacts, so benchmarks need
+    /// them.
     pub fn with_usual_marks(mut self) -> Cluster {
         self.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "0");
         self
@@ -215,7 +215,7 @@ impl Cluster {
     pub async fn join_node(&mut self, index: usize) {
         self.up(index).await;
         let join = || async { self.nodes[index].local_cli(&["cluster", "join", self.token()]) };
-        // While another membership change is in progress, the node is told to try again later.
+        // A join is refused while another membership change is in progress.
         eventually(SETTLE_LIMIT_S, "a board is let in", join, |output| output.status.success()).await;
         self.nodes[index].tls = self.tls();
     }
@@ -344,9 +344,14 @@ impl Cluster {
             let leaders = statuses.into_iter().flatten().filter(|status| status.role() == Role::Leader);
             leaders.max_by_key(|status| status.term)
         };
-        eventually(SETTLE_LIMIT_S, "somebody leads", async || leader(self.statuses().await), Option::is_some)
-            .await
-            .expect("just seen")
+        eventually(
+            SETTLE_LIMIT_S,
+            "a leader is elected",
+            async || leader(self.statuses().await),
+            Option::is_some,
+        )
+        .await
+        .expect("just seen")
     }
 
     /// The index of the leader, if all members report the same one. The reports of nodes that are not members

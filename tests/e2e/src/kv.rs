@@ -121,7 +121,7 @@ impl Kv {
         let mut hasher = blake3::Hasher::new();
         let mut size = 0;
         while let Some(message) = stream.message().await? {
-            let Some(Part::Chunk(chunk)) = message.part else { panic!("behind the head come chunks") };
+            let Some(Part::Chunk(chunk)) = message.part else { panic!("only chunks follow the head") };
             size += chunk.len() as u64;
             hasher.update(&chunk);
         }

@@ -1,5 +1,5 @@
-//! Tests with real processes: clusters of the release binaries on loopback, whose nodes are killed, stopped,
-//! run out of disk space, or are cut off.
+//! The harness for end-to-end tests and benchmarks: clusters of real processes, whose nodes are killed,
+//! stopped, run out of disk space, or are partitioned.
 //!
 //! What tests can rely on:
 //! - Everything that a test started ends with it, whether it passes or panics.
@@ -7,7 +7,7 @@
 //!   removed.
 //! - Traffic stays on loopback, or in networks that a test creates for itself. Ports are taken from below the
 //!   range that the system uses for outgoing connections, so that the port of a killed node is still free
-//!   when the node is restarted. A story that needs certain ports runs [`with_fixed_ports`].
+//!   when the node is restarted. A test that needs certain ports uses [`with_fixed_ports`].
 //! - The user's settings and directories are neither read nor changed.
 //!
 //! An ordinary `cargo test` ignores the tests of this crate. The stages of `cargo xtask test` build the

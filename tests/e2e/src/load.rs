@@ -1,4 +1,4 @@
-//! Clients that write and read until they are told to stop, and that record the history of what they saw.
+//! Clients that write and read until they are stopped, and record the history of what they saw.
 //!
 //! Most values have a few bytes. A volley consists of many values of the largest size that a `set` accepts,
 //! written all at once, so that they share one sync. Every value identifies its write, down to the last byte.

@@ -30,14 +30,14 @@ pub fn free_port() -> u16 {
     panic!("no free port on loopback");
 }
 
-/// Runs a story whose nodes cannot choose their ports, in a network where nothing else takes them. On the
-/// machine's own network, an outgoing connection may have such a port, and keeps it for a minute after its end.
-/// If the machine allows no network namespace, the story runs on the machine's network all the same.
+/// Runs a test whose nodes need fixed ports in a network namespace that reserves them. On the host's network,
+/// an outgoing connection may take such a port and block it for a minute after closing. If the machine allows
+/// no namespace, the test runs on the host's network anyway.
 pub fn with_fixed_ports(ports: RangeInclusive<u16>, test: impl FnOnce() + Send) {
     match network_reserving(ports) {
         Ok(network) => network.run(test),
         Err(error) => {
-            println!("this story shares its ports with the whole machine: {error}");
+            println!("this test shares its ports with the rest of the machine: {error}");
             test();
         }
     }

@@ -12,7 +12,7 @@ const MESSAGE_BYTES: usize = 4_096;
 /// How often the listening thread checks whether the test is over.
 const POLL_MS: u64 = 500;
 
-/// Listens in the place of systemd, but does not start or kill any process.
+/// Stands in for systemd, but does not start or kill any process.
 #[derive(Debug)]
 pub struct ServiceManager {
     name: String,
@@ -55,7 +55,7 @@ impl ServiceManager {
         let matches = |messages: &Vec<String>| messages.iter().any(|line| line.starts_with(beginning));
         eventually(
             seconds,
-            &format!("{} tells {beginning}", self.name),
+            &format!("{} sends {beginning}", self.name),
             async || self.messages(since),
             matches,
         )

@@ -63,7 +63,7 @@ impl SmallDisk {
         let len = filler.metadata().expect("just opened").len();
         let more = self.free_bytes().saturating_sub(bytes);
         rustix::fs::fallocate(&filler, rustix::fs::FallocateFlags::empty(), len, more)
-            .expect("there is room for that");
+            .expect("there is enough free space");
         filler.sync_all().expect("it can be synced");
     }
 

@@ -188,7 +188,7 @@ fn leader(controller: &Controller<'_>) -> String {
         .boards
         .iter()
         .find(|board| listed.lines().any(|line| line.starts_with(&board.name) && line.contains("leads")));
-    leads.unwrap_or_else(|| panic!("nobody leads: {listed}")).name.clone()
+    leads.unwrap_or_else(|| panic!("no leader: {listed}")).name.clone()
 }
 
 /// Replaces the node in an unpacked package by one that accepts any configuration and never starts.

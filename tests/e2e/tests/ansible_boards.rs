@@ -251,7 +251,7 @@ async fn replace(controller: &mut Controller<'_>) {
         }
         (play.join().unwrap(), most)
     });
-    println!("a board has taken the place of a dead one after {:.0?}", start.elapsed());
+    println!("a board has replaced a dead one after {:.0?}", start.elapsed());
     run.assert_success();
     assert_eq!(most, 3);
     assert_eq!(voters(&controller.boards[1]), ["pi1", "pi2", "pi3"]);

@@ -19,7 +19,7 @@ const LIBRARIES: [&str; 5] =
 const PAGE_BYTES: u64 = 64 * 1024;
 
 #[test]
-#[ignore = "needs the programs for the boards"]
+#[ignore = "needs the arm64 programs"]
 fn requires_only_debian_12() {
     for program in PROGRAMS {
         let header = tool("readelf", &["-h"], program);
@@ -101,7 +101,7 @@ const CALLED_WHERE_KNOWN: [(&str, &str); 11] = [
 ];
 
 #[test]
-#[ignore = "needs the programs for the boards"]
+#[ignore = "needs the arm64 programs"]
 fn optional_instructions_are_gated() {
     for program in PROGRAMS {
         let listing = tool("objdump", &["--disassemble", "--no-show-raw-insn"], program);
@@ -144,14 +144,14 @@ fn extension_of(instruction: &str) -> Option<&'static str> {
 }
 
 #[test]
-#[ignore = "needs the programs for the boards"]
+#[ignore = "needs the arm64 programs"]
 fn no_planted_faults_or_custom_allocator() {
     for program in PROGRAMS {
         let content = fs::read(board_binary(program)).unwrap();
         let holds = |text: &str| content.windows(text.len()).any(|window| window == text.as_bytes());
         assert!(holds("RUSTY_KV_"), "{program}: this looks at the wrong bytes");
         for fault in ["RUSTY_KV_PLANTED", "no-directory-sync", "local-reads", "is_planted"] {
-            assert!(!holds(fault), "{program} can be told to have a fault: {fault}");
+            assert!(!holds(fault), "{program} contains a planted fault: {fault}");
         }
         let symbols = tool("nm", &[], program);
         assert!(symbols.contains(" main\n"), "{program}: it has no symbols");
@@ -215,7 +215,7 @@ async fn upload_and_fail_over(test: &str, discovery: Discovery, emulator: &Emula
     cluster.start();
     let leader = cluster.settled().await;
 
-    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the rigs");
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
     let picture = Path::new(&own).join("../photo/astronaut.png");
     let home = cluster.path().to_path_buf();
     let addresses = cluster.addresses();

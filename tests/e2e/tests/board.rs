@@ -104,7 +104,7 @@ async fn lose_power(boards: &[Board<'_>]) {
     let listed = boards[0].exec(&["rusty-kv", "member", "list"], 0);
     let leads =
         |board: &&Board| listed.lines().any(|line| line.starts_with(&board.name) && line.contains("leads"));
-    let leader = boards.iter().find(leads).unwrap_or_else(|| panic!("nobody leads: {listed}"));
+    let leader = boards.iter().find(leads).unwrap_or_else(|| panic!("no leader: {listed}"));
     let other = boards.iter().find(|board| board.name != leader.name).unwrap();
     let start = Instant::now();
     leader.cut_power();
@@ -140,11 +140,11 @@ async fn freeze(boards: &[Board<'_>]) {
     board.exec(&["kill", "-STOP", &frozen], 0);
     write(&boards[0], "while one is frozen").await;
     let replaced = async || (process(), board.property(UNIT, "ActiveState"));
-    eventually(WATCHDOG_LIMIT_S, "systemd starts it anew", replaced, |(pid, state)| {
+    eventually(WATCHDOG_LIMIT_S, "systemd restarts it", replaced, |(pid, state)| {
         *pid != frozen && state == "active"
     })
     .await;
-    println!("{} was frozen, and started anew after {:.1?}", board.name, start.elapsed());
+    println!("{} was frozen, and restarted after {:.1?}", board.name, start.elapsed());
     board.exec(&["journalctl", "--quiet", "--unit", UNIT, "--grep", "Watchdog timeout"], 0);
     check(boards, "while one is frozen");
     // The other nodes have sent their watchdog messages all the time.

@@ -1,6 +1,5 @@
-//! Tests with real processes, in one module for each stage of `cargo xtask test` or a part of one. They are a
-//! single program, because compiling the client separately for each module would take longer than most of the
-//! tests.
+//! End-to-end tests, in one module for each stage of `cargo xtask test` or a part of one. They are a single
+//! program, because compiling the client separately for each module would take longer than most of the tests.
 
 mod ansible;
 mod ansible_boards;

@@ -118,7 +118,7 @@ async fn upgrade_remove_and_purge() {
     assert_ne!(process(pi1), before, "nobody relies on a board without a cluster");
 
     form(&boards).await;
-    pi1.exec(&["rusty-kv", "set", "door", "open"], 0);
+    pi1.exec(&["rusty-kv", "set", "gate", "open"], 0);
 
     leaders_upgrade(&testbed, pi1).await;
     upgrade_with_a_board_down(&testbed, pi2, pi3).await;
@@ -146,7 +146,7 @@ async fn leaders_upgrade(testbed: &Testbed, leader: &Board<'_>) {
     assert!(!journal.contains("no other node took over in time"), "{journal}");
     wait_healthy(leader).await;
     assert_eq!(node_id(leader), id);
-    assert_eq!(leader.run(&["rusty-kv", "get", "door"]).stdout, b"open");
+    assert_eq!(leader.run(&["rusty-kv", "get", "gate"]).stdout, b"open");
     assert_eq!(leader.run(&["cat", "/etc/rusty-kv/conf.d/own.toml"]).stdout, OWN_SETTINGS);
 }
 
@@ -166,7 +166,7 @@ async fn upgrade_with_a_board_down(testbed: &Testbed, needed: &Board<'_>, down: 
         );
     }
     assert_eq!(process(needed), before);
-    assert_eq!(needed.run(&["rusty-kv", "get", "door"]).stdout, b"open");
+    assert_eq!(needed.run(&["rusty-kv", "get", "gate"]).stdout, b"open");
 
     down.restore_power();
     down.booted().await;
@@ -205,7 +205,7 @@ async fn purge(board: &Board<'_>, other: &Board<'_>) {
     board.exec(&["rusty-kv", "cluster", "join", &token], 0);
     wait_healthy(board).await;
     assert_ne!(node_id(board), id);
-    assert_eq!(board.run(&["rusty-kv", "get", "door"]).stdout, b"open");
+    assert_eq!(board.run(&["rusty-kv", "get", "gate"]).stdout, b"open");
 }
 
 /// Returns the output of apt.

@@ -3,7 +3,7 @@
 //!
 //! Each node has its own card, and a power cut removes all data that the node has not synced. Then the file
 //! system replays its journal, as after any power failure, and the node starts. Values of 64 KiB are written
-//! in volleys, so that single syncs contain more than 1 MiB, and images are uploaded all the time. The cuts
+//! in volleys, so that single syncs contain more than 1 MiB, and blobs are uploaded all the time. The cuts
 //! affect the leader and followers, one node or all nodes. They happen during normal operation, during a
 //! start, an election or the formation of the cluster, and shortly after a kill and restart, when a node may
 //! mistake data in the page cache for durable data.
@@ -102,7 +102,7 @@ struct PowerTest {
     count: Count,
     /// The number of writes that were acknowledged before the last cut.
     acknowledged: u64,
-    /// The number of images whose complete contents were checked on the cards.
+    /// The number of blobs whose complete contents were checked on the cards.
     hashed: usize,
     start: Instant,
 }
@@ -278,8 +278,8 @@ impl PowerTest {
         }
     }
 
-    /// While all nodes are down, none can fetch a lost image from a peer. So a majority of the cards must
-    /// hold every acknowledged image.
+    /// While all nodes are down, none can fetch a lost blob from a peer. So a majority of the cards must
+    /// hold every acknowledged blob.
     fn check_blobs_on_disk(&mut self) -> Result<(), Loss> {
         let uploads = self.uploads.acknowledged();
         for (number, upload) in uploads.iter().enumerate() {
@@ -324,22 +324,22 @@ impl PowerTest {
         );
         let snapshots: usize =
             self.power.cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum();
-        println!("{accepted:?} and told so; {snapshots} snapshots came into force");
+        println!("{accepted:?}; {snapshots} snapshots installed");
         println!("{:.0?} in all", self.start.elapsed());
         self.power.check_no_suspects()?;
-        assert!(snapshots > 0, "no log was cut under anybody who needed it");
+        assert!(snapshots > 0, "no node needed a snapshot");
         assert!(
             count.in_change > 0 && count.renewed > 0,
             "no cut met a change of the membership, or none ended"
         );
-        assert!(accepted.transferred > 0, "nobody handed over");
+        assert!(accepted.transferred > 0, "leadership was never transferred");
         assert!(
             count.in_flight > 0 && count.files_damaged > 0,
             "no cut had anything in flight: nothing could be lost"
         );
         assert!(count.of_leader > 0 && log_checker.terms_with_leader() > 1, "the leader never changed");
         assert!(log_checker.large_syncs > 0, "no sync carried a MiB");
-        assert!(log_checker.hard_states > 0, "the nodes do not tell of their terms and votes");
+        assert!(log_checker.hard_states > 0, "the nodes do not log their terms and votes");
         match verdict {
             Verdict::Ok => Ok(()),
             other => Err(format!("{other:?}")),
@@ -383,7 +383,7 @@ async fn formation_under_power_cuts() {
 
 const EATMYDATA: &str = "libeatmydata.so";
 
-/// The control experiment for the rig: it must detect nodes that sync nothing.
+/// The control experiment for the harness: it must detect nodes that sync nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn missing_syncs_are_detected() {
@@ -399,10 +399,10 @@ async fn missing_syncs_are_detected() {
     power.sync_cards();
     for cut in 1..=5 {
         if let Err(loss) = lose_power_under_load(&mut power).await {
-            return println!("found out at cut {cut}: {loss}");
+            return println!("detected at cut {cut}: {loss}");
         }
     }
-    panic!("five cuts took nothing from nodes that sync nothing: this rig cannot see a loss");
+    panic!("five cuts took nothing from nodes that sync nothing: the harness cannot detect a loss");
 }
 
 async fn lose_power_under_load(power: &mut PowerCluster) -> Result<(), Loss> {
@@ -507,9 +507,9 @@ async fn expect_leader(power: &mut PowerCluster) -> usize {
     power.leader().await.unwrap_or_else(|loss| panic!("{loss}"))
 }
 
-/// If a node confirms that it has a blob, it still has it after a power cut in the next moment. A build that
-/// omits the sync of the directory loses the blob in the same test. This shows that the cut happens between
-/// the confirmation and the next sync.
+/// If a node confirms that it has a blob, it still has it after an immediate power cut. A build that omits
+/// the sync of the directory loses the blob in the same test. This shows that the cut happens between the
+/// confirmation and the next sync.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn acknowledged_blob_is_durable() {

@@ -21,7 +21,7 @@ async fn lagging_follower_reads_are_fresh() {
 #[ignore = "runs the cluster"]
 async fn planted_stale_reads_are_detected() {
     match reads_beside_a_slow_follower("stale-reads", Some("local-reads")).await {
-        Verdict::Violation(explanation) => println!("found out, as it should be: {explanation}"),
+        Verdict::Violation(explanation) => println!("detected, as expected: {explanation}"),
         other => panic!("local reads of a follower passed for linearizable: {other:?}"),
     }
 }
@@ -54,7 +54,7 @@ async fn reads_beside_a_slow_follower(test: &str, planted: Option<&str>) -> Verd
     tokio::time::sleep(LOAD_TIME).await;
     let enough = |(writes, reads): &(u64, u64)| *writes > 100 && *reads > 10;
     let so_far = async || (load.acknowledged(), load.reads_at(follower));
-    let (_, at_follower) = eventually(60, "enough happens to tell something", so_far, enough).await;
+    let (_, at_follower) = eventually(60, "enough operations have completed", so_far, enough).await;
     println!(
         "{} writes acknowledged, {} reads, {at_follower} of them at the slow follower",
         load.acknowledged(),

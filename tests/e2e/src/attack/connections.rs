@@ -147,7 +147,7 @@ fn hello(token: &Token) -> Vec<u8> {
 fn raise_file_limit(connections: usize) {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum })
-        .expect("up to the hard limit anybody may go");
+        .expect("the soft limit can be raised to the hard one");
     let needed = connections as u64 + 1_000;
     assert!(
         limit.maximum.is_none_or(|most| most >= needed),

@@ -103,11 +103,11 @@ impl Forger {
 
     /// The credentials on a node's disk, as somebody who has stolen its card can read them.
     pub fn stolen(data_dir: &std::path::Path) -> Credentials {
-        let text =
-            fs::read_to_string(data_dir.join("papers.toml")).expect("a node of a closed cluster has papers");
-        let credentials: toml::Table = text.parse().expect("papers are TOML");
+        let text = fs::read_to_string(data_dir.join("papers.toml"))
+            .expect("a node of a closed cluster has credentials");
+        let credentials: toml::Table = text.parse().expect("the file is TOML");
         let bytes = |value: &toml::Value| {
-            BASE64.decode(value.as_str().expect("papers hold texts")).expect("papers are base64")
+            BASE64.decode(value.as_str().expect("the field is a string")).expect("the field is base64")
         };
         let authorities = credentials["authorities"]
             .as_array()

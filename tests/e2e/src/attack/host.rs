@@ -1,4 +1,4 @@
-//! The place from which an attack is made.
+//! The machine from which an attack is made.
 
 use std::net::Ipv4Addr;
 

@@ -1,4 +1,4 @@
-//! One client's way to a store.
+//! A client of one of the stores.
 
 use bytes::Bytes;
 use client::{Client, Value};
@@ -11,7 +11,7 @@ use crate::call_raw;
 pub enum Caller {
     /// Our client library.
     Library(Client),
-    /// Unary gRPC, with messages made by hand: the least a client can cost.
+    /// Unary gRPC with hand-encoded messages, which is the cheapest possible client.
     Plain {
         channel: Channel,
         methods: Methods,

@@ -1,4 +1,4 @@
-//! N clients, each with one request under way, until a time or a count is reached.
+//! N clients, each with one request in flight, until a time or a count is reached.
 
 use std::{
     sync::{
@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 
 use super::{Caller, Connections, Corpus, Store, Usage};
 
-/// Loops that failed so often in a row have nobody to talk to.
+/// A loop gives up after this many consecutive failures.
 const FAILURES_MAX: u64 = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Until {
     Count(u64),
 }
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Stats {
     pub per_second: f64,
@@ -40,8 +40,7 @@ pub struct Stats {
 }
 
 impl Stats {
-    /// Of several runs with the same load, each as long as the others: the mean rate, and the middle one of the
-    /// latencies.
+    /// Combines runs of equal load and duration: the mean rate and the median latencies.
     pub fn of_turns(turns: &[Stats]) -> Stats {
         let middle = |latency: fn(&Stats) -> Duration| {
             let mut latencies: Vec<Duration> = turns.iter().map(latency).collect();
@@ -72,7 +71,7 @@ pub async fn closed_loop(
     until: Until,
 ) -> Stats {
     let callers = store.callers(clients, connections).await;
-    // Each connection is open, and proven, before the clock runs.
+    // Open and authenticate each connection before the measurement starts.
     for caller in callers.iter().take(connections.of(clients)) {
         let (key, value) = corpus.next();
         caller

@@ -10,13 +10,13 @@ pub const KEY_BYTES: usize = 256;
 pub const VALUE_BYTES: usize = 1_024;
 /// Bytes of key and value together.
 pub const PAYLOAD_BYTES: u64 = (KEY_BYTES + VALUE_BYTES) as u64;
-/// Different keys.
+/// The number of distinct keys.
 pub const KEYS: u64 = 1_000_000;
 
-/// Values are slices of so many random bytes: enough that no two of them meet in one block of a database.
+/// Values are slices of a random pool that is so large that no two overlap within one database block.
 const POOL_BYTES: usize = 16 << 20;
 
-/// What one store is given; keeps count of what it has.
+/// The data for one store. Counts the keys written.
 pub struct Corpus {
     pool: Bytes,
     written: AtomicU64,
@@ -29,7 +29,7 @@ impl Default for Corpus {
 }
 
 impl Corpus {
-    /// A key that nobody has, as long as there are any, and its value.
+    /// The next key and its value. Keys repeat only after all [`KEYS`] were written.
     pub fn next(&self) -> (Bytes, Bytes) {
         let number = self.written.fetch_add(1, Ordering::Relaxed) % KEYS;
         let at = mixed(number) as usize % (POOL_BYTES - VALUE_BYTES);

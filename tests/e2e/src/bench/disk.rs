@@ -6,12 +6,12 @@ use rustix::fs::sync;
 
 use crate::card::about_device;
 
-/// The counters count as still when nothing was written for so long.
+/// A store is idle when it has written nothing for this long.
 const REST: Duration = Duration::from_secs(3);
-/// A store that never rests is measured as it is.
+/// A store that never becomes idle is measured after this many tries.
 const REST_TRIES: usize = 20;
 
-/// Of all these processes together, since each started.
+/// The total since these processes started.
 pub fn written_bytes(pids: &[u32]) -> u64 {
     pids.iter().map(|pid| of(*pid)).sum()
 }
@@ -30,9 +30,9 @@ pub async fn written_bytes_at_rest(pids: &[u32]) -> u64 {
     before
 }
 
-/// Everything that the disk of the scratch directories was told to write, by anybody. It is more exact than what
-/// processes are charged with: newer kernels charge a large unit of a file for each small change in it. Without
-/// such a disk it is what these processes were charged with.
+/// Bytes written to the disk that holds the scratch directories, by any process. This is more exact than the
+/// per-process counters, because newer kernels charge a whole folio for each small change. Falls back to
+/// those counters if there is no such disk.
 pub async fn disk_written_bytes(pids: &[u32]) -> u64 {
     let charged = written_bytes_at_rest(pids).await;
     sync();
@@ -50,6 +50,6 @@ fn of_disk() -> Option<u64> {
 
 fn of(pid: u32) -> u64 {
     let io = fs::read_to_string(format!("/proc/{pid}/io")).expect("the process runs");
-    let line = io.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("the kernel tells");
+    let line = io.lines().find_map(|line| line.strip_prefix("write_bytes: ")).expect("the field exists");
     line.parse().expect("a number")
 }

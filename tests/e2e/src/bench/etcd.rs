@@ -1,5 +1,4 @@
-//! The store that people would take instead: three etcd nodes on loopback, default syncs on, from Debian's
-//! package unpacked beside the data.
+//! Three etcd nodes on loopback with default syncs, from Debian's package, for comparison.
 
 use std::{
     path::Path,
@@ -37,7 +36,7 @@ struct Range {
 }
 
 impl Etcd {
-    /// As it tells it itself.
+    /// The version that the program reports.
     pub fn version(program: &Path) -> String {
         let output = Command::new(program).arg("--version").env("ETCD_UNSUPPORTED_ARCH", "").output();
         let text =
@@ -82,8 +81,8 @@ impl Etcd {
         Ok(etcd)
     }
 
-    /// Through the node that answers fastest after a first write; etcd forwards proposals, so the leader
-    /// itself is the fair choice.
+    /// Waits until all nodes serve, and selects the leader: followers forward proposals, which would be
+    /// unfair.
     async fn find_leader(&mut self, ports: &[u16]) {
         for port in ports {
             let address = format!("127.0.0.1:{port}");
@@ -115,7 +114,7 @@ impl Store for Etcd {
     }
 }
 
-/// What etcd's own client calls; its reads are linearizable by default.
+/// The methods that etcd's own client calls. Its reads are linearizable by default.
 const METHODS: Methods = Methods {
     put: "/etcdserverpb.KV/Put",
     get: "/etcdserverpb.KV/Range",

@@ -15,7 +15,7 @@ pub async fn failovers(cluster: &mut Cluster, times: u64) -> Vec<Duration> {
         client.set(b"failover/warm", "x", None).await.expect("the cluster serves");
         cluster.nodes[leader].kill();
         let killed = Instant::now();
-        // What was on its way to the dead leader has an unknown outcome; the next attempt is what counts.
+        // A write that was in flight to the dead leader has an unknown outcome, so it is retried.
         while client.set(format!("failover/{number}").as_bytes(), "x", None).await.is_err() {
             assert!(killed.elapsed() < CALL_TIMEOUT, "two of three nodes elect a leader");
         }

@@ -1,5 +1,5 @@
-//! Ten thousand pictures stored by one command and fetched by another, beside `cp -r` of the same folder on
-//! the same disk. Each is repeated, to see how long it takes to find that nothing is left to do.
+//! Uploads and downloads ten thousand pictures with one command each, compared with `cp -r` on the same disk.
+//! Each command is repeated, to measure a run that has nothing to do.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -13,12 +13,12 @@ use crate::{Cluster, Discovery, Noise};
 
 const PICTURES: u64 = 10_000;
 const FOLDERS: u64 = 20;
-/// Least and most of a picture: those of cameras with two megapixels.
+/// The size range of pictures from a two-megapixel camera.
 const LEAST_BYTES: u64 = 200_000;
 const MOST_BYTES: u64 = 600_000;
-/// The cluster stores as many.
+/// The number of nodes, each of which stores a copy.
 const COPIES: u64 = 3;
-/// The first folder of pictures in the home of the user.
+/// The source folder, in the user's home.
 const PHOTOS: &str = "photos";
 
 /// Prints what it measures. Needs 36 GB.
@@ -86,7 +86,7 @@ fn timed(folder: &Path, work: impl FnOnce()) -> Duration {
     start.elapsed()
 }
 
-/// Everything on the disk that holds this folder.
+/// Syncs the file system that holds this folder.
 fn sync(folder: &Path) {
     let synced = File::open(folder).and_then(|folder| Ok(rustix::fs::syncfs(folder)?));
     synced.expect("a disk can be synced");

@@ -1,4 +1,4 @@
-//! How many callers a node can get to know in a second.
+//! TLS handshakes per second.
 
 use std::time::{Duration, Instant};
 
@@ -7,11 +7,11 @@ use tokio::task::JoinSet;
 
 use crate::TlsClient;
 
-/// Below what a node greets at a time.
+/// Below a node's limit on concurrent handshakes.
 const AT_A_TIME: usize = 16;
 
-/// TLS handshakes of logged-in clients with one node, both sides showing certificates. Client and node share
-/// the machine, so that each costs about twice what it costs the node.
+/// Mutual TLS handshakes with one node. Client and node share the machine, so each costs about twice the
+/// node's share.
 #[derive(Clone, Copy, Debug)]
 pub struct Handshakes {
     pub per_second: f64,

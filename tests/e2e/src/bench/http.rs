@@ -1,4 +1,4 @@
-//! Large values over HTTP, beside our own client and beside a copy of the same file on the same disk.
+//! Large values over HTTP, compared with our own client and with a file copy on the same disk.
 
 use std::fs::{self, File};
 use std::process::Command;
@@ -16,7 +16,7 @@ use crate::{Cluster, Noise};
 const FILE_BYTES: u64 = 64 << 20;
 const FILES: u64 = 6;
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
-/// Away from the seeds of the other parts: what the nodes have already, they would not write again.
+/// Differs from the seeds of the other parts, because nodes do not write a blob that they already have.
 const FIRST_SEED: u64 = 1 << 48;
 
 #[derive(Clone, Copy)]

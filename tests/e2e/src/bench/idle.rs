@@ -1,11 +1,11 @@
-//! A cluster that nobody asks anything.
+//! The cost of an idle cluster.
 
 use std::{fs, path::Path, time::Duration};
 
 use super::{Usage, written_bytes_at_rest};
 use crate::{Cluster, Memory};
 
-/// Written before, so that there is something to be idle with.
+/// Written first, so that the cluster is not empty.
 const WRITES: u32 = 1_000;
 
 /// Prints what each node wrote, logged and took in `seconds` without a request.
@@ -49,7 +49,7 @@ pub async fn idle(seconds: u64) {
     }
 }
 
-/// What `du` and `ls` tell of a directory.
+/// The number, total size and latest modification time of the files in a directory.
 #[derive(PartialEq)]
 struct Files {
     count: u64,

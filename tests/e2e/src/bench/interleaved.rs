@@ -1,5 +1,5 @@
-//! The same load on one store, or on two in turns. A machine that others share is faster in one minute than in the
-//! next, so two stores that are measured one after the other could not be compared.
+//! Runs the same load on one store, or alternately on two. The speed of a shared machine varies from minute
+//! to minute, so consecutive measurements would not be comparable.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,15 +13,15 @@ const TURN: Duration = Duration::from_secs(1);
 const CONNECTIONS: usize = 8;
 /// The size at which stores are compared, and at which memory is read.
 pub const WRITES_MIN: u64 = 170_000;
-/// Reads want something to read.
+/// The minimum number of keys before reads are measured.
 const READABLE_MIN: u64 = 20_000;
 const FILL_CLIENTS: usize = 256;
 
-/// What is measured.
+/// The workload.
 pub struct Load {
     /// Numbers of clients, each a measurement of its own.
     pub clients: Vec<usize>,
-    /// Of each measurement of one store.
+    /// The duration of each measurement, per store.
     pub time: Duration,
     /// Write [`WRITES_MIN`] keys first, so that every store is measured at the same size.
     pub fill: bool,
@@ -31,13 +31,13 @@ pub struct Load {
     pub each: bool,
 }
 
-/// What one store came to.
+/// The results of one store.
 #[derive(Default)]
 pub struct Measured {
     pub runs: Vec<(Kind, usize, Connections, Stats)>,
     /// Bytes per payload byte and node, over all writes.
     pub written_per_byte: Option<f64>,
-    /// Of the largest node.
+    /// The largest resident memory of any node.
     pub rss: Option<u64>,
 }
 
@@ -71,7 +71,7 @@ pub async fn interleave(
         for clients in &load.clients {
             sides.run(Kind::Writes, *clients, shared).await;
         }
-        // The disk does not tell which of two stores wrote.
+        // The disk's counter cannot distinguish two stores.
         if sides.theirs.is_none() {
             sides.ours.end(load.fill).await;
         }
@@ -121,7 +121,7 @@ impl<'a, S: Store> Subject<'a, S> {
         }
     }
 
-    /// What a store came to at the size at which all are compared counts more than what it came to at the end.
+    /// After a fill, the values from then are kept, because all stores are compared at that size.
     async fn end(&mut self, filled: bool) {
         let at_that_size = (self.measured.written_per_byte, self.measured.rss);
         self.weigh().await;

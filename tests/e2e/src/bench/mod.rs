@@ -1,17 +1,17 @@
-//! Measurements of a real cluster on this machine: ratios are worth more than figures, which are worth more
-//! than adjectives.
+//! Benchmarks of a real cluster on this machine.
 //!
 //! - Clients are closed loops: each sends its next request when the last was answered. They share a fixed
 //!   number of connections, or have one each; the same for every store measured.
 //! - Servers and clients share the machine, so what a client costs counts against its store. The part of the
 //!   loops that is the same for every store is kept small: bytes are drawn before, a request costs a key and
 //!   a slice.
-//! - Clients do not displace servers, see [`use_batch_scheduling`]: elsewhere they would not share a processor.
+//! - Clients do not preempt servers (see [`use_batch_scheduling`]), because in production they share no
+//!   processor.
 //! - Keys and values are random bytes. Every write brings a new key until [`KEYS`] are there, and every read
 //!   asks for one that was written, so neither compression, overwriting nor absence makes anybody fast.
-//! - Bytes written are the disk's own count, taken when the store has stood still: a database goes on
-//!   writing after its clients have gone. What it keeps in memory then, at most a few MiB of the 200 written,
-//!   is not counted.
+//! - Bytes written come from the disk's own counter, read once the store is idle, because a database keeps
+//!   writing after its clients have gone. Data that is still in memory then, a few MiB of 200, is not
+//!   counted.
 
 mod caller;
 mod closed_loop;

@@ -1,8 +1,7 @@
-//! The fastest other store found: a stream of NATS JetStream, as its key-value buckets are, with three
-//! replicas that sync each message.
+//! A NATS JetStream stream, configured like its key-value buckets, with three replicas that sync each
+//! message.
 //!
-//! Its reads ask the replica that leads. That one does not make sure that it still does, so they promise less
-//! than ours.
+//! Its reads go to the leader, which does not confirm its leadership, so they are weaker than ours.
 
 use std::{
     collections::HashMap,
@@ -44,7 +43,7 @@ pub struct Nats {
 }
 
 impl Nats {
-    /// As it tells it itself.
+    /// The version that the program reports.
     pub fn version(program: &Path) -> String {
         let output = Command::new(program).arg("--version").output();
         let text =
@@ -116,7 +115,7 @@ impl Drop for Nats {
     }
 }
 
-/// What the cluster says of the stream once it is there.
+/// Creates the stream and returns its description.
 async fn make_stream(address: &str) -> Result<Value, String> {
     let client = NatsClient::connect(address).await.map_err(|error| error.to_string())?;
     let stream = json!({
@@ -186,7 +185,7 @@ fn subject(key: &[u8]) -> String {
     format!("{STREAM}.{}", BASE64_URL_SAFE_NO_PAD.encode(&key[..NAMED_BYTES.min(key.len())]))
 }
 
-/// Writes what there is at once, as NATS's own clients do.
+/// Batches all queued requests into one write, as NATS's own clients do.
 async fn speak(
     mut writer: OwnedWriteHalf,
     mut wanted: mpsc::UnboundedReceiver<Request>,
@@ -248,7 +247,7 @@ async fn hear(
         }
         line.clear();
     }
-    // Whoever still waits hears of the end.
+    // Dropping the senders fails all pending requests.
     waiting.lock().unwrap().clear();
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What processes take of the machine, as the kernel counts it.
+//! CPU time of processes, as the kernel counts it.
 
 use std::{fs, time::Duration};
 
@@ -32,8 +32,8 @@ fn ticks_of_self() -> u64 {
 
 fn ticks(process: &str) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).expect("the process runs");
-    // The name, in parentheses, may contain anything; behind it come state, then numbers.
-    let fields = stat.rsplit_once(')').expect("the kernel tells").1;
+    // The name, in parentheses, may contain anything. The state and the numbers follow it.
+    let fields = stat.rsplit_once(')').expect("the name is in parentheses").1;
     let field = |number: usize| {
         fields.split_whitespace().nth(number).and_then(|ticks| ticks.parse::<u64>().ok()).expect("a number")
     };

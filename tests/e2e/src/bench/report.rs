@@ -1,4 +1,4 @@
-//! Lines as they are measured, and a table of it all at the end.
+//! Output: one line per measurement, and a summary table.
 
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ impl Connections {
     }
 }
 
-/// Everything measured, ours beside theirs and beside what is expected.
+/// All results, next to those of the other store and the targets.
 pub struct Table {
     ours: &'static str,
     beside: &'static str,
@@ -51,12 +51,12 @@ pub struct Line {
     pub what: String,
     pub ours: f64,
     pub theirs: Option<f64>,
-    /// As the specification says it; empty: nothing is expected.
+    /// The project's target; empty if there is none.
     pub expected: &'static str,
 }
 
 impl Table {
-    /// With these names over its columns.
+    /// The arguments are the column headings.
     pub fn new(ours: &'static str, beside: &'static str) -> Table {
         Table { ours, beside, lines: Vec::new() }
     }

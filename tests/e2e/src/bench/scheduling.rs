@@ -1,6 +1,6 @@
 //! Clients that share the processors with the servers they measure.
 
-/// Lets this thread, when it is woken, wait until a processor is free.
+/// Makes this thread wait for a free processor when it wakes up.
 ///
 /// Otherwise each answer lets a client take the processor from a server that has more answers to send. Neither
 /// the programs nor the threads that this thread starts inherit it.

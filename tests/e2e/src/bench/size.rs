@@ -1,4 +1,4 @@
-//! What a cluster costs by how much it holds: nothing may grow faster than the data.
+//! How the costs of a cluster scale with its data. None may grow faster than linearly.
 
 use std::{
     fs,
@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use super::{Api, Connections, Corpus, Kind, RustyKv, Until, closed_loop, written_bytes_at_rest};
 use crate::{Cluster, Memory, Noise, eventually};
 
-/// As a camera makes small ones.
+/// The size of a small camera picture.
 const IMAGE_BYTES: u64 = 50 << 10;
 const IMAGE_PREFIX: &str = "image/";
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -32,29 +32,29 @@ const READY_LIMIT_S: u64 = 1_200;
 /// How much is stored.
 #[derive(Clone, Copy, Debug)]
 pub struct Amount {
-    /// Of 1 KiB each.
+    /// With values of 1 KiB.
     pub keys: u64,
     pub images: u64,
 }
 
-/// What that came to.
+/// The results for one amount of data.
 #[derive(Clone, Copy, Debug)]
 pub struct Grown {
     /// From the start of a killed node until it has caught up.
     pub start: Duration,
-    /// Of the largest node at rest, in bytes.
+    /// The largest resident memory of any idle node, in bytes.
     pub rss: u64,
     /// To list a page, in the middle of 200.
     pub page: Duration,
-    /// Until a new board in the place of another holds everything.
+    /// Until a replacement node has all data.
     pub new_board: Duration,
     /// To delete all images by their prefix.
     pub deletion: Duration,
-    /// What a node writes for that, on average, with the merges that follow.
+    /// The bytes that a node writes for the deletion, on average, including the compactions that follow.
     pub deletion_bytes: u64,
 }
 
-/// Fills a cluster of its own and tries it.
+/// Fills a new cluster and measures it.
 pub async fn size(amount: Amount) -> Grown {
     let mut cluster =
         Cluster::new("bench-size", 3, crate::Discovery::Peers).with_usual_marks().formed().await;
@@ -121,7 +121,7 @@ async fn put_images(cluster: &Cluster, images: u64) {
     }
 }
 
-/// The median, from places all over the keys.
+/// The median time to list a page, starting at random keys.
 async fn page(cluster: &Cluster, corpus: &Corpus) -> Duration {
     let client = cluster.client(CALL_TIMEOUT).await;
     let mut times = Vec::new();

@@ -78,8 +78,8 @@ impl Store for RustyKv<'_> {
             Api::Unary => plain_callers(&address, clients, connections, METHODS).await,
             Api::Library => {
                 let connections = connections.of(clients);
-                // What shares connections shares one library; a client with a connection of its own is a
-                // program of its own.
+                // Clients that share connections share one `Client`. The others have one each, like separate
+                // programs.
                 let (libraries, each) = if connections < clients { (1, connections) } else { (clients, 1) };
                 let mut handles = Vec::new();
                 for _ in 0..libraries {
@@ -100,7 +100,7 @@ impl Store for RustyKv<'_> {
     }
 }
 
-/// The store beside ours.
+/// The store to compare with.
 pub enum OtherStore {
     Etcd(Etcd),
     Nats(Nats),

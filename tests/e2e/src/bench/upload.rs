@@ -1,4 +1,4 @@
-//! Large values: how fast they are taken, and what they cost on the disks.
+//! Large values: upload throughput and write amplification.
 
 use std::time::{Duration, Instant};
 
@@ -14,10 +14,10 @@ pub const IMAGE_BYTES: u64 = 8 << 20;
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) const REPLICATION_LIMIT_S: u64 = 120;
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Uploads {
-    /// Acknowledged, in millions.
+    /// Acknowledged payload.
     pub bytes_per_second: f64,
     /// Per payload byte and node, once every node has its copy.
     pub written_per_byte: f64,

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: measures a cluster of this machine's making, and another store beside it.
+//! `cargo xtask bench`: measures a local cluster, optionally against another store.
 
 use std::{
     path::{Path, PathBuf},
@@ -38,7 +38,7 @@ const FILES: &str = "files";
 const USUAL: Amount = Amount { keys: 100_000, images: 20_000 };
 const LARGE: Amount = Amount { keys: 10 * USUAL.keys, images: 10 * USUAL.images };
 const CLIENTS: [usize; 3] = [1, 64, 500];
-/// Of each measurement.
+/// The duration of each measurement.
 const SECONDS: u64 = 10;
 const IDLE_SECONDS: u64 = 120;
 const IMAGES_TOGETHER: u64 = 4;
@@ -112,7 +112,7 @@ fn main() -> ExitCode {
         .enable_all()
         .build();
     clients.expect("the system has threads left").block_on(async {
-        // Whatever was started ends with the future that started it, and takes its files along.
+        // Dropping the future stops its processes and removes their files.
         tokio::select! {
             code = run(plan) => code,
             () = interrupted() => ExitCode::from(130),
@@ -204,7 +204,7 @@ async fn by_size() {
     line("keys of 1 KiB", LARGE.keys as f64, USUAL.keys as f64, "");
     line("images of 50 KiB", LARGE.images as f64, USUAL.images as f64, "");
     line("start after a kill, s", seconds(large.start), seconds(usual.start), "<= 10x");
-    line("RSS at rest, largest node, MB", megabytes(large.rss), megabytes(usual.rss), "<= 10x");
+    line("RSS when idle, largest node, MB", megabytes(large.rss), megabytes(usual.rss), "<= 10x");
     line("list 100 keys, median, ms", 1e3 * seconds(large.page), 1e3 * seconds(usual.page), "<= 10x");
     line("a new board has everything, s", seconds(large.new_board), seconds(usual.new_board), "<= 10x");
     line("delete all images by prefix, s", seconds(large.deletion), seconds(usual.deletion), "<= 10x");
@@ -217,7 +217,7 @@ async fn by_size() {
     table.print();
 }
 
-/// What a change has gained.
+/// Compares this build with another one.
 async fn beside_build(plan: &Plan, program: &Path) {
     let this = Cluster::new("bench", 3, e2e::Discovery::Peers).with_usual_marks().formed().await;
     let mut other = Cluster::new("bench-other", 3, e2e::Discovery::Peers).with_usual_marks();
@@ -232,7 +232,7 @@ async fn beside_build(plan: &Plan, program: &Path) {
     table.print();
 }
 
-/// What encryption and proof cost.
+/// Measures the cost of TLS.
 async fn beside_tls(plan: &Plan) {
     let open = Cluster::new("bench", 3, e2e::Discovery::Peers).with_usual_marks().formed().await;
     let closed = Cluster::new("bench-tls", 3, e2e::Discovery::Mdns).with_usual_marks().closed().await;
@@ -351,7 +351,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
     }
 }
 
-/// The ratios of the rate and of p99 that are expected with so many clients on shared connections.
+/// The target ratios of throughput and p99 for a number of clients on shared connections.
 type Aims = fn(Kind, usize) -> (&'static str, &'static str);
 
 fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>, aims: Aims) {

@@ -27,8 +27,8 @@ impl Cleanup {
     /// that the shell can wait for them.
     pub fn start(first: &str) -> io::Result<Cleanup> {
         let mut command = Command::new("sh");
-        command.args(["-c", SCRIPT, "janitor", first]).process_group(0);
-        // A program that reads the test's output must not have to wait for the janitor.
+        command.args(["-c", SCRIPT, "cleanup", first]).process_group(0);
+        // A program that reads the test's output must not have to wait for this shell.
         let mut shell = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let pipe = shell.stdin.take();
         Ok(Cleanup { shell, pipe })
@@ -38,7 +38,7 @@ impl Cleanup {
     /// change is undone even if the test is killed right after it.
     pub fn defer(&mut self, line: &str) {
         let pipe = self.pipe.as_mut().expect("open until dropped");
-        writeln!(pipe, "{line}").expect("the janitor listens");
+        writeln!(pipe, "{line}").expect("the shell reads its input");
     }
 }
 

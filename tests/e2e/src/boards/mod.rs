@@ -23,7 +23,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::binaries::{binary, target_dir};
+use crate::binaries::{binary, dist_dir};
 use crate::scratch::Scratch;
 
 pub use board::Board;
@@ -74,10 +74,10 @@ impl Testbed {
         self.scratch.path().join("given")
     }
 
-    /// Makes an apt repository of the packages from `cargo xtask dist`, which replaces the previous one. A
+    /// Makes an apt repository of the stage's packages, which replaces the previous one. A
     /// board uses it if it has the file `apt/rusty-kv.sources` from the given directory among its sources.
     pub fn publish(&self) {
-        self.publish_from(&target_dir().join("dist"));
+        self.publish_from(&dist_dir());
     }
 
     /// Publishes the same programs as a new version, which replaces the previous ones.

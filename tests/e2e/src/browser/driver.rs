@@ -15,13 +15,13 @@ use crate::ports::free_port;
 use crate::web::Request;
 
 const START_LIMIT_S: u64 = 20;
-/// A browser that has lost its driver ends within a moment.
+/// A browser exits soon after its driver.
 const END_LIMIT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
-/// Of a phone's screen: so many dots for each unit of length.
+/// The device pixel ratio of a phone.
 const PHONE_DENSITY: f64 = 2.0;
 
-/// Without these, the browser looks for updates, for accounts and for a better protocol.
+/// These keep the browser from making network requests of its own.
 const QUIET: [&str; 8] = [
     "--headless",
     "--disable-gpu",
@@ -49,7 +49,7 @@ impl Driver {
         let mut command = Command::new(driver);
         command.arg(format!("--port={port}")).current_dir(home).env_clear().env("HOME", home);
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("LC_ALL", "C.UTF-8");
-        // The page tells times by the clock on the wall.
+        // The page shows local time.
         command.env("TZ", "UTC");
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let process = command.spawn().expect("an installed program starts");

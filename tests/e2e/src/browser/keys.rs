@@ -1,4 +1,4 @@
-//! Keys that type no letter, as WebDriver names them.
+//! WebDriver's codes for special keys.
 
 pub const TAB: &str = "\u{e004}";
 pub const ENTER: &str = "\u{e007}";

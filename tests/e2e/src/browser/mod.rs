@@ -1,9 +1,9 @@
-//! A headless Chromium that a test drives as a person would: it opens addresses, reads what is shown, clicks,
-//! types, and takes pictures of the window.
+//! A headless Chromium that a test drives like a user: it opens URLs, reads the page, clicks, types, and
+//! takes screenshots.
 //!
 //! - It starts with an empty profile, and ends with the test, however the test ends.
-//! - It reaches addresses on loopback and on a [LAN](crate::Lan) of the test alone. Whatever else a page asks
-//!   for is not found, and [`asked`](Browser::asked) tells it.
+//! - It reaches only loopback and the test's [LAN](crate::Lan). Other requests fail, and
+//!   [`asked`](Browser::asked) lists them.
 //! - Each call ends within a minute. What a test waits for has a limit of its own.
 
 mod driver;
@@ -23,7 +23,7 @@ use driver::Driver;
 
 /// Long enough for a page whose node has to find a new leader first.
 const SHOW_LIMIT_S: u64 = 20;
-/// How often it is looked whether images have come.
+/// How many times a screenshot checks whether the images have loaded.
 const LOOKS_MAX: u32 = 30;
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// The name of an element's id in the protocol.
@@ -56,7 +56,7 @@ impl Browser {
         Some(Browser { driver: Driver::start(home, screen, &downloads).await?, downloads })
     }
 
-    /// Opens an address and waits until the page has loaded.
+    /// Opens a URL and waits until the page has loaded.
     pub async fn go(&self, address: &str) {
         self.driver.ask("POST", "url", json!({ "url": address })).await;
     }
@@ -69,7 +69,7 @@ impl Browser {
         self.driver.ask("POST", "refresh", json!({})).await;
     }
 
-    /// What the body of a function returns in the page; it finds `given` in `arguments`.
+    /// Runs the body of a function in the page, with `given` as its `arguments`, and returns the result.
     pub async fn run(&self, body: &str, given: &[Value]) -> Value {
         self.driver.ask("POST", "execute/sync", json!({ "script": body, "args": given })).await
     }
@@ -144,7 +144,7 @@ impl Browser {
         text(found[ELEMENT].clone())
     }
 
-    /// Shows pages in colours for the night, or for the day.
+    /// Selects the dark or the light colour scheme.
     pub async fn darken(&self, is_night: bool) {
         let scheme = if is_night { "dark" } else { "light" };
         let feature = json!({ "name": "prefers-color-scheme", "value": scheme });
@@ -152,7 +152,7 @@ impl Browser {
         self.driver.ask("POST", "goog/cdp/execute", call).await;
     }
 
-    /// Writes a picture of the window, as PNG. Images in sight have a moment to come.
+    /// Saves a PNG screenshot, after waiting briefly for visible images to load.
     pub async fn screenshot(&self, path: &Path) {
         for _ in 0..LOOKS_MAX {
             if self.run(IMAGES_ARE_THERE, &[]).await == json!(true) {
@@ -170,7 +170,7 @@ impl Browser {
     /// The files that were downloaded completely.
     pub fn downloaded(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(&self.downloads).expect("it was made").flatten();
-        // Files under way are hidden, or have an ending of their own.
+        // Unfinished downloads are hidden or have a special extension.
         let is_complete = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             !name.starts_with('.') && !name.ends_with(".crdownload")
@@ -178,8 +178,8 @@ impl Browser {
         entries.map(|entry| entry.path()).filter(is_complete).collect()
     }
 
-    /// What the browser has complained about since the last call: errors of scripts, and whatever a page's
-    /// policy forbade. Failed requests are left out, because a test may end the node that is asked.
+    /// Script errors and policy violations since the last call. Failed requests are left out, because a test
+    /// may kill the node that serves the page.
     pub async fn errors(&self) -> Vec<String> {
         let log = self.driver.ask("POST", "se/log", json!({ "type": "browser" })).await;
         let of_page = |entry: &&Value| entry["level"] == "SEVERE" && entry["source"] != "network";
@@ -191,7 +191,7 @@ impl Browser {
             .collect()
     }
 
-    /// The addresses that pages have asked for since the last call, except for the browser's own.
+    /// The URLs that pages have requested since the last call, except for the browser's own.
     pub async fn asked(&self) -> Vec<String> {
         let log = self.driver.ask("POST", "se/log", json!({ "type": "performance" })).await;
         let address = |entry: &Value| {
@@ -211,7 +211,7 @@ const IMAGES_ARE_THERE: &str = "
     return images.every((image) => image.complete);
 ";
 
-/// Finds an element as a person does: by what it is, and by what stands on it.
+/// Finds a visible element by its selector and its text or label.
 const FIND: &str = r#"
     const [kind, name] = arguments;
     const isShown = (element) => element.checkVisibility({ visibilityProperty: true }) && !element.disabled;

@@ -1,8 +1,8 @@
 //! An administrator's computer with Ansible, and the boards that it sets up over SSH with the playbooks of
 //! the collection.
 //!
-//! `cargo xtask test ansible` has installed Ansible and the collection in the target directory, and has put
-//! the packages into `dist` there. The user's own settings of SSH and Ansible are neither read nor changed.
+//! `cargo xtask test ansible` has installed Ansible and the collection in the target directory, and has made
+//! the packages. The user's own settings of SSH and Ansible are neither read nor changed.
 
 mod recorder;
 mod run;
@@ -26,7 +26,7 @@ pub use run::Run;
 /// The boards are in the group `rusty_kv`, the laptop is in `rusty_kv_clients`. After changing either, call
 /// [`write_inventory`](Controller::write_inventory).
 pub struct Controller<'a> {
-    // Declared first, so that the boards end before their shelf.
+    // Declared first, so that the boards are dropped before their testbed.
     pub boards: Vec<Board<'a>>,
     pub laptop: Option<Board<'a>>,
     /// The board that serves packages to the others, once the playbook `publish` has run. If it is `None`,
@@ -80,7 +80,7 @@ impl<'a> Controller<'a> {
             None => {
                 self.testbed.publish();
                 let key = fs::read_to_string(self.testbed.given().join("apt/rusty-kv.asc"))
-                    .expect("a repository tells its key");
+                    .expect("a repository publishes its key");
                 inventory["all"]["vars"]["repo_url"] = format!("file://{GIVEN}/apt").into();
                 inventory["all"]["vars"]["repo_key"] = key.into();
             }

@@ -22,7 +22,7 @@ pub struct Recorder {
 }
 
 struct Journal {
-    /// A name for the activity under test. All keys begin with it, so that each scribe starts with absent
+    /// A name for the activity under test. All keys begin with it, so that each recorder starts with absent
     /// keys.
     during: &'static str,
     start: Instant,

@@ -1,5 +1,5 @@
-//! The cable between a board and the bridge. It carries every frame in both directions, except where it is
-//! told to simulate a bad network.
+//! The cable between a board and the bridge. It carries every frame in both directions, unless a test sets
+//! bad network conditions.
 //!
 //! - Frames that a board must not receive from another are dropped at the receiver's cable, whether they are
 //!   TCP, ARP or multicast. So one direction between two boards can be cut while all other nodes still reach

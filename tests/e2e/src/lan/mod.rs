@@ -75,7 +75,7 @@ fn missing() -> Option<&'static str> {
             Some("a LAN inside this machine needs the command `ip` (Debian: iproute2)")
         }
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            Some("this machine lets nobody make a network namespace")
+            Some("this machine does not allow network namespaces")
         }
         Err(error) => panic!("no network namespace: {error}"),
     }

@@ -237,7 +237,7 @@ impl PowerCluster {
         let end = deadline();
         for victim in victims {
             let kv = self.cluster.kv(*victim);
-            // One that has a term on its disk has joined since, perhaps a moment before its power was cut.
+            // A node with a term on its disk has joined by now, perhaps just before its power was cut.
             let is_outside = self.outside.contains(victim) && self.before[*victim].1 == 0;
             let status = loop {
                 match kv.status().await {
@@ -282,7 +282,7 @@ impl PowerCluster {
         }
     }
 
-    /// Checks that a majority of the cards holds the complete image. With `verify_hash`, compares the content and
+    /// Checks that a majority of the cards holds the complete blob. With `verify_hash`, compares the content and
     /// not only the size. The nodes must not be running.
     pub fn holds(&self, upload: &Upload, verify_hash: bool) -> Result<(), Loss> {
         let is_intact = |card: &&Card| {

@@ -1,4 +1,4 @@
-//! Clients that upload images, each one once and under its own key, and read them back from any node.
+//! Clients that upload blobs, each one once and under its own key, and read them back from any node.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::kv::Kv;
 use crate::noise::Noise;
 
-/// An image that was uploaded under `key`.
+/// A blob that was uploaded under `key`.
 #[derive(Clone, Debug)]
 pub struct Upload {
     pub key: String,
@@ -34,7 +34,7 @@ struct Shared {
     in_flight: AtomicU64,
     read_back: AtomicU64,
     acknowledged: Mutex<Vec<Upload>>,
-    /// Uploads of unknown outcome. Such an image may exist or not, but if it exists, it must be complete.
+    /// Uploads of unknown outcome. Such a blob may exist or not, but if it exists, it must be complete.
     unknown: Mutex<Vec<Upload>>,
 }
 
@@ -44,7 +44,7 @@ const TIMEOUT_S: u64 = 20;
 const LAST_READ_LIMIT_S: u64 = 60;
 /// Larger than a value that is stored in the log, and up to a few chunks long.
 const SMALL_KIB: std::ops::Range<u64> = 65..400;
-/// One image in this many is so large that it is synced in several steps.
+/// One blob in this many is so large that it is synced in several steps.
 const LARGE_EVERY: u64 = 20;
 const LARGE_BYTES: u64 = 5 << 20;
 
@@ -70,12 +70,12 @@ impl Uploads {
         self.shared.acknowledged.lock().unwrap().clone()
     }
 
-    /// The number of images that were read back from a single node during the load.
+    /// The number of blobs that were read back from a single node during the load.
     pub fn read_back(&self) -> u64 {
         self.shared.read_back.load(Ordering::Relaxed)
     }
 
-    /// Stops after the uploads in progress. Then every node must return every acknowledged image, and none of
+    /// Stops after the uploads in progress. Then every node must return every acknowledged blob, and none of
     /// the others incompletely.
     pub async fn finish(mut self, cluster: &Cluster) -> Result<(), String> {
         self.shared.stop.store(true, Ordering::Relaxed);
@@ -144,7 +144,7 @@ async fn read_back(shared: Arc<Shared>, kv: Kv, name: String) -> Result<(), Stri
         turn += 1;
         let upload = {
             let uploads = shared.acknowledged.lock().unwrap();
-            // The step shares no factor with most lengths, so that old and new images take turns.
+            // The step shares no factor with most lengths, so that old and new blobs take turns.
             let index = turn.wrapping_mul(7_919) % (uploads.len() as u64).max(1);
             uploads.get(index as usize).cloned()
         };

@@ -1,4 +1,4 @@
-//! Access keys and buckets, as a user makes them with the command line, and the nodes' doors for them.
+//! Access keys and buckets, created with the command line, and the nodes' HTTP endpoints.
 
 use std::io;
 use std::process::Output;
@@ -12,8 +12,7 @@ use crate::cluster::Cluster;
 use crate::deadline::eventually;
 use crate::node::Node;
 
-/// The nodes can do this only once they all know that they can, which they find out after they have formed a
-/// cluster.
+/// Access keys and buckets are available only after a new cluster has raised its feature level.
 const READY_LIMIT_S: u64 = 20;
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 
@@ -23,7 +22,7 @@ pub struct AccessKey {
     pub secret: String,
 }
 
-/// One node, as it serves the owner of an access key. All requests are signed.
+/// The HTTP endpoint of one node, with an access key that signs all requests.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
     /// `host:port` for HTTP.
@@ -38,10 +37,10 @@ impl Cluster {
         let made = self.done(&args).await;
         let made: Value = serde_json::from_slice(&made.stdout)
             .unwrap_or_else(|error| panic!("{args:?} gives no JSON: {error}: {made:?}"));
-        // With an empty one, some programs would look for another elsewhere in the network.
+        // With an empty key, some S3 clients would look for credentials on the network.
         let text = |field: &str| {
             let text = made[field].as_str().filter(|text| !text.is_empty());
-            text.unwrap_or_else(|| panic!("{args:?} does not tell the {field}")).to_owned()
+            text.unwrap_or_else(|| panic!("{args:?} does not print the {field}")).to_owned()
         };
         AccessKey { id: text("id"), secret: text("secret") }
     }
@@ -60,7 +59,7 @@ impl Cluster {
         .await
     }
 
-    /// Each node's door.
+    /// The endpoint of each node.
     pub fn endpoints(&self, key: &AccessKey) -> Vec<Endpoint> {
         let endpoint = |node: &Node| Endpoint { address: node.http_address(), key: key.clone() };
         self.nodes.iter().map(endpoint).collect()

@@ -1,5 +1,5 @@
-//! Clients of the HTTP listener: the programs that people use, and a small client of our own, whose requests
-//! can be wrong in any way.
+//! Clients of the HTTP listener: external programs, and a small client of our own that can send invalid
+//! requests.
 
 mod access;
 mod program;

@@ -1,5 +1,5 @@
-//! The programs that people use with a cluster, each with a home of its own and an almost empty environment,
-//! so that they find nobody's settings and ask no other address for credentials.
+//! Runs external programs, each with its own home and an almost empty environment, so that they find no user
+//! settings and ask no other address for credentials.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use super::AccessKey;
 use crate::binaries::{binary, http_client};
 use crate::cluster::Cluster;
 
-/// Longer than any call in the tests, but a program that hangs is found out.
+/// Longer than any call in the tests takes, so that only a hang exceeds it.
 const RUN_LIMIT: Duration = Duration::from_secs(900);
 const POLL: Duration = Duration::from_millis(20);
 
@@ -59,7 +59,7 @@ impl Program {
         Program::at(binary("client"), home).with("RUSTY_KV_ADDR", &cluster.addresses())
     }
 
-    /// The folder that it is in, for the path of a shell.
+    /// The program's directory, for `PATH`.
     pub fn folder(&self) -> String {
         self.path.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned()
     }
@@ -127,7 +127,7 @@ impl Running {
         Finished { line: self.line.clone(), status, out, err }
     }
 
-    /// What it has printed until now, on standard output and standard error.
+    /// The standard output and standard error so far.
     pub fn printed(&self) -> [String; 2] {
         let text = |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
         self.files.each_ref().map(text)

@@ -17,7 +17,7 @@ use super::{AccessKey, Response};
 
 /// A node repeats a write for half a minute before it says that the outcome is unknown.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// As much as a node sends at a time.
+/// The size of a node's writes.
 const BUFFER_BYTES: usize = 64 * 1024;
 /// The characters that S3 signatures require to be percent-encoded.
 const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -28,17 +28,17 @@ pub struct Request {
     /// The node to ask, as `host:port`.
     pub address: String,
     pub method: &'static str,
-    /// As it is sent: `/`, bucket and key, encoded.
+    /// The percent-encoded path: `/`, bucket and key.
     pub path: String,
     /// Encoded, too.
     pub query: Vec<(String, String)>,
     /// With their names in lower case.
     pub headers: Vec<(String, String)>,
-    /// Pieces that are sent one after the other. The same one may come many times, which takes no memory.
+    /// The chunks of the body. Repeating a chunk takes no additional memory.
     pub body: Vec<Bytes>,
     /// The length that the request claims; `None` for the true one. If it claims more, the body ends early.
     pub claimed: Option<u64>,
-    /// How long the answer may take.
+    /// The timeout for the response.
     pub timeout: Duration,
 }
 
@@ -73,7 +73,7 @@ impl Request {
         self
     }
 
-    /// With a signature of S3 over everything so far.
+    /// Signs everything that was added so far.
     pub fn signed(self, key: &AccessKey) -> Request {
         self.signed_at(key, SystemTime::now())
     }

@@ -1,4 +1,4 @@
-//! The answer to a request.
+//! An HTTP response.
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -18,11 +18,11 @@ pub struct Response {
 }
 
 impl Response {
-    /// Reads up to the end of the body. An answer that is cut off is an error.
+    /// Reads to the end of the body. A truncated response is an error.
     pub(super) async fn read(mut from: impl AsyncBufRead + Unpin, method: &str) -> io::Result<Response> {
         loop {
             let mut response = head(&mut from).await?;
-            // The node may announce that it is ready for the body.
+            // Skip `100 Continue`.
             if response.status >= 200 {
                 if method != "HEAD" && !matches!(response.status, 204 | 304) {
                     response.body = response.read_body(&mut from).await?.into();
@@ -65,7 +65,7 @@ impl Response {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// What stands in each element of this name in a body of XML.
+    /// The text of each XML element of this name in the body.
     pub fn elements(&self, name: &str) -> Vec<String> {
         let (start, end) = (format!("<{name}>"), format!("</{name}>"));
         let text = self.text();
@@ -73,7 +73,7 @@ impl Response {
         after.map(|rest| rest.split(end.as_str()).next().unwrap_or_default().to_owned()).collect()
     }
 
-    /// The status and, behind it, the code of an error of S3: `404 NoSuchKey`.
+    /// The status, followed by the S3 error code if there is one: `404 NoSuchKey`.
     pub fn verdict(&self) -> String {
         let code = self.elements("Code").pop().filter(|_| self.status >= 300);
         [self.status.to_string()].into_iter().chain(code).collect::<Vec<_>>().join(" ")
@@ -85,7 +85,7 @@ impl Response {
         self
     }
 
-    /// Like [`expect`](Response::expect), where more than one answer is right. A status alone means any reason.
+    /// Like [`expect`](Response::expect), but accepts several results. A bare status matches any error code.
     #[track_caller]
     pub fn expect_one_of(self, verdicts: &[&str]) -> Response {
         let actual = self.verdict();
@@ -128,8 +128,8 @@ async fn line(from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
     complete.ok_or_else(cut_off)
 }
 
-/// Reads so many bytes to the end of `body`. The memory is not cleared first, as by `resize`: these tests are
-/// compiled with little optimization, and would take ten times as long for that as for the rest.
+/// Appends exactly `bytes` bytes to `body`. Avoids `resize`, because zeroing memory is very slow in
+/// unoptimized code.
 async fn append(body: &mut Vec<u8>, bytes: u64, from: &mut (impl AsyncBufRead + Unpin)) -> io::Result<()> {
     body.reserve(usize::try_from(bytes).map_err(|_| malformed("a length that fits into no memory"))?);
     match from.take(bytes).read_to_end(body).await? as u64 {

@@ -1,4 +1,4 @@
-//! Signatures of S3, version 4, in the headers of a request.
+//! AWS Signature Version 4 in request headers.
 
 use std::time::SystemTime;
 

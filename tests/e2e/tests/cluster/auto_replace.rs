@@ -26,7 +26,7 @@ async fn only_same_board_is_auto_replaced() {
     let old = cluster.kv(victim).status().await.unwrap().node_id;
     cluster.nodes[victim].kill();
     fs::remove_dir_all(cluster.nodes[victim].data_dir()).unwrap();
-    let mut other = cluster.outsider("stranger");
+    let mut other = cluster.outsider("other");
     other.env.push(("RUSTY_KV_NODE_BOARD".into(), "board 9".into()));
     other.start();
     cluster.nodes[victim].start();
@@ -45,7 +45,7 @@ async fn only_same_board_is_auto_replaced() {
     let pending = eventually(30, "its earlier self is known", earlier, |now| now.contains(&(new, old))).await;
     assert!(
         pending.iter().all(|(node, earlier)| *node == new || *earlier == 0),
-        "a strange board was nobody: {pending:x?}"
+        "the other board has no predecessor: {pending:x?}"
     );
 
     let replaced = async || {
@@ -54,12 +54,15 @@ async fn only_same_board_is_auto_replaced() {
             status.members.iter().filter(|member| member.voter).map(|member| member.node_id).collect();
         (voters.len(), voters.contains(&old), status.members.len())
     };
-    eventually(RETURN_LIMIT_S, "the board is back in its place", replaced, |now| *now == (3, false, 3)).await;
+    eventually(RETURN_LIMIT_S, "the new node has replaced the old one", replaced, |now| {
+        *now == (3, false, 3)
+    })
+    .await;
     assert_ne!(new, old);
     assert!(cluster.leader_status().await.members.iter().any(|member| member.node_id == new && member.voter));
     cluster.cli(&["wait", "--healthy"], 0);
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(cluster.leader_status().await.members.len(), 3, "the strange board still waits");
+    assert_eq!(cluster.leader_status().await.members.len(), 3, "the other board is still pending");
     other.kill();
     cluster.assert_no_panics();
 }

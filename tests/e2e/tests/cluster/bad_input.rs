@@ -382,7 +382,11 @@ async fn silent_connections_are_closed() {
         for mut caller in silent {
             caller.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
             if let Err(error) = caller.read_to_end(&mut Vec::new()) {
-                assert_eq!(error.kind(), io::ErrorKind::ConnectionReset, "it goes on waiting: {error}");
+                assert_eq!(
+                    error.kind(),
+                    io::ErrorKind::ConnectionReset,
+                    "the connection stays open: {error}"
+                );
             }
         }
     });
@@ -410,7 +414,7 @@ async fn broken_invariant_exits() {
     let kv = cluster.kv(follower);
     let (of_leader, before) = (cluster.kv(leader).status().await.unwrap(), kv.status().await.unwrap());
 
-    // Only a cluster that has lost committed entries would write another entry in this place.
+    // Only a cluster that has lost committed entries would write another entry at this index.
     let term = before.term + 1;
     let crc = crc32fast::hash(&[&term.to_le_bytes()[..], &1u64.to_le_bytes(), &[0]].concat());
     let other = v1::LogEntry { term, index: 1, payload: Some(v1::log_entry::Payload::Noop(true)), crc };
@@ -434,7 +438,7 @@ async fn broken_invariant_exits() {
         frame(peer_frame::Part::Hello(hello)),
         frame(peer_frame::Part::Messages(v1::PeerMessages { messages: vec![message] })),
     ];
-    converse(&kv, frames).await.expect_err("nobody answers any more");
+    converse(&kv, frames).await.expect_err("the node has exited");
     let status = cluster.nodes[follower].wait_for_end(20);
     assert_eq!(status.code(), Some(1), "{status}");
     assert!(cluster.nodes[follower].log_text().contains("the leader lacks what is committed here"));
@@ -514,7 +518,7 @@ async fn full_disks() {
     let follower = cluster.followers(leader)[0];
     disks[follower].fill_but(30 * MIB);
     wait_for_disk_state(&cluster, follower, true).await;
-    write(&client, &mut written, 20).await.expect("two of three have room");
+    write(&client, &mut written, 20).await.expect("two of three have free space");
 
     // The leader lacks free space. Only new values are refused.
     disks[leader].fill_but(30 * MIB);
@@ -527,24 +531,25 @@ async fn full_disks() {
     let refusal =
         client.put(b"large2", client::Source::Bytes(large.clone()), None, &mut |_, _| {}).await.unwrap_err();
     assert_eq!((refusal.kind, refusal.reason), (Kind::NotExecuted, Reason::NoRoom), "{refusal}");
-    let deleted = client.delete(&key(written.pop().unwrap()), None).await.expect("deletes go on");
+    let deleted =
+        client.delete(&key(written.pop().unwrap()), None).await.expect("deletes are still accepted");
     assert_eq!(deleted, client::Deleted::Done);
     assert!(client.get(&key(0)).await.unwrap().is_some());
     disks[leader].free_up();
     disks[follower].free_up();
     wait_for_disk_state(&cluster, leader, false).await;
     wait_for_disk_state(&cluster, follower, false).await;
-    eventually(20, "writes go on", || client.set(b"one more", "value", None), Result::is_ok).await.unwrap();
+    eventually(20, "writes resume", || client.set(b"one more", "value", None), Result::is_ok).await.unwrap();
 
     // The disk of a follower is completely full. The node may end with an error or wait. The others serve
     // requests, and the follower recovers once there is free space again.
     disks[follower].fill();
     wait_for_disk_state(&cluster, follower, true).await;
-    write(&client, &mut written, 200).await.expect("two of three have room");
+    write(&client, &mut written, 200).await.expect("two of three have free space");
     client
         .put(b"large3", client::Source::Bytes(vec![4; 2_000_000].into()), None, &mut |_, _| {})
         .await
-        .expect("two of three have room");
+        .expect("two of three have free space");
     disks[follower].free_up();
     revive(&mut cluster.nodes[follower]);
     cluster.settled().await;

@@ -1,5 +1,5 @@
-//! Images to which no key refers any more are deleted from every disk, and nothing else is. If the same
-//! content is uploaded at that moment or shortly afterwards, it remains available.
+//! Unreferenced blobs are deleted from every disk, and nothing else is. If the same content is uploaded
+//! during the collection or shortly afterwards, it remains available.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ async fn unreferenced_blobs_are_collected() {
         put(&client, "again", 100).await;
         client.delete(b"again", None).await.unwrap();
         if turn % 2 == 0 {
-            // In the other turns, it is uploaded again at some moment before that.
+            // In the other turns, it is uploaded again earlier.
             eventually(
                 40,
                 "a disk has dropped it",
@@ -59,7 +59,7 @@ async fn unreferenced_blobs_are_collected() {
         }
     }
     wait_for_blobs(&cluster, KEPT + 1).await;
-    // The image then stays.
+    // The blob then stays.
     tokio::time::sleep(Duration::from_secs(3)).await;
     wait_for_blobs(&cluster, KEPT + 1).await;
     let collected: usize =
@@ -81,7 +81,7 @@ async fn unreferenced_blobs_are_collected() {
     assert!(matches!(refused, Written::ConditionFalse(Some(_))), "{refused:?}");
     wait_for_blobs(&cluster, KEPT + 1).await;
 
-    // A node that was down during the deletion also deletes the images later.
+    // A node that was down during the deletion also deletes the blobs later.
     let absent = cluster.followers(leader)[1];
     cluster.nodes[absent].kill();
     client.delete(b"again", None).await.unwrap();
@@ -91,7 +91,7 @@ async fn unreferenced_blobs_are_collected() {
     cluster.assert_no_panics();
 }
 
-/// Waits until every disk holds this many images.
+/// Waits until every disk holds this many blobs.
 async fn wait_for_blobs(cluster: &Cluster, count: u64) {
     let held = async || cluster.nodes.iter().map(|node| node.blobs().len() as u64).collect::<Vec<_>>();
     eventually(40, &format!("every disk holds {count} images"), held, |held| {

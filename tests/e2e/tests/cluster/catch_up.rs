@@ -29,7 +29,7 @@ async fn missed_entries_are_sent_once() {
     write_many(&cluster).await;
     let all_written = |status: &StatusResponse| status.last_index >= absent_status.last_index + WRITES;
     let at_return =
-        eventually(10, "the leader tells of all writes", || status(&cluster, leader), all_written).await;
+        eventually(10, "the leader reports all writes", || status(&cluster, leader), all_written).await;
     let missed = at_return.last_index - absent_status.last_index;
     let sent_before = sent_to(&at_return, absent_status.node_id);
 
@@ -46,7 +46,7 @@ async fn missed_entries_are_sent_once() {
         }
     });
     cluster.nodes[absent].start();
-    meanwhile.await.expect("writes go on");
+    meanwhile.await.expect("writes continue");
     let caught_up = eventually(
         60,
         "the follower has all entries",

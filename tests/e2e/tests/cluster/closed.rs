@@ -114,14 +114,14 @@ async fn tokens_and_logins_control_access() {
     assert!(expect_exit(&boards.on_board(2, &["cluster", "join", &token]), 0).contains("already"));
 
     expect_exit(&boards.ask("admin", 0, &["set", "cam/1", "picture"]), 0);
-    expect_exit(&boards.ask("admin", 1, &["set", "door", "open"]), 0);
+    expect_exit(&boards.ask("admin", 1, &["set", "gate", "open"]), 0);
 
     // A client without a login gets nothing from any node, whatever protocol it uses.
-    expect_exit(&boards.ask("guest", 0, &["--timeout", "2s", "get", "door"]), 5);
+    expect_exit(&boards.ask("anonymous", 0, &["--timeout", "2s", "get", "gate"]), 5);
     let mut plain = TcpStream::connect(boards.nodes[0].address()).await.unwrap();
     plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     let mut received = Vec::new();
-    let _reset = within(10, "it is shown the door", plain.read_to_end(&mut received)).await;
+    let _reset = within(10, "the node closes the connection", plain.read_to_end(&mut received)).await;
     assert!(
         received.len() < 64 && !received.windows(6).any(|some| some == b"\0\0\0\x04\x01\0"),
         "no HTTP/2 is spoken: {received:?}"
@@ -133,7 +133,7 @@ async fn tokens_and_logins_control_access() {
     expect_exit(&boards.ask("camera", 0, &["login", &reader]), 0);
     assert_eq!(expect_exit(&boards.ask("camera", 1, &["get", "cam/1"]), 0), "picture");
     for refused in [
-        &["get", "door"][..],
+        &["get", "gate"][..],
         &["set", "cam/1", "x"],
         &["delete", "cam/1"],
         &["member", "list"],
@@ -147,11 +147,11 @@ async fn tokens_and_logins_control_access() {
 
     // A token for boards admits no user, and a token for users admits no board. A token that is used up or
     // revoked admits nobody.
-    assert!(expect_exit(&boards.ask("guest", 0, &["login", &token]), 5).contains("for boards"));
+    assert!(expect_exit(&boards.ask("anonymous", 0, &["login", &token]), 5).contains("for boards"));
     let once =
         token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0));
     expect_exit(&boards.ask("friend", 0, &["login", &once]), 0);
-    assert!(expect_exit(&boards.ask("guest", 0, &["login", &once]), 5).contains("used up"));
+    assert!(expect_exit(&boards.ask("anonymous", 0, &["login", &once]), 5).contains("used up"));
     // The answer may get lost, so repeating the same request does not count as a second use.
     let once =
         token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client", "--uses", "1"]), 0))
@@ -172,7 +172,7 @@ async fn tokens_and_logins_control_access() {
     for id in shown.lines().filter_map(|line| line.split_whitespace().next()) {
         expect_exit(&boards.ask("admin", 0, &["token", "revoke", id]), 0);
     }
-    assert!(expect_exit(&boards.ask("guest", 0, &["login", &gone]), 5).contains("not known"));
+    assert!(expect_exit(&boards.ask("anonymous", 0, &["login", &gone]), 5).contains("not known"));
 
     // If a user has logins for two clusters of the same name, each address selects the right one, even after
     // the other cluster is gone.
@@ -184,8 +184,8 @@ async fn tokens_and_logins_control_access() {
         client(&boards.home("friend"), &[&["--addr", &other.nodes[0].address()], args].concat())
     };
     expect_exit(&at_other(&["login", &other_token]), 0);
-    expect_exit(&at_other(&["get", "door"]), 1);
-    assert_eq!(expect_exit(&boards.ask("friend", 1, &["get", "door"]), 0), "open");
+    expect_exit(&at_other(&["get", "gate"]), 1);
+    assert_eq!(expect_exit(&boards.ask("friend", 1, &["get", "gate"]), 0), "open");
     drop(other);
     // A client with any login does not use an open cluster either, because anybody could run it.
     let [port] = free_ports();
@@ -193,11 +193,11 @@ async fn tokens_and_logins_control_access() {
     open.args =
         ["--interface", "lo", "--insecure", "--cluster", "open", "--expect", "1"].map(Into::into).to_vec();
     open.start();
-    let at_open = |who: &str| client(&boards.home(who), &["--addr", &open.address(), "set", "door", "x"]);
+    let at_open = |who: &str| client(&boards.home(who), &["--addr", &open.address(), "set", "gate", "x"]);
     eventually(
         10,
-        "it serves whoever comes",
-        async || at_open("guest").status.code(),
+        "it serves any client",
+        async || at_open("anonymous").status.code(),
         |code| *code == Some(0),
     )
     .await;
@@ -211,8 +211,8 @@ async fn tokens_and_logins_control_access() {
     }
     let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
     eventually(30, "they are up again", healthy, |code| *code == Some(0)).await;
-    assert_eq!(expect_exit(&boards.ask("friend", 2, &["get", "door"]), 0), "open");
-    expect_exit(&boards.ask("guest", 2, &["--timeout", "2s", "get", "door"]), 5);
+    assert_eq!(expect_exit(&boards.ask("friend", 2, &["get", "gate"]), 0), "open");
+    expect_exit(&boards.ask("anonymous", 2, &["--timeout", "2s", "get", "gate"]), 5);
     for private in ["papers.toml", "control.sock"] {
         assert_eq!(mode(&boards.nodes[1].data_dir().join(private)), 0o600, "{private}");
     }
@@ -223,7 +223,7 @@ async fn tokens_and_logins_control_access() {
 async fn ca_rotation() {
     let mut boards = Boards::up::<3>("rotation");
     within(90, "the boards come together", boards.close()).await;
-    expect_exit(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
+    expect_exit(&boards.ask("admin", 0, &["set", "gate", "open"]), 0);
     let token = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
     for friend in ["present", "absent"] {
         expect_exit(&boards.ask(friend, 0, &["login", &token]), 0);
@@ -246,12 +246,12 @@ async fn ca_rotation() {
     assert!(expect_exit(&boards.ask("admin", 2, &["ca", "rotate"]), 0).contains("already"));
     let received =
         async || expect_exit(&boards.ask("admin", 0, &["ca", "show"]), 0).matches("trusts them").count();
-    eventually(20, "every board has heard", received, |boards| *boards == 3).await;
+    eventually(20, "every board trusts both authorities", received, |boards| *boards == 3).await;
     // Boards issue certificates of the new authority only after the time that all of them need to learn of
     // it.
     tokio::time::sleep(Duration::from_secs(7)).await;
     for number in 0..3 {
-        assert_eq!(expect_exit(&boards.ask("present", number, &["get", "door"]), 0), "open");
+        assert_eq!(expect_exit(&boards.ask("present", number, &["get", "gate"]), 0), "open");
     }
     assert_ne!(
         login_text(&boards.home("present")),
@@ -260,7 +260,7 @@ async fn ca_rotation() {
     );
     // The old token is still valid, because boards still present the authority that it names.
     expect_exit(&boards.ask("late", 2, &["login", &token]), 0);
-    assert_eq!(expect_exit(&boards.ask("late", 1, &["get", "door"]), 0), "open");
+    assert_eq!(expect_exit(&boards.ask("late", 1, &["get", "gate"]), 0), "open");
 
     // The rotation cannot be completed while a board is down that does not know the new authority.
     boards.nodes[2].kill();
@@ -292,9 +292,9 @@ async fn ca_rotation() {
     let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
     eventually(30, "they believe each other", healthy, |code| *code == Some(0)).await;
     for friend in ["present", "late"] {
-        assert_eq!(expect_exit(&boards.ask(friend, 2, &["get", "door"]), 0), "open", "{friend}");
+        assert_eq!(expect_exit(&boards.ask(friend, 2, &["get", "gate"]), 0), "open", "{friend}");
     }
-    let locked_out = expect_exit(&boards.ask("absent", 0, &["--timeout", "2s", "get", "door"]), 5);
+    let locked_out = expect_exit(&boards.ask("absent", 0, &["--timeout", "2s", "get", "gate"]), 5);
     assert!(locked_out.contains("rusty-kv login"), "{locked_out}");
     // Waiting longer does not help, whichever other nodes are down.
     boards.nodes[2].kill();
@@ -312,12 +312,12 @@ async fn ca_rotation() {
         );
     }
     assert!(
-        expect_exit(&boards.ask("guest", 0, &["--timeout", "2s", "login", &token]), 5).contains("token"),
+        expect_exit(&boards.ask("anonymous", 0, &["--timeout", "2s", "login", &token]), 5).contains("token"),
         "the old authority is what it names"
     );
     let token = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new", "--client"]), 0));
     expect_exit(&boards.ask("absent", 0, &["login", &token]), 0);
-    assert_eq!(expect_exit(&boards.ask("absent", 1, &["get", "door"]), 0), "open");
+    assert_eq!(expect_exit(&boards.ask("absent", 1, &["get", "gate"]), 0), "open");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -325,11 +325,11 @@ async fn ca_rotation() {
 async fn wiped_board_rejoins_as_voter() {
     let mut boards = Boards::up::<4>("empty");
     within(90, "the boards come together", boards.close()).await;
-    expect_exit(&boards.ask("admin", 0, &["set", "door", "open"]), 0);
+    expect_exit(&boards.ask("admin", 0, &["set", "gate", "open"]), 0);
     let token = token_in(&expect_exit(&boards.ask("admin", 0, &["token", "new"]), 0));
 
     // This board is admitted as the planned fourth voter, but is wiped before it receives the answer. The
-    // next board that joins finds no free place.
+    // next board that joins finds all voter slots taken.
     let vanished = Who::Node(NodeApplicant { me: Some(fake_identity(NOBODY, "rusty-kv")) });
     let (mut admission, exporter) = connect_with(&token.parse().unwrap(), &boards.nodes[0].address()).await;
     admission
@@ -350,14 +350,14 @@ async fn wiped_board_rejoins_as_voter() {
     };
     eventually(
         90,
-        "it has its place again, its old self is gone, and the fourth is a voter",
+        "the new node has replaced the old one, and the fourth is a voter",
         members,
         |(self_and_old, voters, _)| (*self_and_old, *voters) == (1, 4),
     )
     .await;
     let healthy = async || boards.ask("admin", 0, &["status", "--check"]).status.code();
     eventually(30, "all voters are up", healthy, |code| *code == Some(0)).await;
-    assert_eq!(expect_exit(&boards.ask("admin", 2, &["get", "door"]), 0), "open");
+    assert_eq!(expect_exit(&boards.ask("admin", 2, &["get", "gate"]), 0), "open");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -385,7 +385,7 @@ async fn local_status_without_quorum() {
         assert!(status.contains(part), "{part}: {status}");
     }
     expect_exit(&boards.by_root(&["status", "--check"]), 11);
-    assert!(expect_exit(&boards.by_root(&["--timeout", "2s", "get", "door"]), 3).contains("quorum"));
+    assert!(expect_exit(&boards.by_root(&["--timeout", "2s", "get", "gate"]), 3).contains("quorum"));
     let joined = expect_exit(&boards.on_board(0, &["cluster", "join", &token]), 3);
     assert!(
         joined.contains("already")
@@ -480,7 +480,7 @@ async fn removed_board_must_be_wiped() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn quorum_ignores_recovered_board() {
-    let mut boards = Boards::up::<3>("behind");
+    let mut boards = Boards::up::<3>("recovered");
     within(90, "the boards come together", boards.close()).await;
     boards.nodes.iter_mut().for_each(Node::kill);
     let data_dir = boards.nodes[0].data_dir().to_str().unwrap().to_owned();
@@ -499,14 +499,13 @@ async fn quorum_ignores_recovered_board() {
 
     boards.nodes.iter_mut().for_each(Node::start);
     let refused = async || boards.nodes[0].log_text();
-    eventually(60, "it tells the others that they are out", refused, |log| log.contains("a removed node"))
-        .await;
-    let write = || boards.ask("admin", 1, &["--timeout", "5s", "set", "door", "open"]).status.code();
-    eventually(30, "the others go on", async || write(), |code| *code == Some(0)).await;
+    eventually(60, "it rejects the others as removed", refused, |log| log.contains("a removed node")).await;
+    let write = || boards.ask("admin", 1, &["--timeout", "5s", "set", "gate", "open"]).status.code();
+    eventually(30, "the others keep serving", async || write(), |code| *code == Some(0)).await;
     let end = Instant::now() + GO_ON_TIME;
     while Instant::now() < end {
         assert_eq!(write(), Some(0));
-        assert_eq!(expect_exit(&boards.ask("admin", 2, &["--timeout", "5s", "get", "door"]), 0), "open");
+        assert_eq!(expect_exit(&boards.ask("admin", 2, &["--timeout", "5s", "get", "gate"]), 0), "open");
     }
 }
 

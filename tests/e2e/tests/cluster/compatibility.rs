@@ -110,5 +110,5 @@ fn listing(lines: &[u8]) -> Vec<Vec<Value>> {
 }
 
 fn tests() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(1).expect("the rigs lie among the tests").into()
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(1).expect("the package is in tests/").into()
 }

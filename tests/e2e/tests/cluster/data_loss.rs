@@ -1,4 +1,4 @@
-//! A disk has lost data. Its node gives up its id, sets its old files aside, keeps its images, and waits
+//! A disk has lost data. Its node gives up its id, sets its old files aside, keeps its blobs, and waits
 //! outside the cluster like a new board. Under its old id it does not count for any quorum. Under its new id
 //! it can replace its old self.
 
@@ -75,7 +75,7 @@ async fn stale_log_makes_a_new_node() {
     load.verify(&cluster).await;
     assert!(
         cluster.nodes[victim].data_dir().join("aside.1/raft").is_dir(),
-        "the old files are kept for whoever wants to look"
+        "the old files are kept for inspection"
     );
 }
 
@@ -142,7 +142,7 @@ async fn lost_tail_or_anchor_makes_a_new_node() {
 }
 
 /// No member is left that could add the board. An empty cluster in place of the old one would look healthy
-/// and would delete the images.
+/// and would delete the blobs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn total_loss_forms_no_empty_cluster() {
@@ -196,12 +196,12 @@ async fn total_loss_forms_no_empty_cluster() {
     )
     .await;
     for number in 0..BLOBS {
-        cluster.kv(0).digest(format!("image/{number}").as_bytes()).await.expect("the image is whole");
+        cluster.kv(0).digest(format!("image/{number}").as_bytes()).await.expect("the blob is intact");
     }
     cluster.assert_no_panics();
 }
 
-/// Starts the node and checks that it returns under a new id, with the images of the old one. Returns the old
+/// Starts the node and checks that it returns under a new id, with the blobs of the old one. Returns the old
 /// and the new id.
 async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [String; 2] {
     let (blobs, asides, log) = {
@@ -227,11 +227,11 @@ async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [Stri
     let voters = |status: &proto::v1::StatusResponse| -> BTreeMap<u64, bool> {
         status.members.iter().map(|member| (member.node_id, member.voter)).collect()
     };
-    assert_eq!(voters(&after), voters(&before), "nobody is let in without being asked for");
+    assert_eq!(voters(&after), voters(&before), "no node is added without a request");
     let of_old = after.members.iter().find(|member| member.node_id == old).expect("it is a member still");
     let silent = of_old.last_contact_ms.is_none_or(|ms| ms > 0)
         && of_old.durable_index.is_none_or(|index| index < after.last_index);
-    assert!(silent, "the old one is heard: {of_old:?}");
+    assert!(silent, "the old id is still in contact: {of_old:?}");
     node.kv().set(b"key", "x").await.expect_err("it belongs to no cluster");
     [format!("{old:016x}"), format!("{new:016x}")]
 }

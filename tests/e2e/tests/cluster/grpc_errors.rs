@@ -1,4 +1,4 @@
-//! What other clients receive: errors that the gRPC libraries of other languages can read.
+//! Errors carry details that the gRPC libraries of other languages can read.
 
 use dial::Channel;
 use e2e::{Cluster, Discovery};

@@ -35,7 +35,7 @@ async fn hung_disk_is_reported_and_not_counted() {
     cluster.cli(&["set", "with one", "x"], 0);
     let status = eventually(
         30,
-        "it is told of",
+        "status reports the hung disk",
         || async { cluster.command(&["status", "--check"]) },
         |output| output.status.code() == Some(10),
     )
@@ -62,7 +62,7 @@ async fn hung_disk_is_reported_and_not_counted() {
     cluster.cli(&["--timeout", "2s", "set", "with two", "x"], 4);
     eventually(
         30,
-        "it is told of",
+        "status reports the hung disk",
         || async { cluster.command(&["status", "--check"]).status.code() },
         |code| *code == Some(11),
     )
@@ -76,7 +76,7 @@ async fn hung_disk_is_reported_and_not_counted() {
     assert_eq!(
         cluster.cli(&["get", "with two"], 0),
         "x",
-        "its outcome was unknown; it is in the log of the leader, and nobody took it back"
+        "its outcome was unknown, and it stayed in the leader's log"
     );
     cluster.converged().await;
     cluster.assert_no_panics();

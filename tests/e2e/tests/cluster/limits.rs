@@ -1,5 +1,5 @@
 //! Every limit at its boundary, on real nodes: the highest permitted value is accepted, one more is refused
-//! as documented, and a refused client takes no place from others.
+//! as documented, and a refused client holds no permit that others need.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -131,7 +131,7 @@ async fn http2_limits() {
     let endless: Vec<Frame> =
         (0..64).map(|number| frame(if number == 0 { HEADERS } else { CONTINUATION }, 0, 1, &[])).collect();
     frames.send(&endless).await.unwrap();
-    let ended = frames.next_of(&[GOAWAY]).await.expect("it is told why");
+    let ended = frames.next_of(&[GOAWAY]).await.expect("the node sends a reason");
     assert_eq!(ended.reason(), ENHANCE_YOUR_CALM);
     assert_eq!(frames.next_of(&[HEADERS]).await, None);
 
@@ -184,7 +184,7 @@ async fn http2_limits() {
     for number in 0..=ERROR_RESETS {
         let stream = 2 * number + 1;
         frames.send(&[call(stream, CALLS), call(stream, CALLS)]).await.unwrap();
-        let ended = frames.next_of(&[RST_STREAM, GOAWAY]).await.expect("it is told why");
+        let ended = frames.next_of(&[RST_STREAM, GOAWAY]).await.expect("the node sends a reason");
         let expected =
             if number < ERROR_RESETS { (RST_STREAM, PROTOCOL_ERROR) } else { (GOAWAY, ENHANCE_YOUR_CALM) };
         assert_eq!((ended.kind, ended.reason()), expected, "stream {stream}");
@@ -202,7 +202,7 @@ async fn http2_limits() {
         "a stream took {sent} bytes"
     );
     frames.send(&[frame(DATA, 0, 1, &[0])]).await.unwrap();
-    let refused = frames.next_of(&[RST_STREAM, GOAWAY]).await.expect("it is told why");
+    let refused = frames.next_of(&[RST_STREAM, GOAWAY]).await.expect("the node sends a reason");
     assert_eq!(
         (refused.kind, refused.reason()),
         (RST_STREAM, FLOW_CONTROL_ERROR),
@@ -241,8 +241,8 @@ async fn message_and_connection_limits() {
         assert_eq!(refused.code(), Code::OutOfRange, "{path}: {refused:?}");
     }
 
-    // Connections: an additional one is closed at once, and there is a free place again when another ends.
-    // The channel above uses one of them.
+    // Connections: an additional one is closed at once, and a slot is free again when another ends. The
+    // channel above uses one of them.
     let mut held = Vec::new();
     for _ in 1..CONNECTIONS {
         let mut frames = Frames::open(&node.address()).await.unwrap();
@@ -252,13 +252,13 @@ async fn message_and_connection_limits() {
     let mut beyond = TcpStream::connect(node.address()).await.unwrap();
     let closed = timeout(AT_ONCE, beyond.read(&mut [0; 1])).await.expect("it is closed at once");
     assert!(!matches!(closed, Ok(1..)), "{closed:?}");
-    kv.set(b"key", "value").await.expect("whoever is in is served");
+    kv.set(b"key", "value").await.expect("established connections are still served");
     held.pop();
     let again = async || match Frames::open(&node.address()).await {
         Ok(mut frames) => frames.next_of(&[SETTINGS]).await.is_some(),
         Err(_) => false,
     };
-    eventually(5, "there is room again", again, |is_in| *is_in).await;
+    eventually(5, "a slot is free again", again, |is_in| *is_in).await;
     drop(held);
 
     // Writes of one stream that wait for their commit. The node continues to read the stream when some of
@@ -295,7 +295,7 @@ async fn peer_connection_limits() {
     let cluster = Cluster::closed_of_three("limits-nodes").await;
     let address = cluster.nodes[0].address();
 
-    // The credentials belong to another member, which uses some of these places itself.
+    // The credentials belong to another member, which uses some of these slots itself.
     let tls = TlsClient::with_credentials(&Forger::stolen(cluster.nodes[1].data_dir())).unwrap();
     let enter = async || {
         let mut wire = Wire::open(&tls, &address).await.ok()?;
@@ -309,9 +309,9 @@ async fn peer_connection_limits() {
         assert!(held.len() <= NODE_CONNECTIONS, "one more came in");
     }
     assert!(held.len() > NODE_CONNECTIONS - 8, "only {} came in", held.len());
-    cluster.kv(1).status().await.expect("a user needs no node's place");
+    cluster.kv(1).status().await.expect("clients do not use the slots of peers");
     held.pop();
-    eventually(5, "there is room again", async || enter().await.is_some(), |is_in| *is_in).await;
+    eventually(5, "a slot is free again", async || enter().await.is_some(), |is_in| *is_in).await;
     drop(held);
 
     // Handshakes that are never completed, from an address at which other nodes are.
@@ -329,7 +329,7 @@ async fn peer_connection_limits() {
         }
     };
     ends_within(all_end, 3..9, "a handshake without a word").await;
-    cluster.kv(0).set(b"key", "value").await.expect("there is room again");
+    cluster.kv(0).set(b"key", "value").await.expect("a slot is free again");
     cluster.assert_no_panics();
 }
 
@@ -369,7 +369,8 @@ async fn stalled_clients_time_out() {
     )
     .await;
     long_answers(&address, "/rustykv.v1.Kv/List", &ListRequest::default(), LISTS).await;
-    eventually(5, "their places are free", async || kv.digest(b"large").await.is_ok(), |free| *free).await;
+    eventually(5, "their permits are released", async || kv.digest(b"large").await.is_ok(), |free| *free)
+        .await;
 
     let silent = async {
         let mut socket = TcpStream::connect(&address).await.unwrap();
@@ -404,12 +405,12 @@ async fn stalled_clients_time_out() {
         let mut slow =
             [(b"trickle" as &[u8], upload(&kv, b"trickle").await), (b"camera", upload(&kv, b"camera").await)];
         let third = Kv::new(&address);
-        let refused = within(10, "the places are taken", async {
+        let refused = within(10, "all upload permits are taken", async {
             loop {
                 if let Err(refused) = small_upload(&third).await {
                     return refused;
                 }
-                // The third upload may have started first and taken the place of one of the others.
+                // The third upload may have started first and taken the permit of one of the others.
                 for (key, begun) in &mut slow {
                     if begun.1.is_finished() {
                         *begun = upload(&kv, key).await;
@@ -428,7 +429,10 @@ async fn stalled_clients_time_out() {
                 tokio::time::sleep(Duration::from_millis(500)).await;
                 let _gone = trickling.send(part(Part::Chunk(vec![7; 100].into()))).await;
                 picture.extend([1; 1_500]);
-                filming.send(part(Part::Chunk(vec![1; 1_500].into()))).await.expect("a slow one is heard");
+                filming
+                    .send(part(Part::Chunk(vec![1; 1_500].into())))
+                    .await
+                    .expect("a slow upload is still read");
             }
             let hash = blake3::hash(&picture).as_bytes().to_vec().into();
             filming.send(part(Part::End(End { hash }))).await.unwrap();
@@ -439,9 +443,9 @@ async fn stalled_clients_time_out() {
         let after = begun.elapsed().as_secs();
         assert_eq!(given_up.reason, Reason::TooSlow, "{}", given_up.message);
         assert!((20..36).contains(&after), "{after} s");
-        small_upload(&third).await.expect("its place is free");
+        small_upload(&third).await.expect("its permit is released");
         assert!(kv.get(b"trickle").await.unwrap().is_none());
-        within(60, "the slow upload ends", camera).await.unwrap().expect("and is whole");
+        within(60, "the slow upload ends", camera).await.unwrap().expect("the slow upload succeeds");
         assert_eq!(
             kv.digest(b"camera").await.unwrap().map(|(size, _)| size),
             Some(sent.await.unwrap() as u64)
@@ -456,7 +460,7 @@ async fn stalled_clients_time_out() {
         let failure: Failure = loop {
             match answer.message().await {
                 Ok(Some(_)) => {}
-                Ok(None) => panic!("half a value looks like a whole one"),
+                Ok(None) => panic!("a truncated download looks complete"),
                 Err(status) => break status.into(),
             }
         };
@@ -490,7 +494,7 @@ async fn long_answers(address: &str, path: &str, request: &impl Message, limit: 
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    within(5, "there is room again", again).await;
+    within(5, "a slot is free again", again).await;
 }
 
 /// Reads all frames until the connection ends.

@@ -78,7 +78,7 @@ async fn grow_and_shrink() {
         assert!(!matches!(served.await, Ok(true)), "{} is no member, and serves", node.name);
         node.assert_no_panic();
     }
-    assert_eq!(cluster.leader_status().await.term, term, "whoever is out calls no elections");
+    assert_eq!(cluster.leader_status().await.term, term, "removed nodes cause no elections");
     load.verify(&cluster).await;
 }
 
@@ -137,7 +137,7 @@ async fn replace_wiped_node() {
     cluster.nodes[wiped].start();
     let new = cluster.wait_pending(wiped).await;
     assert!(new != old && !before.contains(&new));
-    assert_eq!(voters(&cluster.leader_status().await), before, "nobody is let in without being asked for");
+    assert_eq!(voters(&cluster.leader_status().await), before, "no node is added without a request");
     cluster.cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}")], 0);
     let expected: BTreeSet<u64> = before.iter().copied().filter(|id| *id != old).chain([new]).collect();
     assert_eq!(voters(&cluster.leader_status().await), expected);
@@ -210,7 +210,7 @@ async fn leader_transfer_under_load() {
     load.longest_gap();
     assert!(cluster.nodes[leader].stop(Signal::TERM).status.success());
     load.wait_for_progress(BETWEEN).await;
-    println!("the longest when the leader was told to terminate: {:.2?}", load.longest_gap());
+    println!("the longest when the leader got SIGTERM: {:.2?}", load.longest_gap());
     cluster.nodes[leader].start();
     load.verify(&cluster).await;
 }
@@ -236,7 +236,7 @@ async fn removed_name_can_be_reused() {
     cluster.cli(&["member", "remove", &format!("{old:016x}"), "--yes"], 0);
 
     let list = async || cluster.cli(&["member", "list"], 0);
-    let printed = eventually(30, "the removed board is told of", list, |printed| {
+    let printed = eventually(30, "the removed board is listed", list, |printed| {
         printed.contains("was removed; wipe its board")
     })
     .await;

@@ -57,13 +57,13 @@ async fn node_waits_for_busy_ports() {
     let is_listening = async || TcpStream::connect(("127.0.0.1", metrics)).is_ok();
     assert!(!is_listening().await, "the other port is still held");
     drop(watched);
-    eventually(NOTIFY_LIMIT_S, "metrics are told", is_listening, |open| *open).await;
+    eventually(NOTIFY_LIMIT_S, "the metrics listener is up", is_listening, |open| *open).await;
     let warnings = cluster.nodes[0].log_text().matches("cannot listen for those who ask for metrics").count();
     assert_eq!(warnings, 1, "it says so once");
     cluster.assert_no_panics();
 }
 
-/// The stories whose nodes cannot choose their ports rely on this.
+/// The tests whose nodes need fixed ports rely on this.
 #[test]
 #[ignore = "needs root"]
 fn reserved_ports_stay_free() {

@@ -1,4 +1,4 @@
-//! A node that is told to stop ends cleanly, whatever the state of its disk.
+//! A node shuts down cleanly on SIGTERM, whatever the state of its disk.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ async fn clean_shutdown_on_full_disk() {
     let client = cluster.client(Duration::from_secs(20)).await;
     for stop in 0..STOPS {
         cluster.settled().await;
-        within(20, "a write", client.set(b"key", stop.to_string(), None)).await.expect("all have room");
+        within(20, "a write", client.set(b"key", stop.to_string(), None)).await.expect("all have free space");
         disk.fill();
         // This node now has data that is not on its disk yet. The others are a quorum. If this node is the
         // leader, it refuses the write.

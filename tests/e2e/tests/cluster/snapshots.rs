@@ -1,5 +1,5 @@
 //! A board that was off while the logs were compacted catches up by a snapshot, under load. It keeps the
-//! images that it has, fetches those that it lacks, and succeeds even if the leader dies while it sends the
+//! blobs that it has, fetches those that it lacks, and succeeds even if the leader dies while it sends the
 //! snapshot.
 
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ const PLAN: Plan = Plan {
 const LARGE_WRITES: u64 = 1_600;
 const LARGE_BYTES: usize = 60_000;
 const WRITERS: u64 = 16;
-/// The absent node has the first group of images and lacks the second.
+/// The absent node has the first group of blobs and lacks the second.
 const BLOBS_BEFORE: u64 = 3;
 const BLOBS_MEANWHILE: u64 = 2;
 const BLOB_BYTES: u64 = 1 << 20;
@@ -84,17 +84,17 @@ async fn snapshot_survives_leader_kill() {
         }
         None
     };
-    let giver = eventually(30, "a node leads", leading, Option::is_some).await.expect("just seen");
-    cluster.nodes[giver].kill();
+    let sender = eventually(30, "a node leads", leading, Option::is_some).await.expect("just seen");
+    cluster.nodes[sender].kill();
     cluster.nodes[absent].signal(Signal::CONT);
     cluster.nodes[absent].logged("a snapshot could not be fetched yet", 30).await;
     cluster.nodes[absent].logged("a snapshot is in force", 60).await;
     println!(
-        "the snapshot is in force {:.1?} after the start, with the giver killed on the way",
+        "the snapshot was installed {:.1?} after the start, although its sender was killed",
         start.elapsed()
     );
     load.wait_for_progress(ACKNOWLEDGED).await;
-    cluster.nodes[giver].start();
+    cluster.nodes[sender].start();
     load.verify(&cluster).await;
 
     let node = &cluster.nodes[absent];
@@ -116,7 +116,7 @@ async fn snapshot_survives_leader_kill() {
         );
     }
     println!(
-        "snapshots in force since: {}",
+        "snapshots installed: {}",
         cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum::<usize>()
     );
 }

@@ -55,7 +55,7 @@ async fn ready_without_quorum() {
         .messages(restart)
         .into_iter()
         .find(|line| line.starts_with("STATUS=waiting"))
-        .expect("just heard");
+        .expect("just received");
     for part in ["node2", "node3", ": 2 of 3 voters must be up"] {
         assert!(messages.contains(part), "{messages}");
     }
@@ -192,12 +192,12 @@ async fn hung_disk_trips_watchdog() {
         writes += 1;
     }
     println!(
-        "{writes} writes; longest hunger {:?}",
+        "{writes} writes; longest watchdog gaps {:?}",
         managers.iter().map(|manager| manager.longest_watchdog_gap(stalled)).collect::<Vec<_>>()
     );
     assert!(managers[0].longest_watchdog_gap(stalled) < WATCHDOG);
-    assert!(managers[1].longest_watchdog_gap(stalled) < WATCHDOG, "a slow disk is no reason to start anew");
-    assert!(managers[2].longest_watchdog_gap(stalled) > WATCHDOG, "nobody would notice that the disk hangs");
+    assert!(managers[1].longest_watchdog_gap(stalled) < WATCHDOG, "a slow disk is no reason for a restart");
+    assert!(managers[2].longest_watchdog_gap(stalled) > WATCHDOG, "the watchdog would miss a hung disk");
     cluster.nodes[2].logged("a watchdog would now restart it part=disk", 1).await;
     cluster.assert_no_panics();
 }
@@ -205,7 +205,7 @@ async fn hung_disk_trips_watchdog() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn slow_start_extends_timeout() {
-    let mut cluster = Cluster::new("patience", 1, Discovery::Alone);
+    let mut cluster = Cluster::new("slow-start", 1, Discovery::Alone);
     let managers = supervised(&mut cluster);
     let slow = SlowSync::new(cluster.path(), 500);
     cluster.nodes[0].env.extend(slow.env());

@@ -1,4 +1,5 @@
-//! Who proves nothing, or sends what somebody else has signed in another form, changes and learns nothing.
+//! Requests without valid credentials, and signed requests that were tampered with, change and reveal
+//! nothing.
 
 use std::time::{Duration, SystemTime};
 
@@ -11,7 +12,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 struct Attempt {
     what: &'static str,
     request: Request,
-    /// What it may be answered with.
+    /// The acceptable responses.
     expected: &'static [&'static str],
 }
 
@@ -33,7 +34,7 @@ async fn unauthenticated_requests_are_rejected() {
             let response = response.expect_one_of(expected);
             let text = format!("{response}");
             for secret in [VALUE, &key.secret, &revoked.secret] {
-                assert!(!text.contains(secret), "{what}: the answer tells a secret: {text}");
+                assert!(!text.contains(secret), "{what}: the response leaks a secret: {text}");
             }
         }
         let kept = endpoint.get("cams/private.txt").await.unwrap().expect("200");
@@ -43,7 +44,7 @@ async fn unauthenticated_requests_are_rejected() {
     cluster.assert_no_panics();
 }
 
-/// Whether the nodes' clocks count as right. Otherwise they do not judge the dates of signatures.
+/// Whether the nodes' clocks are synchronized. Otherwise they do not check the dates of signatures.
 fn dates_count(cluster: &Cluster) -> bool {
     cluster.cli(&["bucket", "list", "-o", "json"], 0).contains("\"created\"")
 }

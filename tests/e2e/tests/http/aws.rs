@@ -1,4 +1,4 @@
-//! The programs and the library of AWS in their newest versions, and s3cmd.
+//! The current AWS CLI and boto3, and s3cmd.
 
 use std::fs;
 use std::path::Path;
@@ -72,7 +72,7 @@ async fn aws_cli() {
         aws.run(&[&[endpoint.as_str()], &once[..]].concat()).assert_failure("PreconditionFailed");
 
         if scheme == "http" {
-            // In the region us-east-1, aws signs addresses by version 2.
+            // In the region us-east-1, aws presigns URLs with version 2.
             let signed = run_ok(&["--region=home", "s3", "presign", "s3://photos/folder/a/picture 1.jpg"]);
             let mut request = Request::new(&address, "GET", "");
             request.path = signed.trim().split_once(&address).expect("it is an address here").1.into();
@@ -120,7 +120,7 @@ async fn s3cmd() {
     cluster.assert_no_panics();
 }
 
-/// The folder of the user of a cluster.
+/// Creates the user's home directory.
 fn home(cluster: &Cluster) -> std::path::PathBuf {
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();

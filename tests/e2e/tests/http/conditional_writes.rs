@@ -1,5 +1,5 @@
 //! Sixty-four clients write the same key at once, each under a condition, through all nodes, while the leader
-//! is killed. A condition that was checked before the write, and not together with it, is found out here.
+//! is killed. This detects a condition that is not checked atomically with its write.
 //!
 //! The value is a counter with the number of the write. For the checker, the counter is the key's revision.
 
@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 const WRITERS: u64 = 64;
 /// Keys that all writers try to create.
 const CREATIONS: u64 = 9;
-/// In every third of them, the leader dies so much later than in the one before.
+/// In every third round the leader is killed, after this delay times the number of the round.
 const LATER: Duration = Duration::from_millis(5);
 /// Counters that all writers increment, one after the other.
 const COUNTERS: u64 = 3;
@@ -80,7 +80,7 @@ async fn only_one_create_wins() {
             "key {key}: {done} created it, {refused} were refused, {} do not know",
             count(Fate::Unknown)
         );
-        assert!(done <= 1, "{done} writers were told that they created key {key}");
+        assert!(done <= 1, "{done} writers succeeded in creating key {key}");
         if leader_dies {
             cluster.nodes[leader].start();
             cluster.settled().await;
@@ -189,7 +189,7 @@ impl Race {
                 history.unknown(call);
                 self.unknown.fetch_add(1, Ordering::Relaxed);
             }
-            // It is no part of the history, so if anybody reads its value, nobody wrote it.
+            // It is left out of the history, so the checker rejects any read of its value.
             Fate::Refused | Fate::NotExecuted => {}
         }
         fate

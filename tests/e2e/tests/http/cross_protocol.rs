@@ -1,4 +1,5 @@
-//! What is stored through one door comes out of every other: the same bytes, size, hash, type and time.
+//! An object that is written with one protocol reads the same with every other: bytes, size, hash, type and
+//! time.
 
 use std::fs;
 use std::time::{Duration, SystemTime};
@@ -24,7 +25,7 @@ struct Stored {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn all_clients_see_the_same_objects() {
-    let cluster = Cluster::new("http-doors", 3, Discovery::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("http-cross-protocol", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("cams").await;
     let endpoints = cluster.endpoints(&key);
@@ -85,7 +86,7 @@ async fn all_clients_see_the_same_objects() {
         }
         assert!(
             headers.iter().all(|other| *other == headers[0]),
-            "the doors tell different things of {key}: {headers:#?}"
+            "the endpoints return different headers for {key}: {headers:#?}"
         );
         assert_eq!(headers[0][..2], [Some(value.len().to_string()), Some("image/jpeg".into())], "{key}");
         let [before, after] = &stored.between;
@@ -95,7 +96,7 @@ async fn all_clients_see_the_same_objects() {
     cluster.assert_no_panics();
 }
 
-/// Length, type, ETag and time, and what keeps a stored page from acting for its viewer.
+/// Length, type, ETag, time, and the headers that sandbox a stored page.
 fn describe(response: &Response) -> [Option<String>; 6] {
     let headers = [
         "content-length",

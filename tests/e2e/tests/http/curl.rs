@@ -1,4 +1,4 @@
-//! What cameras and people do with curl: a user name, a password, and plain requests.
+//! Plain curl requests with basic authentication, as cameras and people send them.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ struct Curl {
 }
 
 impl Curl {
-    /// Returns the status and what was printed. A status that is an error is none for curl.
+    /// Returns the HTTP status and the output. curl succeeds even if the status is an error.
     #[track_caller]
     fn ask(&self, args: &[&str]) -> (String, String) {
         let always =
@@ -50,11 +50,11 @@ async fn put_get_resume_and_post() {
     write(&file("1.jpg"), 1, PICTURE_BYTES);
     write(&file("2.jpg"), 2, PICTURE_BYTES);
 
-    // A file keeps its name if the address ends with a slash.
+    // A file keeps its name if the URL ends with a slash.
     user.run_ok(&["-T", "1.jpg", &url(0, "/cams/mine/")]);
     let stored = url(1, "/cams/mine/1.jpg");
-    user.run_ok(&["-o", "whole.jpg", &stored]);
-    assert_same(&file("whole.jpg"), &file("1.jpg"));
+    user.run_ok(&["-o", "full.jpg", &stored]);
+    assert_same(&file("full.jpg"), &file("1.jpg"));
     let head = user.run_ok(&["--head", &stored]).to_lowercase();
     for line in ["content-length: 500000", "content-type: image/jpeg", "etag:", "last-modified:"] {
         assert!(head.contains(line), "no {line} in {head}");
@@ -100,9 +100,9 @@ fn posted(curl: &Curl, args: &[&str]) -> String {
         let (name, value) = line.split_once(':')?;
         name.eq_ignore_ascii_case("location").then(|| value.trim().to_owned())
     });
-    let location = location.unwrap_or_else(|| panic!("nobody knows where it is: {response}"));
+    let location = location.unwrap_or_else(|| panic!("no Location header: {response}"));
     let path = location.find("/cams/front/").map(|at| location[at..].to_owned());
     let path = path.unwrap_or_else(|| panic!("it is elsewhere: {location}"));
-    assert!(path.ends_with(".jpg") && path.contains('T'), "{path} does not tell the time");
+    assert!(path.ends_with(".jpg") && path.contains('T'), "{path} contains no timestamp");
     path
 }

@@ -1,4 +1,4 @@
-//! Bodies that break off, lie or never end leave nothing behind, and each mistake is named as S3 names it.
+//! Truncated and endless bodies store nothing, and each invalid request gets the error code that S3 uses.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 const MIB: u64 = 1 << 20;
-/// As many uploads as a node takes at a time.
+/// A node's limit on concurrent uploads.
 const SILENT_CLIENTS: usize = 8;
-/// A node gives up a silent client after a minute. Another one may have waited for its turn, and tries again.
+/// A node drops a silent client after a minute. A waiting upload may time out once and be retried.
 const AFTER_SILENT_CLIENTS: Duration = Duration::from_secs(150);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -62,7 +62,7 @@ async fn truncated_or_endless_body_stores_nothing() {
         assert!(response.status >= 400, "an endless header: {response}");
     }
 
-    // Silent clients hold up the others at their node, and not for ever.
+    // Silent clients delay the others at their node only until they time out.
     let mut late = endpoints[0].request("PUT", "cams/late.jpg").body(noise(4, 300_000));
     late.timeout = AFTER_SILENT_CLIENTS;
     let late =

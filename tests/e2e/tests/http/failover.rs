@@ -1,4 +1,4 @@
-//! The leader dies while a program is at work, and comes back.
+//! Kills and restarts the leader while a program runs.
 
 use std::time::Duration;
 
@@ -17,8 +17,8 @@ pub async fn survives_leader_kill(cluster: &mut Cluster, leader: usize, mut prog
     program.end().assert_success()
 }
 
-/// Where a node serves HTTP that does not lead. So the loss of the leader is the cluster's affair, and not
-/// that of a program which knows only one address.
+/// The HTTP address of a follower, so that a program that knows only one address can survive the leader's
+/// death.
 pub fn beside(cluster: &Cluster, leader: usize) -> String {
     cluster.nodes[cluster.followers(leader)[0]].http_address()
 }

@@ -1,4 +1,4 @@
-//! Files for programs, and whether they came back as they were.
+//! Test files, and checks that they come back unchanged.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

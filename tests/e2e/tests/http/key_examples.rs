@@ -34,7 +34,10 @@ async fn printed_commands_work() {
     // Without an access key, some programs would look for one elsewhere in the network.
     let export = lines.iter().position(|line| line.starts_with("export AWS_ACCESS_KEY_ID="));
     let first = lines.iter().position(|line| line.starts_with("restic ") || line.starts_with("aws "));
-    assert!(export.is_some() && export < first, "nothing tells restic and aws the access key: {printed}");
+    assert!(
+        export.is_some() && export < first,
+        "the access key is not exported before restic and aws run: {printed}"
+    );
 
     export_authority(&cluster, &home.join("rusty-kv-ca.pem"));
     let path = std::env::var("PATH").unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Ten files of a gibibyte come in at once, and the nodes need little memory for them.
+//! Ten concurrent uploads of 1 GiB need little memory.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 const MIB: u64 = 1 << 20;
 const FILES: u64 = 10;
 const FILE_MAX_MIB: u64 = 1_024;
-/// With less room than for this, the test would show nothing.
+/// With smaller files, the test would prove nothing.
 const FILE_MIN_MIB: u64 = 64;
 /// A node takes eight uploads at a time, so two files wait for the others.
 const TIMEOUT: Duration = Duration::from_secs(1_200);
@@ -21,17 +21,17 @@ async fn parallel_uploads_use_little_memory() {
     let cluster = Cluster::new("http-memory", 3, Discovery::Peers).serving_http();
     let mib = affordable_mib(&cluster).min(FILE_MAX_MIB);
     if mib < FILE_MIN_MIB {
-        return e2e::skip("the disk has no room for ten files of 64 MiB on three nodes");
+        return e2e::skip("too little free space for ten files of 64 MiB on three nodes");
     }
     if mib < FILE_MAX_MIB {
-        println!("the disk is short of room: files of {mib} MiB instead of {FILE_MAX_MIB}");
+        println!("little free space: files of {mib} MiB instead of {FILE_MAX_MIB}");
     }
     let cluster = cluster.formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("films").await;
     let endpoint = cluster.endpoints(&key).swap_remove(0);
 
-    // All files consist of the same piece, except for their first one.
+    // Each file has its own first chunk. All other chunks are the same.
     let chunk = Noise::new(0, MIB).into_bytes();
     let body = |number: u64| -> Vec<Bytes> {
         let first = Noise::new(number, MIB).into_bytes();

@@ -1,5 +1,5 @@
-//! The nodes' HTTP listener, as the programs of its users see it, and a client that sends what they would
-//! not. In most tests a node is killed meanwhile.
+//! The nodes' HTTP listener, tested with real S3 clients and with invalid requests. In most tests a node is
+//! killed meanwhile.
 
 mod authentication;
 pub mod aws;

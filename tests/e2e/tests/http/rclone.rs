@@ -10,7 +10,7 @@ use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, date, dates, write};
 
 const SMALL_FILES: u64 = 60;
-/// rclone copies by then.
+/// By then rclone has started to copy.
 const BEGINNING: Duration = Duration::from_secs(1);
 /// rclone uploads a larger file in parts, and compares the hash that it has left with them.
 const IN_PARTS: [&str; 2] = ["--s3-upload-cutoff=5M", "--s3-chunk-size=5M"];
@@ -31,7 +31,7 @@ async fn sync_survives_leader_kill() {
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("photos").await;
 
-    // They differ in how they list and in what they take the server to know.
+    // The providers differ in how rclone lists and in which features it assumes.
     for (turn, provider) in (1..).zip(["Other", "Minio"]) {
         let leader = cluster.settled().await;
         let rclone = configured(&rclone, provider, &beside(&cluster, leader), &key);

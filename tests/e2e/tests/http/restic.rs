@@ -9,9 +9,9 @@ use e2e::{Cluster, Discovery, eventually, skip};
 use super::failover::{beside, survives_leader_kill};
 use super::files::{assert_same, write};
 
-/// Besides some that are large.
+/// In addition to some large files.
 const SMALL_FILES: u64 = 3_000;
-/// So a backup of 60 MB takes at least six seconds, in which the leader dies.
+/// At this rate a backup of 60 MB takes at least six seconds, during which the leader dies.
 const UPLOAD_KIB_PER_S: &str = "10000";
 /// Small, so that there are many of them to store while the leader dies.
 const PACK_MIB: &str = "4";

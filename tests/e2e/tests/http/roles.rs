@@ -1,4 +1,4 @@
-//! An access key opens what its role and its prefix say, whatever a path is made to look like.
+//! An access key grants only what its role and prefix allow, however the path is encoded.
 
 use e2e::web::{AccessKey, Endpoint};
 use e2e::{Cluster, Discovery};
@@ -24,7 +24,7 @@ async fn role_and_prefix_are_enforced() {
         read_only(&by(&viewer)).await;
         store_only(&by(&camera), &format!("cams/front/by-{number}.jpg")).await;
     }
-    // Each camera's picture, and what the sneaking ones have stored in their own folder.
+    // Each camera's picture, and whatever the traversal attempts stored inside the camera's folder.
     let everything = endpoints[0].list("cams", "").await.unwrap();
     for number in 0..endpoints.len() {
         assert!(everything.contains(&format!("front/by-{number}.jpg")), "{everything:?}");
@@ -40,7 +40,7 @@ async fn role_and_prefix_are_enforced() {
 
 async fn read_only(endpoint: &Endpoint) {
     endpoint.get("cams/front/1.jpg").await.unwrap().expect("200");
-    // Nobody learns which keys there are outside of the own part.
+    // The responses do not reveal which keys exist outside the prefix.
     for path in ["cams/back/1.jpg", "cams/back/none.jpg", "diary/today", "diary/none", "none/none"] {
         endpoint.get(path).await.unwrap().expect(DENIED);
     }

@@ -1,4 +1,4 @@
-//! The short story for every day, with the small client alone.
+//! A short test of the HTTP listener that needs no external program.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,7 +7,7 @@ use std::time::Duration;
 use e2e::web::{AccessKey, Endpoint};
 use e2e::{Cluster, Discovery, Noise, within};
 
-/// Writes go on for this long before the leader dies, and after there is a new one.
+/// How long writes continue before the leader dies, and after there is a new one.
 const A_WHILE: Duration = Duration::from_millis(300);
 /// Between two pictures, so that one listing shows them all.
 const PAUSE: Duration = Duration::from_millis(20);

@@ -1,5 +1,5 @@
-//! A backup shows one moment of a cluster that goes on, and brings it back when all boards are gone. Whatever
-//! interrupts it, the earlier ones are whole.
+//! A backup is a consistent snapshot of a running cluster, and restores it when all boards are gone. An
+//! interrupted backup leaves the earlier ones intact.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -27,7 +27,7 @@ async fn number(client: &Client, key: &str) -> Option<u64> {
     }
 }
 
-/// Counts up two keys in turn, so that the second never is ahead of the first.
+/// Increments two keys in turn, so that the second is never ahead of the first.
 async fn count(client: Client, stop: Arc<AtomicBool>) -> u64 {
     for turn in 1.. {
         for key in ["count/first", "count/second"] {
@@ -39,7 +39,7 @@ async fn count(client: Client, stop: Arc<AtomicBool>) -> u64 {
             return turn;
         }
     }
-    unreachable!("it counts for ever")
+    unreachable!("the range has no end")
 }
 
 fn command(cluster: &Cluster, args: &[&str]) -> Command {
@@ -93,7 +93,7 @@ async fn backup_under_load_is_consistent() {
     stop.store(true, Ordering::Relaxed);
     let last = counting.await.unwrap();
 
-    // The second one has the few keys that have changed, and no image.
+    // The second one has the few keys that have changed, and no blob.
     let second = json(&old, &["backup", &dir], 0);
     assert!(second["new_files"].as_u64().unwrap() <= 8, "{second}");
     assert!(second["new_bytes"].as_u64().unwrap() < BLOB_BYTES, "{second}");
@@ -118,13 +118,13 @@ async fn backup_under_load_is_consistent() {
     for seed in 0..SMALL {
         assert_eq!(number(&client, &format!("small/{seed}")).await, Some(seed));
     }
-    assert!(client.get(b"later").await.unwrap().is_none(), "it was written after the moment");
+    assert!(client.get(b"later").await.unwrap().is_none(), "it was written after the snapshot");
     let first = number(&client, "count/first").await.unwrap();
     let second = number(&client, "count/second").await.unwrap();
     assert!(second <= first && first <= second + 1 && first <= last, "{first} {second} of {last}");
     assert_eq!(json(&new, &["bucket", "list"], 0)["keep_s"], 30 * 86_400);
 
-    // What somebody has written since then stays, unless it is to be replaced.
+    // Keys that were written since then are kept, unless `--overwrite` is given.
     client.set(b"small/7", "newer", None).await.unwrap();
     client.delete(b"cams/7", None).await.unwrap();
     let again = json(&new, &["restore", "--number", "1", &dir], 1);
@@ -134,7 +134,7 @@ async fn backup_under_load_is_consistent() {
     json(&new, &["restore", "--number", "1", "--prefix", "small/", "--overwrite", &dir], 0);
     assert_eq!(number(&client, "small/7").await, Some(7));
 
-    // A damaged image is found, and its key named.
+    // A damaged blob is found, and its key named.
     let damaged = file_in(&PathBuf::from(&dir).join("images"));
     let mut bytes = fs::read(&damaged).unwrap();
     bytes[70_000] ^= 1;
@@ -166,7 +166,7 @@ async fn unplugged_disk_keeps_earlier_backup() {
         command.env_clear().env("HOME", cluster.path()).env("PATH", "/usr/bin:/bin").stdin(Stdio::null());
         command
     };
-    // A backup to which some images have come.
+    // Starts a backup and waits until it has written some blobs.
     let begun = async |card: &Card| {
         let backup = on_card(card, &["backup", &dir]).stderr(Stdio::null()).spawn().unwrap();
         let new = card.seen_from_outside().join("home/new");
@@ -189,7 +189,7 @@ async fn unplugged_disk_keeps_earlier_backup() {
     let printed: Json = serde_json::from_slice(&verified.stdout).unwrap();
     assert_eq!((verified.status.code(), &printed["images"]), (Some(0), &8.into()), "{printed}");
 
-    // Killed in the middle, it goes on from what is there.
+    // A backup that was killed resumes with the files that it has.
     let mut backup = begun(&card).await;
     backup.kill().unwrap();
     backup.wait().unwrap();
@@ -210,7 +210,7 @@ async fn unplugged_disk_keeps_earlier_backup() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
 async fn backup_pins_deleted_blobs() {
-    let mut cluster = Cluster::new("moment", 3, Discovery::Peers);
+    let mut cluster = Cluster::new("backup-pins", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     cluster.start();
     cluster.settled().await;
@@ -232,7 +232,7 @@ async fn backup_pins_deleted_blobs() {
     snapshot.download(&records[0], &mut sink, &mut |_, _| {}).await.unwrap();
     assert_eq!(*blake3::hash(&fs::read(&path).unwrap()).as_bytes(), Noise::new(0, BLOB_BYTES).hash());
     drop(snapshot);
-    eventually(40, "it goes with the moment", held, |held| held == &[1, 1, 1]).await;
+    eventually(40, "it is deleted when the snapshot ends", held, |held| held == &[1, 1, 1]).await;
     cluster.assert_no_panics();
 }
 
@@ -242,7 +242,7 @@ async fn low_disk_ends_backup_snapshot() {
     let mut cluster = Cluster::new("short", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     let disk = rustix::fs::statvfs(cluster.path()).unwrap();
-    // New data is still taken, but there is less than twice that.
+    // The free space is above the low mark, but below twice the mark.
     let low_mark_mib = (disk.f_bavail * disk.f_frsize * 2 / 3) >> 20;
     cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", &low_mark_mib.to_string());
     cluster.start();
@@ -253,7 +253,11 @@ async fn low_disk_ends_backup_snapshot() {
     }
     let snapshot = client.freeze().await.unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
-    assert_eq!(snapshot.keys(b"", &Default::default()).await.unwrap().len(), 2, "it is in nobody's way");
+    assert_eq!(
+        snapshot.keys(b"", &Default::default()).await.unwrap().len(),
+        2,
+        "the snapshot pins no deleted blob yet"
+    );
     client.delete(b"image/0", None).await.unwrap();
     let held = async || cluster.nodes.iter().map(|node| node.blobs().len()).collect::<Vec<_>>();
     eventually(40, "all nodes have deleted it", held, |held| held == &[1, 1, 1]).await;

@@ -1,4 +1,4 @@
-//! A closed cluster comes back on new boards with its authorities: nobody has to log in again.
+//! A closed cluster is restored on new boards with its certificate authorities, so that logins stay valid.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -39,7 +39,7 @@ async fn logins_survive_restore() {
     let create = ["cluster", "create", "--authority", file];
     let made = expect_exit(&boards[0].local_cli(&create), 0);
     assert!(expect_exit(&boards[0].local_cli(&create), 0).contains("already"));
-    // Whoever repeats it on the next board gets no second cluster with the same logins.
+    // Repeating the command on the next board creates no second cluster with the same logins.
     assert!(expect_exit(&boards[1].local_cli(&create), 5).contains("cluster join"));
     let join = ["--addr", &boards[0].address(), "cluster", "join", &token_in(&made)];
     expect_exit(&boards[1].local_cli(&join), 0);

@@ -1,4 +1,4 @@
-//! Keys with a time to live: none ends early, and all nodes delete it at the same place in the log, whatever
+//! Keys with a time to live: none expires early, and all nodes delete each at the same log index, whatever
 //! happens to the boards meanwhile.
 
 use std::collections::BTreeMap;
@@ -12,9 +12,9 @@ use rustix::process::Signal;
 
 use super::{LIMIT_S, TIMEOUT, ready_client, restart_leader};
 
-/// A key ends so soon after its time while there is a leader. Most of it allows for a busy machine.
+/// The maximum delay of an expiry while there is a leader. Most of it allows for a busy machine.
 const LATE: Duration = Duration::from_secs(5);
-/// What a restart of all boards may cost a short time to live, and an election.
+/// The delay that a restart of all boards and an election may add to an expiry.
 const LOST_MAX: Duration = Duration::from_secs(90);
 const IDLE: Duration = Duration::from_secs(8);
 const STATUS_LAG_MAX: Duration = Duration::from_millis(500);
@@ -84,7 +84,7 @@ async fn keys_never_expire_early() {
     }
     println!("the last key ended {latest:?} after its time, with an election in between");
 
-    // Nobody knows for how long all boards are off. So that time does not count.
+    // The time during which all boards are off is unknown, so it does not count.
     let (key, begun, ttl) = set(&client, "short/restart", 20).await;
     let permanent = set(&client, "short/permanent", 20).await.0;
     client.set(permanent.as_bytes(), "2", None).await.unwrap();

@@ -46,7 +46,7 @@ fn fences(home: &Path) -> Vec<u64> {
     fences
 }
 
-/// Waits until so many commands have begun.
+/// Waits until `count` commands have begun.
 async fn begun(cluster: &Cluster, count: usize) {
     let taken = async || fences(cluster.path()).len();
     eventually(30, "commands run", taken, |taken| *taken >= count).await;
@@ -314,7 +314,7 @@ async fn login_prefix_is_enforced() {
         camera.run(&["login", &token]).assert_success();
         let output = camera.run(&["lock", "cams/front", "--", "true"]);
         assert_eq!(output.status.code(), Some(code), "{output:?}");
-        let other = camera.run(&["lock", "door", "--", "true"]);
+        let other = camera.run(&["lock", "gate", "--", "true"]);
         assert_eq!(other.status.code(), Some(125), "{other:?}");
     }
 }

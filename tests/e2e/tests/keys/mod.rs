@@ -1,5 +1,4 @@
-//! What people do with keys besides reading and writing one: they watch and lock them, change several at
-//! once, let them expire, and bring them back from a backup. In most tests a node dies meanwhile.
+//! Watches, locks, transactions, expiry, backups and repair. In most tests a node dies meanwhile.
 
 use std::path::Path;
 use std::time::Duration;
@@ -26,7 +25,7 @@ const KILLS: usize = 6;
 const KILL_PERIOD: Duration = Duration::from_millis(2_500);
 const NO_PYTHON: &str = "the gRPC library for Python could not be fetched";
 
-/// Waits until all members understand what belongs to watches and transactions.
+/// Returns a client once the cluster's feature level allows watches and transactions.
 async fn ready_client(cluster: &Cluster) -> Client {
     let client = cluster.client(TIMEOUT).await;
     let first = || async { client.transact(&Transaction::new().set(b"first", "1")).await };

@@ -1,4 +1,4 @@
-//! Images that a disk has damaged: `scrub` finds and replaces them while clients read. An image that no board
+//! Blobs that a disk has damaged: `scrub` finds and replaces them while clients read. A blob that no board
 //! has any more is named, and what is left of it stays.
 
 use std::fs::{self, File};
@@ -66,7 +66,7 @@ async fn reports_and_keeps_lost_blob() {
     let damaged = || (0..3).map(|node| fs::read(file(&cluster, node, 3)).unwrap()).collect::<Vec<_>>();
     assert!(damaged().iter().all(|bytes| bytes.len() as u64 == BLOB_BYTES), "the copies stay");
 
-    // The finding survives a restart: nobody may count on such a copy.
+    // The node still counts the blob as missing after a restart.
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
     cluster.settled().await;
@@ -102,12 +102,12 @@ fn blob(number: u64) -> Noise {
     Noise::new(number, BLOB_BYTES)
 }
 
-/// The file of an image on the disk of a node.
+/// The file of a blob on the disk of a node.
 fn file(cluster: &Cluster, node: usize, number: u64) -> PathBuf {
     cluster.nodes[node].blob_file(&blob(number).hash())
 }
 
-/// Changes one byte in the middle of an image, on each node another one.
+/// Changes one byte in the middle of a blob, on each node another one.
 fn flip(cluster: &Cluster, node: usize, number: u64) {
     let (file, at) = (file(cluster, node, number), BLOB_BYTES / 2 + node as u64);
     let file = File::options().read(true).write(true).open(file).unwrap();

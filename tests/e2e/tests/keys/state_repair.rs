@@ -1,6 +1,5 @@
-//! A disk has damaged the tables of the keys, and the log beside them is sound. The board fetches its state
-//! anew by itself and keeps its place in the cluster, while the others go on. If all boards are damaged, all
-//! keep what they have.
+//! A disk has damaged the database's tables, but the log is intact. The node fetches the state again by
+//! itself and stays a member, while the others keep serving. If all nodes are damaged, none deletes anything.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
@@ -19,7 +18,7 @@ const PLAN: Plan = Plan {
     timeout: Duration::from_secs(20),
 };
 const VALUES: u64 = 600;
-/// Small enough to be in the tables. Larger values are repaired one by one (`small_values`).
+/// Small enough to be in the tables. Larger values are repaired one by one (`value_repair`).
 const VALUE_BYTES: u64 = 3_500;
 /// The log is cut early, so that it cannot replace the state.
 const LOG_KEEP_MIB: &str = "1";
@@ -144,8 +143,8 @@ async fn damage_everywhere_deletes_nothing() {
         assert!(contents(node.data_dir()) == damaged, "{} has changed its tables", node.name);
     }
 
-    // Two cards can be read again after all. Their nodes have noted the damage and ask for the state, too,
-    // but do not wait for ever: the third board needs somebody to ask.
+    // Two cards become readable again. Their nodes have recorded the damage and ask for the state, too, but
+    // give up after a while, so that the third node has a leader to ask.
     for (node, tables) in cluster.nodes.iter_mut().zip(intact).take(2) {
         assert!(node.stop(Signal::TERM).status.success());
         for (bytes, path) in tables {

@@ -26,11 +26,11 @@ fn account(number: u64) -> Vec<u8> {
     format!("bank/{number}").into_bytes()
 }
 
-/// An account without money is no key.
+/// An empty account has no key.
 async fn balance(client: &Client, account: &[u8]) -> (u64, Check) {
     match client.get(account).await.expect("the cluster is there") {
         Some(Value::Inline(_, text)) => (number(&text), Check::Value(text)),
-        Some(Value::Large(_)) => panic!("nobody is so rich"),
+        Some(Value::Large(_)) => panic!("a balance is a small value"),
         None => (0, Check::Absent),
     }
 }
@@ -140,7 +140,7 @@ async fn transfers_survive_leader_kills() {
     let [paid, refused, unknown] =
         [&tally.paid, &tally.refused, &tally.unknown].map(|count| count.load(Ordering::Relaxed));
     println!("{paid} transfers, {refused} refused, {unknown} unknown; revisions seen: {revisions:?}");
-    assert!(revisions.iter().all(|seen| *seen == revisions[0]), "the nodes tell different histories");
+    assert!(revisions.iter().all(|seen| *seen == revisions[0]), "the nodes report different histories");
     let done = paid as usize..=(paid + unknown) as usize;
     assert!(done.contains(&revisions[0]), "a transfer was lost or doubled");
     let mut left = 0;

@@ -28,7 +28,7 @@ fn seen(change: &KeyChanged) -> Seen {
     (change.revision, change.key.clone(), matches!(change.what, What::Put { .. }))
 }
 
-/// What the writers were told.
+/// The results that the writers received.
 #[derive(Default)]
 struct Results {
     puts: BTreeMap<u64, BTreeSet<Bytes>>,
@@ -36,7 +36,7 @@ struct Results {
     unknown: usize,
 }
 
-/// Writes, deletes and changes keys together until it is told to stop.
+/// Runs writes, deletes and transactions until `stop` is set.
 async fn write(client: Client, number: usize, results: Arc<Mutex<Results>>, stop: Arc<AtomicBool>) {
     let key = |slot: usize| Bytes::from(format!("w/{number}/{slot}"));
     for round in 0.. {
@@ -73,7 +73,7 @@ async fn write(client: Client, number: usize, results: Arc<Mutex<Results>>, stop
     }
 }
 
-/// Everything that a watch tells until the key `w/end` is written.
+/// All changes that a watch reports until the key `w/end` is written.
 async fn watched(client: Client, from: Option<u64>) -> Vec<Seen> {
     let mut watch = client.watch(b"w/", from);
     let mut all: Vec<Seen> = Vec::new();
@@ -137,9 +137,9 @@ async fn changes_arrive_once_and_in_order() {
 
     let history = &histories[0];
     assert!(history.is_sorted_by(|a, b| a.0 <= b.0), "out of order");
-    assert_eq!(history.iter().collect::<BTreeSet<_>>().len(), history.len(), "something was told twice");
+    assert_eq!(history.iter().collect::<BTreeSet<_>>().len(), history.len(), "a change was reported twice");
     for (number, other) in histories.iter().enumerate() {
-        assert!(other == history, "watcher {number} was told something else");
+        assert!(other == history, "watcher {number} saw another history");
     }
     let results = results.lock().unwrap();
     let mut puts: BTreeMap<u64, BTreeSet<Bytes>> = BTreeMap::new();
@@ -208,7 +208,7 @@ async fn initial_listing_misses_no_change() {
         let mut known = BTreeMap::new();
         for (revision, key, is_put) in history {
             let before = known.get(&key).copied().unwrap_or(0);
-            assert!(before < revision, "{key:?} was told twice, or too late: {before}, {revision}");
+            assert!(before < revision, "{key:?} was reported twice or out of order: {before}, {revision}");
             if is_put {
                 known.insert(key, revision)
             } else {
@@ -263,8 +263,12 @@ async fn cli_reconnects_and_runs_commands() {
 
     // The node has started since, and knows nothing from before.
     let late = cluster.cli(&["watch", "--from", "2"], 1);
-    let begin =
-        late.split("--from ").nth(1).and_then(|rest| rest.split(' ').next()).expect("it is told").to_owned();
+    let begin = late
+        .split("--from ")
+        .nth(1)
+        .and_then(|rest| rest.split(' ').next())
+        .expect("the message names a revision")
+        .to_owned();
     let next = user.start(&["-o", "json", "watch", "--from", &begin]);
     prints(&next, "{\"type\":\"delete\",\"key\":\"cams/a\",\"revision\":").await;
     next.signal(Signal::TERM);
@@ -345,7 +349,7 @@ async fn crowd(cluster: &Cluster, node: usize, prefix: impl Fn(usize) -> String)
     for number in 0..CROWD {
         let request = WatchRequest { prefix: prefix(number).into(), ..Default::default() };
         let mut keys = KeysClient::new(connections[number / 200].clone());
-        let mut stream = keys.watch(request).await.expect("there is room").into_inner();
+        let mut stream = keys.watch(request).await.expect("the watch is within the limit").into_inner();
         assert!(stream.message().await.expect("it begins").is_some(), "the first message comes at once");
         crowd.spawn(async move { while let Ok(Some(_)) = stream.message().await {} });
     }

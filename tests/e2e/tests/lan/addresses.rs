@@ -44,11 +44,11 @@ fn survives_address_changes() {
         // wrong node.
         let start = Instant::now();
         move_all(&mut lan, &mut cluster, |index| Ipv4Addr::new(10, 78, 0, 11 + (index + 1) % 3));
-        write(&cluster, "in each other's place").await;
+        write(&cluster, "swapped").await;
         println!("running nodes exchanged addresses: a write after {:.1?}", start.elapsed());
         cluster.settled().await;
         println!("running nodes exchanged addresses: all in touch after {:.1?}", start.elapsed());
-        check_all(&cluster, "in each other's place").await;
+        check_all(&cluster, "swapped").await;
 
         for node in &mut cluster.nodes {
             assert!(node.stop(Signal::TERM).status.success());

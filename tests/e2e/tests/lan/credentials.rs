@@ -28,11 +28,11 @@ const REFUSED: i32 = 5;
 fn invalid_credentials_are_rejected() {
     // Three voters, a removed node, a node that wants to join, and the attacker.
     on_lan(6, async |lan| {
-        let mut cluster = Cluster::on_lan("lan-papers", &lan.boards[..VOTERS + 1]);
+        let mut cluster = Cluster::on_lan("lan-credentials", &lan.boards[..VOTERS + 1]);
         let forger = Forger::of_cluster(&mut cluster).await;
         cluster.close(VOTERS).await;
         let (removed_id, removed_credentials) = remove_the_last(&mut cluster).await;
-        let mut newcomers = Cluster::on_lan("lan-papers-new", &lan.boards[VOTERS + 1..VOTERS + 2]);
+        let mut newcomers = Cluster::on_lan("lan-credentials-new", &lan.boards[VOTERS + 1..VOTERS + 2]);
         newcomers.nodes[0].args = ["--cluster", cluster.name()].map(String::from).into();
         newcomers.start();
         let token: Token = cluster.token().parse().unwrap();
@@ -106,31 +106,31 @@ fn invalid_credentials_are_rejected() {
         let relay =
             Relay::between(&attacker.attack_host, &impostors, tls.clone(), leader_address.clone()).await;
         let output = target
-            .withstands("a relay with papers of its own", async {
+            .withstands("a relay with its own credentials", async {
                 tokio::task::block_in_place(|| join(&relay))
             })
             .await;
         assert!(
             !output.status.success() && relay.met() > 0,
-            "it called: {}, and was told: {output:?}",
+            "{} connections to the relay: {output:?}",
             relay.met()
         );
-        assert_eq!(relay.believed(), 0, "a joiner spoke to somebody whom the token does not name");
+        assert_eq!(relay.believed(), 0, "a joining node trusted an authority that the token does not name");
         let relay = Relay::between(&attacker.attack_host, &removed_credentials, tls, leader_address).await;
         let before = target.refused().await;
         let output = target
-            .withstands("a relay with a removed member's papers", async {
+            .withstands("a relay with a removed member's credentials", async {
                 tokio::task::block_in_place(|| join(&relay))
             })
             .await;
         assert_eq!(output.status.code(), Some(REFUSED), "a relayed proof was taken: {output:?}");
         assert!(relay.believed() > 0, "nothing was relayed");
         assert!(target.refused().await > before, "a relayed proof is counted");
-        assert!(!newcomers.nodes[0].data_dir().join("papers.toml").exists(), "it has papers from somewhere");
+        assert!(!newcomers.nodes[0].data_dir().join("papers.toml").exists(), "it has obtained credentials");
 
         target.assert_logged_once(&[attacker.attack_host.address]);
         let members = target.cluster.leader_status().await.members.len();
-        assert_eq!(members, VOTERS, "somebody came in");
+        assert_eq!(members, VOTERS, "a member was added");
         // The same token, board and cluster, without an attacker in between.
         let honest = newcomers.nodes[0].local_cli(&["cluster", "join", &token.to_string()]);
         assert!(honest.status.success(), "{honest:?}");
@@ -163,7 +163,7 @@ impl Attacker {
                     let mut received = Vec::new();
                     let _reset = timeout(ANSWER_LIMIT, socket.read_to_end(&mut received))
                         .await
-                        .expect("it is shown the door");
+                        .expect("the node closes the connection");
                     // The answer is at most a TLS alert.
                     assert!(received.len() < 16, "something was answered to plain words: {received:?}");
                 }
@@ -208,7 +208,7 @@ impl Attacker {
         let applicant = Applicant::Client(ClientApplicant { name: "somebody".into() });
         let (mut honest, exporter) = connect_with(for_clients, leader).await;
         let recorded = admit_request(for_clients, &exporter, applicant);
-        honest.admit(recorded.clone()).await.expect("whoever has a token is let in");
+        honest.admit(recorded.clone()).await.expect("a valid token is accepted");
         let me = fake_identity(NOBODY, &self.victims[0].1.cluster_name);
         let for_a_board =
             admit_request(for_boards, &exporter, Applicant::Node(NodeApplicant { me: Some(me) }));
@@ -244,11 +244,11 @@ async fn remove_the_last(cluster: &mut Cluster) -> (u64, Credentials) {
 }
 
 fn tls(credentials: &Credentials) -> TlsClient {
-    TlsClient::with_credentials(credentials).expect("papers have a form")
+    TlsClient::with_credentials(credentials).expect("the credentials are well-formed")
 }
 
 #[track_caller]
 fn assert_denied(probes: &[Probe]) {
     let open: Vec<&Probe> = probes.iter().filter(|probe| !probe.is_denied()).collect();
-    assert!(open.is_empty(), "somebody came in: {open:?}");
+    assert!(open.is_empty(), "calls were not denied: {open:?}");
 }

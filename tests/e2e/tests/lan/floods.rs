@@ -16,7 +16,7 @@ const CROWD_TIME: Duration = Duration::from_secs(4);
 const ADDRESSES: u8 = 32;
 const FIRST_ADDRESS: u8 = 150;
 const CONNECTIONS: usize = 10_000;
-/// This many slow connections would occupy all places for handshakes, if that were possible.
+/// This many slow connections would occupy all handshake slots, if that were possible.
 const SLOW: usize = 1_000;
 /// The time limit for the first answer to an honest user who connects during the attack.
 const NEWCOMER_LIMIT: Duration = Duration::from_secs(10);
@@ -55,7 +55,7 @@ fn clients_are_served_during_floods() {
             };
             let (by_anonymous, by_reader) =
                 target.withstands(&format!("{flood:?}"), attack_host.run(send_frames)).await;
-            println!("  by a stranger: {by_anonymous:?}\n  by a reader: {by_reader:?}");
+            println!("  without a certificate: {by_anonymous:?}\n  by a reader: {by_reader:?}");
             assert!(by_anonymous.frames > 0 && by_reader.frames > 0, "{flood:?}: nothing was sent");
             if matches!(flood, Flood::EndlessHeaders | Flood::RapidReset) {
                 assert!(
@@ -80,10 +80,12 @@ fn clients_are_served_during_floods() {
             let (established, (asked, longest)) =
                 target.withstands(&format!("{behavior:?} connections"), both).await;
             println!(
-                "  {established} of {total} connections came about; {asked} newcomers were served within \
-                 {longest:.1?}"
+                "  {established} of {total} connections established; {asked} new clients were served within {longest:.1?}"
             );
-            assert!(established * 2 > total, "only {established} connections came about: this was no flood");
+            assert!(
+                established * 2 > total,
+                "only {established} connections were established: this was no flood"
+            );
         }
         target.assert_logged_once(&addresses);
         target.end().await;

@@ -46,7 +46,7 @@ fn spoofed_announcements_are_harmless() {
         let invited = target.cluster.nodes[0].local_cli(&["token", "new", "--client"]);
         let invitation = token_in(&String::from_utf8_lossy(&invited.stdout));
         let log_in = async { block_in_place(|| client_ok(others.path(), &["login", &invitation])) };
-        target.withstands("a guest who logs in where two clusters are in sight", log_in).await;
+        target.withstands("a login while two clusters are visible", log_in).await;
         // The two clusters do not contact each other, and members that are connected do not search for other
         // nodes.
         let belong = || lan.boards[..VOTERS].iter().chain([&lan.boards[VOTERS + rival]]);
@@ -115,8 +115,8 @@ fn spoofed_announcements_are_harmless() {
             .await;
         drop(spoofer);
 
-        assert_eq!(relay.believed(), 0, "somebody spoke to an impostor");
-        println!("{} callers came to where the lies lead, and none stayed", relay.met());
+        assert_eq!(relay.believed(), 0, "a caller trusted the impostor");
+        println!("{} callers reached the spoofed address, and none trusted it", relay.met());
         // The new node is the only one that was added, and the other cluster has not changed.
         let members = target.cluster.leader_status().await.members;
         assert_eq!(members.len(), VOTERS + 1, "{members:?}");

@@ -51,12 +51,11 @@ fn changes_during_partitions() {
         let snapshots: usize =
             cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum();
         println!(
-            "{accepted:?} and told so; {in_change} cuts met a change, {renewed} boards came back as new ones, \
-             {snapshots} snapshots came into force"
+            "{accepted:?}; {in_change} partitions during a change, {renewed} boards rejoined as new nodes, {snapshots} snapshots installed"
         );
         println!("the longest time without an acknowledged write: {:.1?}", load.longest_gap());
         assert!(accepted.replaced > 0 && renewed > 0, "the membership hardly changed");
-        assert!(snapshots > 0, "nobody needed what was gone from the logs");
+        assert!(snapshots > 0, "no node needed a snapshot");
         for node in &cluster.nodes {
             assert_eq!(
                 (node.set_aside(), node.count_logged("has forgotten")),

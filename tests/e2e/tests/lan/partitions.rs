@@ -73,7 +73,7 @@ fn planted_stale_reads_are_detected() {
         lan.heal();
         cluster.settled().await;
         match check(&load.finish(&cluster).await, STEPS_MAX) {
-            Verdict::Violation(explanation) => println!("found out, as it should be: {explanation}"),
+            Verdict::Violation(explanation) => println!("detected, as expected: {explanation}"),
             other => panic!("old values were read, and passed for linearizable: {other:?}"),
         }
     });

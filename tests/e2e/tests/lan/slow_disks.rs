@@ -54,7 +54,7 @@ fn slow_disks_and_jitter_keep_the_leader() {
              boards: {frames:?}",
             before.term
         );
-        assert!(load.acknowledged() >= watch_s / 10, "writes hardly go on");
+        assert!(load.acknowledged() >= watch_s / 10, "too few writes were acknowledged");
         assert!(latest > JITTER / 2, "nothing was ever late ({latest:?}): the network is not in the way");
         let written = Instant::now();
         cluster

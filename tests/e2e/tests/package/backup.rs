@@ -19,7 +19,7 @@ const TIMER: &str = "rusty-kv-backup@mnt-usb-home.timer";
 /// Each begins with an empty line, which removes the packaged value.
 const EVERY_TEN_SECONDS: &[u8] =
     b"[Timer]\nOnCalendar=\nOnCalendar=*:*:0/10\nRandomizedDelaySec=0\nAccuracySec=1s\n";
-const IMPATIENT: &[u8] = b"[Service]\nExecStart=\nExecStart=/usr/bin/rusty-kv --timeout 5s backup %f\n";
+const SHORT_TIMEOUT: &[u8] = b"[Service]\nExecStart=\nExecStart=/usr/bin/rusty-kv --timeout 5s backup %f\n";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
@@ -44,7 +44,7 @@ async fn nightly_backup() {
     store(board, "first");
 
     come_by_timer(board).await;
-    board.exec(&["rusty-kv", "set", "door", "open"], 0);
+    board.exec(&["rusty-kv", "set", "gate", "open"], 0);
     let printed = back_up(board, 0);
     assert!(printed.contains("2 keys") && printed.contains("new: 1 file "), "the image is there: {printed}");
 
@@ -100,7 +100,7 @@ async fn come_by_timer(board: &Board<'_>) {
     back_up(board, 0);
 }
 
-/// Nothing is written to the card in the place of the disk.
+/// Without the disk, nothing is written to the mount point on the card.
 fn fail_without_disk(board: &Board<'_>) {
     let pull = format!("umount {MOUNTED} && mv {DISK} /srv/port/pulled && touch {DISK}");
     board.exec(&["sh", "-c", &pull], 0);
@@ -128,7 +128,7 @@ fn fail_on_a_full_disk(board: &Board<'_>) {
 async fn fail_without_leader(board: &Board<'_>, others: &[Board<'_>]) {
     let drop_in = "/run/systemd/system/rusty-kv-backup@.service.d";
     board.exec(&["mkdir", "-p", drop_in], 0);
-    board.write(&format!("{drop_in}/impatient.conf"), IMPATIENT);
+    board.write(&format!("{drop_in}/timeout.conf"), SHORT_TIMEOUT);
     board.exec(&["systemctl", "daemon-reload"], 0);
     others.iter().for_each(Board::cut_power);
     let printed = back_up(board, 1);
@@ -179,7 +179,7 @@ fn end_with_the_package(testbed: &Testbed, board: &Board<'_>) {
     verify(board);
 }
 
-/// All backups on the disk are whole.
+/// Checks that all backups on the disk are intact.
 #[track_caller]
 fn verify(board: &Board<'_>) {
     board.exec(&["rusty-kv", "backup", "--verify", DIR], 0);

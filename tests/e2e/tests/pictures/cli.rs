@@ -1,4 +1,4 @@
-//! Somebody who uses the command line and knows the addresses of all boards.
+//! The command line, configured with the addresses of all boards.
 
 use std::path::Path;
 

@@ -128,7 +128,7 @@ async fn old_files_do_not_evict_newer_ones() {
     }
     assert_eq!(cluster.command(&["get", "settings"]).stdout, b"1");
 
-    // What fits comes back, and the user can insist on the rest.
+    // Files that fit are restored, and the user can force the rest.
     cluster.cli(&["bucket", "set", "cams", "--max", "4500kB"], 0);
     assert!(cluster.cli(&sync, 1).contains("skipped 2 old files"));
     assert_eq!(keys(&cluster), ["3.jpg", "4.jpg", "5.jpg", "6.jpg"]);

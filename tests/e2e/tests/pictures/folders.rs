@@ -1,5 +1,5 @@
-//! Folders full of pictures, stored and fetched by one command each. It is interrupted in the middle, the
-//! leader dies, and then it goes on.
+//! Uploading and downloading folders with one command each. The command is interrupted and the leader dies,
+//! and repeating it resumes the transfer.
 
 use std::fs;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::cli::User;
 use crate::http::files::{assert_same, write};
 
 const PICTURES: u64 = 1_200;
-/// Enough are stored or fetched by then for an interruption to be one, and enough are left.
+/// The number of files after which a transfer is interrupted.
 const SOME: usize = 200;
 const EXIT_INTERRUPTED: i32 = 130;
 const ABSENCE: Duration = Duration::from_secs(1);

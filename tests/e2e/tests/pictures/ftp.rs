@@ -15,7 +15,7 @@ const BEGINNING: Duration = Duration::from_secs(2);
 /// Time for a node to store what it should not.
 const A_WHILE: Duration = Duration::from_secs(2);
 
-/// Something that begins and ends as a JPEG does, and has no marker in between.
+/// Noise between JPEG start and end markers, without any marker inside.
 fn picture(seed: u64, bytes: u64) -> Vec<u8> {
     let noise = Noise::new(seed, bytes).into_bytes();
     let scan: Vec<u8> = noise.iter().map(|byte| byte & 0x7f).collect();
@@ -85,7 +85,7 @@ async fn curl_upload_list_rename_download() {
     let quiet = ["--silent", "--show-error"];
     let run = |args: &[&str]| curl.run(&[&quiet, args].concat());
 
-    // Old cameras know only the first way to connect for a file.
+    // Old cameras support only PASV.
     run(&["--disable-epsv", "-T", "picture.jpg", &at(&camera, "old/1.jpg"), "--ftp-create-dirs"])
         .assert_success();
     run(&["-T", "picture.jpg", &at(&camera, "new/1.jpg"), "--ftp-create-dirs"]).assert_success();
@@ -123,7 +123,7 @@ async fn curl_upload_list_rename_download() {
     cluster.assert_no_panics();
 }
 
-/// A door for each node that sees everything, and the access key of a camera.
+/// An endpoint with full access for each node, and the access key of a camera.
 async fn prepared(cluster: &Cluster) -> (Vec<Endpoint>, AccessKey) {
     let owner = cluster.access_key("owner", &[]).await;
     cluster.bucket("cams").await;

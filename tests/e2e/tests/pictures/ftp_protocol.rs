@@ -1,4 +1,4 @@
-//! FTP line by line: uploads that do not end well store nothing, and the session goes on.
+//! FTP line by line: incomplete uploads store nothing, and the session survives errors.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -98,7 +98,7 @@ async fn aborted_upload_stores_nothing() {
         send(ftp.0.get_ref(), b"ABOR\r\n", SendFlags::OOB).unwrap();
         aborted(&mut ftp);
 
-        // Right before the end of the data, and behind another command.
+        // Right before the end of the data, and after another command.
         let data = begin(&mut ftp);
         ftp.send(b"NOOP\r\nABOR\r\n");
         drop(data);

@@ -1,5 +1,5 @@
-//! Small cards that cameras fill several times over, at full speed, into a bucket that may delete its oldest
-//! pictures: none is refused, and only the oldest go.
+//! Cameras fill small disks several times over, at full speed, into a bucket with `delete-oldest`. No picture
+//! is refused, and only the oldest are deleted.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -18,16 +18,17 @@ const DOCUMENTS: u64 = 60;
 const DOCUMENT_BYTES: [u64; 2] = [MIB, 5_000];
 /// The newest pictures are read again, each at another node.
 const READ: u64 = 60;
-/// Beside the pictures there are the marks for free space, the log and the database. More must not be lost.
+/// The minimum share of the disk that holds pictures. The rest goes to the free-space marks, the log and the
+/// database.
 const USED_MIN_PERCENT: u64 = 20;
 const PAYLOAD_RATIO_MAX: f64 = 1.1;
 const FREE_LIMIT_S: u64 = 60;
 
 struct Plan {
     card_bytes: u64,
-    /// Of all pictures together.
+    /// The total size of all pictures.
     total_bytes: u64,
-    /// Least and most of one picture.
+    /// The minimum and maximum size of a picture.
     picture_bytes: (u64, u64),
     /// Each stores one picture after the other, at a node of its own.
     cameras: u64,
@@ -43,7 +44,7 @@ async fn large_pictures_evict_oldest() {
     fill("pictures-card", &plan).await;
 }
 
-/// Such pictures are values in the database, which gives room back only as it merges its tables.
+/// Such pictures are values in the database, which frees space only by compaction.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn small_pictures_evict_oldest() {
@@ -67,11 +68,11 @@ async fn fill(test: &str, plan: &Plan) {
     let cluster = cluster.formed().await;
     let key = cluster.access_key("cameras", &[]).await;
     cluster.bucket("cams").await;
-    cluster.bucket("papers").await;
+    cluster.bucket("docs").await;
     cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest"], 0);
     let endpoints = cluster.endpoints(&key);
     for number in 0..DOCUMENTS {
-        endpoints[0].put(&format!("papers/{number}"), document(number)).await.unwrap().expect("200");
+        endpoints[0].put(&format!("docs/{number}"), document(number)).await.unwrap().expect("200");
     }
 
     let pids: Vec<u32> = cluster.nodes.iter().map(|node| node.pid()).collect();
@@ -99,11 +100,11 @@ async fn fill(test: &str, plan: &Plan) {
     println!("{written:.2} bytes written per picture byte and node");
     assert!(!plan.are_files || written <= PAYLOAD_RATIO_MAX, "{written:.2} bytes written per picture byte");
 
-    // What is left are the newest, without a gap.
+    // The newest pictures are left, without a gap.
     let left = left(&cluster);
     let first = *left.first().expect("some are left");
     println!("the last {} pictures are left", left.len());
-    // Pictures that were under way at the same time may have been written in any order.
+    // Pictures that were in flight at the same time may have been written in any order.
     let missing = (first + 2 * plan.cameras..pictures).filter(|number| !left.contains(number)).count();
     assert_eq!(missing, 0, "of the pictures since {first}");
     let kept_bytes: u64 = left.iter().map(|number| size(*number, plan.picture_bytes)).sum();
@@ -115,16 +116,17 @@ async fn fill(test: &str, plan: &Plan) {
         assert!(response.body == picture(number, plan.picture_bytes), "{} has other bytes", name(number));
     }
     for number in 0..DOCUMENTS {
-        let response = endpoints[1].get(&format!("papers/{number}")).await.unwrap().expect("200");
-        assert!(response.body == document(number), "paper {number} has other bytes");
+        let response = endpoints[1].get(&format!("docs/{number}")).await.unwrap().expect("200");
+        assert!(response.body == document(number), "document {number} has other bytes");
     }
 
-    // Whoever wants room gets it.
+    // Lowering the bucket's size frees the space.
     cluster.cli(&["bucket", "set", "cams", "--max", "50MB", "--yes"], 0);
     let start = Instant::now();
     let free = async || cards.iter().map(SmallDisk::free_bytes).min().expect("there are three");
     let wanted = plan.card_bytes / 2;
-    let freed = eventually(FREE_LIMIT_S, "the cards have room again", free, |free| *free >= wanted).await;
+    let freed =
+        eventually(FREE_LIMIT_S, "the cards have free space again", free, |free| *free >= wanted).await;
     println!("{} MiB are free after {:.0} s", freed / MIB, start.elapsed().as_secs_f64());
     assert_eq!(self::left(&cluster).last(), Some(&(pictures - 1)), "the newest is gone");
     cluster.converged().await;

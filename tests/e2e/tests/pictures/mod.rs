@@ -1,5 +1,5 @@
-//! What people do with their cameras and pictures, as they do it: in a browser, with the command line, and
-//! with cameras that know no better than FTP. In most tests a board dies meanwhile.
+//! Cameras and their pictures: the web page, the command line, FTP, retention and eviction. In most tests a
+//! board dies meanwhile.
 
 mod cli;
 mod eviction;

@@ -1,5 +1,5 @@
-//! The page for people in a real browser, at the size of a phone and of a desk, while boards die. Pictures of
-//! what it shows are left in the target directory, in `pictures/page`, for people to look at.
+//! The web page in a real browser, at phone and desktop size, while boards die. Screenshots are saved to
+//! `pictures/page` in the target directory.
 
 use std::time::Duration;
 
@@ -84,7 +84,8 @@ async fn reconnects_after_restart() {
     cluster.assert_no_panics();
 }
 
-/// From the oldest to the newest, which has the time of its writing. Only its first bytes tell what it is.
+/// From the oldest to the newest. The last has no date and no extension, so its write time and its first
+/// bytes are used.
 const NAMES: [&str; 4] =
     ["20210718_120000.png", "IMG_20210719_120000.png", "2021-07-20T12-00-00.000Z.png", "beach"];
 const KEYS: &str = "return [...document.querySelectorAll('[data-key]')].map(({ dataset }) => dataset.key);";
@@ -122,7 +123,7 @@ async fn pictures_are_sorted_by_time() {
     cluster.assert_no_panics();
 }
 
-/// Parts of keys that would act as something else wherever they are taken for more than text. `struck` tells.
+/// Names that misbehave if they are not escaped. An injected script would set `window.struck`.
 const TRICKS: [&str; 7] = [
     "<img src=x onerror=window.struck=1>.png",
     "\" onload=\"window.struck=2\" '.png",

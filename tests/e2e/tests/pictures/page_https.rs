@@ -1,5 +1,5 @@
-//! The page from another computer in the network: others must not read a password there, and the board that
-//! somebody looks at may be the one that dies.
+//! The web page from another computer on the LAN: it requires HTTPS for the login, and links to another board
+//! when its own dies.
 
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ fn redirects_to_https_and_live_board() {
         client.put(b"cams/front/20261220_090000.png", picture, None, &mut |_, _| {}).await.unwrap();
         let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
 
-        // A board says nothing before the connection is private.
+        // A board reveals nothing over plain HTTP.
         browser.go(&format!("http://{}:{HTTP_PORT}/", lan.boards[0].address)).await;
         browser.has("h1", "Go on over https").await;
         browser.screenshot(&screenshots().join("phone-lan-https.png")).await;

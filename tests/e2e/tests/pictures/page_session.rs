@@ -1,4 +1,4 @@
-//! A person who looks at the page: what they do, and what they must see then.
+//! A browser session on the web page: user actions, and what the page must show after each.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::png::view;
 
-/// Those that [`fill`] gives a camera.
+/// The days for which [`fill`] stores pictures.
 pub const DAYS: [&str; 3] = ["2026-12-17", "2026-12-18", "2026-12-19"];
 const FIRST_HOUR: u32 = 5;
 const LAST_HOUR: u32 = 18;
@@ -35,7 +35,7 @@ pub struct PageSession {
     screenshots: u32,
 }
 
-/// Where pictures of the page are left, for people to look at.
+/// The directory for screenshots.
 pub fn screenshots() -> PathBuf {
     target_dir().join("pictures/page")
 }
@@ -181,7 +181,7 @@ impl PageSession {
         self.endpoint.get(&format!("kept/{path}")).await.unwrap().expect("200");
     }
 
-    /// The start of the page shows a new picture without being loaded again.
+    /// The start page shows a new picture without a reload.
     pub async fn sees_a_new_picture(&mut self) {
         self.browser.click("nav a", "Cameras").await;
         self.browser.has("h2 a", "cams/yard").await;
@@ -191,7 +191,7 @@ impl PageSession {
         self.browser.wait_until("the new picture is shown", COUNTS, &link).await;
     }
 
-    /// Logs out. What was visited had no errors in its scripts, and asked nobody but the node.
+    /// Logs out, and checks that the page had no script errors and sent requests only to the node.
     pub async fn ends(self) {
         self.browser.click("button", "Log out").await;
         self.browser.has("h1", "Log in").await;
@@ -202,7 +202,7 @@ impl PageSession {
         assert!(!asked.is_empty() && foreign.is_empty(), "the page asked {foreign:?}");
     }
 
-    /// Waits until the page names something exactly so.
+    /// Waits until the page shows exactly this name.
     pub async fn names(&self, name: &str) {
         self.browser.wait_until(&format!("the page names {name:?}"), IS_NAMED, &[json!(name)]).await;
     }

@@ -1,4 +1,4 @@
-//! Pictures that the tests draw themselves, as PNG: what a camera at a window sees, by the hour.
+//! Generated PNG pictures: a landscape at different hours.
 
 /// More than 64 KiB, so that they are stored as cameras' pictures are.
 pub const WIDTH: u32 = 320;
@@ -6,10 +6,10 @@ pub const HEIGHT: u32 = 240;
 
 const HORIZON: f64 = 170.0;
 const SUN_RADIUS: f64 = 14.0;
-/// A block of the format that is not compressed has at most so many bytes.
+/// The maximum size of an uncompressed deflate block.
 const BLOCK_MAX_BYTES: usize = 65_535;
 
-/// The view at an hour of the day. `garden` tells two cameras apart.
+/// The view at an hour of the day. `garden` distinguishes two cameras.
 pub fn view(hour: u32, garden: u8) -> Vec<u8> {
     let height = (std::f64::consts::PI * (f64::from(hour) - 6.0) / 12.0).sin();
     let light = height.clamp(0.0, 1.0).sqrt();

@@ -11,11 +11,11 @@ use serde_json::Value;
 
 use crate::http::aws::BOTO3_CLIENT;
 
-/// Short, but times for which pictures are kept are counted in steps of a minute.
+/// The shortest retention, because it is counted in minutes.
 const KEEP: Duration = Duration::from_secs(60);
 /// By then, the first pictures must be gone. What passes while there is no leader does not count.
 const GONE_BY: Duration = Duration::from_secs(480);
-/// So many of the first pictures go before the test ends.
+/// The number of pictures that must expire before the test ends.
 const OLD: usize = 10;
 const PAUSE: Duration = Duration::from_secs(3);
 /// Times after the start.
@@ -29,9 +29,9 @@ async fn only_expired_pictures_are_deleted() {
     let mut cluster = Cluster::new("pictures-keep", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("camera", &[]).await;
     cluster.bucket("cams").await;
-    cluster.bucket("papers").await;
+    cluster.bucket("docs").await;
     let endpoints = cluster.endpoints(&key);
-    endpoints[0].put("papers/1", "stays").await.unwrap().expect("200");
+    endpoints[0].put("docs/1", "stays").await.unwrap().expect("200");
     cluster.cli(&["set", "camshaft", "stays too"], 0);
     cluster.cli(&["bucket", "set", "cams", "--keep", "60s"], 0);
 
@@ -79,7 +79,7 @@ async fn only_expired_pictures_are_deleted() {
     assert!(gone.iter().map(|(name, _)| name).is_sorted(), "{gone:?}");
     let bucket = bucket(&cluster, "cams");
     assert!(bucket["deleted_objects"].as_u64() >= Some(OLD as u64), "{bucket}");
-    assert_eq!(endpoints[0].get("papers/1").await.unwrap().expect("200").text(), "stays");
+    assert_eq!(endpoints[0].get("docs/1").await.unwrap().expect("200").text(), "stays");
     assert_eq!(cluster.command(&["get", "camshaft"]).stdout, b"stays too");
     cluster.converged().await;
     cluster.assert_no_panics();
@@ -104,7 +104,7 @@ async fn s3_lifecycle_sets_retention() {
     cluster.assert_no_panics();
 }
 
-/// What the command line tells of a bucket.
+/// A bucket as `bucket list` prints it.
 fn bucket(cluster: &Cluster, name: &str) -> Value {
     let listed = cluster.command(&["bucket", "list", "-o", "json"]);
     assert!(listed.status.success(), "{listed:?}");

@@ -1,5 +1,5 @@
-//! A folder into which a camera writes, and from which `rusty-kv sync --watch` stores each picture, though
-//! the cluster is away for some seconds.
+//! `rusty-kv sync --watch` stores each picture that a camera writes to a folder, even across an outage of the
+//! cluster.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -14,7 +14,8 @@ use crate::http::files::{assert_same, write};
 /// Between two pictures.
 const PAUSE: Duration = Duration::from_millis(150);
 const ABSENCE: Duration = Duration::from_secs(5);
-/// A picture is there soon after its writer has closed it. Those that were there before have to be at rest.
+/// A picture is stored soon after it is closed. Files that existed before must first stay unchanged for a
+/// while.
 const SOON_S: u64 = 10;
 /// After an outage, the next attempt may come half a minute later.
 const LATER_S: u64 = 40;
@@ -45,7 +46,7 @@ async fn watched_folder_survives_outage() {
     drop(open);
     eventually(SOON_S, "the closed one is stored", async || user.has("cams/motion/open.jpg"), |is| *is).await;
 
-    // The camera goes on, in folders of its own, while all boards are off.
+    // The camera keeps writing, into subfolders, while all boards are off.
     for number in 0..20 {
         write(&folder.join(format!("2026-12-20/{number:03}.jpg")), 10 + number, 20_000 * (number + 1));
         if number == 5 {

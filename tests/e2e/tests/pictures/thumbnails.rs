@@ -40,7 +40,7 @@ const FOLDERS: [&str; 10] = [
     "pypi/unpacked/sigal-2.6.1/tests/sample/pictures/webp",
 ];
 const EXTENSIONS: [&str; 5] = ["gif", "jpeg", "jpg", "png", "webp"];
-/// Parts of the names of those that are no whole pictures: heads of files without the rest, and a text.
+/// Name fragments of the files that are not complete pictures: headers only, and a text.
 const INCOMPLETE: [&str; 3] = ["-sep-", "truncated", "notjpeg"];
 /// The same letter in each of the eight orientations, 40 pixels wide and 80 high once it is upright.
 const TURNED: &str = "-exif.jpg";
@@ -87,10 +87,10 @@ async fn real_and_broken_pictures() {
     }
     let thumbnails = real.len() + broken.len();
     println!("{thumbnails} thumbnails or errors in {:.1} s", start.elapsed().as_secs_f64());
-    assert_eq!(pids(&cluster), before, "a node was started anew");
+    assert_eq!(pids(&cluster), before, "a node was restarted");
     cluster.nodes[0].assert_little_memory();
 
-    // On the page, each broken one has a sign with a reason in its place.
+    // On the page, each broken picture has a placeholder with a reason.
     if let Some(browser) = Browser::open(cluster.path(), DESKTOP).await {
         logged_in(&browser, &endpoints[0]).await;
         for folder in ["real", "broken"] {
@@ -140,7 +140,7 @@ fn is_picture(file: &Path) -> bool {
     EXTENSIONS.contains(&extension.as_str()) && file.is_file()
 }
 
-/// What cameras, cards and people make of pictures.
+/// Damaged pictures, and files that only look like pictures.
 fn broken(real: &[Found]) -> Vec<Found> {
     let largest = real.iter().max_by_key(|found| found.content.len()).expect("there are some");
     let photograph = &largest.content;
@@ -151,7 +151,7 @@ fn broken(real: &[Found]) -> Vec<Found> {
     holed[middle..middle + hole].fill(0);
     let mut rotten = photograph.clone();
     rotten.iter_mut().skip(1_000).step_by(997).for_each(|byte| *byte ^= 0x5a);
-    // Names a size of which no memory has as much.
+    // Declares dimensions that fit into no memory.
     let mut vast = plain(16, 16, [200, 0, 0]);
     vast[16..24].copy_from_slice(&[0x7f; 8]);
     let contents = [
@@ -162,8 +162,8 @@ fn broken(real: &[Found]) -> Vec<Found> {
         ("vast.png", vast),
         ("empty.jpg", Vec::new()),
         ("noise.jpg", noise.clone()),
-        ("noise behind a head.gif", [b"GIF89a".to_vec(), noise.clone()].concat()),
-        ("noise behind a head.webp", [b"RIFF\x00\x00\x03\x00WEBPVP8 ".to_vec(), noise].concat()),
+        ("noise after a header.gif", [b"GIF89a".to_vec(), noise.clone()].concat()),
+        ("noise after a header.webp", [b"RIFF\x00\x00\x03\x00WEBPVP8 ".to_vec(), noise].concat()),
         ("a page.png", b"<!doctype html><title>404</title>".to_vec()),
     ];
     let found = |(name, content)| Found { key: format!("album/broken/{name}"), content, is_intact: false };
@@ -173,7 +173,7 @@ fn broken(real: &[Found]) -> Vec<Found> {
 fn check_thumbnail(found: &Found, response: &Response) {
     let key = &found.key;
     if response.status == 422 && !found.is_intact {
-        let error: Value = serde_json::from_slice(&response.body).expect("the page is told in JSON");
+        let error: Value = serde_json::from_slice(&response.body).expect("the error is JSON");
         assert_eq!(error["why"], "picture", "{key}: {response}");
         return;
     }
@@ -186,7 +186,7 @@ fn check_thumbnail(found: &Found, response: &Response) {
     }
 }
 
-/// Width and height, as the head of the first frame tells.
+/// The width and height in the first frame header.
 fn jpeg_size(jpeg: &[u8]) -> Option<(u16, u16)> {
     let number = |at: usize| Some(u16::from_be_bytes([*jpeg.get(at)?, *jpeg.get(at + 1)?]));
     let mut at = 2;
@@ -212,7 +212,7 @@ async fn listed(endpoint: &Endpoint, folder: &str) -> Vec<Value> {
     }
 }
 
-/// Makes a call of the page, and waits while the node has too much to do.
+/// Calls the page's API, and retries while the node is busy.
 async fn page_call(endpoint: &Endpoint, call: &str, query: &[(&str, &str)]) -> Response {
     let request = endpoint.request("GET", &format!("-/{call}"));
     let request = query.iter().fold(request, |request, (name, value)| request.query(name, value));
