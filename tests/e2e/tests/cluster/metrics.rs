@@ -63,8 +63,8 @@ impl Monitored {
         Monitored { name: node.name.clone(), port }
     }
 
-    async fn cli(&self, cli: &str) -> Response {
-        self.send(&format!("{cli} HTTP/1.1\r\nHost: {}\r\n\r\n", self.name)).await
+    async fn request(&self, request: &str) -> Response {
+        self.send(&format!("{request} HTTP/1.1\r\nHost: {}\r\n\r\n", self.name)).await
     }
 
     async fn send(&self, bytes: &str) -> Response {
@@ -82,7 +82,7 @@ impl Monitored {
     }
 
     async fn metrics(&self) -> Response {
-        let response = self.cli("GET /metrics").await;
+        let response = self.request("GET /metrics").await;
         assert_eq!(response.status, 200, "{response:?}");
         response
     }
@@ -101,8 +101,8 @@ async fn metrics_track_events() {
     }
     let leader = cluster.close(3).await;
     for node in &monitored {
-        assert_eq!(node.cli("GET /livez").await.status, 200);
-        eventually(20, "it serves", || node.cli("GET /readyz"), |response| response.status == 200).await;
+        assert_eq!(node.request("GET /livez").await.status, 200);
+        eventually(20, "it serves", || node.request("GET /readyz"), |response| response.status == 200).await;
     }
 
     let before = monitored[leader].metrics().await;
@@ -116,8 +116,8 @@ async fn metrics_track_events() {
     cluster.converged().await;
     let after = monitored[leader].metrics().await;
     for (series, least) in [
-        ("rusty_kv_cli_duration_seconds_count{cli=\"write\"}", 2.0),
-        ("rusty_kv_cli_duration_seconds_count{cli=\"upload\"}", 1.0),
+        ("rusty_kv_request_duration_seconds_count{request=\"write\"}", 2.0),
+        ("rusty_kv_request_duration_seconds_count{request=\"upload\"}", 1.0),
         ("rusty_kv_log_sync_duration_seconds_count", 1.0),
         ("rusty_kv_commit_index", 2.0),
         ("rusty_kv_applied_index", 2.0),
@@ -128,7 +128,7 @@ async fn metrics_track_events() {
     }
     let mut reads = 0.0;
     for node in &monitored {
-        reads += node.metrics().await.has("rusty_kv_cli_duration_seconds_count{cli=\"read\"}");
+        reads += node.metrics().await.has("rusty_kv_request_duration_seconds_count{request=\"read\"}");
     }
     assert!(reads >= 1.0, "whichever node was asked has counted it");
     assert_eq!(
@@ -170,11 +170,15 @@ async fn metrics_track_events() {
     cluster.nodes[next].kill();
     let last = (0..3).find(|index| ![leader, next].contains(index)).expect("three less two");
     let alone = &monitored[last];
-    let refused =
-        eventually(20, "it does not serve", || alone.cli("GET /readyz"), |response| response.status == 503)
-            .await;
+    let refused = eventually(
+        20,
+        "it does not serve",
+        || alone.request("GET /readyz"),
+        |response| response.status == 503,
+    )
+    .await;
     assert!(refused.body.contains("fewer than a quorum") && refused.body.lines().count() == 1, "{refused:?}");
-    assert_eq!(alone.cli("GET /livez").await.status, 200, "a restart would not help");
+    assert_eq!(alone.request("GET /livez").await.status, 200, "a restart would not help");
     eventually(
         20,
         "no leader is known",
@@ -195,13 +199,13 @@ async fn metrics_listener_limits() {
     cluster.start();
     cluster.nodes[0].logged("metrics are told here", 60).await;
     assert_eq!(node.metrics().await.has("rusty_kv_member"), 0.0);
-    assert_eq!(node.cli("GET /livez").await.status, 200);
-    let outside = node.cli("GET /readyz").await;
+    assert_eq!(node.request("GET /livez").await.status, 200);
+    let outside = node.request("GET /readyz").await;
     assert!(outside.status == 503 && outside.body.contains("belongs to no cluster"), "{outside:?}");
 
-    assert_eq!(node.cli("POST /metrics").await.status, 405);
-    assert_eq!(node.cli("GET /").await.status, 404);
-    let head = node.cli("HEAD /metrics").await;
+    assert_eq!(node.request("POST /metrics").await.status, 405);
+    assert_eq!(node.request("GET /").await.status, 404);
+    let head = node.request("HEAD /metrics").await;
     assert_eq!((head.status, head.body.as_str()), (200, ""));
     let endless = format!("GET /{}", "x".repeat(HEAD_BYTES - 5));
     assert_eq!(node.send(&endless).await.status, 431);
@@ -212,7 +216,7 @@ async fn metrics_listener_limits() {
     }
     let asked = tokio::time::Instant::now();
     assert_eq!(
-        node.cli("GET /livez").await.status,
+        node.request("GET /livez").await.status,
         200,
         "it has its turn when the silent ones are sent away"
     );
