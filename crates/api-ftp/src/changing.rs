@@ -6,12 +6,10 @@ use std::sync::Arc;
 
 use api_http::Access;
 use node::{
-    objects,
+    bucket_name::check_bucket_name,
+    clock, objects,
+    requests::{blocking, read_barrier},
     retention::Limit,
-    services::{
-        check_bucket_name,
-        requests::{blocking, read_barrier},
-    },
 };
 use replica::{
     Condition, Key, Operation,
@@ -19,7 +17,7 @@ use replica::{
 };
 use tokio::time::Instant;
 
-use super::{login::Guest, looking::record, own::OwnFile, paths::Spot, refusal::Refusal, session::Session};
+use crate::{login::Guest, looking::record, own::OwnFile, paths::Spot, refusal::Refusal, session::Session};
 
 /// What a client may do with a file that exists: anything, or only as long as this connection wrote it last.
 fn own_revision(session: &Session, guest: &Guest, key: &Key) -> Result<Option<u64>, Refusal> {
@@ -41,7 +39,7 @@ pub async fn rename(session: Arc<Session>, guest: Guest, from: Spot, to: Spot) -
     if from == to {
         return Ok(());
     }
-    let (state, wanted) = (session.door.node.state.get(), from.clone());
+    let (state, wanted) = (session.door.node.state(), from.clone());
     let record = blocking(move || record(&*state, &wanted)).await?;
     let record = record.ok_or_else(Refusal::no_such_file)?;
     if own.is_some_and(|revision| revision != record.modified) {
@@ -73,7 +71,7 @@ pub async fn delete(session: Arc<Session>, guest: Guest, spot: Spot) -> Result<(
     session.admit(&guest).await?;
     let key = spot.file().ok_or_else(Refusal::no_such_file)?;
     let condition = own_revision(&session, &guest, &key)?.map_or(Condition::Always, Condition::Revision);
-    let (state, wanted) = (session.door.node.state.get(), key.clone());
+    let (state, wanted) = (session.door.node.state(), key.clone());
     if !blocking(move || state::has_bucket(&*state, wanted.as_bytes())).await? {
         return Err(Refusal::no_such_file());
     }
@@ -103,7 +101,7 @@ pub async fn make_folder(session: Arc<Session>, guest: Guest, spot: Spot) -> Res
         session.own.lock().unwrap().make_folder(folder);
         return Ok(());
     };
-    let (state, wanted) = (session.door.node.state.get(), name.clone());
+    let (state, wanted) = (session.door.node.state(), name.clone());
     if blocking(move || state::bucket(&*state, &wanted)).await?.is_some() {
         return Ok(());
     }
@@ -114,7 +112,7 @@ pub async fn make_folder(session: Arc<Session>, guest: Guest, spot: Spot) -> Res
         let why = format!("a bucket cannot have this name: {rule}");
         Refusal::new(553, why)
     })?;
-    let change = BucketChange::Make { name, at: objects::now() };
+    let change = BucketChange::Make { name, at: clock::now() };
     match objects::write(&session.door.node, Operation::Bucket(change), None).await? {
         Outcome::Object(ObjectOutcome::Changed | ObjectOutcome::Unchanged) => Ok(()),
         other => Err(other.into()),
@@ -140,7 +138,7 @@ pub async fn remove_folder(session: Arc<Session>, guest: Guest, spot: Spot) -> R
         return if was_made { Ok(()) } else { Err(Refusal::forbidden()) };
     }
     read_barrier(&session.door.node).await?;
-    let (state, visitor) = (session.door.node.state.get(), guest.visitor.clone());
+    let (state, visitor) = (session.door.node.state(), guest.visitor.clone());
     let is_empty = blocking(move || match visitor.readable(&folder) {
         Some(readable) if state::has_bucket(&*state, &folder)? => {
             Ok(state::list(&*state, readable, &[], 1, usize::MAX)?.is_empty())

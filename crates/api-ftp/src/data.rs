@@ -12,7 +12,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{refusal::Refusal, session::Session};
+use crate::{refusal::Refusal, session::Session};
 
 /// From the command for a transfer until the client has connected.
 const CONNECT_TIMEOUT_MS: u64 = 30_000;
@@ -27,7 +27,7 @@ impl DataPort {
     /// Listens at the address of the control connection, and returns the port too. Takes the ports in turn,
     /// so that a late connection for one transfer does not reach the next.
     pub async fn passive(session: &Session, mut address: SocketAddr) -> Result<(DataPort, u16), Refusal> {
-        let ports = &session.door.node.config.network.ftp_passive_ports;
+        let ports = &session.door.node.config().network.ftp_passive_ports;
         address.set_ip(address.ip().to_canonical());
         let first = session.door.ports.fetch_add(1, Ordering::Relaxed) % ports.len();
         for port in ports.clone().cycle().skip(first).take(ports.len()) {

@@ -3,13 +3,13 @@
 
 use std::{io, mem, net::IpAddr, sync::Arc, time::Duration};
 
-use node::objects::now;
+use node::clock::now;
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep_until},
 };
 
-use super::{
+use crate::{
     changing,
     command::{Command, Format, Transfer},
     control::{Control, Reply, send},

@@ -32,50 +32,34 @@ mod session;
 mod shape;
 mod storing;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use node::{Node, listening::Places, metrics};
-use tokio::{task::JoinSet, time::sleep};
+use node::{
+    Node,
+    net::{self, ConnectionLimits},
+};
 
-use self::session::{Door, Session};
+use crate::session::{Door, Session};
 
 const CONNECTIONS_MAX: usize = 64;
 /// From one address. This board itself is not counted by address.
 const CONNECTIONS_PER_ADDRESS_MAX: usize = 16;
-/// Pause after a failed accept, for example for lack of file descriptors.
-const ACCEPT_PAUSE_MS: u64 = 100;
 
 /// Serves FTP at the configured address until the node stops, and ends once the files under way have come or
 /// gone.
 pub async fn serve(node: Arc<Node>) {
-    let Some(address) = node.config.network.ftp else { return };
+    let Some(address) = node.config().network.ftp else { return };
     let listener = tokio::select! {
-        listener = metrics::bind(address, "network.ftp", "FTP clients") => listener,
+        listener = net::bind(address, "network.ftp", "FTP clients") => listener,
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over FTP");
     let door = Arc::new(Door::new(node.clone()));
-    let places = Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
-    let mut open = JoinSet::new();
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            Some(_) = open.join_next() => continue,
-            () = node.stopped() => break,
-        };
-        let Ok((socket, from)) = accepted else {
-            sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
-            continue;
-        };
-        if let (Some(at), Some(place)) = (places.at(from.ip()), places.client()) {
-            let session = Session::new(door.clone(), from.ip());
-            open.spawn(async move {
-                // Errors of a connection concern only its client.
-                let _ = dialogue::run(session, socket).await;
-                drop((at, place));
-            });
-        }
-    }
-    drop(listener);
-    while open.join_next().await.is_some() {}
+    let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
+    net::serve(listener, limits, node.stopped(), |socket, from| {
+        let session = Session::new(door.clone(), from);
+        // Errors of a connection concern only its client.
+        async move { drop(dialogue::run(session, socket).await) }
+    })
+    .await;
 }

@@ -9,12 +9,12 @@ use api_http::Visitor;
 use node::{
     Node,
     membership::features::is_active,
-    services::requests::{blocking, read_barrier},
+    requests::{blocking, read_barrier},
 };
 use replica::state::{self, AccessKey, AccessRole};
 use tokio::time::sleep;
 
-use super::{paths::Root, refusal::Refusal, session::Session};
+use crate::{paths::Root, refusal::Refusal, session::Session};
 
 const FIRST_DELAY_MS: u64 = 500;
 const DELAY_MAX_MS: u64 = 10_000;
@@ -70,7 +70,7 @@ impl Login {
             failed()
         })?;
         let Some(key) = key else {
-            door.node.guard.refused(*from, "a wrong access key or secret, over FTP");
+            door.node.tls().refused(*from, "a wrong access key or secret, over FTP");
             let delay_ms = (FIRST_DELAY_MS << self.wrong).min(DELAY_MAX_MS);
             self.wrong = (self.wrong + 1).min(DOUBLINGS_MAX);
             sleep(Duration::from_millis(delay_ms)).await;
@@ -94,7 +94,7 @@ async fn access_key(node: Arc<Node>, id: String, secret: String) -> Result<Optio
         return Err(Refusal::new(451, why));
     }
     read_barrier(&node).await?;
-    let state = node.state.get();
+    let state = node.state();
     let found = blocking(move || state::access_key(&*state, &id)).await?;
     // The comparison of two hashes takes the same time wherever the secrets differ.
     Ok(found.filter(|key| blake3::hash(key.secret.as_bytes()) == blake3::hash(secret.as_bytes())))

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use api_http::{Access, Visitor};
 use node::{
     objects::{Outgoing, outgoing},
-    services::requests::blocking,
+    requests::blocking,
 };
 use replica::{
     Key, WallTime,
@@ -16,7 +16,7 @@ use replica::{
 use storage::StateStore;
 use tokio::time::Instant;
 
-use super::{
+use crate::{
     listing::{Facts, Listing, read, show},
     login::Guest,
     own::Own,
@@ -33,7 +33,7 @@ pub async fn facts(session: Arc<Session>, guest: Guest, spot: Spot) -> Result<Fa
         let file = spot.file().and_then(|key| own.find(key.as_bytes(), Instant::now()).map(Facts::from));
         return file.or_else(|| made(&own, &spot)).ok_or_else(Refusal::no_such_file);
     }
-    let (state, looked_for) = (session.door.node.state.get(), spot.clone());
+    let (state, looked_for) = (session.door.node.state(), spot.clone());
     let found = blocking(move || {
         let file = file(&*state, &guest.visitor, &looked_for)?.map(|record| Facts::from(&Head::from(record)));
         Ok(if file.is_some() { file } else { folder(&*state, &guest.visitor, &looked_for)? })
@@ -58,7 +58,7 @@ pub async fn enter(session: Arc<Session>, guest: Guest, spot: Spot) -> Result<()
         let is_reached = guest.reaches(&spot.folder());
         return if is_reached { Ok(()) } else { Err(Refusal::no_such_folder()) };
     }
-    let state = session.door.node.state.get();
+    let state = session.door.node.state();
     let found = blocking(move || folder(&*state, &guest.visitor, &spot)).await?;
     found.map(|_| ()).ok_or_else(Refusal::no_such_folder)
 }
@@ -69,7 +69,7 @@ pub async fn list(session: Arc<Session>, guest: Guest, spot: Spot) -> Result<Lis
     let folder = spot.folder();
     let mut listing = Listing::new();
     if !guest.only_adds() {
-        let (state, visitor, folder) = (session.door.node.state.get(), guest.visitor.clone(), folder.clone());
+        let (state, visitor, folder) = (session.door.node.state(), guest.visitor.clone(), folder.clone());
         listing = blocking(move || read(&*state, &visitor, &folder)).await?;
     }
     show_own(&mut listing, &session.own.lock().unwrap(), &folder, guest.only_adds());
@@ -104,7 +104,7 @@ pub async fn open(
     if guest.only_adds() {
         return Err(Refusal::forbidden());
     }
-    let state = session.door.node.state.get();
+    let state = session.door.node.state();
     let found = blocking(move || file(&*state, &guest.visitor, &spot)).await?;
     let record = found.ok_or_else(Refusal::no_such_file)?;
     let length = record.meta().size.checked_sub(start);

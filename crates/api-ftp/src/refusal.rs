@@ -2,12 +2,10 @@
 
 use std::borrow::Cow;
 
-use node::services::failure::detail;
 use proto::v1::Reason;
 use replica::state::{ObjectOutcome, Outcome};
-use tonic::Status;
 
-use super::control::Reply;
+use crate::control::Reply;
 
 #[derive(Debug)]
 pub struct Refusal {
@@ -52,9 +50,9 @@ impl Refusal {
     }
 }
 
-impl From<Status> for Refusal {
-    fn from(status: Status) -> Refusal {
-        let code = match detail(&status).reason() {
+impl From<node::Error> for Refusal {
+    fn from(status: node::Error) -> Refusal {
+        let code = match status.reason() {
             Reason::NoRoom => 452,
             Reason::ValueSize => 552,
             _ => 451,

@@ -9,12 +9,12 @@ use std::{
 
 use node::{
     Node,
-    services::requests::{blocking, read_barrier},
+    requests::{blocking, read_barrier},
 };
 use replica::state;
 use tokio::time::Instant;
 
-use super::{login::Guest, own::Own, refusal::Refusal};
+use crate::{login::Guest, own::Own, refusal::Refusal};
 
 /// The log has the same reason for the same access key once in this time, however often its client tries.
 const TOLD_EACH_MS: u64 = 60_000;
@@ -61,7 +61,7 @@ impl Session {
     /// An error if the access key is not the same any more. What is read next is not outdated.
     pub async fn admit(&self, guest: &Guest) -> Result<(), Refusal> {
         read_barrier(&self.door.node).await?;
-        let (state, id) = (self.door.node.state.get(), guest.visitor.key.id.clone());
+        let (state, id) = (self.door.node.state(), guest.visitor.key.id.clone());
         let key = blocking(move || state::access_key(&*state, &id)).await?;
         match key.is_some_and(|key| key == guest.visitor.key) {
             true => Ok(()),

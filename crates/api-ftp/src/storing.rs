@@ -6,9 +6,10 @@ use std::time::Duration;
 use api_http::Access;
 use bytes::BytesMut;
 use node::{
+    clock,
     objects::{self, Intake},
+    requests::blocking,
     retention::Limit,
-    services::requests::blocking,
 };
 use replica::{
     About, Condition, Key, Operation,
@@ -20,7 +21,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{
+use crate::{
     control::Control, login::Guest, own::OwnFile, paths::Spot, refusal::Refusal, session::Session,
     shape::Shape,
 };
@@ -74,7 +75,7 @@ impl Upload {
             Some(revision) => Condition::Revision(revision),
             None => Condition::Absent,
         };
-        let (state, wanted) = (session.door.node.state.get(), key.clone());
+        let (state, wanted) = (session.door.node.state(), key.clone());
         let (is_bucket, existing) = blocking(move || {
             Ok((state::has_bucket(&*state, wanted.as_bytes())?, state::head(&*state, wanted.as_bytes())?))
         })
@@ -111,7 +112,7 @@ impl Upload {
         let received = intake.finish().await?;
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
         control.check_not_aborted()?;
-        let about = About { etag: received.etag(), ..About::written(objects::now()) };
+        let about = About { etag: received.etag(), ..About::written(clock::now()) };
         let (written, size) = (about.written, received.size);
         let operation =
             Operation::Store { key: key.clone(), value: received.value, condition, about, in_bucket: true };

@@ -4,14 +4,11 @@
 //! others. The messages name no nodes, files or addresses.
 
 use hyper::StatusCode;
-use node::services::failure::detail;
 use proto::v1::{self as wire, Reason};
 use s3s::{S3Error, S3ErrorCode, s3_error};
-use tonic::Status;
 
-pub fn refused(status: Status) -> S3Error {
-    let about = detail(&status);
-    match (about.outcome(), about.reason()) {
+pub fn refused(status: node::Error) -> S3Error {
+    match (status.outcome(), status.reason()) {
         (wire::Outcome::Unknown, _) => fate_unknown(),
         // S3 never runs out of space and has no code for it. Most clients do not repeat a request after this
         // status, and the others do so a few times; after a 503 they would go on.
@@ -49,13 +46,13 @@ pub fn with_status(status: StatusCode, code: &'static str, line: &'static str) -
 
 #[cfg(test)]
 mod tests {
-    use node::services::failure::{not_executed, unknown};
+    use node::error::{not_executed, unknown};
 
     use super::*;
 
     #[test]
     fn clients_repeat_what_was_not_done_and_hear_of_doubt_and_of_full_disks() {
-        let status = |status: Status| refused(status).status_code().unwrap().as_u16();
+        let status = |status: node::Error| refused(status).status_code().unwrap().as_u16();
         assert_eq!(status(not_executed(Reason::NoLeader, "")), 503);
         assert_eq!(status(not_executed(Reason::Overloaded, "")), 503);
         assert_eq!(status(not_executed(Reason::NoRoom, "")), 507);

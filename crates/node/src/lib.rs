@@ -1,48 +1,58 @@
-//! The node: sockets, threads and files around a replica. The program `rusty-kvd` starts it, and adds listeners
-//! for HTTP and FTP that are crates of their own.
+//! The node: threads, files and peer connections around a replica. It speaks no client protocol: those are
+//! crates of their own, above the crate `store`.
 //!
-//! - [`Node`]: what all parts of a running node share;
-//! - [`membership`]: how a board becomes a member; [`guard`]: the closed cluster and its access control;
-//! - [`engine`]: the thread that owns the replica, and the threads that do disk work for it;
-//! - [`listening`]: incoming connections; [`services`]: gRPC; [`peers`]: connections to other nodes, and mDNS;
-//! - [`objects`]: values as clients of any node see them;
-//! - [`backup`]: frozen moments, and what comes back from a backup;
-//! - [`retention`]: what buckets with rules keep, and for how long;
-//! - `changes`: the latest changes of the keys, for those who watch them; `locks`: locks as the leader keeps them;
-//! - `blobs`: storage and transfer of large values; `scrub`: finds those that the disk has damaged; `snapshots`: transfer of the whole state to another node;
-//! - [`healing`]: a state that the disk has damaged comes anew from the leader; `repair`: single damaged values come from peers;
-//! - [`supervision`]: reports to systemd, and upkeep; [`metrics`]: metrics and health checks;
-//! - [`events`]: events that the operator should know about; [`fatal`]: errors that end the process;
-//! - [`thumbnails`]: small JPEGs of stored pictures, made by a process of their own;
-//! - [`web_access`]: what gRPC clients can ask for in order to use HTTP: certificates and links.
+//! The modules form layers, and each imports only from those before it:
+//!
+//! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`clock`]; [`convert`] to and from
+//!    protobuf; [`credentials`]; the [`caller`] of a connection; [`net`] listeners; [`stream`]s of responses.
+//! 2. **Components.** The [`engine`] thread that owns the replica; the [`changes`] that watches read; the
+//!    [`address_book`]; [`counters`]; and the rest of the [`shared`] data. [`Node`] holds them together.
+//! 3. **Requests.** [`requests`] to the engine; connections to [`peers`]; [`blobs`] and [`objects`].
+//! 4. **Features.** [`retention`], [`locks`], [`membership`], [`auth`], [`backup`], [`scrub`], `repair` of
+//!    single values, [`recovery`] of a damaged state, `snapshots`.
+//! 5. **Operation.** [`status`], [`admin`], [`metrics`], [`supervision`] by systemd, the [`peer_service`], and
+//!    [`startup`].
 
+pub mod address_book;
+pub mod admin;
+pub mod auth;
 pub mod backup;
+pub mod blobs;
+pub mod bucket_name;
+pub mod caller;
+pub mod changes;
+pub mod clock;
 pub mod convert;
+pub mod counters;
 pub mod credentials;
 pub mod engine;
+pub mod error;
 pub mod events;
 pub mod fatal;
-pub mod guard;
-pub mod healing;
-pub mod listening;
+pub mod locks;
 pub mod membership;
 pub mod metrics;
+pub mod net;
 pub mod objects;
+pub mod peer_service;
 pub mod peers;
 #[cfg(feature = "planted")]
 pub mod planted;
+pub mod recovery;
+pub mod requests;
 pub mod retention;
-pub mod services;
+pub mod scrub;
+pub mod shared;
+pub mod startup;
+pub mod status;
+pub mod stream;
 pub mod supervision;
 pub mod thumbnails;
 pub mod web_access;
 
-mod blobs;
-mod changes;
-mod locks;
 mod node;
 mod repair;
-mod scrub;
 mod snapshots;
 
+pub use error::Error;
 pub use node::{Member, Node, Parts, VERSION};

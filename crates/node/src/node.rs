@@ -4,27 +4,21 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use config::{Config, Listen};
 use raft::NodeId;
-use storage::{Blobs, SpaceReport};
+use storage::{Blobs, SpaceReport, StateStore};
 use tokio::sync::watch;
 
 use crate::{
-    backup::{LastBackup, Moments},
-    blobs::Holdings,
+    address_book::Book,
     changes::Changes,
-    engine::{Engine, active_state::ActiveState},
+    convert::{Identity, PROTOCOL_VERSION},
+    counters::Counts,
+    engine::{Engine, OfferedSnapshot, active_state::ActiveState},
     fatal::Fatal,
-    guard::{Guard, Guesses},
-    healing::Turns,
-    locks::Locks,
-    membership::{board, features::Features, removal::Removal, unformed::Unformed},
-    metrics::Counts,
-    objects::Relay,
-    peers::{Book, Identity, PROTOCOL_VERSION},
-    repair::Damage,
-    retention::Timekeeper,
-    scrub::Scrub,
-    snapshots::OfferedSnapshot,
-    supervision::disk::Disk,
+    shared::{
+        backup_snapshots::Moments, board_hint, damage::Damage, disk::Disk, feature_level::Features,
+        guesses::Guesses, holdings::Holdings, last_backup::LastBackup, locks::Locks, relay::Relay,
+        removal::Removal, scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns, unformed::Unformed,
+    },
     thumbnails::Thumbnails,
 };
 
@@ -33,40 +27,40 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// One running node. The data directory is open; `member` is set as soon as the node belongs to a cluster.
 pub struct Node {
-    pub id: NodeId,
+    pub(crate) id: NodeId,
     /// A random number drawn at each start of the process.
-    pub boot: u64,
+    pub(crate) boot: u64,
     /// A hint that identifies the board, if one can be derived.
-    pub board: Option<u64>,
-    pub config: Config,
+    pub(crate) board: Option<u64>,
+    pub(crate) config: Config,
     /// The other nodes.
-    pub book: Arc<Book>,
-    pub blobs: Arc<Holdings>,
-    pub state: ActiveState,
+    pub(crate) book: Arc<Book>,
+    pub(crate) blobs: Arc<Holdings>,
+    pub(crate) state: ActiveState,
     /// What has changed lately.
-    pub changes: Arc<Changes>,
+    pub(crate) changes: Arc<Changes>,
     /// The frozen copy of the state that peers may fetch.
-    pub offered: Arc<OfferedSnapshot>,
+    pub(crate) offered: Arc<OfferedSnapshot>,
     /// What backups read.
-    pub moments: Arc<Moments>,
-    pub last_backup: LastBackup,
-    pub fatal: Fatal,
-    pub disk: Disk,
-    pub counts: Arc<Counts>,
+    pub(crate) moments: Arc<Moments>,
+    pub(crate) last_backup: LastBackup,
+    pub(crate) fatal: Fatal,
+    pub(crate) disk: Disk,
+    pub(crate) counts: Arc<Counts>,
     /// This node's part in a closed cluster.
-    pub guard: Guard,
-    pub guesses: Guesses,
-    pub unformed: Unformed,
-    pub removal: Removal,
-    pub features: Features,
-    pub relay: Relay,
-    pub locks: Locks,
-    pub thumbnails: Thumbnails,
-    pub timekeeper: Timekeeper,
-    pub scrub: Scrub,
-    pub damage: Damage,
+    pub(crate) tls: Tls,
+    pub(crate) guesses: Guesses,
+    pub(crate) unformed: Unformed,
+    pub(crate) removal: Removal,
+    pub(crate) features: Features,
+    pub(crate) relay: Relay,
+    pub(crate) locks: Locks,
+    pub(crate) thumbnails: Thumbnails,
+    pub(crate) timekeeper: Timekeeper,
+    pub(crate) scrub: Scrub,
+    pub(crate) damage: Damage,
     /// Whose turn it is to be given the state anew.
-    pub turns: Turns,
+    pub(crate) turns: Turns,
     member: OnceLock<Member>,
     formed: watch::Sender<bool>,
     alarm: Mutex<String>,
@@ -89,7 +83,7 @@ pub struct Parts {
     pub state: ActiveState,
     pub fatal: Fatal,
     pub room: SpaceReport,
-    pub guard: Guard,
+    pub tls: Tls,
 }
 
 impl Node {
@@ -97,7 +91,7 @@ impl Node {
         Node {
             id: parts.id,
             boot: parts.boot,
-            board: board::hint(&parts.config),
+            board: board_hint::of(&parts.config),
             blobs: Arc::new(Holdings::new(parts.blobs, parts.config.limits.uploads)),
             config: parts.config,
             book: parts.book,
@@ -109,7 +103,7 @@ impl Node {
             fatal: parts.fatal,
             disk: Disk::new(parts.room),
             counts: Arc::default(),
-            guard: parts.guard,
+            tls: parts.tls,
             guesses: Guesses::default(),
             unformed: Unformed::default(),
             removal: Removal::default(),
@@ -126,6 +120,55 @@ impl Node {
             alarm: Mutex::default(),
             stopping: watch::Sender::new(false),
         }
+    }
+
+    pub fn id(&self) -> NodeId {
+        self.id
+    }
+
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
+    pub fn tls(&self) -> &Tls {
+        &self.tls
+    }
+
+    pub fn book(&self) -> &Book {
+        &self.book
+    }
+
+    pub fn blobs(&self) -> &Holdings {
+        &self.blobs
+    }
+
+    pub fn changes(&self) -> &Arc<Changes> {
+        &self.changes
+    }
+
+    pub fn disk(&self) -> &Disk {
+        &self.disk
+    }
+
+    pub fn counts(&self) -> &Arc<Counts> {
+        &self.counts
+    }
+
+    pub fn features(&self) -> &Features {
+        &self.features
+    }
+
+    pub fn timekeeper(&self) -> &Timekeeper {
+        &self.timekeeper
+    }
+
+    pub fn thumbnails(&self) -> &Thumbnails {
+        &self.thumbnails
+    }
+
+    /// The state as this node has applied it. It may be stale unless a read barrier came first.
+    pub fn state(&self) -> Arc<dyn StateStore> {
+        self.state.get()
     }
 
     /// `None` until the node belongs to a formed cluster.
@@ -158,7 +201,7 @@ impl Node {
 
     /// The addresses that the node listens on now.
     pub fn listen(&self) -> Listen {
-        match self.guard.current() {
+        match self.tls.current() {
             Some(_) => self.config.network.listen_when_closed,
             None => self.config.network.listen,
         }
@@ -206,5 +249,21 @@ impl Node {
     pub async fn stopped(&self) {
         let mut stopping = self.stopping.subscribe();
         let _ = stopping.wait_for(|stopping| *stopping).await;
+    }
+}
+
+impl Node {
+    /// The message for the owner of a board that was removed from its cluster.
+    pub(crate) fn removed_message(&self) -> String {
+        format!("this board was removed from its cluster: to take it in again {}", self.how_to_rejoin())
+    }
+
+    /// How a board that belongs to a cluster can enter one as a new node.
+    pub(crate) fn how_to_rejoin(&self) -> String {
+        format!(
+            "stop its node, move {} away, start it, and run `rusty-kv cluster join TOKEN`: the board then is a \
+             new one",
+            self.config.data_dir.display()
+        )
     }
 }

@@ -2,8 +2,7 @@
 //!
 //! No other build has this variable or the faults. One control build serves for all of them.
 
-use std::env;
-use std::sync::OnceLock;
+use std::{env, sync::OnceLock};
 
 /// Names at most one fault. If it is unset or empty, a control build behaves like any other.
 const VARIABLE: &str = "RUSTY_KV_PLANTED";

@@ -4,13 +4,12 @@
 //!   page itself: browsers send cookies by themselves, but also say which page asks.
 //! - Like a password, a pass needs a private connection, or an access key that is made for http.
 
-use crate::parse::claim::is_from_foreign_page;
 use hyper::{
     HeaderMap, Method, Request, Response,
     header::{AUTHORIZATION, CACHE_CONTROL, HeaderValue, ORIGIN, SET_COOKIE, VARY},
 };
 use node::{
-    services::requests::{blocking, read_barrier},
+    requests::{blocking, read_barrier},
     web_access::{
         authority,
         pass::{Pass, no_cookie},
@@ -27,6 +26,7 @@ use crate::{
     Access, Visitor,
     failures::refused,
     page::{Refusal, Why, for_own_page, json},
+    parse::claim::is_from_foreign_page,
     plain,
 };
 
@@ -154,7 +154,7 @@ impl Door {
 
     async fn admit(&self, visit: Visit, pass: Pass) -> Result<Session, Refusal> {
         let now_s = authority::time(&self.node).await?.0;
-        let (state, id) = (self.node.state.get(), pass.key_id.clone());
+        let (state, id) = (self.node.state(), pass.key_id.clone());
         let key = blocking(move || state::access_key(&*state, &id)).await?;
         let Some(key) = key.filter(|key| pass.is_good(key, now_s)) else {
             return Err(Refusal::new(

@@ -12,7 +12,6 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use crate::parse::claim::{Claim, is_from_foreign_page};
 use hyper::{
     Method, Request, Response, StatusCode,
     body::Incoming,
@@ -21,7 +20,7 @@ use hyper::{
 use node::{
     Node,
     membership::features::is_active,
-    services::requests::{blocking, read_barrier},
+    requests::{blocking, read_barrier},
     web_access::authority::Https,
 };
 use replica::state::{self, AccessKey};
@@ -37,6 +36,7 @@ use crate::{
     Visitor,
     failures::{refused, with_status},
     page::{self, Page},
+    parse::claim::{Claim, is_from_foreign_page},
     plain, s3,
 };
 
@@ -164,18 +164,18 @@ impl Door {
     }
 
     pub(super) async fn known_keys(&self) -> Result<Vec<AccessKey>, S3Error> {
-        let state = self.node.state.get();
+        let state = self.node.state();
         blocking(move || state::access_keys(&*state)).await.map_err(refused)
     }
 
     /// The access key with this id, if the secret is right and may come this way.
     pub(super) async fn key(&self, visit: Visit, id: String, secret: &str) -> Result<AccessKey, S3Error> {
-        let state = self.node.state.get();
+        let state = self.node.state();
         let found = blocking(move || state::access_key(&*state, &id)).await;
         let found = found.map_err(refused)?;
         let Some(key) = found.filter(|key| is_same(&key.secret, secret)) else {
             let refusal = unproven(visit, &self.keys().await?);
-            self.node.guard.refused(visit.from, "a wrong access key or secret");
+            self.node.tls().refused(visit.from, "a wrong access key or secret");
             sleep(self.guesses.note(visit.from, Instant::now())).await;
             return Err(refusal);
         };

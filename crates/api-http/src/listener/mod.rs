@@ -22,12 +22,14 @@ use std::{convert::Infallible, io, net::IpAddr, sync::Arc, time::Duration};
 
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use node::{Node, listening::Places, metrics};
+use node::{
+    Node,
+    net::{self, ConnectionLimits},
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
-    task::JoinSet,
-    time::{sleep, timeout},
+    time::timeout,
 };
 use tokio_rustls::TlsAcceptor;
 
@@ -47,46 +49,23 @@ const HELLO_TIMEOUT_MS: u64 = 10_000;
 const HEAD_TIMEOUT_MS: u64 = 60_000;
 /// The request line and all headers; longer ones are answered with 431.
 const HEAD_MAX_BYTES: usize = 32 << 10;
-/// Pause after a failed accept, for example for lack of file descriptors.
-const ACCEPT_PAUSE_MS: u64 = 100;
 /// The first byte of every TLS connection: a record of the handshake (RFC 8446, section 5.1).
 const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Serves HTTP at the configured address until the node stops, and ends once the requests under way are
 /// answered.
 pub async fn serve(node: Arc<Node>) {
-    let Some(address) = node.config.network.http else { return };
+    let Some(address) = node.config().network.http else { return };
     let listener = tokio::select! {
-        listener = metrics::bind(address, "network.http", "HTTP clients") => listener,
+        listener = net::bind(address, "network.http", "HTTP clients") => listener,
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over http and https");
     let door = Arc::new(Door::new(node.clone()));
-    let places = Places::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
-    let mut open = JoinSet::new();
+    let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
     let watching = door.clone();
     let watch = tokio::spawn(async move { watching.page.watch(&watching.node).await });
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            Some(_) = open.join_next() => continue,
-            () = node.stopped() => break,
-        };
-        let Ok((socket, from)) = accepted else {
-            sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
-            continue;
-        };
-        let from = from.ip().to_canonical();
-        if let (Some(at), Some(place)) = (places.at(from), places.client()) {
-            let door = door.clone();
-            open.spawn(async move {
-                converse(door, socket, from).await;
-                drop((at, place));
-            });
-        }
-    }
-    drop(listener);
-    while open.join_next().await.is_some() {}
+    net::serve(listener, limits, node.stopped(), |socket, from| converse(door.clone(), socket, from)).await;
     // It ends with the node, too.
     let _ = watch.await;
 }

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use node::{Node, engine::EngineStatus, services::http_address_of};
+use node::{Node, engine::EngineStatus, peers::http_address_of};
 use raft::{NodeId, RoleName};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -84,15 +84,18 @@ impl Since {
     pub fn cluster(&self, node: &Node, rooms: &Rooms) -> Option<Cluster> {
         let status = node.member()?.engine.status();
         let name_of = |id| {
-            let name =
-                if id == node.id { Some(node.config.node_name.to_string()) } else { node.book.name_of(id) };
+            let name = if id == node.id() {
+                Some(node.config().node_name.to_string())
+            } else {
+                node.book().name_of(id)
+            };
             name.unwrap_or_else(|| id.to_string())
         };
         let board = |id| {
             let silence = silence(node, id, &status);
             Board {
                 name: name_of(id),
-                is_here: id == node.id,
+                is_here: id == node.id(),
                 is_up: is_up(silence),
                 silent_s: silence.map(|silence| silence.as_secs()),
                 address: http_address_of(node, id),
@@ -102,7 +105,7 @@ impl Since {
         boards.sort_by(|a, b| a.name.cmp(&b.name));
         let least = rooms.least(node, up(node, &status));
         Some(Cluster {
-            name: node.config.cluster_name.to_string(),
+            name: node.config().cluster_name.to_string(),
             boards,
             unchanged_s: self.0.lock().unwrap().1.elapsed().as_secs(),
             room: Room {
@@ -130,8 +133,8 @@ fn is_up(silence: Option<Duration>) -> bool {
 /// For how long a member was not heard.
 fn silence(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
     // Followers send each other nothing, but what is between them is pinged.
-    let is_reached = status.role != RoleName::Leader && node.book.is_reached(id);
-    if id == node.id || is_reached { Some(Duration::ZERO) } else { node.book.since_contact(id) }
+    let is_reached = status.role != RoleName::Leader && node.book().is_reached(id);
+    if id == node.id() || is_reached { Some(Duration::ZERO) } else { node.book().since_contact(id) }
 }
 
 #[cfg(test)]

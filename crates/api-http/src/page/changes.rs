@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use node::{
-    Node,
+    Node, clock,
     objects::{self, KEPT, KEPT_BUCKET},
-    services::requests::{blocking, read_barrier},
+    requests::{blocking, read_barrier},
 };
 use replica::{
     About, Condition, Key, Operation, Value,
@@ -94,7 +94,7 @@ async fn free(
     names: &[String],
     source: &Record,
 ) -> Result<Option<(String, bool)>, Refusal> {
-    let (state, names, value) = (node.state.get(), names.to_vec(), source.value.clone());
+    let (state, names, value) = (node.state(), names.to_vec(), source.value.clone());
     let free = blocking(move || {
         for name in names {
             let Ok(key) = Key::new(name.as_str()) else { break };
@@ -135,11 +135,11 @@ fn about(source: &Record) -> About {
         headers.push((MODIFIED.to_owned(), (written.ms / 1_000).to_string()));
         headers.sort();
     }
-    About { written: objects::now(), etag: old.etag, headers }
+    About { written: clock::now(), etag: old.etag, headers }
 }
 
 async fn make_bucket(node: &Arc<Node>) -> Result<(), Refusal> {
-    let make = BucketChange::Make { name: KEPT_BUCKET.into(), at: objects::now() };
+    let make = BucketChange::Make { name: KEPT_BUCKET.into(), at: clock::now() };
     let make = Operation::Bucket(make);
     match objects::write(node, make, None).await? {
         Outcome::Object(ObjectOutcome::Changed | ObjectOutcome::Unchanged) => Ok(()),
@@ -152,7 +152,7 @@ async fn make_bucket(node: &Arc<Node>) -> Result<(), Refusal> {
 
 /// The record of a file that a request can name, which is one in a bucket.
 pub async fn record(node: &Arc<Node>, key: &str) -> Result<Record, Refusal> {
-    let (state, key) = (node.state.get(), named(key)?);
+    let (state, key) = (node.state(), named(key)?);
     let found = blocking(move || match state::has_bucket(&*state, key.as_bytes())? {
         true => state::get(&*state, &key),
         false => Ok(None),

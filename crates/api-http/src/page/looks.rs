@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hyper::Response;
-use node::{Node, objects::KEPT, services::requests::blocking};
+use node::{Node, objects::KEPT, requests::blocking};
 use replica::state;
 use s3s::Body;
 use serde::Serialize;
@@ -337,6 +337,6 @@ async fn look<T: Send + 'static>(
     ahead_s: i64,
     read: impl FnOnce(&View<'_>) -> Result<T, replica::Error> + Send + 'static,
 ) -> Result<T, Refusal> {
-    let (state, blobs) = (node.state.get(), node.blobs.files.clone());
+    let (state, blobs) = (node.state(), node.blobs().files.clone());
     Ok(blocking(move || read(&View::new(&*state, Some(&blobs), ahead_s))).await?)
 }

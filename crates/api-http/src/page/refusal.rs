@@ -4,7 +4,6 @@
 use hyper::{Response, StatusCode};
 use s3s::{Body, S3Error, S3ErrorCode, s3_error};
 use serde::Serialize;
-use tonic::Status;
 
 use super::answers::json;
 use crate::failures::refused;
@@ -93,8 +92,8 @@ impl From<S3Error> for Refusal {
     }
 }
 
-impl From<Status> for Refusal {
-    fn from(status: Status) -> Refusal {
+impl From<node::Error> for Refusal {
+    fn from(status: node::Error) -> Refusal {
         refused(status).into()
     }
 }
@@ -105,7 +104,7 @@ pub fn busy() -> S3Error {
 
 #[cfg(test)]
 mod tests {
-    use node::services::failure::{not_executed, unknown};
+    use node::error::{not_executed, unknown};
     use proto::v1::Reason;
 
     use super::*;

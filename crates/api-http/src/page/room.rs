@@ -63,7 +63,7 @@ impl Rooms {
     async fn ask(&self, node: &Node) {
         let Some(member) = node.member() else { return };
         let others =
-            member.engine.status().membership.members().filter(|id| *id != node.id).collect::<Vec<_>>();
+            member.engine.status().membership.members().filter(|id| *id != node.id()).collect::<Vec<_>>();
         for id in others {
             let answer = disk_of_member(node, member, id);
             // Boards of older versions do not tell it, and those that are off do not answer.
@@ -76,8 +76,8 @@ impl Rooms {
     /// `up`: the boards that count.
     pub fn least(&self, node: &Node, up: impl Iterator<Item = NodeId>) -> Least {
         self.looked_at.notify_one();
-        let here = Least { board: node.id, spare_bytes: disk_of(node).spare_bytes, is_certain: true };
-        self.least_of(here, up.filter(|id| *id != node.id), Instant::now())
+        let here = Least { board: node.id(), spare_bytes: disk_of(node).spare_bytes, is_certain: true };
+        self.least_of(here, up.filter(|id| *id != node.id()), Instant::now())
     }
 
     fn least_of(&self, here: Least, others: impl Iterator<Item = NodeId>, now: Instant) -> Least {

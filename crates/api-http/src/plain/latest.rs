@@ -5,9 +5,8 @@
 
 use std::sync::Arc;
 
-use crate::parse::address::decoded;
 use hyper::Uri;
-use node::{Node, services::requests::blocking};
+use node::{Node, requests::blocking};
 use replica::{Key, state};
 use s3s::{S3Error, s3_error};
 
@@ -15,6 +14,7 @@ use crate::{
     Visitor,
     failures::refused,
     folders::{Folder, View, newest},
+    parse::address::decoded,
 };
 
 const NAME: &str = "latest";
@@ -29,7 +29,7 @@ pub async fn find(node: &Arc<Node>, visitor: &Visitor, uri: &Uri) -> Result<Opti
     let (Some(readable), Ok(key)) = (visitor.readable(folder.as_bytes()), Key::new(asked.as_str())) else {
         return Ok(None);
     };
-    let (state, blobs) = (node.state.get(), node.blobs.files.clone());
+    let (state, blobs) = (node.state(), node.blobs().files.clone());
     let (folder, readable) = (folder.as_bytes().to_vec(), readable.to_vec());
     let found = blocking(move || {
         if state::get(&*state, &key)?.is_some() {

@@ -6,13 +6,12 @@
 
 use std::sync::Arc;
 
-use crate::parse::address::decoded;
 use hyper::{Method, Uri};
-use node::{Node, services::requests::blocking};
+use node::{Node, requests::blocking};
 use replica::{Key, state};
 use s3s::{S3Error, s3_error};
 
-use crate::{Visitor, failures::refused};
+use crate::{Visitor, failures::refused, parse::address::decoded};
 
 /// An error if the request would create or delete a bucket.
 pub fn spare_buckets(method: &Method, uri: &Uri) -> Result<(), S3Error> {
@@ -41,7 +40,7 @@ pub async fn explain_folder(node: &Arc<Node>, visitor: &Visitor, uri: &Uri) -> R
     let Ok(key) = Key::new(folder.as_str()) else { return Ok(()) };
     // Whoever may read nothing here is told so when the file is read.
     let Some(readable) = visitor.readable(folder.as_bytes()).map(<[u8]>::to_vec) else { return Ok(()) };
-    let state = node.state.get();
+    let state = node.state();
     let is_folder = blocking(move || {
         Ok(state::get(&*state, &key)?.is_none()
             && state::has_bucket(&*state, folder.as_bytes())?

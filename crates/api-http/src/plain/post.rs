@@ -7,21 +7,16 @@
 
 use std::sync::Arc;
 
-use crate::parse::{
-    address::{decoded, encoded},
-    form::{Form, Malformed, Step, boundary},
-    kinds::{ENDING_MAX_BYTES, ending, known_type},
-};
 use bytes::Bytes;
 use hyper::{
     HeaderMap, Request, Response, StatusCode,
     header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, LOCATION},
 };
 use node::{
-    Node,
+    Node, clock,
     objects::{self, Intake, Received},
+    requests::blocking,
     retention::Limit,
-    services::requests::blocking,
 };
 use replica::{
     About, Condition, Key, Operation, Value, WallTime,
@@ -29,7 +24,6 @@ use replica::{
 };
 use s3s::{Body, S3Error, s3_error};
 use storage::BlobHash;
-use tonic::Status;
 
 use super::{damage, names::stem};
 use crate::{
@@ -37,6 +31,11 @@ use crate::{
     failures::refused,
     keys::OBJECT_KEY_MAX_BYTES,
     listener::{Arrival, told},
+    parse::{
+        address::{decoded, encoded},
+        form::{Form, Malformed, Step, boundary},
+        kinds::{ENDING_MAX_BYTES, ending, known_type},
+    },
     s3::{declined, no_bucket},
 };
 
@@ -53,7 +52,7 @@ pub async fn store(
     visitor: &Visitor,
     mut request: Request<Arrival>,
 ) -> Result<Response<Body>, S3Error> {
-    let came = objects::now();
+    let came = clock::now();
     let folder = folder(request.uri().path())?;
     let stem = format!("{folder}{}", stem(came));
     if !visitor.may(Access::Add, stem.as_bytes()) {
@@ -96,7 +95,7 @@ fn folder(path: &str) -> Result<String, S3Error> {
 
 /// Asked before the picture is received, and again when it is stored.
 async fn check_bucket(node: &Arc<Node>, folder: &str) -> Result<(), S3Error> {
-    let (state, keys) = (node.state.get(), folder.to_owned());
+    let (state, keys) = (node.state(), folder.to_owned());
     match blocking(move || state::has_bucket(&*state, keys.as_bytes())).await.map_err(refused)? {
         true => Ok(()),
         false => Err(no_bucket(bucket(folder))),
@@ -221,7 +220,7 @@ async fn keep(
         };
         // The write releases the file, and it may be needed again.
         let _hold = match &received.value {
-            Value::Blob { hash, .. } => Some(node.blobs.files.hold(&BlobHash(*hash))),
+            Value::Blob { hash, .. } => Some(node.blobs().files.hold(&BlobHash(*hash))),
             _ => None,
         };
         let written = objects::write(node, operation, received.blob.take()).await;
@@ -244,7 +243,7 @@ async fn keep(
 }
 
 /// The same value for another write. A quorum has to confirm a large one for each.
-async fn again(node: &Arc<Node>, received: Received) -> Result<Received, Status> {
+async fn again(node: &Arc<Node>, received: Received) -> Result<Received, node::Error> {
     if matches!(received.value, Value::Inline(_)) {
         return Ok(received);
     }

@@ -7,9 +7,8 @@
 
 use std::sync::Arc;
 
-use crate::parse::signature::is_signed_whole;
 use hyper::header::HeaderName;
-use node::{Node, services::requests::blocking};
+use node::{Node, requests::blocking};
 use replica::{
     Key,
     state::{self, AccessKey},
@@ -22,7 +21,7 @@ use s3s::{
 };
 
 use super::{checks::uncheckable, errors::refused, lifecycle, routing};
-use crate::{Access, Visitor, keys::OBJECT_KEY_MAX_BYTES};
+use crate::{Access, Visitor, keys::OBJECT_KEY_MAX_BYTES, parse::signature::is_signed_whole};
 
 /// Beginnings of headers whose wish would be broken silently: encryption, protection from being deleted,
 /// appending, and conditions that only some kinds of buckets have.
@@ -40,7 +39,7 @@ pub struct Gate(pub Arc<Node>);
 
 impl Gate {
     async fn key(&self, id: &str) -> S3Result<AccessKey> {
-        let (state, id) = (self.0.state.get(), id.to_owned());
+        let (state, id) = (self.0.state(), id.to_owned());
         let key = blocking(move || state::access_key(&*state, &id)).await.map_err(refused)?;
         key.ok_or_else(|| s3_error!(InvalidAccessKeyId, "there is no such access key, or it was revoked"))
     }

@@ -1,6 +1,6 @@
 //! Calls for buckets.
 
-use node::{objects, services::requests::blocking};
+use node::{clock, objects, requests::blocking};
 use replica::{
     Operation,
     state::{self, Bucket, BucketChange, ObjectOutcome, Outcome},
@@ -37,7 +37,7 @@ pub async fn list(
     door: &Door,
     request: S3Request<ListBucketsInput>,
 ) -> S3Result<S3Response<ListBucketsOutput>> {
-    let state = door.node.state.get();
+    let state = door.node.state();
     let all = blocking(move || state::buckets(&*state)).await.map_err(refused)?;
     let prefix = request.input.prefix.clone().unwrap_or_default();
     let is_shown =
@@ -75,7 +75,7 @@ pub async fn create(
         return Ok(created);
     }
     may_change_all(visitor(&request), &name)?;
-    let change = BucketChange::Make { name, at: objects::now() };
+    let change = BucketChange::Make { name, at: clock::now() };
     match objects::write(&door.node, Operation::Bucket(change), None).await.map_err(refused)? {
         Outcome::Object(ObjectOutcome::Changed | ObjectOutcome::Unchanged) => Ok(created),
         Outcome::Object(ObjectOutcome::TooMany) => {

@@ -11,8 +11,9 @@ use std::time::Duration;
 use hyper::HeaderMap;
 use md5::{Digest as _, Md5};
 use node::{
-    objects::{self, now, outgoing},
-    services::requests::{blocking, read_barrier},
+    clock::now,
+    objects::{self, outgoing},
+    requests::{blocking, read_barrier},
 };
 use replica::{
     Etag, Key, Operation, Value,
@@ -151,7 +152,7 @@ impl Completion {
     }
 
     async fn uploaded(&self, upload: u64) -> S3Result<Vec<Part>> {
-        let state = self.door.node.state.get();
+        let state = self.door.node.state();
         blocking(move || state::parts(&*state, upload, 0, PARTS_MAX.into())).await.map_err(refused)
     }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use hyper::HeaderMap;
 use md5::{Digest as _, Md5};
-use node::services::requests::read_barrier;
+use node::requests::read_barrier;
 use replica::{
     About, Condition, Etag, Key, Value, WallTime,
     state::{Head, HeadValue, Record},

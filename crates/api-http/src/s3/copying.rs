@@ -3,10 +3,7 @@
 //! Which value is copied is decided when the copy is applied, by the revision of its source. So a copy is
 //! never half old and half new, and no collection comes between.
 
-use node::{
-    objects::{self, now},
-    retention::Limit,
-};
+use node::{clock::now, objects, retention::Limit};
 use replica::{
     About, Key, Operation,
     state::{ObjectOutcome, Outcome, Record},

@@ -1,7 +1,7 @@
 //! What clients of S3 are told when something does not work, beside what all clients are told (`failures`).
 
 use hyper::StatusCode;
-use node::services::check_bucket_name;
+use node::bucket_name::check_bucket_name;
 use replica::state::{ObjectOutcome, Outcome};
 use s3s::{Body, HttpResponse, S3Error, StdError, s3_error};
 

@@ -7,8 +7,10 @@
 
 use hyper::Method;
 use node::{
+    clock,
+    membership::features::understood,
     objects::{self, KEPT_BUCKET},
-    services::{requests::blocking, understood},
+    requests::blocking,
 };
 use replica::{
     Operation, WallTime,
@@ -117,7 +119,7 @@ pub async fn delete(
 }
 
 async fn bucket(door: &Door, name: &str) -> S3Result<Bucket> {
-    let (state, asked) = (door.node.state.get(), name.to_owned());
+    let (state, asked) = (door.node.state(), name.to_owned());
     let found = blocking(move || state::bucket(&*state, &asked)).await.map_err(refused)?;
     found.ok_or_else(|| no_bucket(name))
 }
@@ -132,7 +134,7 @@ async fn set(door: &Door, name: String, keep_s: Option<u64>) -> S3Result<()> {
     understood(&door.node, 2).await.map_err(|_| {
         s3_error!(ServiceUnavailable, "a member is off, or of a version without such rules; try again")
     })?;
-    let change = BucketChange::SetRules { name, rules, now: objects::now() };
+    let change = BucketChange::SetRules { name, rules, now: clock::now() };
     match objects::write(&door.node, Operation::Bucket(change), None).await.map_err(refused)? {
         Outcome::Object(ObjectOutcome::Changed | ObjectOutcome::Unchanged) => Ok(()),
         other => Err(declined(other)),

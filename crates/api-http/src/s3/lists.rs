@@ -1,7 +1,7 @@
 //! The two calls that show what is in a bucket. They differ in how a client asks for the next page.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use node::services::requests::blocking;
+use node::requests::blocking;
 use s3s::{
     S3Request, S3Response, S3Result,
     dto::{
@@ -132,7 +132,7 @@ pub fn readable_of(visitor: &Visitor, bucket: &str, prefix: &str) -> S3Result<Ve
 
 async fn look(door: &Door, bucket: &str, question: Question) -> S3Result<Page> {
     door.check_bucket(bucket).await?;
-    let state = door.node.state.get();
+    let state = door.node.state();
     blocking(move || page(&*state, &question)).await.map_err(refused)
 }
 

@@ -39,7 +39,7 @@ mod uploads;
 use std::{sync::Arc, time::Duration};
 
 use hyper::header::AUTHORIZATION;
-use node::{Node, objects::now, services::requests::blocking};
+use node::{Node, clock::now, requests::blocking};
 use replica::{
     Key,
     state::{self, BucketRules, Record},
@@ -146,7 +146,7 @@ impl Door {
 
     /// The same, and the rules of the bucket.
     async fn find_with_rules(&self, bucket: &str, key: &Key) -> S3Result<(Option<Record>, BucketRules)> {
-        let (state, name, key) = (self.node.state.get(), bucket.to_owned(), key.clone());
+        let (state, name, key) = (self.node.state(), bucket.to_owned(), key.clone());
         let found = blocking(move || match state::bucket(&*state, &name)? {
             Some(bucket) => Ok(Some((state::get(&*state, &key)?, bucket.rules))),
             None => Ok(None),
@@ -155,7 +155,7 @@ impl Door {
     }
 
     async fn check_bucket(&self, bucket: &str) -> S3Result<()> {
-        let (state, name) = (self.node.state.get(), bucket.to_owned());
+        let (state, name) = (self.node.state(), bucket.to_owned());
         match blocking(move || state::bucket(&*state, &name)).await.map_err(refused)? {
             Some(_) => Ok(()),
             None => Err(no_bucket(bucket)),

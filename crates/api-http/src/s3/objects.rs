@@ -1,7 +1,8 @@
 //! Calls that store and delete objects.
 
 use node::{
-    objects::{self, Intake, now},
+    clock::now,
+    objects::{self, Intake},
     retention::Limit,
 };
 use replica::{About, Condition, Key, Operation, state::Outcome};

@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use node::{
     Node,
-    objects::{self, Intake, Received, now, outgoing},
+    clock::now,
+    objects::{self, Intake, Received, outgoing},
+    requests::blocking,
     retention::Limit,
-    services::requests::blocking,
 };
 use replica::{
     About, Key, Operation, Value,
@@ -161,7 +162,7 @@ impl Door {
     pub async fn upload(&self, id: &str, key: &Key) -> S3Result<Upload> {
         let missing = || s3_error!(NoSuchUpload, "there is no such upload");
         let number = self.upload_ids().await?.number(id).ok_or_else(missing)?;
-        let state = self.node.state.get();
+        let state = self.node.state();
         let upload = blocking(move || state::upload(&*state, number)).await.map_err(refused)?;
         upload.filter(|upload| upload.key == *key).ok_or_else(missing)
     }

@@ -14,7 +14,7 @@ use hyper::{
 use node::{
     Node,
     objects::{Outgoing, outgoing},
-    services::requests::blocking,
+    requests::blocking,
 };
 use replica::{
     Value,
@@ -241,7 +241,7 @@ async fn sizes(node: &Arc<Node>, value: &Value) -> S3Result<Vec<u64>> {
         Value::Blob { size, .. } => return Ok(vec![size]),
         Value::Parts { list, .. } => list,
     };
-    let state = node.state.get();
+    let state = node.state();
     let parts = blocking(move || state::parts(&*state, list, 0, PARTS_MAX.into())).await.map_err(refused)?;
     Ok(parts.into_iter().map(|part| part.size).collect())
 }

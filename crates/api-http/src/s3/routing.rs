@@ -4,20 +4,17 @@
 //! list of buckets, and the first folder of a key for its bucket. Serving that form would be no safer: a
 //! path-style client of `cams.pi1.lan` would then store its files under other keys.
 
+use hyper::header::{CONTENT_LENGTH, HOST, HeaderName};
+use node::{Node, bucket_name::check_bucket_name, requests::blocking};
+use replica::state;
+use s3s::{S3Error, S3Result, access::S3AccessContext, s3_error};
+
+use super::errors::refused;
 use crate::parse::{
     host::{Endpoint, splits},
     query::unexpected,
     signature::is_in_address,
 };
-use hyper::header::{CONTENT_LENGTH, HOST, HeaderName};
-use node::{
-    Node,
-    services::{check_bucket_name, requests::blocking},
-};
-use replica::state;
-use s3s::{S3Error, S3Result, access::S3AccessContext, s3_error};
-
-use super::errors::refused;
 
 /// Prefixes of headers that describe an object. A request for a new bucket without a body has none.
 const OBJECT_HEADERS: [&str; 6] = [
@@ -52,7 +49,7 @@ pub async fn check(node: &Node, request: &mut S3AccessContext<'_>) -> S3Result<(
 async fn check_host(node: &Node, request: &mut S3AccessContext<'_>) -> S3Result<()> {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let own = [node.config.node_name.as_str(), hostname.split('.').next().unwrap_or_default()];
+    let own = [node.config().node_name.as_str(), hostname.split('.').next().unwrap_or_default()];
     // Nobody hands out a URL for making a bucket. It is for an upload, whose file is empty.
     let is_subdomain = host.matches('.').count() >= 2 && host.contains(char::is_alphabetic);
     if is_subdomain && request.s3_op().name() == "CreateBucket" && is_in_address(request.uri()) {
@@ -87,7 +84,7 @@ async fn is_ambiguous(node: &Node, request: &mut S3AccessContext<'_>) -> S3Resul
 }
 
 async fn exists(node: &Node, bucket: &str) -> S3Result<bool> {
-    let (state, name) = (node.state.get(), bucket.to_owned());
+    let (state, name) = (node.state(), bucket.to_owned());
     Ok(blocking(move || state::bucket(&*state, &name)).await.map_err(refused)?.is_some())
 }
 

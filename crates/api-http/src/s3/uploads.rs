@@ -1,6 +1,6 @@
 //! Calls that show uploads which are not completed, and their parts.
 
-use node::services::requests::blocking;
+use node::requests::blocking;
 use replica::{
     WallTime,
     state::{self, Upload},
@@ -31,7 +31,7 @@ pub async fn parts(door: &Door, request: S3Request<ListPartsInput>) -> S3Result<
     may(visitor(&request), Access::Read, &key)?;
     let list = door.upload(&input.upload_id, &key).await?.id;
     let (max, after) = (items_max(input.max_parts)?, input.part_number_marker.unwrap_or_default());
-    let state = door.node.state.get();
+    let state = door.node.state();
     let (first, wanted) = (after.clamp(0, u16::MAX.into()) as u16, max as usize + 1);
     let found = blocking(move || state::parts(&*state, list, first, wanted)).await.map_err(refused)?;
     let parts: Vec<Part> = found
@@ -69,7 +69,7 @@ pub async fn list(
     let bucket = format!("{}/", input.bucket);
     let readable_keys = readable_of(visitor(&request), &bucket, &prefix)?;
     door.check_bucket(&input.bucket).await?;
-    let state = door.node.state.get();
+    let state = door.node.state();
     let open = blocking(move || state::uploads(&*state)).await.map_err(refused)?;
     let open = open.into_iter().filter(|upload| upload.key.as_bytes().starts_with(&readable_keys));
     let open = open.filter_map(|upload| Open::of(upload, &bucket)).collect();

@@ -1,32 +1,22 @@
-//! How old the last complete backup is. The state remembers it, and this node looks there now and then, so that
-//! status and metrics need not wait for the disk.
+//! The note of the last complete backup: written to the state, and copied from there into memory.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
+use std::{sync::Arc, time::Duration};
+
+use proto::v1::Reason;
+use replica::{
+    Operation,
+    state::{self, BackupNote},
 };
-
-use replica::state::{self, BackupNote};
 use tokio::time::sleep;
 
-use crate::{Node, objects, services::requests::blocking};
+use crate::{
+    Error, Node, clock,
+    error::rejected,
+    objects,
+    requests::{blocking, read_barrier},
+};
 
 const PERIOD_S: u64 = 10;
-
-#[derive(Debug, Default)]
-pub struct LastBackup(Mutex<Option<BackupNote>>);
-
-impl LastBackup {
-    /// By this board's clock; `None` if there was no backup yet.
-    pub fn age_s(&self) -> Option<u64> {
-        let note = (*self.0.lock().unwrap())?;
-        Some(objects::now().ms.saturating_sub(note.at.ms) / 1_000)
-    }
-
-    pub fn set(&self, note: Option<BackupNote>) {
-        *self.0.lock().unwrap() = note;
-    }
-}
 
 /// Runs as long as the node.
 pub async fn follow_backups(node: Arc<Node>) {
@@ -38,4 +28,19 @@ pub async fn follow_backups(node: Arc<Node>) {
         }
         sleep(Duration::from_secs(PERIOD_S)).await;
     }
+}
+
+/// Records that a backup of this revision is complete.
+pub async fn complete(node: &Arc<Node>, revision: u64, keys: u64, bytes: u64) -> Result<(), Error> {
+    read_barrier(node).await?;
+    let state = node.state.get();
+    let newest = blocking(move || Ok(state.applied()?.index)).await?;
+    if revision > newest {
+        // It would hide all backups to come, because the state remembers the newest one.
+        let message = format!("there is no revision {revision} yet; the newest one is {newest}");
+        return Err(rejected(Reason::Malformed, message));
+    }
+    let note = BackupNote { at: clock::now(), revision, keys, bytes };
+    objects::write(node, Operation::Backup(note), None).await?;
+    Ok(())
 }

@@ -1,15 +1,15 @@
-//! Frozen moments of the state, from which backups are made, and the way back of what they have.
+//! Backup and restore, as far as the node takes part.
 //!
-//! - `moments`: the moments that last, and the images that must stay for them;
-//! - `records`: a key with all that is known of it, as it travels; `restoring`: writes it again;
-//! - `last`: how old the last complete backup is.
+//! - `snapshot`: the frozen state from which a backup is read;
+//! - `records`: a key with its metadata, as it is sent; `restoring`: writes it again;
+//! - `last`: the last complete backup.
 
 mod last;
-mod moments;
 mod records;
 mod restoring;
+mod snapshot;
 
-pub use last::{LastBackup, follow_backups};
-pub use moments::{Moment, Moments, until_in_the_way};
-pub use records::{Restored, page, value_of};
+pub use last::{complete, follow_backups};
+pub use records::Restored;
 pub use restoring::{restore, restore_access_key};
+pub use snapshot::{freeze, read_keys, read_value};

@@ -7,9 +7,8 @@ use replica::{
     state::{self, BlobRef, PARTS_MAX, Record},
 };
 use storage::StateStore;
-use tonic::Status;
 
-use crate::{objects, services::failure::rejected};
+use crate::{Error, clock, error::rejected};
 
 const PAGE_ITEMS: usize = 512;
 /// Keys and small values that are read for one page. The record that exceeds this limit is the last one.
@@ -85,7 +84,7 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
 
 impl Restored {
     /// `expiry_time`: that of the backup.
-    pub fn parse(record: wire::BackupRecord, expiry_time: u64) -> Result<Restored, Status> {
+    pub fn parse(record: wire::BackupRecord, expiry_time: u64) -> Result<Restored, Error> {
         let malformed = |what: &str| rejected(Reason::Malformed, format!("a record with {what}"));
         let value = match record.hash.len() {
             0 if record.value.len() > INLINE_VALUE_MAX_BYTES => return Err(malformed("too large a value")),
@@ -111,7 +110,7 @@ impl Restored {
                 }
             }
         };
-        let written = record.written.map_or_else(objects::now, crate::convert::time_from_wire);
+        let written = record.written.map_or_else(clock::now, crate::convert::time_from_wire);
         let left_s = (record.expires > 0).then(|| record.expires.saturating_sub(expiry_time).max(1));
         let key = crate::convert::key(&record.key[..])
             .map_err(|size| rejected(Reason::KeySize, size.to_string()))?;

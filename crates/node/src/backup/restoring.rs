@@ -16,19 +16,15 @@ use replica::{
     },
 };
 use storage::BlobHash;
-use tonic::Status;
 
-use super::{Restored, value_of};
+use super::{Restored, records::value_of};
 use crate::{
-    Node,
+    Error, Node,
     blobs::{fetch, is_here},
+    error::{not_executed, rejected},
     objects::{self, Confirmed},
+    requests::{blocking, fate_unknown, member, read_barrier},
     retention,
-    services::{
-        failure::{not_executed, rejected},
-        read_barrier,
-        requests::{blocking, fate_unknown, member},
-    },
 };
 
 /// How often a key is looked at anew because somebody else has written to it.
@@ -40,7 +36,7 @@ pub async fn restore(
     wanted: Restored,
     overwrites: bool,
     mut blob: Option<Confirmed>,
-) -> Result<RestoreResult, Status> {
+) -> Result<RestoreResult, Error> {
     for _ in 0..LOOKS_MAX {
         read_barrier(node).await?;
         let (state, key) = (node.state.get(), wanted.key.clone());
@@ -86,7 +82,7 @@ pub async fn restore(
 }
 
 /// Whether a board that answers has the bytes of the key's value, as far as is known without reading them.
-async fn is_whole(node: &Arc<Node>, key: &Key) -> Result<bool, Status> {
+async fn is_whole(node: &Arc<Node>, key: &Key) -> Result<bool, Error> {
     let (state, key) = (node.state.get(), key.clone());
     let Some((blobs, _)) = blocking(move || value_of(&*state, &key)).await? else { return Ok(true) };
     let member = member(node)?;
@@ -100,7 +96,7 @@ async fn is_whole(node: &Arc<Node>, key: &Key) -> Result<bool, Status> {
 }
 
 /// Brings an access key back with its secret, unless it was revoked.
-pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<RestoreResult, Status> {
+pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<RestoreResult, Error> {
     let add = Operation::Access(AccessChange::Add(key.clone()));
     match objects::write(node, add, None).await? {
         Outcome::Object(ObjectOutcome::Changed) => Ok(RestoreResult::Done),
@@ -121,7 +117,7 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
     }
 }
 
-fn operation(wanted: &Restored, condition: Condition, expires: Option<u64>) -> Result<Operation, Status> {
+fn operation(wanted: &Restored, condition: Condition, expires: Option<u64>) -> Result<Operation, Error> {
     let Restored { key, value, about, .. } = wanted.clone();
     Ok(match (value, expires) {
         (value, None) => Operation::Store { key, value, condition, about, in_bucket: false },

@@ -11,19 +11,19 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use proto::v1 as wire;
+use proto::{
+    details,
+    v1::{self as wire, Reason},
+};
 use replica::state::{self, BlobRef};
 use storage::{BlobHash, Blobs, SpaceState};
 use tokio::{
     task::{JoinError, spawn_blocking},
     time::timeout,
 };
+use tonic::Status;
 
-use crate::{
-    Member, Node,
-    peers::dial_for_blobs,
-    services::{is_blob_missing, read_barrier},
-};
+use crate::{Member, Node, peers::dial_for_blobs, requests::read_barrier};
 
 /// A member that sends nothing for this long is given up.
 const CHUNK_TIMEOUT_MS: u64 = 10_000;
@@ -49,7 +49,7 @@ pub async fn fetch(
     let mut without = BTreeSet::from([node.id]);
     for peer in members.members().filter(|id| *id != node.id) {
         for address in node.book.addresses_of(peer) {
-            let Ok(mut client) = dial_for_blobs(&node.guard, &address, peer).await else { continue };
+            let Ok(mut client) = dial_for_blobs(&node.tls, &address, peer).await else { continue };
             let request = wire::PullBlobRequest {
                 cluster_id: member.cluster_id.to_vec().into(),
                 from: node.id.0,
@@ -177,4 +177,9 @@ async fn on_disk<T: Send + 'static>(
         .await
         .map_err(|error| error.to_string())?
         .map_err(|error| error.to_string())
+}
+
+/// Whether a peer reported that it does not have a blob, and not just that it could not answer.
+pub fn is_blob_missing(status: &Status) -> bool {
+    details::read(status.details()).is_some_and(|detail| detail.reason() == Reason::BlobMissing)
 }

@@ -26,11 +26,10 @@ use tokio::{
 };
 
 use super::{
-    News,
     fetch::{is_held, is_here, is_unwanted, pull_from_any, reads_again},
     missing::Missing,
 };
-use crate::{Node, backup::Moments, services::read_barrier};
+use crate::{Node, engine::News, requests::read_barrier, shared::backup_snapshots::Moments};
 
 /// How long to wait before fetching a missing blob: usually the leader's own transfer delivers it.
 const GRACE_MS: u64 = 2_000;

@@ -5,26 +5,19 @@
 //! so memory use does not grow with the size of a value.
 
 mod fetch;
-mod holdings;
 mod keeper;
-mod links;
 mod missing;
-mod named;
-mod news;
 mod push;
 mod serve;
 mod sink;
 mod upload;
 
 pub use fetch::{fetch, is_here, is_unwanted};
-pub use holdings::Holdings;
 pub use keeper::Keeper;
-pub use named::Named;
-pub use news::News;
 pub use push::Push;
 pub use serve::{Reading, on_disk, on_record, serve};
 pub use sink::{Sink, SinkError};
-pub use upload::{Upload, UploadError, confirm};
+pub use upload::{Upload, UploadError, confirm, upload_failed};
 
 /// Largest chunk on the wire and in a queue.
 pub const CHUNK_BYTES: usize = 256 << 10;

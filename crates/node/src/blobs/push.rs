@@ -16,8 +16,12 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{CHUNKS_QUEUED, links::PushLink, serve};
-use crate::Node;
+use super::{CHUNKS_QUEUED, serve};
+use crate::{
+    Node,
+    peers::{DialError, dial_known},
+    shared::push_links::PushLink,
+};
 
 /// A peer that accepts no chunk for this long is dropped from the transfer. The upload sends it the file
 /// again while a quorum is missing; otherwise the peer fetches the blob later by itself.
@@ -78,7 +82,7 @@ impl Push {
             let Some(_place) = place else {
                 return Err(failed("as many as allowed are on their way to it".into()));
             };
-            let mut link = PushLink::open(&node, peer).await.map_err(|error| {
+            let mut link = open_link(&node, peer).await.map_err(|error| {
                 failed(error.map_or("its address is not known".into(), |error| error.to_string()))
             })?;
             match link.client.push_blob(ReceiverStream::new(stream)).await {
@@ -185,4 +189,12 @@ impl Push {
 
 fn part(part: wire::push_blob_request::Part) -> wire::PushBlobRequest {
     wire::PushBlobRequest { part: Some(part) }
+}
+
+/// Takes an idle connection to the peer, or opens one.
+async fn open_link(node: &Node, peer: NodeId) -> Result<PushLink, Option<DialError>> {
+    match node.blobs.links.take(peer) {
+        Some(link) => Ok(link),
+        None => Ok(PushLink::new(dial_known(node, peer).await?, peer)),
+    }
 }

@@ -10,7 +10,8 @@ use replica::state::BlobRef;
 use storage::{BlobHash, BlobReader, Blobs};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
-use super::{CHUNK_BYTES, CHUNKS_QUEUED, Holdings};
+use super::{CHUNK_BYTES, CHUNKS_QUEUED};
+use crate::shared::holdings::Holdings;
 
 /// Sends bytes `offset..offset + length` of a blob.
 ///
@@ -116,7 +117,7 @@ impl Reading {
     }
 
     /// The next chunk; `None` at the end.
-    pub fn next(&mut self) -> Result<Option<Bytes>, storage::Error> {
+    pub(crate) fn next(&mut self) -> Result<Option<Bytes>, storage::Error> {
         if self.at >= self.end {
             return Ok(None);
         }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use storage::{BlobHash, Blobs};
 use tokio::{sync::mpsc, task::JoinHandle};
 
-use super::{CHUNKS_QUEUED, Holdings};
-use crate::fatal::Fatal;
+use super::CHUNKS_QUEUED;
+use crate::{fatal::Fatal, shared::holdings::Holdings};
 
 /// If it is dropped without `finish`, it leaves nothing behind.
 #[derive(Debug)]

@@ -15,6 +15,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use proto::v1::Reason;
 use raft::NodeId;
 use replica::BlobAcks;
 use storage::BlobHash;
@@ -24,7 +25,12 @@ use tokio::{
 };
 
 use super::{Push, Sink, SinkError, push::Question};
-use crate::{Member, Node, engine::EngineStatus};
+use crate::{
+    Error, Member, Node,
+    engine::EngineStatus,
+    error::{not_executed, rejected},
+    requests::not_leader,
+};
 
 /// Longest time from the last chunk until a quorum has confirmed the blob.
 const QUORUM_TIMEOUT_MS: u64 = 30_000;
@@ -238,4 +244,19 @@ pub async fn confirm(node: &Arc<Node>, hash: BlobHash, size: u64) -> Result<Blob
     }
     asked.detach_all();
     Ok(BlobAcks { term, collect, nodes: acks })
+}
+
+/// An upload that ended before its manifest was proposed.
+pub fn upload_failed(node: &Node, error: UploadError) -> Error {
+    match &error {
+        UploadError::HashMismatch { .. } => rejected(Reason::HashMismatch, error.to_string()),
+        UploadError::NoQuorum => not_executed(Reason::TimedOut, error.to_string()),
+        UploadError::Deposed => {
+            not_leader(node, node.member().and_then(|member| member.engine.status().leader))
+        }
+        UploadError::NoSpace => not_executed(Reason::NoRoom, error.to_string()),
+        UploadError::Disk(disk) => {
+            not_executed(Reason::NoRoom, format!("this node could not store the value: {disk}"))
+        }
+    }
 }

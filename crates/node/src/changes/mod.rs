@@ -29,10 +29,13 @@ use tokio::{
     time::sleep,
 };
 
+use self::{
+    ring::{Limits, Place, Ring, size},
+    waiting::Waiting,
+};
+
 pub use message::present;
 pub use ring::Batch;
-use ring::{Limits, Place, Ring, size};
-use waiting::Waiting;
 
 /// Changes that are kept, whichever limit is reached first. The oldest ones go.
 const LIMITS: Limits = Limits { changes: 65_536, bytes: 16 << 20 };

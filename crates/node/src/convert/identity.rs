@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn the_package_says_which_protocol_its_node_speaks() {
-        let manifest = include_str!("../../server/Cargo.toml");
+        let manifest = include_str!("../../../server/Cargo.toml");
         assert!(manifest.contains(&format!("provides = \"rusty-kv-protocol-{PROTOCOL_VERSION}\"")));
     }
 }

@@ -5,7 +5,10 @@ use raft::{
     Append, DiskSpace, Entry, Envelope, Intent, LogId, Membership, Message, NodeId, Payload, ReadId, Report,
     StateHash, Term,
 };
-use replica::{Condition, Key, KeySize, Stamp, WallTime, state::Meta};
+use replica::{
+    Condition, Key, KeySize, Stamp, WallTime,
+    state::{AccessKey, AccessRole, Bucket, Meta, WhenFull},
+};
 use storage::entry_crc;
 
 mod identity;
@@ -371,6 +374,44 @@ fn disk_space_from_wire(space: i32) -> DiskSpace {
         Ok(wire::Room::Low) => DiskSpace::Low,
         Ok(wire::Room::Floor) => DiskSpace::Floor,
         _ => DiskSpace::Unknown,
+    }
+}
+
+pub fn shown_bucket(bucket: Bucket) -> wire::Bucket {
+    let counting = bucket.is_being_listed;
+    let rules = wire::BucketRules {
+        keep_s: bucket.rules.keep_s.unwrap_or(0),
+        max_bytes: bucket.rules.max_bytes.unwrap_or(0),
+        when_full: match bucket.rules.when_full {
+            WhenFull::Refuse => wire::WhenFull::Refuse,
+            WhenFull::DeleteOldest => wire::WhenFull::DeleteOldest,
+        }
+        .into(),
+    };
+    let usage = bucket.usage.map(|usage| wire::BucketUsage {
+        objects: usage.values,
+        bytes: usage.bytes,
+        deleted_objects: usage.retired_values,
+        deleted_bytes: usage.retired_bytes,
+        counting,
+    });
+    wire::Bucket { name: bucket.name, created: Some(time_to_wire(bucket.made)), rules: Some(rules), usage }
+}
+
+/// An access key without its secret.
+pub fn shown(key: &AccessKey) -> wire::AccessKey {
+    let role = match key.role {
+        AccessRole::Read => wire::AccessRole::Read,
+        AccessRole::Add => wire::AccessRole::Add,
+        AccessRole::Write => wire::AccessRole::Write,
+    };
+    wire::AccessKey {
+        id: key.id.clone(),
+        name: key.name.clone(),
+        role: role.into(),
+        prefix: key.prefix.clone().into(),
+        allow_http: key.allow_http,
+        created: Some(time_to_wire(key.made)),
     }
 }
 

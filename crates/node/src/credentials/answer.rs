@@ -8,9 +8,8 @@ use proto::v1 as wire;
 use raft::NodeId;
 use trust::{Credentials, KeyPair, Subject, Who};
 
+use super::NodeCredentials;
 use crate::convert::Malformed;
-
-use crate::credentials::NodeCredentials;
 
 /// Why an answer cannot be used.
 #[derive(Debug, thiserror::Error)]

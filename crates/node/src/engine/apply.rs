@@ -14,8 +14,8 @@ use replica::{
 use storage::{Error, LogStore, StateHome, StateStore};
 use tokio::sync::mpsc::UnboundedSender;
 
-use super::{Inbox, Worker};
-use crate::{blobs::News, changes::Changes, engine::active_state::ActiveState, fatal::Fatal};
+use super::{Inbox, News, Worker, active_state::ActiveState};
+use crate::{changes::Changes, fatal::Fatal};
 
 /// Interval between two checks whether the last reader of a replaced state is done.
 const OLD_READERS_PERIOD_MS: u64 = 100;

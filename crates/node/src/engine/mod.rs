@@ -13,9 +13,13 @@ mod apply;
 mod apply_pace;
 mod inbox;
 mod log_reads;
+mod news;
+mod offered;
+mod outbound;
 mod persist;
 mod pulse;
 mod run;
+mod snapshot_requests;
 #[cfg(test)]
 mod stall_test;
 mod status;
@@ -40,25 +44,23 @@ use tokio::{
     time::timeout,
 };
 
-pub use inbox::{Full, Inbox, ReplyTo, Request};
-pub use pulse::Pulse;
-pub use status::{EngineStatus, PeerStatus};
-pub use waiting::PATIENCE as ROOM_PATIENCE;
-
 use self::{
+    active_state::ActiveState,
     apply_pace::ApplyPace,
     run::{Jobs, Run},
     waiting::Waiting,
 };
-use crate::{
-    blobs::News,
-    changes::Changes,
-    engine::active_state::ActiveState,
-    fatal::Fatal,
-    metrics::Counts,
-    peers::Outbound,
-    snapshots::{OfferedSnapshot, Wanted},
-};
+use crate::{changes::Changes, counters::Counts, fatal::Fatal};
+
+pub use news::News;
+pub use offered::OfferedSnapshot;
+pub use outbound::{NewPeer, Outbound};
+pub use snapshot_requests::{SnapshotRequests, Wanted};
+
+pub use inbox::{Full, Inbox, ReplyTo, Request};
+pub use pulse::Pulse;
+pub use status::{EngineStatus, PeerStatus};
+pub use waiting::PATIENCE as ROOM_PATIENCE;
 
 /// Length of the core's tick.
 pub const TICK_MS: u64 = 10;

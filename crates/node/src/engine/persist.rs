@@ -18,7 +18,7 @@ use replica::Input;
 use storage::{Anchor, LogStore};
 
 use super::{Inbox, Pulse, Worker};
-use crate::{fatal::Fatal, metrics::Counts};
+use crate::{counters::Counts, fatal::Fatal};
 
 pub struct Job {
     pub seq: Seq,

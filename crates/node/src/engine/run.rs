@@ -12,16 +12,10 @@ use replica::{Effects, Input, Replica, Reply, Ticket};
 use tokio::sync::{mpsc::UnboundedSender, watch};
 
 use super::{
-    Condemn, EngineStatus, ReplyTo, Request, TICK, Worker, apply, apply_pace::ApplyPace, inbox::Mail,
-    persist, upkeep, waiting::Waiting,
+    Condemn, EngineStatus, News, OfferedSnapshot, Outbound, ReplyTo, Request, TICK, Wanted, Worker, apply,
+    apply_pace::ApplyPace, inbox::Mail, persist, upkeep, waiting::Waiting,
 };
-use crate::{
-    blobs::News,
-    events,
-    fatal::Fatal,
-    peers::Outbound,
-    snapshots::{OfferedSnapshot, Wanted},
-};
+use crate::{events, fatal::Fatal};
 
 /// The most ticks that are caught up after a pause.
 const TICKS_CAUGHT_UP_MAX: u32 = 3;

@@ -7,8 +7,8 @@ use raft::Index;
 use replica::Input;
 use storage::{StateHome, StateStore};
 
-use super::{Inbox, Worker};
-use crate::{engine::active_state::ActiveState, fatal::Fatal, snapshots::OfferedSnapshot};
+use super::{Inbox, OfferedSnapshot, Worker, active_state::ActiveState};
+use crate::fatal::Fatal;
 
 pub enum Job {
     /// Make the state durable up to this entry at least.

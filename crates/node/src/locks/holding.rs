@@ -9,17 +9,13 @@ use replica::{
     state::{self, LOCKS_MAX, Lock, LockChange, LockOutcome, Outcome},
 };
 use tokio::time::{Instant, timeout_at};
-use tonic::Status;
 
-use super::queue::Ticket;
 use crate::{
-    Node,
+    Error, Node,
+    error::{not_executed, rejected},
     membership::features::leader_changed,
-    services::{
-        failure::{not_executed, not_leader, rejected},
-        read_barrier,
-        requests::{blocking, fate_unknown, member, write},
-    },
+    requests::{blocking, fate_unknown, member, not_leader, read_barrier, write},
+    shared::locks::queue::Ticket,
 };
 
 /// The answer to someone who wants a lock.
@@ -51,7 +47,7 @@ impl Place<'_> {
 
 /// Takes a lock; waits for it in the queue if `patience` is not zero. Nobody gets a lock that others have waited
 /// for, except a holder that has it already: it gets it again, which renews it.
-pub async fn take(node: &Arc<Node>, wanted: Lock, patience: Duration) -> Result<Asked, Status> {
+pub async fn take(node: &Arc<Node>, wanted: Lock, patience: Duration) -> Result<Asked, Error> {
     let until = Instant::now() + patience;
     leads(node)?;
     let mut place = match patience.is_zero() {
@@ -93,7 +89,7 @@ fn is_next(node: &Node, wanted: &Lock, place: Option<&Place<'_>>) -> bool {
     }
 }
 
-fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<Place<'a>, Status> {
+fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<Place<'a>, Error> {
     let ticket = node.locks.queue.lock().unwrap().join(&wanted.name, wanted.holder);
     let ticket =
         ticket.ok_or_else(|| not_executed(Reason::Overloaded, "too many wait for locks; try again"))?;
@@ -101,7 +97,7 @@ fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<Place<'a>, Status> {
 }
 
 /// Tells the leader that the holder is alive. Returns false if the lock is lost.
-pub async fn renew(node: &Arc<Node>, name: &str, fence: Index) -> Result<bool, Status> {
+pub async fn renew(node: &Arc<Node>, name: &str, fence: Index) -> Result<bool, Error> {
     let term = leads(node)?;
     if !node.locks.hearing.lock().unwrap().hear(term.0, fence, Instant::now()) {
         return Ok(false);
@@ -115,7 +111,7 @@ pub async fn renew(node: &Arc<Node>, name: &str, fence: Index) -> Result<bool, S
 }
 
 /// Returns false if the lock was not held with this number.
-pub async fn free(node: &Arc<Node>, name: String, fence: Index) -> Result<bool, Status> {
+pub async fn free(node: &Arc<Node>, name: String, fence: Index) -> Result<bool, Error> {
     leads(node)?;
     let freed = change_lock(node, LockChange::Free { name: name.clone(), fence }).await;
     node.locks.queue.lock().unwrap().wake(&name);
@@ -123,20 +119,20 @@ pub async fn free(node: &Arc<Node>, name: String, fence: Index) -> Result<bool, 
 }
 
 /// The term in which this node leads.
-fn leads(node: &Node) -> Result<Term, Status> {
+fn leads(node: &Node) -> Result<Term, Error> {
     let status = member(node)?.engine.status();
     if status.leader == Some(node.id) { Ok(status.term) } else { Err(not_leader(node, status.leader)) }
 }
 
 /// The lock as it is now.
-async fn read(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Status> {
+async fn read(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Error> {
     read_barrier(node).await?;
     leads(node)?;
     let (state, name) = (node.state.get(), name.to_owned());
     blocking(move || state::lock(&*state, &name)).await
 }
 
-async fn change_lock(node: &Arc<Node>, change: LockChange) -> Result<LockOutcome, Status> {
+async fn change_lock(node: &Arc<Node>, change: LockChange) -> Result<LockOutcome, Error> {
     match write(node, Command { session: None, operation: Operation::Lock(change) }, None).await? {
         Outcome::Lock(LockOutcome::TooMany) => {
             Err(rejected(Reason::Overloaded, format!("a cluster has at most {LOCKS_MAX} locks at a time")))
@@ -144,4 +140,11 @@ async fn change_lock(node: &Arc<Node>, change: LockChange) -> Result<LockOutcome
         Outcome::Lock(outcome) => Ok(outcome),
         _ => Err(fate_unknown()),
     }
+}
+
+/// All locks that are held, by name.
+pub async fn list(node: &Arc<Node>) -> Result<Vec<Lock>, Error> {
+    read_barrier(node).await?;
+    let state = node.state.get();
+    blocking(move || state::locks(&*state)).await
 }

@@ -12,18 +12,10 @@
 //! - once the leader has begun to free a lock, the lock cannot be renewed;
 //! - the entry that frees a silent holder's lock counts only in the log of the term in which the leader has
 //!   listened.
-//!
-//! - `hearing`: when the leader last heard from the holders; `queue`: who waits;
-//! - `holding`: taking, renewing and freeing.
 
-mod hearing;
 mod holding;
-mod queue;
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use raft::Index;
 use replica::{
@@ -34,31 +26,20 @@ use tokio::{
     task::JoinSet,
     time::{Instant, timeout},
 };
-use tonic::Status;
 
-use self::{
-    hearing::{Hearing, Silent},
-    queue::Queue,
-};
 use crate::{
-    Node,
+    Error, Node,
     engine::EngineStatus,
-    services::requests::{blocking, write},
+    requests::{blocking, write},
+    shared::locks::hearing::Silent,
 };
 
-pub use holding::{Asked, free, renew, take};
+pub use holding::{Asked, free, list, renew, take};
 
 /// Between two looks for silent holders.
 const PERIOD_MS: u64 = 1_000;
 /// Locks of silent holders that are freed at a time.
 const FREED_AT_ONCE_MAX: usize = 64;
-
-/// What a leader remembers of those who hold locks and wait for them.
-#[derive(Debug, Default)]
-pub struct Locks {
-    hearing: Mutex<Hearing>,
-    queue: Mutex<Queue>,
-}
 
 /// Frees the locks of silent holders while this node is the leader. Runs as long as the node.
 pub async fn keep_locks(node: Arc<Node>) {
@@ -81,11 +62,7 @@ pub async fn keep_locks(node: Arc<Node>) {
 
 /// `status`: that of a settled leader. `seen`: the term at the last look at the state, and the last entry that
 /// had changed the locks then. The state is read only if one of them is another now.
-async fn look(
-    node: &Arc<Node>,
-    status: &EngineStatus,
-    seen: &mut Option<(u64, Index)>,
-) -> Result<(), Status> {
+async fn look(node: &Arc<Node>, status: &EngineStatus, seen: &mut Option<(u64, Index)>) -> Result<(), Error> {
     let now = (status.term.0, node.changes.locks_changed());
     if *seen != Some(now) {
         let state = node.state.get();
@@ -109,7 +86,7 @@ async fn look(
     Ok(())
 }
 
-async fn expire(node: Arc<Node>, Silent { name, fence, term }: Silent) -> Result<(), Status> {
+async fn expire(node: Arc<Node>, Silent { name, fence, term }: Silent) -> Result<(), Error> {
     let change = LockChange::Expire { name: name.clone(), fence, term };
     let freed = write(&node, Command { session: None, operation: Operation::Lock(change) }, None).await;
     node.locks.queue.lock().unwrap().wake(&name);

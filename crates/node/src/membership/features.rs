@@ -12,32 +12,21 @@
 //! - a leader raises the level and takes nodes in by turns. A turn begins once everything in the leader's log
 //!   is applied here: an earlier change may still take effect although nobody waits for it any more.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use proto::v1::{Outcome, Reason};
 use raft::{NodeId, Term};
-use replica::{Command, Condition, Key, LEVEL, Operation, WallTime, state};
-use storage::StateStore;
+use replica::{Command, Condition, Key, LEVEL, Operation, state};
 use tokio::{
-    sync::{Mutex, MutexGuard},
+    sync::MutexGuard,
     time::{sleep, timeout},
 };
-use tonic::Status;
 
 use crate::{
-    Node,
+    Error, Node,
     engine::EngineStatus,
-    objects,
-    services::{
-        failure::{detail, not_executed, unreadable},
-        requests::{blocking, member, read_barrier, write},
-    },
+    error::{not_executed, unreadable},
+    requests::{blocking, member, read_barrier, write},
 };
 
 /// Between two looks, until this node's own level is in force.
@@ -45,34 +34,9 @@ const PERIOD_MS: u64 = 1_000;
 /// How long to wait for another turn to end.
 const TURN_PATIENCE_MS: u64 = 5_000;
 
-#[derive(Debug, Default)]
-pub struct Features {
-    in_force: AtomicU32,
-    turn: Mutex<()>,
-}
-
-impl Features {
-    /// The level in force, as far as this node has heard. It may have been raised a moment ago.
-    pub fn level(&self) -> u32 {
-        self.in_force.load(Ordering::Relaxed)
-    }
-
-    /// The level that the state has. It is remembered.
-    fn look(&self, state: &dyn StateStore) -> Result<u32, replica::Error> {
-        let level = state::level(state)?;
-        self.in_force.fetch_max(level, Ordering::Relaxed);
-        Ok(level)
-    }
-
-    /// The time to keep with a value that is written now; `None` if not all members understand that.
-    pub fn time_of_write(&self) -> Option<WallTime> {
-        (self.level() >= 1).then(objects::now)
-    }
-}
-
 /// Whether this level is in force. A node that has just started reads it from its log, so the answer may have
 /// to wait until the node has caught up.
-pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Status> {
+pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Error> {
     if node.features.level() >= level {
         return Ok(true);
     }
@@ -99,7 +63,7 @@ impl Turn<'_> {
 }
 
 /// Waits for the turn. This node must be the leader.
-pub async fn take_turn(node: &Arc<Node>) -> Result<Turn<'_>, Status> {
+pub async fn take_turn(node: &Arc<Node>) -> Result<Turn<'_>, Error> {
     let turn = timeout(Duration::from_millis(TURN_PATIENCE_MS), node.features.turn.lock()).await;
     let _alone = turn.map_err(|_| not_executed(Reason::Busy, "another node is being taken in; try again"))?;
     let level = node.features.level();
@@ -115,13 +79,13 @@ pub async fn take_turn(node: &Arc<Node>) -> Result<Turn<'_>, Status> {
     if turn.holds(&engine.status()) { Ok(turn) } else { Err(leader_changed()) }
 }
 
-pub fn leader_changed() -> Status {
+pub fn leader_changed() -> Error {
     not_executed(Reason::LeaderChanged, "the leader changed meanwhile; try again")
 }
 
 /// What the caller asked for has not begun, whatever becomes of the entry that prepares it.
-fn not_begun(status: Status) -> Status {
-    match detail(&status).outcome() {
+fn not_begun(status: Error) -> Error {
+    match status.outcome() {
         Outcome::Unknown => {
             not_executed(Reason::TimedOut, "fewer than a quorum of nodes answer the leader; try again")
         }
@@ -154,9 +118,9 @@ pub async fn keep_level(node: Arc<Node>) {
 }
 
 /// Raises the level to what all understand. Returns whether that is more than before.
-async fn raise(node: &Arc<Node>) -> Result<bool, Status> {
+async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
     let Some(member) = node.member() else { return Ok(false) };
-    let higher_than = |in_force: u32, now: &EngineStatus| -> Result<Option<u32>, Status> {
+    let higher_than = |in_force: u32, now: &EngineStatus| -> Result<Option<u32>, Error> {
         if !now.settled_leader || now.changing {
             return Ok(None);
         }
@@ -174,7 +138,7 @@ async fn raise(node: &Arc<Node>) -> Result<bool, Status> {
 }
 
 /// The highest level that everybody understands who receives this leader's log.
-fn understood_by_all(node: &Node, now: &EngineStatus) -> Result<u32, Status> {
+fn understood_by_all(node: &Node, now: &EngineStatus) -> Result<u32, Error> {
     // The status is from a moment ago and may lack the newest member, which the state has in a turn.
     let applied = state::membership(&*node.state.get()).map_err(|error| unreadable(&error))?;
     let applied = applied.map(|(_, membership)| membership).unwrap_or_default();
@@ -189,12 +153,34 @@ fn common_level(receivers: impl Iterator<Item = NodeId>, told: impl Fn(NodeId) -
     receivers.map(|id| told(id).unwrap_or(0)).fold(LEVEL, u32::min)
 }
 
+/// An error that names who is in the way, until all members understand what belongs to this feature level.
+pub async fn understood(node: &Arc<Node>, level: u32) -> Result<(), Error> {
+    if is_active(node, level).await? {
+        return Ok(());
+    }
+    let status = member(node)?.engine.status();
+    let understands = |id| node.book.streams.level_of(id).is_some_and(|known| known >= level);
+    let behind = status.membership.members().filter(|id| *id != node.id && !understands(*id));
+    let names: Vec<String> =
+        behind.map(|id| node.book.name_of(id).unwrap_or_else(|| id.to_string())).collect();
+    let message = match names.is_empty() {
+        true => "the cluster is just learning of this; try again".into(),
+        false => format!(
+            "the cluster can do this once all members understand it; these are of an earlier version, or \
+             off: {}",
+            names.join(", ")
+        ),
+    };
+    Err(not_executed(Reason::Busy, message))
+}
+
 #[cfg(test)]
 mod tests {
     use raft::{Entry, LogId, Payload};
     use storage::MemState;
 
     use super::*;
+    use crate::shared::feature_level::Features;
 
     #[test]
     fn a_look_at_the_state_is_remembered_and_an_older_state_lowers_nothing() {

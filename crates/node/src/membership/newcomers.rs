@@ -7,16 +7,14 @@ use std::sync::Arc;
 
 use proto::v1::Reason;
 use raft::NodeId;
-use tonic::Status;
 
 use super::features::{Turn, take_turn};
 use crate::{
-    Node,
-    peers::{Address, identify},
-    services::{
-        failure::{not_executed, rejected},
-        requests::member,
-    },
+    Error, Node,
+    address_book::Address,
+    error::{not_executed, rejected},
+    peers::identify,
+    requests::member,
 };
 
 /// What to do with a board whose node is too old.
@@ -41,7 +39,7 @@ enum Verdict {
 
 /// Checks that a node may become a member, or a learner a voter. The caller keeps the turn until the change
 /// is committed, so that the level is not raised before. This node must be the leader.
-pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<Turn<'_>, Status> {
+pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<Turn<'_>, Error> {
     let turn = take_turn(node).await?;
     let is_member = member(node)?.engine.status().membership.contains(id);
     let level = match newcomer {

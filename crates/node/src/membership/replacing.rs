@@ -27,14 +27,14 @@ use raft::{Change, Intent, Membership, NodeId, RoleName};
 use replica::{Reply, state};
 use tokio::time::timeout;
 
+use super::{
+    board,
+    newcomers::{Newcomer, let_in},
+    pending::pending_nodes,
+};
 use crate::{
     Node,
     engine::{EngineStatus, Request},
-    membership::{
-        board,
-        newcomers::{Newcomer, let_in},
-    },
-    services::pending_nodes,
 };
 
 const PERIOD_MS: u64 = 1_000;

@@ -4,12 +4,10 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use replica::state::BucketUsage;
 
-use super::{
-    durations::{Durations, Tally},
-    written,
-};
+use super::written;
 use crate::{
     Node, VERSION,
+    counters::durations::{Durations, Tally},
     engine::{EngineStatus, PeerStatus},
 };
 
@@ -354,14 +352,14 @@ pub static FAMILIES: [Family; 39] = [
         labels: &[],
         help: "In a closed cluster: time until this node's certificate ends, by the cluster's own clock. It \
                is renewed when a third is left.",
-        read: |look| look.node.guard.certificate_left_s().into_iter().flat_map(one).collect(),
+        read: |look| look.node.tls.certificate_left_s().into_iter().flat_map(one).collect(),
     },
     Family {
         name: "rusty_kv_callers_refused_total",
         kind: Kind::Counter,
         labels: &[],
         help: "In a closed cluster: callers that could not prove who they are.",
-        read: |look| one(look.node.guard.refused_count()),
+        read: |look| one(look.node.tls.refused_count()),
     },
 ];
 

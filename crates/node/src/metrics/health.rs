@@ -6,7 +6,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     Node,
-    services::requests::{read_barrier, unconfirmed_read},
+    requests::{read_barrier, unconfirmed_read},
 };
 
 /// Enough for two heartbeats and a round trip, with plenty to spare.

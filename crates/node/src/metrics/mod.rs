@@ -10,14 +10,11 @@
 //! The text format is written here and not by a library. It has only three kinds of lines, and libraries
 //! bring counters of their own, which would mostly be copies of these values.
 
-mod counts;
-mod durations;
 mod families;
 mod health;
 mod serve;
 mod text;
 mod written;
 
-pub use counts::{Count, Counts};
 pub use families::{FAMILIES, Family, Kind};
-pub use serve::{bind, serve};
+pub use serve::serve;

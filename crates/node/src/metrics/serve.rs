@@ -16,11 +16,14 @@ use hyper_util::rt::TokioIo;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Semaphore,
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 use super::{health, text};
-use crate::Node;
+use crate::{
+    Node,
+    net::{self, bind},
+};
 
 /// Further connections wait in the system's queue.
 const CONNECTIONS_MAX: usize = 8;
@@ -28,10 +31,6 @@ const CONNECTIONS_MAX: usize = 8;
 const CONNECTION_TIMEOUT_MS: u64 = 5_000;
 /// The request line and all headers; longer ones are answered with 431.
 const HEAD_MAX_BYTES: usize = 8 << 10;
-/// Pause after a failed accept, for example for lack of file descriptors.
-const ACCEPT_PAUSE_MS: u64 = 100;
-/// Between two attempts to listen.
-const BIND_PAUSE_MS: u64 = 1_000;
 
 /// Serves metrics at the configured address. The node also runs if that is not possible.
 pub async fn serve(node: Arc<Node>) {
@@ -40,36 +39,12 @@ pub async fn serve(node: Arc<Node>) {
     accept(node, listener, address).await
 }
 
-/// Listens at this address as soon as that is possible. An outgoing connection of any program may occupy the
-/// port for a while, and the address may not be assigned to this machine yet. `key` of the configuration
-/// names the address, and the log says for `whom` it is.
-pub async fn bind(address: SocketAddr, key: &str, whom: &str) -> TcpListener {
-    let mut told = false;
-    loop {
-        match TcpListener::bind(address).await {
-            Ok(listener) => return listener,
-            Err(error) if !told => {
-                log::warn!(
-                    address:%, error:%;
-                    "cannot listen for {whom}; trying again in the background. {key} says where to"
-                );
-                told = true;
-            }
-            Err(_) => {}
-        }
-        sleep(Duration::from_millis(BIND_PAUSE_MS)).await;
-    }
-}
-
 async fn accept(node: Arc<Node>, listener: TcpListener, address: SocketAddr) {
     log::info!(address:%; "metrics are told here");
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let place = places.clone().acquire_owned().await.expect("nobody closes it");
-        let Ok((socket, _)) = listener.accept().await else {
-            sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
-            continue;
-        };
+        let (socket, _) = net::accept(|| listener.accept()).await;
         let node = node.clone();
         tokio::spawn(async move {
             let _ended = timeout(Duration::from_millis(CONNECTION_TIMEOUT_MS), converse(node, socket)).await;

@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use super::{
-    durations::{BOUNDS_US, Tally},
-    families::{FAMILIES, Family, Look, Sample, Value},
+use super::families::{FAMILIES, Family, Look, Sample, Value};
+use crate::{
+    Node,
+    counters::durations::{BOUNDS_US, Tally},
 };
-use crate::Node;
 
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -68,7 +68,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::metrics::{Kind, durations::Durations};
+    use crate::{counters::durations::Durations, metrics::Kind};
 
     fn written(kind: Kind, labels: &'static [&'static str], samples: Vec<Sample>) -> String {
         let mut text = String::new();

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Node,
-    services::requests::{blocking, write},
+    requests::{blocking, write},
 };
 
 /// An upload that began longer ago is aborted.

@@ -14,16 +14,13 @@ use replica::{
 };
 use storage::{BlobHash, Hold};
 use tokio::{sync::OwnedSemaphorePermit, time::timeout};
-use tonic::Status;
 
 use crate::{
-    Node,
-    blobs::{CHUNK_BYTES, Upload, UploadError, is_here},
+    Error, Node,
+    blobs::{CHUNK_BYTES, Upload, UploadError, is_here, upload_failed},
+    error::not_executed,
+    requests::member,
     retention::Limit,
-    services::{
-        failure::{not_executed, upload_failed},
-        requests::member,
-    },
 };
 
 /// How long a value waits until one of the uploads under way has ended. The client sends nothing meanwhile.
@@ -120,7 +117,7 @@ impl Intake {
     }
 
     /// Takes bytes of any length. Waits while the disks cannot keep up.
-    pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Status> {
+    pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         self.received_bytes += bytes.len() as u64;
         self.limit.check(self.received_bytes)?;
         self.md5.update(&bytes);
@@ -135,7 +132,7 @@ impl Intake {
         Ok(())
     }
 
-    async fn send_on(&mut self) -> Result<(), Status> {
+    async fn send_on(&mut self) -> Result<(), Error> {
         if self.large.is_none() {
             let turn = self.node.blobs.uploads.clone().acquire_owned();
             let Ok(Ok(turn)) = timeout(Duration::from_millis(TURN_TIMEOUT_MS), turn).await else {
@@ -152,7 +149,7 @@ impl Intake {
     }
 
     /// Returns once a quorum holds the value, if it is a large one.
-    pub async fn finish(mut self) -> Result<Received, Status> {
+    pub async fn finish(mut self) -> Result<Received, Error> {
         let is_large = self.large.is_some() || self.is_always_blob;
         if is_large && !self.waiting.is_empty() || self.is_always_blob && self.large.is_none() {
             self.send_on().await?;

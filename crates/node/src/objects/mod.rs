@@ -4,17 +4,15 @@
 //! The command line finds the leader itself and repeats its requests there. HTTP clients cannot: their request
 //! comes once, at any node. So this node does for them what the command line does for its user.
 
-mod clock;
 mod expiry;
 mod intake;
 mod outgoing;
 mod relay;
 
-pub use clock::now;
 pub use expiry::expire_uploads;
 pub use intake::{Confirmed, Intake, Received, Unnamed};
 pub use outgoing::{Outgoing, outgoing, outgoing_blobs};
-pub use relay::{Relay, write};
+pub use relay::write;
 
 /// The bucket of what people want to keep. No rule deletes anything there.
 pub const KEPT_BUCKET: &str = "kept";

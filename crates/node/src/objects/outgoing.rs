@@ -10,12 +10,12 @@ use replica::{
 };
 use storage::{BlobHash, Hold};
 use tokio::{sync::mpsc, time::timeout};
-use tonic::Status;
 
 use crate::{
-    Node,
+    Error, Node,
     blobs::{fetch, is_here, serve},
-    services::{failure::not_executed, requests::blocking},
+    error::not_executed,
+    requests::blocking,
 };
 
 /// How long to wait for each chunk of a value that this node fetches from a peer's disk.
@@ -23,7 +23,7 @@ const PEER_TIMEOUT_MS: u64 = 30_000;
 const CHUNKS_QUEUED: usize = 2;
 
 /// Chunks in order. After an error nothing follows, and without one all bytes come.
-pub type Outgoing = mpsc::Receiver<Result<Bytes, Status>>;
+pub type Outgoing = mpsc::Receiver<Result<Bytes, Error>>;
 
 /// A range of a blob.
 struct Piece {
@@ -35,7 +35,7 @@ struct Piece {
 }
 
 /// Bytes `offset..offset + length` of a value. They must lie within it.
-pub async fn outgoing(node: &Arc<Node>, value: &Value, offset: u64, length: u64) -> Result<Outgoing, Status> {
+pub async fn outgoing(node: &Arc<Node>, value: &Value, offset: u64, length: u64) -> Result<Outgoing, Error> {
     let blobs = match *value {
         Value::Inline(ref bytes) => {
             let (chunks, queue) = mpsc::channel(CHUNKS_QUEUED);
@@ -64,7 +64,7 @@ pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length
     queue
 }
 
-async fn parts(node: &Arc<Node>, list: u64, size: u64) -> Result<Vec<BlobRef>, Status> {
+async fn parts(node: &Arc<Node>, list: u64, size: u64) -> Result<Vec<BlobRef>, Error> {
     let state = node.state.get();
     let parts = blocking(move || state::parts(&*state, list, 0, PARTS_MAX.into())).await?;
     // The list ends with the value, which may have been replaced since its record was read.
@@ -91,7 +91,7 @@ fn pieces(node: &Node, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Vec<Pie
 }
 
 /// Sends a piece from this disk, or from a peer's. Returns false if that was the end.
-async fn send(node: &Arc<Node>, piece: &Piece, chunks: &mpsc::Sender<Result<Bytes, Status>>) -> bool {
+async fn send(node: &Arc<Node>, piece: &Piece, chunks: &mpsc::Sender<Result<Bytes, Error>>) -> bool {
     let hash = BlobHash(piece.blob.hash);
     if is_here(node, piece.blob).await {
         let mut local = serve(node.blobs.clone(), hash, piece.offset, piece.length);

@@ -8,34 +8,25 @@
 //! - a blob is confirmed anew when the leader has changed or a collection came between. Until the write has
 //!   ended, this node keeps its copy.
 
-use std::{
-    future::pending,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use dial::Channel;
-use proto::{
-    details,
-    v1::{self as wire, Reason, raft_client::RaftClient},
-};
-use raft::{Index, NodeId};
+use proto::v1::{self as wire, Reason, raft_client::RaftClient};
+use raft::NodeId;
 use replica::{
-    BlobAcks, Command, Operation, Stamp,
+    BlobAcks, Command, Operation,
     state::{ObjectOutcome, Outcome},
 };
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use tonic::Status;
 
 use super::intake::Confirmed;
 use crate::{
-    Node,
-    blobs::confirm,
+    Error, Node,
+    blobs::{confirm, upload_failed},
+    error::{not_executed, unknown},
     peers::dial_known,
-    services::{
-        failure::{detail, not_executed, not_leader, unknown, upload_failed},
-        requests::{self, WRITE_TIMEOUT, member, unconfirmed_write},
-    },
+    requests::{self, WRITE_TIMEOUT, member, not_leader, unconfirmed_write},
+    shared::relay::Session,
 };
 
 /// How long a write is repeated.
@@ -45,32 +36,16 @@ const PAUSE_MS: u64 = 50;
 const FORMER_LEADER_TIMEOUT_MS: u64 = 200;
 /// How long writes may be refused for want of room before the client is told.
 const REFUSED_PATIENCE: Duration = Duration::from_secs(2);
-/// Sessions kept for further writes. The state remembers a limited number of them, so they are used again.
-const SESSIONS_KEPT_MAX: usize = 64;
-
-/// What this node uses again for later writes.
-#[derive(Debug, Default)]
-pub struct Relay {
-    sessions: Mutex<Vec<Session>>,
-    leader: Mutex<Option<(NodeId, RaftClient<Channel>)>>,
-}
-
-/// A session has one write in progress at a time.
-#[derive(Debug)]
-struct Session {
-    id: u64,
-    opened: Index,
-    serial: u64,
-}
 
 /// Writes at the leader and returns the outcome. `blob`: what the operation refers to.
 pub async fn write(
     node: &Arc<Node>,
     operation: Operation,
     mut blob: Option<Confirmed>,
-) -> Result<Outcome, Status> {
+) -> Result<Outcome, Error> {
     let deadline = Instant::now() + Duration::from_millis(PATIENCE_MS);
-    let mut session = node.relay.session(node)?;
+    let mut session =
+        node.relay.take().map_or_else(|| Session::open(member(node)?.engine.status().applied), Ok)?;
     let mut command = Command { session: Some(session.next()), operation };
     let mut doubt = None;
     let mut refused_since = None;
@@ -89,12 +64,11 @@ pub async fn write(
             Ok(Err(error)) => error,
             Err(_) => return Err(doubt.unwrap_or_else(unconfirmed_write)),
         };
-        let about = detail(&error);
-        match (about.outcome(), about.reason()) {
+        match (error.outcome(), error.reason()) {
             (wire::Outcome::Unknown, _) => doubt = Some(error.clone()),
             // Another session would not tell what became of the first attempt.
             (wire::Outcome::NotExecuted, Reason::SessionExpired) if doubt.is_none() => {
-                session = Session::open(about.session_index)?;
+                session = Session::open(error.detail().session_index)?;
                 command.session = Some(session.next());
             }
             (wire::Outcome::NotExecuted, Reason::SessionExpired) => return Err(doubt.unwrap_or(error)),
@@ -116,7 +90,7 @@ pub async fn write(
 }
 
 /// The acknowledgements that the first attempt needs are those of the upload.
-async fn acks(node: &Arc<Node>, blob: &mut Option<Confirmed>) -> Result<Option<BlobAcks>, Status> {
+async fn acks(node: &Arc<Node>, blob: &mut Option<Confirmed>) -> Result<Option<BlobAcks>, Error> {
     let Some(blob) = blob else { return Ok(None) };
     match blob.acks.take() {
         Some(acks) => Ok(Some(acks)),
@@ -126,7 +100,7 @@ async fn acks(node: &Arc<Node>, blob: &mut Option<Confirmed>) -> Result<Option<B
     }
 }
 
-async fn propose(node: &Arc<Node>, command: &Command, acks: Option<BlobAcks>) -> Result<Outcome, Status> {
+async fn propose(node: &Arc<Node>, command: &Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
     let mut status = member(node)?.engine.watch();
     let leader = status.borrow().leader.ok_or_else(|| not_leader(node, None))?;
     let attempt = async {
@@ -155,7 +129,7 @@ async fn ask(
     leader: NodeId,
     command: &Command,
     acks: Option<BlobAcks>,
-) -> Result<Outcome, Status> {
+) -> Result<Outcome, Error> {
     let request = wire::ProposeRequest {
         cluster_id: member(node)?.cluster_id.to_vec().into(),
         from: node.id.0,
@@ -166,56 +140,33 @@ async fn ask(
             nodes: acks.nodes.into_iter().map(|id| id.0).collect(),
         }),
     };
-    let mut client = node.relay.client(node, leader).await?;
+    let mut client = connect(node, leader).await?;
     let answer = match timeout(2 * WRITE_TIMEOUT, client.propose(request)).await {
         Ok(Ok(answer)) => answer.into_inner(),
         failed => {
             // In an open cluster, another node may answer at the leader's address by now.
             node.relay.leader.lock().unwrap().take();
-            return Err(match failed {
-                Ok(Err(status)) if details::read(status.details()).is_some() => status,
-                _ => unknown(Reason::LeaderChanged, "the leader did not answer; read the key"),
-            });
+            let error = match failed {
+                Ok(Err(status)) => Error::from_peer(&status),
+                _ => None,
+            };
+            return Err(error.unwrap_or_else(|| {
+                unknown(Reason::LeaderChanged, "the leader did not answer; read the key")
+            }));
         }
     };
     Outcome::decode(&answer.outcome)
         .map_err(|_| unknown(Reason::Malformed, "the leader's answer is not understood; read the key"))
 }
 
-impl Relay {
-    fn session(&self, node: &Node) -> Result<Session, Status> {
-        let kept = self.sessions.lock().unwrap().pop();
-        kept.map_or_else(|| Session::open(member(node)?.engine.status().applied), Ok)
+async fn connect(node: &Arc<Node>, leader: NodeId) -> Result<RaftClient<Channel>, Error> {
+    let known = node.relay.leader.lock().unwrap().clone().filter(|(id, _)| *id == leader);
+    if let Some((_, client)) = known {
+        return Ok(client);
     }
-
-    fn keep(&self, session: Session) {
-        let mut kept = self.sessions.lock().unwrap();
-        if kept.len() < SESSIONS_KEPT_MAX {
-            kept.push(session);
-        }
-    }
-
-    async fn client(&self, node: &Arc<Node>, leader: NodeId) -> Result<RaftClient<Channel>, Status> {
-        let known = self.leader.lock().unwrap().clone().filter(|(id, _)| *id == leader);
-        if let Some((_, client)) = known {
-            return Ok(client);
-        }
-        let client = dial_known(node, leader).await.map_err(|_| {
-            not_executed(Reason::NoLeader, format!("node {leader} leads and cannot be reached"))
-        })?;
-        *self.leader.lock().unwrap() = Some((leader, client.clone()));
-        Ok(client)
-    }
-}
-
-impl Session {
-    fn open(opened: Index) -> Result<Session, Status> {
-        let id = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
-        Ok(Session { id, opened, serial: 0 })
-    }
-
-    fn next(&mut self) -> Stamp {
-        self.serial += 1;
-        Stamp { session: self.id, opened: self.opened, serial: self.serial }
-    }
+    let client = dial_known(node, leader)
+        .await
+        .map_err(|_| not_executed(Reason::NoLeader, format!("node {leader} leads and cannot be reached")))?;
+    *node.relay.leader.lock().unwrap() = Some((leader, client.clone()));
+    Ok(client)
 }

@@ -8,8 +8,7 @@ use raft::NodeId;
 use tonic::transport::Endpoint;
 use trust::Who;
 
-use super::Address;
-use crate::{Node, guard::Guard};
+use crate::{Node, address_book::Address, shared::tls::Tls};
 
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
 /// A peer whose cable is pulled sends no reset; silence this long ends the connection.
@@ -37,14 +36,14 @@ pub struct Dialed {
 }
 
 /// Connects for messages.
-pub async fn dial(guard: &Guard, address: &Address) -> Result<Dialed, DialError> {
+pub async fn dial(guard: &Tls, address: &Address) -> Result<Dialed, DialError> {
     open(guard, address, |endpoint| endpoint).await
 }
 
 /// Connects to this node only, for blobs. They have a connection of their own, so that a heartbeat never
 /// waits behind an image.
 pub async fn dial_for_blobs(
-    guard: &Guard,
+    guard: &Tls,
     address: &Address,
     id: NodeId,
 ) -> Result<RaftClient<Channel>, DialError> {
@@ -69,7 +68,7 @@ pub async fn dial_for_blobs(
 pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, Option<DialError>> {
     let mut last = None;
     for address in node.book.addresses_of(id) {
-        match dial_for_blobs(&node.guard, &address, id).await {
+        match dial_for_blobs(&node.tls, &address, id).await {
             Ok(client) => return Ok(client),
             Err(error) => last = Some(error),
         }
@@ -78,7 +77,7 @@ pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, 
 }
 
 async fn open(
-    guard: &Guard,
+    guard: &Tls,
     address: &Address,
     tune: impl FnOnce(Endpoint) -> Endpoint,
 ) -> Result<Dialed, DialError> {

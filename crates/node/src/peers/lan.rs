@@ -8,13 +8,12 @@ use std::{
     time::Duration,
 };
 
-use discovery::{Discovery, Event, PROTOCOL_VERSION, Record, Scope, Sighting, State};
-
 use config::Listen;
+use discovery::{Discovery, Event, PROTOCOL_VERSION, Record, Scope, Sighting, State};
 
 use crate::{
     Node,
-    peers::{Address, Origin},
+    address_book::{Address, Origin},
 };
 
 const START_RETRY_MS: u64 = 30_000;
@@ -30,7 +29,7 @@ pub const WITHOUT_MDNS: &str = "mDNS does not work on point-to-point interfaces,
 /// Runs until the node stops, and then sends a goodbye, within a second.
 pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
     let mut told = false;
-    let mut credentials = node.guard.watch();
+    let mut credentials = node.tls.watch();
     loop {
         let closed = credentials.borrow_and_update().is_some();
         let scope = if closed { &node.config.network.mdns_when_closed } else { &node.config.network.mdns };

@@ -15,8 +15,8 @@ use tokio::{
 };
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{Address, Dialed, PROTOCOL_VERSION, dial};
-use crate::{Node, engine::Inbox, events};
+use super::{Dialed, dial};
+use crate::{Node, address_book::Address, convert::PROTOCOL_VERSION, engine::Inbox, events};
 
 const RETRY_PAUSE_MS: u64 = 100;
 const HELLO_TIMEOUT_MS: u64 = 2_000;
@@ -82,7 +82,7 @@ impl Link {
         frames.try_send(hello).expect("the queue is new");
         let (mut welcomes, level) = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), async {
             let Dialed { mut client, proven } =
-                dial(&self.node.guard, address).await.map_err(|error| error.to_string())?;
+                dial(&self.node.tls, address).await.map_err(|error| error.to_string())?;
             if proven.is_some_and(|proven| proven != self.peer) {
                 return Err("another node answers there now".to_owned());
             }

@@ -16,8 +16,8 @@ use proto::{
 use raft::NodeId;
 use tokio::{task::JoinSet, time::timeout};
 
-use super::{Address, Dialed, Identity, dial};
-use crate::Node;
+use super::{Dialed, dial};
+use crate::{Node, address_book::Address, convert::Identity};
 
 const UNFORMED_PERIOD_MS: u64 = 200;
 const FORMED_PERIOD_MS: u64 = 250;
@@ -91,7 +91,7 @@ async fn ask(node: Arc<Node>, address: Address) {
 }
 
 async fn meet(node: &Node, address: &Address) -> Met {
-    let Dialed { mut client, proven } = match dial(&node.guard, address).await {
+    let Dialed { mut client, proven } = match dial(&node.tls, address).await {
         Ok(dialed) => dialed,
         Err(error) if error.stranger => return Met::Stranger,
         Err(_) => return Met::Nobody,

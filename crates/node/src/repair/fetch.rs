@@ -1,28 +1,22 @@
 //! Fetches the copy of a damaged value from a peer, and serves such copies.
 
 use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, Weak, mpsc},
+    sync::{Arc, Weak, mpsc},
     time::Duration,
 };
 
-use dial::Channel;
-use proto::v1::{FetchValueRequest, FetchValueResponse, raft_client::RaftClient};
+use proto::v1::{FetchValueRequest, FetchValueResponse};
 use raft::{Index, NodeId};
 use replica::state::{self, ValueRecord};
 use storage::{Fallback, Fetched};
 use tokio::{runtime::Handle, task::JoinSet, time::timeout};
-use tonic::Status;
 
-use crate::{Member, Node, peers::dial_known, services::requests::blocking};
+use crate::{Error, Member, Node, peers::dial_known, requests::blocking};
 
 /// How long a read waits for a peer's copy.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a peer waits until it has applied as much as the node that asks.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Connections that have worked. Damage rarely affects one value only.
-pub type Peers = Mutex<BTreeMap<NodeId, RaftClient<Channel>>>;
 
 /// The state's fallback: the other members.
 pub struct PeerFallback {
@@ -91,7 +85,7 @@ pub async fn serve_copy(
     node: &Arc<Node>,
     member: &Member,
     request: FetchValueRequest,
-) -> Result<FetchValueResponse, Status> {
+) -> Result<FetchValueResponse, Error> {
     let FetchValueRequest { record_key, applied_index, .. } = request;
     let mut statuses = member.engine.watch();
     let _ = timeout(CATCH_UP_TIMEOUT, statuses.wait_for(|status| status.applied >= applied_index)).await;

@@ -8,87 +8,20 @@
 
 mod fetch;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fs,
-    path::Path,
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeSet, fs, path::Path, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use replica::state::{self, Owner, ValueRecord};
-use storage::{BlobHash, Error};
-use tokio::{sync::Notify, task::spawn_blocking, time::timeout};
+use replica::state::{self, ValueRecord};
+use storage::Error;
+use tokio::{task::spawn_blocking, time::timeout};
+
+use crate::{Node, events};
 
 pub use fetch::{PeerFallback, serve_copy};
 
-use crate::{Node, blobs::Named, events, metrics::Count};
-
 const FILE: &str = "damaged-values";
-/// With more damaged values than this, the whole state is fetched from the leader instead.
-const DAMAGED_MAX: usize = 4_096;
-/// Most values without a copy that are reported with their keys.
-const NAMED_MAX: usize = 64;
 /// Pause before peers are asked again for values that none of them had.
 const RETRY_S: u64 = 5;
-
-/// The known damage of this node's database.
-#[derive(Default)]
-pub struct Damage {
-    /// By the keys of their records. A value has an owner once no peer had a copy of it.
-    values: Mutex<BTreeMap<Vec<u8>, Option<Owner>>>,
-    found: Notify,
-    /// What the file lists. It is locked during a repair pass.
-    saved: tokio::sync::Mutex<BTreeSet<Vec<u8>>>,
-    peers: fetch::Peers,
-    is_in_tables: AtomicBool,
-    /// Values repaired since the start of the process.
-    pub repaired: Count,
-}
-
-impl Damage {
-    /// Number of values that are damaged and not repaired yet.
-    pub fn values(&self) -> u64 {
-        self.values.lock().unwrap().len() as u64
-    }
-
-    /// Some of the values of which no peer that responds has a copy.
-    pub(crate) fn lost(&self) -> Vec<Named> {
-        let named =
-            |Owner { key, hash }| Named { hash: BlobHash(hash), keys: vec![key], uploads: Vec::new() };
-        self.values.lock().unwrap().values().flatten().take(NAMED_MAX).cloned().map(named).collect()
-    }
-
-    pub fn is_in_tables(&self) -> bool {
-        self.is_in_tables.load(Ordering::Relaxed)
-    }
-
-    pub fn set_in_tables(&self, is_damaged: bool) {
-        self.is_in_tables.store(is_damaged, Ordering::Relaxed);
-    }
-
-    /// Returns false if there are too many to repair them one by one.
-    fn note(&self, record_key: &[u8]) -> bool {
-        let mut values = self.values.lock().unwrap();
-        if !values.contains_key(record_key) && values.len() < DAMAGED_MAX {
-            values.insert(record_key.to_vec(), None);
-            self.found.notify_one();
-        }
-        values.contains_key(record_key)
-    }
-
-    fn keys(&self) -> BTreeSet<Vec<u8>> {
-        self.values.lock().unwrap().keys().cloned().collect()
-    }
-
-    fn forget(&self, record_key: &[u8]) {
-        self.values.lock().unwrap().remove(record_key);
-    }
-}
 
 /// Runs as long as the node.
 pub async fn keep_repaired(node: Arc<Node>) {

@@ -22,10 +22,8 @@ use replica::{
 };
 use storage::StateStore;
 
-use super::{
-    clock::Clock,
-    planted::{Bug, is_planted},
-};
+use super::planted::{Bug, is_planted};
+use crate::shared::expiry_clock::Clock;
 
 /// Values that one entry deletes. All members apply it in one step, and requests wait meanwhile.
 const RETIRED_MAX: usize = 250;

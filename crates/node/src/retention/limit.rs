@@ -9,15 +9,12 @@ use replica::{
     INLINE_VALUE_MAX_BYTES,
     state::{self, BucketRules, PARTS_MAX},
 };
-use tonic::Status;
 
 use super::choice::held_by_giving;
 use crate::{
-    Node,
-    services::{
-        failure::{bucket_full, not_executed, rejected},
-        requests::blocking,
-    },
+    Error, Node,
+    error::{bucket_full, not_executed, rejected},
+    requests::blocking,
 };
 
 /// How large a value on its way in may become.
@@ -32,7 +29,7 @@ pub struct Limit {
 
 impl Limit {
     /// For a value of `key`. Fails if the client has `announced` a size that cannot fit.
-    pub async fn of(node: &Node, key: &[u8], announced: Option<u64>) -> Result<Limit, Status> {
+    pub async fn of(node: &Node, key: &[u8], announced: Option<u64>) -> Result<Limit, Error> {
         if announced.is_some_and(|size| size <= INLINE_VALUE_MAX_BYTES as u64) {
             return Ok(Limit::default());
         }
@@ -40,7 +37,7 @@ impl Limit {
     }
 
     /// Fails if a copy of this size can never fit into the bucket of `key`. It needs no space on the disks.
-    pub async fn check_copy(node: &Node, key: &[u8], size: u64) -> Result<(), Status> {
+    pub async fn check_copy(node: &Node, key: &[u8], size: u64) -> Result<(), Error> {
         Limit::read(node, key, None, None).await?.check(size)
     }
 
@@ -50,7 +47,7 @@ impl Limit {
         key: &[u8],
         (upload, number): (u64, u16),
         announced: Option<u64>,
-    ) -> Result<Limit, Status> {
+    ) -> Result<Limit, Error> {
         Limit::read(node, key, Some((upload, number)), announced).await
     }
 
@@ -59,7 +56,7 @@ impl Limit {
         key: &[u8],
         part: Option<(u64, u16)>,
         announced: Option<u64>,
-    ) -> Result<Limit, Status> {
+    ) -> Result<Limit, Error> {
         let (state, key) = (node.state.get(), key.to_vec());
         let limit = blocking(move || {
             let mut limit = Limit { rules: state::rules_of(&*state, &key)?, ..Limit::default() };
@@ -82,7 +79,7 @@ impl Limit {
     }
 
     /// `bytes`: how much of the value has arrived.
-    pub fn check(&self, bytes: u64) -> Result<(), Status> {
+    pub fn check(&self, bytes: u64) -> Result<(), Error> {
         let bytes = bytes.saturating_add(self.other_parts_bytes);
         if let Some(most) = self.rules.deletes_above().filter(|most| bytes > *most) {
             let message = format!(
@@ -99,7 +96,7 @@ impl Limit {
 }
 
 /// Fails if buckets would delete pictures for a value that does not fit on this disk even then.
-async fn check_disk(node: &Node, size: u64) -> Result<(), Status> {
+async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     let spare_bytes = node.disk.room.borrow().spare_bytes();
     if spare_bytes.saturating_sub_unsigned(size) >= 0 {
         return Ok(());
@@ -127,14 +124,13 @@ mod tests {
     use replica::state::WhenFull;
 
     use super::*;
-    use crate::services::failure::detail;
 
     #[test]
     fn parts_count_together() {
         let rules = BucketRules { max_bytes: Some(100), when_full: WhenFull::DeleteOldest, keep_s: None };
         let limit = Limit { rules, other_parts_bytes: 60, replaced_bytes: 0 };
         assert!(limit.check(40).is_ok());
-        assert_eq!(detail(&limit.check(41).unwrap_err()).reason(), Reason::ValueSize);
+        assert_eq!(limit.check(41).unwrap_err().reason(), Reason::ValueSize);
     }
 
     #[test]
@@ -142,7 +138,7 @@ mod tests {
         let rules = BucketRules { max_bytes: Some(100), ..BucketRules::default() };
         let limit = Limit { rules, other_parts_bytes: 0, replaced_bytes: 500 };
         assert!(limit.check(500).is_ok());
-        assert_eq!(detail(&limit.check(501).unwrap_err()).reason(), Reason::NoRoom);
+        assert_eq!(limit.check(501).unwrap_err().reason(), Reason::NoRoom);
     }
 
     #[test]

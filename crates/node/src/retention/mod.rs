@@ -12,7 +12,6 @@
 //! - `limit`: values that can never fit.
 
 mod choice;
-mod clock;
 mod limit;
 mod members;
 mod peak;
@@ -41,27 +40,23 @@ use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
-use tonic::Status;
 
 use self::{
     choice::{Choice, Lists, held_by_giving, holds_values, taken_in},
-    clock::pause_s,
     members::Members,
     peak::Peak,
     rate::Rate,
     room::{Load, Making, Need},
 };
 use crate::{
-    Member, Node,
-    services::{
-        read_barrier,
-        requests::{blocking, write},
-    },
+    Error, Member, Node,
+    requests::{blocking, read_barrier, write},
+    shared::expiry_clock::pause_s,
 };
 
 pub use limit::Limit;
 pub use members::{disk_of, disk_of_member};
-pub use timekeeper::{Timekeeper, date, keep_expiry_time};
+pub use timekeeper::{date, keep_expiry_time};
 
 /// Pause between two looks: until there can be rules, usually, and while disks are nearly full.
 const BEGIN_PERIOD: Duration = Duration::from_secs(1);
@@ -143,7 +138,7 @@ impl Keeper {
     }
 
     /// Does what is due, and returns the pause until the next look.
-    async fn look(&mut self, node: &Arc<Node>, member: &Member) -> Result<Duration, Status> {
+    async fn look(&mut self, node: &Arc<Node>, member: &Member) -> Result<Duration, Error> {
         // Before that, there is no time by which values expire.
         let level = node.features.level();
         if level < 1 {
@@ -168,7 +163,7 @@ impl Keeper {
         Ok(if need.is_near || !is_done { NEAR_PERIOD } else { PERIOD })
     }
 
-    async fn read(&mut self, node: &Node) -> Result<(), Status> {
+    async fn read(&mut self, node: &Node) -> Result<(), Error> {
         let state = node.state.get();
         self.seen = blocking(move || Seen::read(&*state)).await?;
         node.counts.set_buckets(&self.seen.buckets);
@@ -201,7 +196,7 @@ impl Keeper {
     }
 
     /// Makes the changes that are due. Returns whether there are no more.
-    async fn apply_rules(&mut self, node: &Arc<Node>, need: Need) -> Result<bool, Status> {
+    async fn apply_rules(&mut self, node: &Arc<Node>, need: Need) -> Result<bool, Error> {
         if self.next(node, need.bytes).await?.is_none() {
             return Ok(true);
         }
@@ -229,7 +224,7 @@ impl Keeper {
         Ok(false)
     }
 
-    async fn next(&mut self, node: &Node, room_bytes: u64) -> Result<Option<Choice>, Status> {
+    async fn next(&mut self, node: &Node, room_bytes: u64) -> Result<Option<Choice>, Error> {
         let (state, clock, buckets) = (node.state.get(), node.timekeeper.clock(), self.seen.buckets.clone());
         let mut lists = std::mem::take(&mut self.leading.lists);
         let (lists, next) = blocking(move || {
@@ -251,6 +246,6 @@ impl Keeper {
     }
 }
 
-async fn change(node: &Arc<Node>, operation: Operation) -> Result<(), Status> {
+async fn change(node: &Arc<Node>, operation: Operation) -> Result<(), Error> {
     write(node, Command { session: None, operation }, None).await.map(drop)
 }

@@ -13,11 +13,11 @@ use tokio::time::Instant;
 
 use super::{
     choice::{Lists, held_by_giving},
-    clock::Clock,
     peak::Peak,
     planted::{Bug, PLANTED},
     room::{Disk, Load, Making},
 };
+use crate::shared::expiry_clock::Clock;
 
 const SEEDS: u64 = 100;
 const SECONDS: u64 = 400;

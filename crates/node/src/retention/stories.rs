@@ -14,10 +14,8 @@ use replica::{
 use storage::{Error, MemState, Pair, Rest, Scan, StateStore, Write};
 use tokio::time::Instant;
 
-use super::{
-    choice::{Choice, Lists, holds_values},
-    clock::{Clock, View, pause_s},
-};
+use super::choice::{Choice, Lists, holds_values};
+use crate::shared::expiry_clock::{Clock, View, pause_s};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use raft::Term;
 use tokio::time::Instant;
 
-use super::clock::{Clock, Due, View, pause_s};
+use crate::shared::expiry_clock::{Clock, Due, View, pause_s};
 
 const NODES: usize = 3;
 const SECOND_MS: u64 = 1_000;

@@ -3,31 +3,19 @@
 //!
 //! The leader wakes when the next key ends, so a key ends within about a second of its time.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use proto::v1::Reason;
 use raft::{Index, Term};
 use replica::{Operation, state};
-use tokio::{
-    sync::Notify,
-    time::{Instant, sleep, timeout},
-};
-use tonic::Status;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    change,
-    clock::{Clock, View},
-};
+use super::change;
 use crate::{
-    Member, Node,
-    services::{
-        failure::{not_executed, not_leader},
-        read_barrier,
-        requests::{blocking, member},
-    },
+    Error, Member, Node,
+    error::not_executed,
+    requests::{blocking, member, not_leader, read_barrier},
+    shared::expiry_clock::View,
 };
 
 /// Pause between two looks: until the clock has begun or after an error, usually, and while keys have a time to
@@ -41,25 +29,6 @@ const REST_FACTOR: u32 = 3;
 const DATE_TIMEOUT: Duration = Duration::from_secs(5);
 const DATE_PAUSE: Duration = Duration::from_millis(10);
 
-/// What the task below shares with others.
-#[derive(Debug)]
-pub struct Timekeeper {
-    known: Mutex<Known>,
-    /// Wakes the task before its next look.
-    wake: Notify,
-}
-
-#[derive(Debug)]
-struct Known {
-    clock: Clock,
-    /// The pause that rules and uploads need.
-    pause_s: Option<u64>,
-    /// When the next key ends.
-    ends: Option<u64>,
-    /// A key may end earlier than that.
-    is_old: bool,
-}
-
 /// The state at an index, and the term in which this node led then.
 #[derive(Default)]
 struct Seen {
@@ -68,40 +37,8 @@ struct Seen {
     leads: Option<Term>,
 }
 
-impl Default for Timekeeper {
-    fn default() -> Timekeeper {
-        let known = Known { clock: Clock::new(Instant::now()), pause_s: None, ends: None, is_old: false };
-        Timekeeper { known: Mutex::new(known), wake: Notify::new() }
-    }
-}
-
-impl Timekeeper {
-    /// The clock as it is now.
-    pub fn clock(&self) -> Clock {
-        self.known().clock.clone()
-    }
-
-    /// `pause_s`: see `clock::pause_s`.
-    pub fn set_pause(&self, pause_s: Option<u64>) {
-        self.known().pause_s = pause_s;
-    }
-
-    /// Notes that a key was written that ends at this time.
-    pub fn ends(&self, at: u64) {
-        let mut known = self.known();
-        if known.ends.is_none_or(|ends| at < ends) {
-            (known.ends, known.is_old) = (Some(at), true);
-            self.wake.notify_one();
-        }
-    }
-
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap()
-    }
-}
-
 /// The expiry time now, rounded up to a second, for values that are written now. Only the leader knows it.
-pub async fn date(node: &Node) -> Result<u64, Status> {
+pub async fn date(node: &Node) -> Result<u64, Error> {
     let engine = &member(node)?.engine;
     let deadline = Instant::now() + DATE_TIMEOUT;
     loop {
@@ -137,7 +74,7 @@ pub async fn keep_expiry_time(node: Arc<Node>) {
 }
 
 /// Does what is due, and returns the pause until the next look.
-async fn look(node: &Arc<Node>, member: &Member, seen: &mut Seen) -> Result<Duration, Status> {
+async fn look(node: &Arc<Node>, member: &Member, seen: &mut Seen) -> Result<Duration, Error> {
     // Before that, members may not understand the time.
     if node.features.level() < 1 {
         return Ok(BEGIN_PERIOD);
@@ -172,7 +109,7 @@ async fn look(node: &Arc<Node>, member: &Member, seen: &mut Seen) -> Result<Dura
     Ok(if leads.is_some() { left.min(NEAR_PERIOD) } else { NEAR_PERIOD })
 }
 
-async fn read(node: &Node, seen: &mut Seen) -> Result<(), Status> {
+async fn read(node: &Node, seen: &mut Seen) -> Result<(), Error> {
     let state = node.state.get();
     let (applied, time, ends) = blocking(move || {
         Ok((state.applied()?.index, state::expiry_time(&*state)?, state::next_expiry(&*state)?))

@@ -11,27 +11,5 @@ mod database;
 mod now;
 mod rounds;
 
-use std::sync::{
-    Arc, Mutex,
-    atomic::{AtomicU64, Ordering},
-};
-
-use tokio::sync::watch;
-
-pub use now::{Progress, verify_now};
+pub use now::verify_now;
 pub use rounds::keep_verified;
-
-/// What this node verifies, and has verified.
-#[derive(Default)]
-pub struct Scrub {
-    verified: AtomicU64,
-    /// Tells the progress of the run that an operator has asked for.
-    run: Mutex<Option<Arc<watch::Sender<Progress>>>>,
-}
-
-impl Scrub {
-    /// Blobs found whole since the start of the process.
-    pub fn verified(&self) -> u64 {
-        self.verified.load(Ordering::Relaxed)
-    }
-}

@@ -18,8 +18,9 @@ use super::{
 };
 use crate::{
     Node,
-    blobs::{Named, is_here, is_unwanted},
+    blobs::{is_here, is_unwanted},
     repair::repair_all,
+    shared::{lost_blob::Named, scrub::Progress},
 };
 
 /// Time between two reports of the progress.
@@ -36,28 +37,6 @@ const LEFT_MAX: usize = 4_096;
 /// Limits on what is listed of the blobs that could not be replaced.
 const NAMED_MAX: usize = 64;
 const KEYS_MAX: usize = 4;
-
-/// How far a run is.
-#[derive(Clone, Debug, Default)]
-pub struct Progress {
-    /// What there is to read.
-    pub images: u64,
-    pub bytes: u64,
-    pub read_images: u64,
-    pub read_bytes: u64,
-    /// What was read of the state.
-    pub database_bytes: u64,
-    pub has_damaged_tables: bool,
-    pub damaged: u64,
-    /// Those of the damaged ones of which there is a whole copy here again.
-    pub repaired: u64,
-    /// Blobs and values that are damaged or missing here at the end.
-    pub not_repaired: u64,
-    /// Some of them.
-    pub named: Vec<Named>,
-    /// Set at the end: the result of the run.
-    pub ended: Option<Result<(), String>>,
-}
 
 /// Verifies everything, and returns where to see the progress.
 pub fn verify_now(node: &Arc<Node>) -> watch::Receiver<Progress> {

@@ -15,8 +15,13 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{Arriving, SnapshotRequests, Untaken, Wanted, arriving::LEFT_FREE_BYTES};
-use crate::{Node, engine::Inbox, events, peers::dial_for_blobs};
+use super::{Arriving, Untaken, arriving::LEFT_FREE_BYTES};
+use crate::{
+    Node,
+    engine::{Inbox, SnapshotRequests, Wanted},
+    events,
+    peers::dial_for_blobs,
+};
 
 const PAGE_TIMEOUT_MS: u64 = 30_000;
 /// Pause after a failed transfer; the next offer comes with a heartbeat.
@@ -178,7 +183,7 @@ impl Fetcher {
                 mark: Some(crate::convert::log_id_to_wire(wanted.fetch.mark)),
                 after: after.to_vec().into(),
             };
-            match dial_for_blobs(&self.node.guard, &address, wanted.fetch.from).await {
+            match dial_for_blobs(&self.node.tls, &address, wanted.fetch.from).await {
                 Ok(mut client) => {
                     match timeout(Duration::from_millis(PAGE_TIMEOUT_MS), client.pull_snapshot(request)).await
                     {

@@ -5,15 +5,14 @@ use std::sync::Arc;
 use proto::v1::{self as wire, Reason};
 use storage::{Error, Pair, Scan, StateStore};
 use tokio::{sync::mpsc, task::spawn_blocking};
-use tonic::Status;
 
 use super::{Digest, crc_of};
-use crate::services::not_executed;
+use crate::error::not_executed;
 
 const PAGE_ITEMS: usize = 1_024;
 const PAGE_BYTES: usize = 256 << 10;
 
-type Pages = mpsc::Sender<Result<wire::PullSnapshotResponse, Status>>;
+type Pages = mpsc::Sender<Result<wire::PullSnapshotResponse, crate::Error>>;
 
 /// Sends everything after the key `after`, then the hash of the whole copy.
 pub async fn give(copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) {

@@ -12,12 +12,8 @@
 mod arriving;
 mod fetch;
 mod give;
-mod offered;
-mod requests;
 
 pub use crate::convert::page::{Digest, crc_of};
 pub use arriving::{Arriving, Untaken};
 pub use fetch::Fetcher;
 pub use give::give;
-pub use offered::OfferedSnapshot;
-pub use requests::{SnapshotRequests, Wanted};

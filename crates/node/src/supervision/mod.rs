@@ -15,8 +15,6 @@
 //! The threads that apply, read or flush are not watched. They may take long, and no vote or
 //! acknowledgement waits for them.
 
-pub mod disk;
-mod forecast;
 mod merging;
 mod opening;
 mod phase;

@@ -4,7 +4,7 @@ use std::{fmt, time::Duration};
 
 use raft::{Index, NodeId, RoleName};
 
-use crate::{Node, engine::EngineStatus, guard::removed};
+use crate::{Node, engine::EngineStatus};
 
 /// A member that was not heard from for this long is reported as not answering.
 const SILENT_MS: u64 = 5_000;
@@ -55,7 +55,7 @@ impl Phase {
         };
         let status = member.engine.status();
         if node.is_removed() {
-            return Phase::Waiting(removed(node));
+            return Phase::Waiting(node.removed_message());
         }
         let name = |id: NodeId| node.book.name_of(id).unwrap_or_else(|| id.to_string());
         let silence = Duration::from_millis(SILENT_MS);

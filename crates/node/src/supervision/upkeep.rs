@@ -10,7 +10,7 @@ use raft::RoleName;
 use storage::{LogStore, Reserve, SpaceMonitor, SpaceState};
 use tokio::task::spawn_blocking;
 
-use crate::{Node, events, fatal::Fatal, membership::start::disk_space_of, peers::Memory};
+use crate::{Node, address_book::Memory, events, fatal::Fatal, shared::disk::disk_space_of};
 
 const ROOM_PERIOD_MS: u64 = 1_000;
 /// Changes come in bursts: all members are found within moments.

@@ -103,7 +103,6 @@ mod tests {
 
     use thumbnails::Error;
     use tokio::sync::mpsc;
-    use tonic::Status;
 
     use super::*;
 
@@ -116,7 +115,7 @@ mod tests {
         shell
     }
 
-    fn picture(chunks: &[Result<&'static [u8], Status>]) -> Outgoing {
+    fn picture(chunks: &[Result<&'static [u8], crate::Error>]) -> Outgoing {
         let (sender, picture) = mpsc::channel(chunks.len());
         for chunk in chunks {
             sender.try_send(chunk.clone().map(Bytes::from_static)).unwrap();
@@ -168,7 +167,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_cannot_be_read_now_is_not_held_against_the_picture() {
-        let gone = || Err(Status::unavailable("gone"));
+        let gone = || Err(crate::error::stopping());
         assert_eq!(make(shell("cat"), picture(&[gone()])).await, Err(ThumbnailError::Busy));
         let cut = picture(&[Ok(&[0xFF, 0xD8, 0xFF]), gone()]);
         assert_eq!(make(shell("cat"), cut).await, Err(ThumbnailError::Busy));

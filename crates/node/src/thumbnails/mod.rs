@@ -23,8 +23,8 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+use self::shelf::{Hash, Place, Shelf};
 use crate::{Node, objects::outgoing};
-use shelf::{Hash, Place, Shelf};
 
 /// How long a request waits for its thumbnail. After that it is told to come again.
 const WAIT_MS: u64 = 20_000;

@@ -16,17 +16,14 @@ use replica::{
 };
 use rustls::ServerConfig;
 use tokio::{sync::Mutex, time::Instant};
-use tonic::Status;
 use trust::{UnixSecs, WebAuthority, is_private_address};
 
 use crate::{
-    Node,
+    Error, Node, clock,
+    error::not_executed,
     membership::features::is_active,
     objects,
-    services::{
-        failure::not_executed,
-        requests::{blocking, read_barrier},
-    },
+    requests::{blocking, read_barrier},
 };
 
 /// Between two looks at the node's names, addresses and time, while somebody uses https.
@@ -40,7 +37,7 @@ const ADDRESSES_MAX: usize = 64;
 const DOMAINS: [&str; 3] = ["local", "lan", "home.arpa"];
 
 /// The cluster's authority for https. Makes one if there is none yet.
-pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Status> {
+pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Error> {
     // It never changes, so a copy of the state that is behind will do if it has one.
     if let Some(known) = known(node).await? {
         return Ok(known);
@@ -69,7 +66,7 @@ pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Status> {
         .ok_or_else(|| not_executed(Reason::Busy, "the authority is not known here yet; try again"))
 }
 
-async fn known(node: &Arc<Node>) -> Result<Option<AuthorityRecord>, Status> {
+async fn known(node: &Arc<Node>) -> Result<Option<AuthorityRecord>, Error> {
     let state = node.state.get();
     blocking(move || state::http_authority(&*state)).await
 }
@@ -96,7 +93,7 @@ struct Subjects {
 
 impl Https {
     /// The configuration for the next handshake.
-    pub async fn config(&self, node: &Arc<Node>) -> Result<Arc<ServerConfig>, Status> {
+    pub async fn config(&self, node: &Arc<Node>) -> Result<Arc<ServerConfig>, Error> {
         let mut shown = self.shown.lock().await;
         if let Some(shown) = &*shown
             && shown.looked.elapsed() < Duration::from_millis(LOOK_PERIOD_MS)
@@ -154,10 +151,10 @@ fn names(node: &str, host: &str) -> BTreeSet<String> {
 }
 
 /// The time by which certificates are signed, and by which browsers are logged out.
-pub async fn time(node: &Arc<Node>) -> Result<UnixSecs, Status> {
+pub async fn time(node: &Arc<Node>) -> Result<UnixSecs, Error> {
     let state = node.state.get();
     let cluster_s = blocking(move || state::cluster_time(&*state)).await?;
-    Ok(best_guess(objects::now(), cluster_s))
+    Ok(best_guess(clock::now(), cluster_s))
 }
 
 /// A board without a battery boots in the past. Until it has learnt the time, the newest of all that it knows

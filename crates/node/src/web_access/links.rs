@@ -3,13 +3,12 @@
 use std::{net::IpAddr, sync::Arc};
 
 use replica::state::AccessKey;
-use tonic::Status;
 
-use super::pass::Pass;
-use crate::{Node, web_access::authority};
+use super::{authority, pass::Pass};
+use crate::{Error, Node};
 
 /// The link to the page at `host:port`.
-pub async fn link(node: &Arc<Node>, key: &AccessKey, address: &str) -> Result<String, Status> {
+pub async fn link(node: &Arc<Node>, key: &AccessKey, address: &str) -> Result<String, Error> {
     let now_s = authority::time(node).await?.0;
     let scheme = if key.allow_http || is_loopback(address) { "http" } else { "https" };
     Ok(format!("{scheme}://{address}/#pass={}", Pass::link(key, now_s).text()))

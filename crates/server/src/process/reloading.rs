@@ -6,12 +6,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
-
 use config::{Config, Request, Surroundings};
 use node::Node;
+use tokio::{sync::Semaphore, task::spawn_blocking, time::timeout};
 
-use crate::process::logging;
+use super::logging;
 
 /// Short, because the node reacts to no other signal meanwhile, not even to one that stops it.
 const READ_TIMEOUT_MS: u64 = 2_000;
@@ -41,7 +40,7 @@ impl Reloading {
     fn take_over(&mut self, new: Config, node: &Node) {
         let uploads = new.limits.uploads;
         logging::set_level(new.log_level);
-        resize(&node.blobs.uploads, self.in_force.limits.uploads, uploads);
+        resize(&node.blobs().uploads, self.in_force.limits.uploads, uploads);
         self.in_force.log_level = new.log_level;
         self.in_force.limits.uploads = uploads;
         self.in_force.files.clone_from(&new.files);

@@ -7,6 +7,20 @@
 
 use std::{io::IsTerminal as _, process::ExitCode, sync::Arc, time::Duration};
 
+use api_grpc::server;
+use config::{Config, Formation, Listen, Request};
+use node::{
+    Node, Parts,
+    address_book::{Address, Book, Memory, Origin},
+    engine::active_state::ActiveState,
+    events,
+    fatal::{Fatal, abort_on_panic},
+    metrics,
+    peers::{lan, locate},
+    recovery::{Damaged, Healed},
+    startup::{forming::form, member::Entrance},
+    supervision::{self, Phase, upkeep},
+};
 use raft::{NodeId, RoleName};
 use sd_notify::NotifyState;
 use storage::{
@@ -21,22 +35,7 @@ use tokio::{
     time::timeout,
 };
 
-use config::{Config, Formation, Listen, Request};
-use node::{
-    Node, Parts,
-    engine::active_state::ActiveState,
-    events,
-    fatal::{Fatal, abort_on_panic},
-    guard::Guard,
-    healing::{Damaged, Healed},
-    listening::{self, serving},
-    membership::{forming::form, start::Entrance},
-    metrics,
-    peers::{Address, Book, Memory, Origin, lan, locate},
-    supervision::{self, Phase, upkeep},
-};
-
-use crate::process::{descriptors, leaving::leave, logging, reloading::Reloading};
+use super::{descriptors, leaving::leave, logging, reloading::Reloading};
 
 #[cfg(feature = "planted")]
 use node::planted::Planted;
@@ -161,9 +160,9 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
         _ = interrupt.recv() => return Ok(()),
     };
     let Start { node, entrance, log, formation, memory, room, reserve, mut fatals, _dir } = start;
-    logging::set_node(node.id);
-    let port = node.config.port;
-    if node.guard.current().is_none() && node.config.network.listen == Listen::Any {
+    logging::set_node(node.id());
+    let port = node.config().port;
+    if node.tls().current().is_none() && node.config().network.listen == Listen::Any {
         log::warn!(message_id = events::OPEN_TO_ALL; "insecure: whoever reaches this node may read and \
                                                       change everything; no encryption, no authentication");
     }
@@ -180,7 +179,7 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
     let listen = listeners[0].local_addr().map_err(|error| error.to_string())?;
 
     let fatal = entrance.fatal.clone();
-    let socket = &node.config.socket;
+    let socket = &node.config().socket;
     let local = listening::bind_local(socket)
         .inspect_err(
             |error| log::warn!(path:% = socket.display(), error:%; "cannot listen to this board itself"),
@@ -195,7 +194,7 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
     let ftp = tokio::spawn(api_ftp::serve(node.clone()));
     tokio::spawn(form(node.clone(), formation, entrance));
     let lan = tokio::spawn(lan::announce(node.clone(), listen));
-    log::info!(listen:% = listen, node:% = node.id, name:% = node.config.node_name; "listening");
+    log::info!(listen:% = listen, node:% = node.id(), name:% = node.config().node_name; "listening");
     supervision::tell(&Phase::of(&node), Some(NotifyState::Ready));
     let watch = tokio::spawn(supervision::watch(node.clone()));
 
@@ -231,7 +230,7 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
         if let Some(member) = node.member() {
             member.engine.stop();
         }
-        node.state.get().flush()
+        node.state().flush()
     });
     match timeout(Duration::from_millis(FLUSH_TIMEOUT_MS), flushed).await {
         Ok(Ok(Ok(()))) => log::info!("stopped"),

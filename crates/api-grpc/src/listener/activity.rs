@@ -1,0 +1,101 @@
+//! The activity on one connection: how many streams are open, and since when there has been none.
+//!
+//! A stream counts as open from its request until both the request's body and the answer have ended. The gate
+//! sees to that for all services.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+/// Shared by a connection and the streams on it.
+#[derive(Clone, Debug)]
+pub struct Activity(Arc<Mutex<Streams>>);
+
+#[derive(Debug)]
+struct Streams {
+    open: usize,
+    /// When the last stream ended, or the connection began.
+    quiet_since: Instant,
+}
+
+/// One open stream. Clones stand for the same stream, which ends when the last of them is dropped.
+#[derive(Clone, Debug)]
+pub struct UnderWay(#[allow(dead_code, reason = "held for its drop")] Arc<Tls>);
+
+#[derive(Debug)]
+struct Tls(Activity);
+
+impl Default for Activity {
+    fn default() -> Activity {
+        Activity(Arc::new(Mutex::new(Streams { open: 0, quiet_since: Instant::now() })))
+    }
+}
+
+impl Activity {
+    /// Begins a stream; `None` if `max` are already open.
+    pub fn begin(&self, max: usize) -> Option<UnderWay> {
+        let mut streams = self.0.lock().unwrap();
+        if streams.open >= max {
+            return None;
+        }
+        streams.open += 1;
+        Some(UnderWay(Arc::new(Tls(self.clone()))))
+    }
+
+    /// When the connection will have been idle for `patience`, if no stream begins or ends until then.
+    pub fn idle_at(&self, now: Instant, patience: Duration) -> Instant {
+        let streams = self.0.lock().unwrap();
+        if streams.open > 0 { now + patience } else { streams.quiet_since + patience }
+    }
+}
+
+impl Drop for Tls {
+    fn drop(&mut self) {
+        let mut streams = self.0.0.lock().unwrap();
+        streams.open -= 1;
+        streams.quiet_since = Instant::now();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_is_idle_from_the_end_of_its_last_stream_on() {
+        let patience = Duration::from_secs(10);
+        let before = Instant::now();
+        let activity = Activity::default();
+        let now = before + patience * 9;
+        assert!(
+            (before + patience..=Instant::now() + patience).contains(&activity.idle_at(now, patience)),
+            "since it began"
+        );
+        let stream = activity.begin(2).unwrap();
+        let other = activity.begin(2).unwrap();
+        drop(other);
+        assert_eq!(activity.idle_at(now, patience), now + patience, "one is still under way");
+        let part = stream.clone();
+        drop(stream);
+        assert_eq!(activity.idle_at(now, patience), now + patience, "and part of it still is");
+        let before = Instant::now();
+        drop(part);
+        assert!(
+            (before + patience..=Instant::now() + patience).contains(&activity.idle_at(now, patience)),
+            "since its end"
+        );
+    }
+
+    #[test]
+    fn one_stream_more_than_allowed_does_not_begin() {
+        let activity = Activity::default();
+        let first = activity.begin(2).unwrap();
+        let _second = activity.begin(2).unwrap();
+        assert!(activity.begin(2).is_none());
+        drop(first);
+        assert!(activity.begin(2).is_some());
+    }
+}

@@ -1,0 +1,308 @@
+//! Checks and limits that apply to every request before a service sees any of it.
+//!
+//! - A caller without a certificate may ask to be admitted, and nothing else; the peers' service, whose
+//!   messages may be large, is for nodes. The services check both again; here it is checked before a message
+//!   is read into memory.
+//! - A stream counts as open on its connection until it has ended.
+//! - The incoming bytes of a client's request are counted, and must not come too slowly; see `inflow`.
+//! - A request ends at the deadline that its caller sets.
+//! - An error leaves with details in the form that the caller reads; see `details`.
+
+use std::{
+    convert::Infallible,
+    pin::Pin,
+    task::{Context, Poll},
+};
+
+use node::{
+    caller::{Caller, Proven, WITHOUT_LOGIN},
+    error::{forbidden, not_executed, rejected, too_late},
+};
+use proto::v1::Reason;
+use tokio::time::timeout;
+use tonic::{
+    Status,
+    body::Body,
+    codegen::{Service, http},
+    service::AxumBody,
+};
+use tower::Layer;
+
+use super::{
+    Met, UnderWay,
+    deadline::time_for,
+    details::Form,
+    inflow::{Budget, Inflow, Rate},
+};
+
+/// Streams of a connection without a certificate: one request for admission, and a few retries.
+const STRANGER_STREAMS_MAX: usize = 4;
+/// Bytes of incomplete messages in clients' requests, over all connections.
+const INCOMING_MAX_BYTES: usize = 64 << 20;
+
+const ADMISSION: &str = "/rustykv.v1.Trust/Admit";
+const PEERS: &str = "/rustykv.v1.Raft/";
+/// Methods whose streams may be silent for as long as the client likes.
+const SILENT: [&str; 2] = ["/rustykv.v1.Kv/Calls", "/grpc.reflection."];
+
+#[derive(Clone, Debug)]
+pub struct Gate {
+    incoming: Budget,
+}
+
+#[derive(Clone, Debug)]
+pub struct Gated<S> {
+    inner: S,
+    incoming: Budget,
+}
+
+impl Default for Gate {
+    fn default() -> Gate {
+        Gate { incoming: Budget::of(INCOMING_MAX_BYTES) }
+    }
+}
+
+impl<S> Layer<S> for Gate {
+    type Service = Gated<S>;
+
+    fn layer(&self, inner: S) -> Gated<S> {
+        Gated { inner, incoming: self.incoming.clone() }
+    }
+}
+
+type Answer = http::Response<Body>;
+
+impl<S> Service<http::Request<Body>> for Gated<S>
+where
+    S: Service<http::Request<Body>, Response = Answer, Error = Infallible>,
+    S::Future: Send + 'static,
+{
+    type Response = Answer;
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<Answer, Infallible>> + Send>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let (form, time) = (Form::read_by(request.headers()), time_for(request.headers()));
+        match self.pass(request) {
+            Ok((request, under_way)) => {
+                let answer = self.inner.call(request);
+                Box::pin(async move {
+                    let answer = match time {
+                        None => answer.await,
+                        Some(time) => timeout(time, answer)
+                            .await
+                            .unwrap_or_else(|_| Ok(Status::from(too_late()).into_http())),
+                    };
+                    answer.map(|answer| form.give(answer, Some(under_way)))
+                })
+            }
+            Err(refusal) => Box::pin(async move { Ok(form.give(refusal.into_http(), None)) }),
+        }
+    }
+}
+
+impl<S> Gated<S> {
+    fn pass(&self, mut request: http::Request<Body>) -> Result<(http::Request<Body>, UnderWay), Status> {
+        let Met { caller, activity } =
+            request.extensions_mut().remove::<Met>().expect("every connection of ours says whom it met");
+        let path = request.uri().path();
+        may_pass(&caller, path)?;
+        let streams_max =
+            if matches!(caller.proven, Proven::Stranger { .. }) { STRANGER_STREAMS_MAX } else { usize::MAX };
+        let under_way = activity.begin(streams_max);
+        let under_way = under_way.ok_or_else(|| {
+            not_executed(Reason::Overloaded, "more streams than somebody without a login may have")
+        })?;
+        let rate = (!SILENT.iter().any(|silent| path.starts_with(silent))).then_some(Rate::LEAST);
+        let of_node = matches!(caller.proven, Proven::Node(_)) || path.starts_with(PEERS);
+        request.extensions_mut().insert(caller);
+        if of_node {
+            // Transfers between nodes have limits of their own, and clients must not use up their share.
+            return Ok((request, under_way));
+        }
+        let (incoming, held) = (self.incoming.clone(), under_way.clone());
+        let request = request.map(|body| {
+            let bytes = AxumBody::new(body).into_data_stream();
+            Body::new(AxumBody::from_stream(Inflow::new(bytes, rate, incoming, held)))
+        });
+        Ok((request, under_way))
+    }
+}
+
+fn may_pass(caller: &Caller, path: &str) -> Result<(), Status> {
+    match caller.proven {
+        Proven::Stranger { .. } if path == ADMISSION => Ok(()),
+        Proven::Stranger { .. } if path.starts_with(PEERS) => Err(only_nodes()),
+        Proven::Stranger { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
+        Proven::Client { .. } | Proven::Local if path.starts_with(PEERS) => Err(only_nodes()),
+        _ => Ok(()),
+    }
+}
+
+fn only_nodes() -> Status {
+    rejected(Reason::Permission, "only nodes with a certificate of this cluster speak here").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use proto::v1::Outcome;
+    use raft::NodeId;
+    use tokio::time::Instant;
+    use tonic::Code;
+    use trust::{Grant, Role};
+
+    use super::*;
+    use crate::listener::Activity;
+
+    /// A service that keeps the requests that reach it.
+    #[derive(Clone, Default)]
+    struct Reached(std::sync::Arc<std::sync::Mutex<Vec<http::Request<Body>>>>);
+
+    impl Service<http::Request<Body>> for Reached {
+        type Response = Answer;
+        type Error = Infallible;
+        type Future = std::future::Ready<Result<Answer, Infallible>>;
+
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+            self.0.lock().unwrap().push(request);
+            std::future::ready(Ok(http::Response::new(Body::empty())))
+        }
+    }
+
+    fn client() -> Proven {
+        Proven::Client { id: 1, grant: Grant { role: Role::Admin, prefix: Vec::new() } }
+    }
+
+    fn stranger() -> Proven {
+        Proven::Stranger { exporter: [0; 32] }
+    }
+
+    /// The error that a caller gets from the gate; `None` if the request reached a service.
+    async fn asked(met: &Met, path: &str, reached: &Reached) -> Option<Code> {
+        let mut request = http::Request::new(Body::empty());
+        *request.uri_mut() = path.parse().unwrap();
+        request.extensions_mut().insert(met.clone());
+        let answer = Gate::default().layer(reached.clone()).call(request).await.unwrap();
+        Status::from_header_map(answer.headers()).map(|status| status.code())
+    }
+
+    #[tokio::test]
+    async fn strangers_reach_admission_only_and_clients_all_but_the_peers_service() {
+        let reached = Reached::default();
+        let services = [
+            "/rustykv.v1.Kv/Set",
+            "/rustykv.v1.Admin/Status",
+            "/rustykv.v1.Trust/Renew",
+            "/grpc.health.v1.Health/Check",
+        ];
+        let peers = "/rustykv.v1.Raft/Identify";
+        let met = |proven| Met { caller: Caller { remote: None, proven }, activity: Activity::default() };
+        for path in services {
+            assert_eq!(asked(&met(stranger()), path, &reached).await, Some(Code::PermissionDenied), "{path}");
+            for known in [client(), Proven::Open, Proven::Local, Proven::Node(NodeId(1))] {
+                assert_eq!(asked(&met(known), path, &reached).await, None, "{path}");
+            }
+        }
+        for proven in [stranger(), client(), Proven::Local] {
+            assert!(asked(&met(proven), peers, &reached).await.is_some());
+        }
+        for proven in [Proven::Node(NodeId(1)), Proven::Open] {
+            assert_eq!(asked(&met(proven), peers, &reached).await, None);
+        }
+        assert_eq!(asked(&met(stranger()), ADMISSION, &reached).await, None);
+    }
+
+    /// A service that never answers.
+    #[derive(Clone)]
+    struct Busy;
+
+    impl Service<http::Request<Body>> for Busy {
+        type Response = Answer;
+        type Error = Infallible;
+        type Future = std::future::Pending<Result<Answer, Infallible>>;
+
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn call(&mut self, _: http::Request<Body>) -> Self::Future {
+            std::future::pending()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_request_ends_with_the_time_that_its_caller_gives_it() {
+        let mut request = http::Request::new(Body::empty());
+        *request.uri_mut() = "/rustykv.v1.Kv/Set".parse().unwrap();
+        request.headers_mut().insert("grpc-timeout", "50m".parse().unwrap());
+        request.extensions_mut().insert(Met {
+            caller: Caller { remote: None, proven: Proven::Open },
+            activity: Activity::default(),
+        });
+        let answer = Gate::default().layer(Busy).call(request).await.unwrap();
+        let status = Status::from_header_map(answer.headers()).unwrap();
+        let detail = proto::details::read(status.details()).unwrap();
+        assert_eq!(
+            (status.code(), detail.outcome(), detail.reason()),
+            (Code::DeadlineExceeded, Outcome::Unknown, Reason::TimedOut)
+        );
+    }
+
+    /// A service whose answers have a body.
+    #[derive(Clone)]
+    struct Telling;
+
+    impl Service<http::Request<Body>> for Telling {
+        type Response = Answer;
+        type Error = Infallible;
+        type Future = std::future::Ready<Result<Answer, Infallible>>;
+
+        fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+            Poll::Ready(Ok(()))
+        }
+
+        fn call(&mut self, _: http::Request<Body>) -> Self::Future {
+            std::future::ready(Ok(http::Response::new(Body::new(AxumBody::from("the first page")))))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stream_is_open_until_its_answer_has_ended_whoever_asked_for_it() {
+        for path in ["/rustykv.v1.Raft/RenewState", "/rustykv.v1.Keys/Watch", "/grpc.health.v1.Health/Watch"]
+        {
+            let activity = Activity::default();
+            let later = Instant::now() + Duration::from_secs(3_600);
+            let is_open = || activity.idle_at(later, Duration::ZERO) == later;
+            let mut request = http::Request::new(Body::empty());
+            *request.uri_mut() = path.parse().unwrap();
+            let caller = Caller { remote: None, proven: Proven::Open };
+            request.extensions_mut().insert(Met { caller, activity: activity.clone() });
+            let answer = Gate::default().layer(Telling).call(request).await.unwrap();
+            assert!(is_open(), "{path}: the answer is still being read");
+            drop(answer);
+            assert!(!is_open(), "{path}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stranger_has_few_streams_and_a_place_again_when_one_ends() {
+        let reached = Reached::default();
+        let met = Met { caller: Caller { remote: None, proven: stranger() }, activity: Activity::default() };
+        for _ in 0..STRANGER_STREAMS_MAX {
+            assert_eq!(asked(&met, ADMISSION, &reached).await, None);
+        }
+        assert_eq!(asked(&met, ADMISSION, &reached).await, Some(Code::ResourceExhausted));
+        reached.0.lock().unwrap().pop();
+        assert_eq!(asked(&met, ADMISSION, &reached).await, None);
+    }
+}

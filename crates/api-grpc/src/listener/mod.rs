@@ -1,0 +1,329 @@
+//! Where a node listens, and for which callers.
+//!
+//! - A node that belongs to no closed cluster listens without encryption: on loopback only, or on every
+//!   address if it is configured to be open.
+//! - As soon as it has the credentials of a closed cluster, it listens with TLS only, by default on every
+//!   address, and closes all unencrypted connections.
+//! - Root and the user that the node runs as can always reach it over its own socket in the file system.
+
+mod activity;
+mod connection;
+mod deadline;
+mod details;
+mod gate;
+mod greetings;
+mod inflow;
+
+use std::{
+    io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
+
+use config::Listen;
+use node::{
+    Node,
+    caller::{Caller, Proven},
+    net::{self, ConnectionLimits, Permit},
+    shared::tls::Secured,
+};
+use raft::NodeId;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream, UnixListener},
+    sync::{mpsc, watch},
+    task::JoinSet,
+    time::{Instant, timeout},
+};
+use tokio_rustls::TlsAcceptor;
+use tokio_stream::wrappers::ReceiverStream;
+use trust::Who;
+
+use self::greetings::{Greeting, Greetings};
+
+pub use activity::{Activity, UnderWay};
+pub use connection::{Connection, Met, Wire};
+pub use gate::Gate;
+
+/// Connections accepted and not yet served.
+const ACCEPTED_QUEUED: usize = 16;
+/// Time limit from connecting to the end of the TLS handshake.
+const HANDSHAKE_TIMEOUT_MS: u64 = 5_000;
+/// How long a refused caller has to read the reason.
+const PARTING_TIMEOUT_MS: u64 = 300;
+const PARTING_BYTES: usize = 64 << 10;
+/// How long to wait for the port: a closed connection keeps its port for another minute.
+const PORT_PATIENCE_S: u64 = 90;
+const PORT_PAUSE_MS: u64 = 500;
+/// Only root and the user that the node runs as have access.
+const SOCKET_MODE: u32 = 0o600;
+
+/// Binds the port. On loopback, IPv4 is required and IPv6 is optional.
+pub async fn bind(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
+    match listen {
+        Listen::Loopback => {
+            let v4 = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
+            let v6 = TcpListener::bind((Ipv6Addr::LOCALHOST, port)).await.ok();
+            Ok([Some(v4), v6].into_iter().flatten().collect())
+        }
+        // Dual-stack where the system has IPv6 at all.
+        Listen::Any => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
+            Ok(both) => Ok(vec![both]),
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(error),
+            Err(_) => Ok(vec![TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await?]),
+        },
+    }
+}
+
+/// Like [`bind`], but waits while only a connection holds the port. The default port is in the range from
+/// which the system takes ports for outgoing connections of any program, so a connection that was opened
+/// while the node was down may have it.
+pub async fn bind_patiently(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
+    let begun = Instant::now();
+    let mut told = false;
+    loop {
+        let bound = bind(listen, port).await;
+        let in_use = bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
+        let is_waited_for =
+            in_use && begun.elapsed().as_secs() < PORT_PATIENCE_S && !somebody_listens(port).await;
+        if !is_waited_for {
+            return bound;
+        }
+        if !std::mem::replace(&mut told, true) {
+            log::warn!(port; "an outgoing connection of this machine has the port; waiting for its end");
+        }
+        tokio::time::sleep(Duration::from_millis(PORT_PAUSE_MS)).await;
+    }
+}
+
+async fn somebody_listens(port: u16) -> bool {
+    TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.is_ok()
+}
+
+/// Binds the node's own socket, and removes one that a killed process has left behind.
+pub fn bind_local(path: &Path) -> io::Result<UnixListener> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let socket = UnixListener::bind(path)?;
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(SOCKET_MODE))?;
+    Ok(socket)
+}
+
+/// Accepts callers on all sockets. The TCP listeners change when the node gets the credentials of a closed
+/// cluster.
+pub fn open(
+    node: Arc<Node>,
+    listeners: Vec<TcpListener>,
+    local: Option<UnixListener>,
+) -> ReceiverStream<io::Result<Connection>> {
+    let places = Arc::new(ConnectionLimits::new(
+        node.config().limits.connections,
+        node.config().limits.connections_per_address,
+    ));
+    let (accepted, stream) = mpsc::channel(ACCEPTED_QUEUED);
+    if let Some(local) = local {
+        tokio::spawn(hear_locally(local, accepted.clone()));
+    }
+    tokio::spawn(keep_doors(node, listeners, places, accepted));
+    ReceiverStream::new(stream)
+}
+
+type Accepted = mpsc::Sender<io::Result<Connection>>;
+
+/// Runs until the server has ended.
+async fn keep_doors(
+    node: Arc<Node>,
+    mut listeners: Vec<TcpListener>,
+    places: Arc<ConnectionLimits>,
+    accepted: Accepted,
+) {
+    let mut credentials = node.tls().watch();
+    loop {
+        let closed = credentials.borrow_and_update().is_some();
+        let mut doors = JoinSet::new();
+        let open = watch::Sender::new(true);
+        let greetings = Arc::new(Doorstep::default());
+        for listener in listeners {
+            doors.spawn(hear(
+                node.clone(),
+                listener,
+                places.clone(),
+                greetings.clone(),
+                open.subscribe(),
+                accepted.clone(),
+            ));
+        }
+        let first = credentials.wait_for(|secured| secured.is_some() != closed);
+        tokio::select! {
+            changed = first => if changed.is_err() { return },
+            () = accepted.closed() => return,
+        }
+        // The port is free once the tasks that hold it have ended.
+        doors.shutdown().await;
+        open.send_replace(false);
+        listeners = loop {
+            match bind_patiently(node.listen(), node.config().port).await {
+                Ok(bound) => break bound,
+                Err(error) => {
+                    log::error!(port = node.config().port, error:%; "cannot listen with TLS; trying again")
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(PORT_PAUSE_MS)).await;
+        };
+        log::info!(port = node.config().port; "listening with TLS, for the closed cluster");
+    }
+}
+
+async fn hear(
+    node: Arc<Node>,
+    listener: TcpListener,
+    places: Arc<ConnectionLimits>,
+    greetings: Arc<Doorstep>,
+    open: watch::Receiver<bool>,
+    accepted: Accepted,
+) {
+    loop {
+        let (socket, remote) = net::accept(|| listener.accept()).await;
+        let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
+        let _ = socket.set_nodelay(true);
+        let standing = node.tls().standing();
+        let secured = node.tls().current();
+        let met = match secured {
+            None => places.client().map(|place| {
+                let caller = Caller { remote: Some(remote), proven: Proven::Open };
+                Connection::new(Wire::Plain(socket), caller, vec![place]).behind(open.clone())
+            }),
+            Some(secured) => {
+                let from_node = node.book().has_node_at(remote.ip());
+                let at = if from_node { Some(Vec::new()) } else { places.at(remote.ip()).map(|at| vec![at]) };
+                // A caller from an address that already holds too many connections must not displace another
+                // handshake.
+                if let Some(at) = at {
+                    let greetings = if from_node { &greetings.nodes } else { &greetings.others };
+                    let greeted =
+                        Greeted { socket, remote, handshake: greetings.begin(remote.ip()), at, standing };
+                    tokio::spawn(greet(node.clone(), secured, greeted, places.clone(), accepted.clone()));
+                }
+                None
+            }
+        };
+        if let Some(connection) = met
+            && accepted.send(Ok(connection)).await.is_err()
+        {
+            return;
+        }
+    }
+}
+
+/// Handshakes under way. Those from the addresses of known nodes compete only with each other. They are
+/// limited too, because such an address may belong to another machine while its node is off.
+#[derive(Default)]
+struct Doorstep {
+    nodes: Greetings,
+    others: Greetings,
+}
+
+/// A connection whose caller still has to prove its identity.
+struct Greeted {
+    socket: TcpStream,
+    remote: SocketAddr,
+    /// Its slot among the handshakes, released when the handshake is over.
+    handshake: Greeting,
+    /// Its slot among the connections from its address; none if the address is a known node's.
+    at: Vec<Permit>,
+    standing: watch::Receiver<bool>,
+}
+
+async fn greet(
+    node: Arc<Node>,
+    secured: Arc<Secured>,
+    greeted: Greeted,
+    places: Arc<ConnectionLimits>,
+    accepted: Accepted,
+) {
+    let Greeted { socket, remote, handshake, at, standing } = greeted;
+    let acceptor = TlsAcceptor::from(secured.server.clone());
+    let accepting =
+        timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), acceptor.accept(socket).into_fallible());
+    let session = tokio::select! {
+        ended = accepting => ended,
+        () = handshake.displaced() => return,
+    };
+    let session = match session {
+        Ok(Ok(session)) => session,
+        Ok(Err((error, socket))) => {
+            node.tls().refused(remote.ip(), &error.to_string());
+            return part(socket).await;
+        }
+        Err(_) => return,
+    };
+    let proven = match proven(&secured, session.get_ref().1) {
+        Ok(proven) => proven,
+        Err(why) => return node.tls().refused(remote.ip(), &why),
+    };
+    drop(handshake);
+    let held = match proven {
+        // Nodes are not counted by address.
+        Proven::Node(_) => places.node().map(|place| vec![place]),
+        Proven::Stranger { .. } => {
+            places.unauthenticated().map(|place| at.into_iter().chain([place]).collect())
+        }
+        _ => places.client().map(|place| at.into_iter().chain([place]).collect()),
+    };
+    let Some(held) = held else { return };
+    let caller = Caller { remote: Some(remote), proven };
+    let _ =
+        accepted.send(Ok(Connection::new(Wire::Tls(Box::new(session)), caller, held).behind(standing))).await;
+}
+
+/// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of
+/// the caller unread, the system would discard what was sent to the caller.
+async fn part(mut socket: TcpStream) {
+    let reading = async {
+        let (mut heard, mut left) = ([0; 1024], PARTING_BYTES);
+        let _gone = socket.shutdown().await;
+        while let Ok(count @ 1..) = socket.read(&mut heard).await
+            && count < left
+        {
+            left -= count;
+        }
+    };
+    let _bounded = timeout(Duration::from_millis(PARTING_TIMEOUT_MS), reading).await;
+}
+
+fn proven(secured: &Secured, session: &rustls::ServerConnection) -> Result<Proven, String> {
+    let Some([leaf, ..]) = session.peer_certificates() else {
+        return Ok(Proven::Stranger {
+            exporter: trust::exporter(session).map_err(|error| error.to_string())?,
+        });
+    };
+    let subject = trust::subject_of(leaf).map_err(|error| error.to_string())?;
+    if subject.cluster_id != secured.cluster_id {
+        return Err("a certificate of another cluster".into());
+    }
+    Ok(match subject.who {
+        Who::Node(id) => Proven::Node(NodeId(id)),
+        Who::Client { id, grant } => Proven::Client { id, grant },
+    })
+}
+
+async fn hear_locally(listener: UnixListener, accepted: Accepted) {
+    let me = rustix::process::geteuid().as_raw();
+    loop {
+        let (socket, _) = net::accept(|| listener.accept()).await;
+        // The file's mode ensures the same, but a careless chmod must not open the cluster to every local
+        // user.
+        let vouched = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == me);
+        if vouched {
+            let caller = Caller { remote: None, proven: Proven::Local };
+            if accepted.send(Ok(Connection::new(Wire::Local(socket), caller, Vec::new()))).await.is_err() {
+                return;
+            }
+        }
+    }
+}

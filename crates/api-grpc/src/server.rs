@@ -1,0 +1,256 @@
+//! The gRPC server: our services, health and reflection, with limits on everything.
+
+use std::{io, sync::Arc, time::Duration};
+
+use node::{Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES};
+use proto::v1::{
+    DESCRIPTORS, admin_server::AdminServer, backup_server::BackupServer, keys_server::KeysServer,
+    kv_server::KvServer, locks_server::LocksServer, objects_server::ObjectsServer, page_server::PageServer,
+    raft_server::RaftServer, scrub_server::ScrubServer, trust_server::TrustServer,
+};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, service::interceptor::InterceptedService, transport::Server};
+use tonic_health::server::HealthReporter;
+use trust::Role;
+
+use crate::{
+    listener::{Connection, Gate},
+    services::{
+        AdminService, BackupService, KeysService, KvService, LocksService, ObjectsService, PageService,
+        ScrubService, TrustService,
+    },
+};
+
+/// One message of a client: a chunk of 256 KiB, or a value of 64 KiB with its key, with room to spare.
+const CLIENT_MESSAGE_MAX_BYTES: usize = 512 << 10;
+/// A transaction of 1 MiB, with room to spare.
+const TRANSACTION_MESSAGE_MAX_BYTES: usize = 1_280 << 10;
+/// These messages hold names and ids.
+const ADMIN_MESSAGE_MAX_BYTES: usize = 64 << 10;
+/// These callers may not have proven anything yet, so their messages must be small.
+const TRUST_MESSAGE_MAX_BYTES: usize = 16 << 10;
+/// Names and values of a request's headers.
+const HEADER_LIST_MAX_BYTES: u32 = 16 << 10;
+/// HTTP/2 frames, ours and theirs. Images come in large ones, which cost less each.
+const FRAME_MAX_BYTES: u32 = 64 << 10;
+/// Streams that a caller has begun and reset before the server handled them. One more ends the connection,
+/// with the error "enhance your calm".
+const RESETS_PENDING_MAX: usize = 20;
+/// Streams of one connection that the server has reset because of the caller's errors. One more ends the
+/// connection as well.
+const ERROR_RESETS_MAX: usize = 128;
+/// Flow-control windows, per stream and per connection. They limit the memory for incoming bytes.
+const STREAM_WINDOW_BYTES: u32 = 256 << 10;
+const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
+/// The keepalive detects a caller whose cable was pulled, because it sends no reset.
+const KEEPALIVE_INTERVAL_MS: u64 = 10_000;
+const KEEPALIVE_TIMEOUT_MS: u64 = 10_000;
+/// A connection of this age takes no new streams, while open streams continue. Its caller connects again and
+/// is then checked by the rules in force at that time.
+const CONNECTION_AGE_MS: u64 = 3_600_000;
+
+/// Serves until the node stops.
+pub async fn serve(node: Arc<Node>, callers: ReceiverStream<io::Result<Connection>>) {
+    let (health, health_service) = tonic_health::server::health_reporter();
+    let health_watch = tokio::spawn(report_health(node.clone(), health));
+    // Existing tools use either of the two versions.
+    let reflection_v1 = reflection().build_v1().expect("our own descriptors are sound");
+    let reflection_v1alpha = reflection().build_v1alpha().expect("our own descriptors are sound");
+    let kv = KvServer::new(KvService::new(node.clone())).max_decoding_message_size(CLIENT_MESSAGE_MAX_BYTES);
+    let raft = RaftServer::new(RaftService::new(node.clone()))
+        .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
+        .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
+    let admin =
+        AdminServer::new(AdminService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
+    let objects = ObjectsServer::new(ObjectsService::new(node.clone()))
+        .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
+    let page =
+        PageServer::new(PageService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
+    let keys = KeysServer::new(KeysService::new(node.clone()))
+        .max_decoding_message_size(TRANSACTION_MESSAGE_MAX_BYTES);
+    let locks =
+        LocksServer::new(LocksService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
+    let backup = BackupServer::new(BackupService::new(node.clone()))
+        .max_decoding_message_size(CLIENT_MESSAGE_MAX_BYTES);
+    let scrub =
+        ScrubServer::new(ScrubService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
+    let trust =
+        TrustServer::new(TrustService::new(node.clone())).max_decoding_message_size(TRUST_MESSAGE_MAX_BYTES);
+    // These library services do not check their callers themselves. Nodes do not need them.
+    let known = |request: Request<()>| {
+        Caller::of(&request).may_somewhere(Role::Read)?;
+        Ok(request)
+    };
+    let health_service = InterceptedService::new(health_service, known);
+    let reflection_v1 = InterceptedService::new(reflection_v1, known);
+    let reflection_v1alpha = InterceptedService::new(reflection_v1alpha, known);
+    let served =
+        limited(node.config().limits.streams_per_connection, Duration::from_millis(CONNECTION_AGE_MS))
+            .layer(Gate::default())
+            .add_service(kv)
+            .add_service(raft)
+            .add_service(admin)
+            .add_service(objects)
+            .add_service(page)
+            .add_service(keys)
+            .add_service(locks)
+            .add_service(backup)
+            .add_service(scrub)
+            .add_service(trust)
+            .add_service(health_service)
+            .add_service(reflection_v1)
+            .add_service(reflection_v1alpha)
+            .serve_with_incoming_shutdown(callers, node.stopped())
+            .await;
+    health_watch.abort();
+    if let Err(error) = served {
+        log::error!(error:%; "the server ended");
+    }
+}
+
+/// The reflection service, which describes the services here to tools such as grpcurl.
+fn reflection() -> tonic_reflection::server::Builder<'static> {
+    tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+}
+
+fn limited(streams_max: u32, age: Duration) -> Server {
+    Server::builder()
+        .max_concurrent_streams(Some(streams_max))
+        .max_frame_size(Some(FRAME_MAX_BYTES))
+        .http2_max_header_list_size(Some(HEADER_LIST_MAX_BYTES))
+        .http2_max_pending_accept_reset_streams(Some(RESETS_PENDING_MAX))
+        .http2_max_local_error_reset_streams(Some(ERROR_RESETS_MAX))
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .http2_keepalive_interval(Some(Duration::from_millis(KEEPALIVE_INTERVAL_MS)))
+        .http2_keepalive_timeout(Some(Duration::from_millis(KEEPALIVE_TIMEOUT_MS)))
+        .max_connection_age(age)
+}
+
+/// Reports the process as healthy as soon as it listens, and the data service while a leader is known.
+async fn report_health(node: Arc<Node>, health: HealthReporter) {
+    health.set_not_serving::<KvServer<KvService>>().await;
+    let mut formed = node.formed();
+    if formed.wait_for(|formed| *formed).await.is_err() {
+        return;
+    }
+    let Some(member) = node.member() else { return };
+    let mut statuses = member.engine.watch();
+    let mut serving = false;
+    loop {
+        let now = statuses.borrow_and_update().leader.is_some();
+        if now != serving {
+            serving = now;
+            match serving {
+                true => health.set_serving::<KvServer<KvService>>().await,
+                false => health.set_not_serving::<KvServer<KvService>>().await,
+            }
+        }
+        if statuses.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{net::SocketAddr, sync::Arc};
+
+    use tokio::{
+        net::TcpListener,
+        sync::Semaphore,
+        time::{Instant, sleep},
+    };
+    use tokio_stream::{StreamExt as _, wrappers::TcpListenerStream};
+    use tonic::{
+        Code,
+        transport::{Channel, Endpoint},
+    };
+    use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
+
+    use super::*;
+
+    /// A server whose connections reach their maximum age fast. It counts the connections made.
+    async fn aging(age: Duration) -> (SocketAddr, Arc<Semaphore>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let made = Arc::new(Semaphore::new(0));
+        let count = made.clone();
+        let callers = TcpListenerStream::new(listener).map(move |socket| {
+            count.add_permits(1);
+            socket
+        });
+        let (_, health) = tonic_health::server::health_reporter();
+        tokio::spawn(limited(4, age).add_service(health).serve_with_incoming(callers));
+        (address, made)
+    }
+
+    /// Sends a request, and repeats it if the connection ended at that moment: the error then says that the
+    /// request was not sent.
+    async fn is_served(client: &mut HealthClient<Channel>) {
+        if let Err(crossed) = client.check(HealthCheckRequest::default()).await {
+            assert!(matches!(crossed.code(), Code::Cancelled | Code::Unavailable), "{crossed:?}");
+            client
+                .check(HealthCheckRequest::default())
+                .await
+                .expect("a new connection takes the old one's place");
+        }
+    }
+
+    #[tokio::test]
+    async fn tools_find_every_service_by_its_name() {
+        use tonic_reflection::pb::v1::{
+            ServerReflectionRequest, server_reflection_client::ServerReflectionClient,
+            server_reflection_request::MessageRequest, server_reflection_response::MessageResponse,
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let server = Server::builder().add_service(reflection().build_v1().unwrap());
+        tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+        let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
+        let mut client = ServerReflectionClient::new(channel);
+        for service in [
+            "rustykv.v1.Kv",
+            "rustykv.v1.Admin",
+            "rustykv.v1.Objects",
+            "rustykv.v1.Page",
+            "rustykv.v1.Keys",
+            "rustykv.v1.Locks",
+            "rustykv.v1.Backup",
+            "rustykv.v1.Scrub",
+            "rustykv.v1.Trust",
+            "rustykv.v1.Raft",
+            "grpc.health.v1.Health",
+        ] {
+            let question = MessageRequest::FileContainingSymbol(service.into());
+            let question = ServerReflectionRequest { host: String::new(), message_request: Some(question) };
+            let mut answers =
+                client.server_reflection_info(tokio_stream::iter([question])).await.unwrap().into_inner();
+            let answer = answers.message().await.unwrap().unwrap().message_response;
+            assert!(
+                matches!(answer, Some(MessageResponse::FileDescriptorResponse(_))),
+                "{service}: {answer:?}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_old_connection_is_replaced_and_what_is_under_way_on_it_goes_on() {
+        let age = Duration::from_millis(200);
+        let (address, made) = aging(age).await;
+        let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
+        let mut client = HealthClient::new(channel);
+        let mut watch = client.watch(HealthCheckRequest::default()).await.unwrap().into_inner();
+        assert!(watch.message().await.unwrap().is_some());
+        let begun = Instant::now();
+        while begun.elapsed() < age * 6 || made.available_permits() < 3 {
+            assert!(begun.elapsed() < Duration::from_secs(60), "{} connections", made.available_permits());
+            is_served(&mut client).await;
+            sleep(Duration::from_millis(5)).await;
+        }
+        let quiet = tokio::time::timeout(age, watch.message()).await;
+        assert!(quiet.is_err(), "the stream under way was cut: {quiet:?}");
+    }
+}

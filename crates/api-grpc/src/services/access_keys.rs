@@ -1,0 +1,125 @@
+//! Access keys as they are asked for, made and shown.
+
+use node::{
+    Error,
+    bucket_name::check_bucket_name,
+    clock,
+    error::{not_executed, rejected},
+};
+use proto::v1::{self as wire, Reason};
+use replica::state::{AccessKey, AccessRole};
+
+/// Longest name of an access key, which is for people.
+const KEY_NAME_MAX_BYTES: usize = 128;
+const PREFIX_MAX_BYTES: usize = 1_024;
+/// An id is recognized by its beginning, and consists of characters that are hard to confuse.
+const ID_START: &str = "RK";
+const ID_RANDOM_CHARS: usize = 18;
+const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+/// 238 random bits, in characters that need no escaping in a URL or a shell.
+const SECRET_CHARS: usize = 40;
+const SECRET_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+
+/// Makes an access key with a random id and secret.
+pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
+    let malformed = |message: String| rejected(Reason::Malformed, message);
+    // A role of a later version must not become the default one, which may do more.
+    let role = match wire::AccessRole::try_from(asked.role) {
+        Ok(wire::AccessRole::Read) => AccessRole::Read,
+        Ok(wire::AccessRole::Add) => AccessRole::Add,
+        Ok(wire::AccessRole::Write | wire::AccessRole::Unspecified) => AccessRole::Write,
+        Err(_) => return Err(malformed("this node does not know that role; update it".into())),
+    };
+    if !(1..=KEY_NAME_MAX_BYTES).contains(&asked.name.len()) {
+        return Err(malformed(format!("an access key's name has 1 to {KEY_NAME_MAX_BYTES} bytes")));
+    }
+    if asked.prefix.len() > PREFIX_MAX_BYTES {
+        return Err(malformed(format!("an access key's prefix has at most {PREFIX_MAX_BYTES} bytes")));
+    }
+    let bucket = asked.prefix.iter().position(|byte| *byte == b'/').map(|end| &asked.prefix[..end]);
+    if let Some(bucket) = bucket
+        && !str::from_utf8(bucket).is_ok_and(|name| check_bucket_name(name).is_ok())
+    {
+        return Err(malformed(format!(
+            "an access key's prefix begins with a bucket, and \"{}\" cannot be a bucket's name",
+            bucket.escape_ascii()
+        )));
+    }
+    let random = |alphabet, chars| {
+        random(alphabet, chars).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
+    };
+    Ok(AccessKey {
+        id: format!("{ID_START}{}", random(ID_ALPHABET, ID_RANDOM_CHARS)?),
+        secret: random(SECRET_ALPHABET, SECRET_CHARS)?,
+        name: asked.name,
+        role,
+        prefix: asked.prefix.to_vec(),
+        allow_http: asked.allow_http,
+        made: clock::now(),
+    })
+}
+
+/// Characters of an alphabet of at most 64, each as likely as any other.
+fn random(alphabet: &[u8], chars: usize) -> Result<String, getrandom::Error> {
+    let mut text = String::with_capacity(chars);
+    while text.len() < chars {
+        let mut bytes = [0; 64];
+        getrandom::fill(&mut bytes)?;
+        // A number beyond the alphabet is drawn again: a remainder would prefer the first characters.
+        let drawn = bytes.iter().filter_map(|byte| alphabet.get(usize::from(byte % 64)));
+        text.extend(drawn.take(chars - text.len()).copied().map(char::from));
+    }
+    Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn request(name: &str, prefix: &str) -> wire::NewAccessKeyRequest {
+        wire::NewAccessKeyRequest {
+            name: name.into(),
+            prefix: prefix.as_bytes().to_vec().into(),
+            ..wire::NewAccessKeyRequest::default()
+        }
+    }
+
+    #[test]
+    fn ids_and_secrets_are_of_their_alphabets_and_use_all_of_them() {
+        let key = new_key(request("camera", "")).unwrap();
+        assert!(key.id.starts_with(ID_START) && key.id.len() == 20, "{}", key.id);
+        assert_eq!(key.secret.len(), SECRET_CHARS);
+        for alphabet in [ID_ALPHABET, SECRET_ALPHABET] {
+            let drawn: BTreeSet<u8> = random(alphabet, 10_000).unwrap().into_bytes().into_iter().collect();
+            assert_eq!(drawn, alphabet.iter().copied().collect());
+        }
+    }
+
+    #[test]
+    fn a_key_without_a_role_may_write_and_one_with_an_unknown_role_is_refused() {
+        assert_eq!(new_key(request("camera", "cams/front")).unwrap().role, AccessRole::Write);
+        let later = wire::NewAccessKeyRequest { role: 99, ..request("camera", "") };
+        assert!(new_key(later).is_err());
+    }
+
+    #[test]
+    fn names_and_prefixes_have_limits_and_a_prefix_begins_with_a_bucket() {
+        let longest = format!("cams/{}", "p".repeat(PREFIX_MAX_BYTES - 5));
+        for (name, prefix) in [("n", ""), (&"n".repeat(KEY_NAME_MAX_BYTES)[..], "cams"), ("n", &longest[..])]
+        {
+            assert!(new_key(request(name, prefix)).is_ok(), "{name} {prefix}");
+        }
+        let too_long = format!("{longest}p");
+        for (name, prefix) in [
+            ("", ""),
+            (&"n".repeat(KEY_NAME_MAX_BYTES + 1)[..], ""),
+            ("n", &too_long[..]),
+            ("n", "Cams/"),
+            ("n", "/"),
+        ] {
+            assert!(new_key(request(name, prefix)).is_err(), "{name} {prefix}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The service `Admin`: status, membership changes, transfer of the leadership, and log compaction.
+
+use std::sync::Arc;
+
+use node::{Node, admin, caller::Caller, error::rejected, membership::changes::change_member, status};
+use proto::v1::{self as wire, Reason, admin_server};
+use raft::NodeId;
+use tonic::{Request, Response, Status};
+use trust::Role;
+
+pub struct AdminService {
+    node: Arc<Node>,
+}
+
+impl AdminService {
+    pub fn new(node: Arc<Node>) -> AdminService {
+        AdminService { node }
+    }
+}
+
+#[tonic::async_trait]
+impl admin_server::Admin for AdminService {
+    async fn status(
+        &self,
+        request: Request<wire::StatusRequest>,
+    ) -> Result<Response<wire::StatusResponse>, Status> {
+        Ok(Response::new(status::report(&self.node, &Caller::of(&request)).await?))
+    }
+
+    async fn change_member(
+        &self,
+        request: Request<wire::ChangeMemberRequest>,
+    ) -> Result<Response<wire::ChangeMemberResponse>, Status> {
+        Caller::of(&request).may(Role::Admin, None)?;
+        let change = request.into_inner().change;
+        let change = change.ok_or_else(|| rejected(Reason::Malformed, "the request names no change"))?;
+        Ok(Response::new(change_member(&self.node, change).await?))
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<wire::TransferLeaderRequest>,
+    ) -> Result<Response<wire::TransferLeaderResponse>, Status> {
+        Caller::of(&request).may(Role::Admin, None)?;
+        let to = request.into_inner().node_id;
+        Ok(Response::new(admin::transfer_leader(&self.node, (to != 0).then_some(NodeId(to))).await?))
+    }
+
+    async fn compact(
+        &self,
+        request: Request<wire::CompactRequest>,
+    ) -> Result<Response<wire::CompactResponse>, Status> {
+        Caller::of(&request).may(Role::Admin, None)?;
+        Ok(Response::new(admin::compact(&self.node).await?))
+    }
+
+    async fn can_stop(
+        &self,
+        request: Request<wire::CanStopRequest>,
+    ) -> Result<Response<wire::CanStopResponse>, Status> {
+        Caller::of(&request).may(Role::Read, None)?;
+        Ok(Response::new(admin::can_stop(&self.node, NodeId(request.into_inner().node_id))?))
+    }
+}

@@ -1,0 +1,215 @@
+//! The service `Backup`: it freezes moments and reads them out, and takes in what comes back. For
+//! administrators, because access keys are in it.
+
+use std::sync::Arc;
+
+use node::{
+    Error, Node,
+    backup::{self, Restored, restore, restore_access_key},
+    blobs::CHUNK_BYTES,
+    caller::Caller,
+    error::{rejected, stopping},
+    membership::features::understood,
+    objects::{self, Intake},
+    requests::{fate_unknown, place},
+    retention,
+    stream::{Outflow, outflow},
+};
+use proto::v1::{self as wire, Reason, RestoreResult, backup_server};
+use replica::{
+    Operation, Value,
+    state::{AccessKey, AccessRole, LockChange, LockOutcome, Outcome},
+};
+use tokio::{sync::Semaphore, task::JoinSet};
+use tonic::{Request, Response, Status, Streaming};
+use trust::Role;
+
+use super::messages;
+
+/// Large values that are being sent to backups.
+const VALUES_MAX: usize = 16;
+/// Records of one request. They are written at the same time.
+const RECORDS_MAX: usize = 64;
+
+#[derive(Clone)]
+pub struct BackupService {
+    node: Arc<Node>,
+    values: Arc<Semaphore>,
+}
+
+impl BackupService {
+    pub fn new(node: Arc<Node>) -> BackupService {
+        BackupService { node, values: Arc::new(Semaphore::new(VALUES_MAX)) }
+    }
+
+    async fn admit<T>(&self, request: &Request<T>) -> Result<(), Error> {
+        Caller::of(request).may(Role::Admin, None)?;
+        understood(&self.node, 3).await
+    }
+}
+
+#[tonic::async_trait]
+impl backup_server::Backup for BackupService {
+    type FreezeStream = Outflow<wire::FreezeResponse>;
+    type ReadValueStream = Outflow<wire::ReadValueResponse>;
+
+    async fn freeze(
+        &self,
+        request: Request<wire::FreezeRequest>,
+    ) -> Result<Response<Self::FreezeStream>, Status> {
+        self.admit(&request).await?;
+        Ok(Response::new(backup::freeze(&self.node).await?))
+    }
+
+    async fn read_keys(
+        &self,
+        request: Request<wire::ReadKeysRequest>,
+    ) -> Result<Response<wire::ReadKeysResponse>, Status> {
+        self.admit(&request).await?;
+        let wire::ReadKeysRequest { moment, prefix, after } = request.into_inner();
+        let records = backup::read_keys(&self.node, moment, prefix, after).await?;
+        Ok(Response::new(wire::ReadKeysResponse { records }))
+    }
+
+    async fn read_value(
+        &self,
+        request: Request<wire::ReadValueRequest>,
+    ) -> Result<Response<Self::ReadValueStream>, Status> {
+        self.admit(&request).await?;
+        let wire::ReadValueRequest { moment, key, offset } = request.into_inner();
+        let key = messages::key(&key)?;
+        let place = place(&self.values, "downloads for backups")?;
+        let chunks = backup::read_value(&self.node, moment, key, offset).await?;
+        let (parts, stream) = outflow();
+        tokio::spawn(async move {
+            parts.give_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;
+            drop(place);
+        });
+        Ok(Response::new(stream))
+    }
+
+    async fn complete_backup(
+        &self,
+        request: Request<wire::CompleteBackupRequest>,
+    ) -> Result<Response<wire::CompleteBackupResponse>, Status> {
+        self.admit(&request).await?;
+        let wire::CompleteBackupRequest { revision, keys, bytes } = request.into_inner();
+        backup::complete(&self.node, revision, keys, bytes).await?;
+        Ok(Response::new(wire::CompleteBackupResponse {}))
+    }
+
+    async fn restore_keys(
+        &self,
+        request: Request<wire::RestoreKeysRequest>,
+    ) -> Result<Response<wire::RestoreKeysResponse>, Status> {
+        self.admit(&request).await?;
+        let wire::RestoreKeysRequest { records, expiry_time, overwrite } = request.into_inner();
+        if records.len() > RECORDS_MAX {
+            let message = format!("{} records in one request; at most {RECORDS_MAX}", records.len());
+            return Err(rejected(Reason::Malformed, message).into());
+        }
+        let records = records.into_iter().map(|record| Restored::parse(record, expiry_time));
+        let records = records.collect::<Result<Vec<Restored>, Error>>()?;
+        ask_for_time(&self.node, &records).await?;
+        let mut results = vec![RestoreResult::Unspecified.into(); records.len()];
+        let mut under_way = JoinSet::new();
+        for (place, record) in records.into_iter().enumerate() {
+            let node = self.node.clone();
+            under_way.spawn(async move { (place, restore(&node, record, overwrite, None).await) });
+        }
+        while let Some(ended) = under_way.join_next().await {
+            let (place, result) = ended.map_err(|_| stopping())?;
+            results[place] = result?.into();
+        }
+        Ok(Response::new(wire::RestoreKeysResponse { results }))
+    }
+
+    async fn restore_value(
+        &self,
+        request: Request<Streaming<wire::RestoreValueRequest>>,
+    ) -> Result<Response<wire::RestoreValueResponse>, Status> {
+        use wire::restore_value_request::Part;
+        self.admit(&request).await?;
+        let out_of_order = || rejected(Reason::Malformed, "a value comes as one header, then chunks");
+        let mut parts = request.into_inner();
+        let Some(Part::Header(header)) = parts.message().await?.and_then(|message| message.part) else {
+            return Err(out_of_order().into());
+        };
+        let record = Restored::parse(header.record.unwrap_or_default(), header.expiry_time)?;
+        let Value::Blob { hash, size } = record.value else { return Err(out_of_order().into()) };
+        ask_for_time(&self.node, std::slice::from_ref(&record)).await?;
+        let limit = retention::Limit::of(&self.node, record.key.as_bytes(), Some(size)).await?;
+        let mut intake = Intake::new(&self.node, limit);
+        while let Some(message) = parts.message().await? {
+            let Some(Part::Chunk(chunk)) = message.part else { return Err(out_of_order().into()) };
+            if chunk.len() > CHUNK_BYTES {
+                let message = format!("a chunk of {} bytes; at most {CHUNK_BYTES}", chunk.len());
+                return Err(rejected(Reason::Malformed, message).into());
+            }
+            intake.write(chunk).await?;
+        }
+        let received = intake.finish().await?;
+        let received_hash = match &received.value {
+            Value::Inline(bytes) => *blake3::hash(bytes).as_bytes(),
+            Value::Blob { hash, .. } | Value::Parts { hash, .. } => *hash,
+        };
+        if (received_hash, received.size) != (hash, size) {
+            return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent").into());
+        }
+        let record = Restored { value: received.value, ..record };
+        let result = restore(&self.node, record, header.overwrite, received.blob).await?;
+        Ok(Response::new(wire::RestoreValueResponse { result: result.into() }))
+    }
+
+    async fn restore_access_keys(
+        &self,
+        request: Request<wire::RestoreAccessKeysRequest>,
+    ) -> Result<Response<wire::RestoreAccessKeysResponse>, Status> {
+        self.admit(&request).await?;
+        let mut results = Vec::new();
+        for key in request.into_inner().keys {
+            results.push(restore_access_key(&self.node, access_key(key)?).await?.into());
+        }
+        Ok(Response::new(wire::RestoreAccessKeysResponse { results }))
+    }
+
+    async fn raise_fence(
+        &self,
+        request: Request<wire::RaiseFenceRequest>,
+    ) -> Result<Response<wire::RaiseFenceResponse>, Status> {
+        self.admit(&request).await?;
+        understood(&self.node, 5).await?;
+        let raise = Operation::Lock(LockChange::RaiseFence { floor: request.into_inner().floor });
+        match objects::write(&self.node, raise, None).await? {
+            Outcome::Lock(LockOutcome::FenceRaised) => Ok(Response::new(wire::RaiseFenceResponse {})),
+            _ => Err(fate_unknown().into()),
+        }
+    }
+}
+
+/// Only the leader can write keys that expire. Another node has to refuse the request before it has written
+/// anything: the client sends it again, and would count what is there by then as unchanged.
+async fn ask_for_time(node: &Node, records: &[Restored]) -> Result<(), Error> {
+    if records.iter().any(|record| record.left_s.is_some()) {
+        retention::date(node).await?;
+    }
+    Ok(())
+}
+
+fn access_key(sent: wire::SecretAccessKey) -> Result<AccessKey, Error> {
+    let malformed = || rejected(Reason::Malformed, "an access key that this node does not understand");
+    let wire::SecretAccessKey { key: Some(known), secret } = sent else { return Err(malformed()) };
+    let role = match known.role() {
+        wire::AccessRole::Read => AccessRole::Read,
+        wire::AccessRole::Add => AccessRole::Add,
+        wire::AccessRole::Write => AccessRole::Write,
+        // A role of a later version must not become one that may do more.
+        wire::AccessRole::Unspecified => return Err(malformed()),
+    };
+    if known.id.is_empty() || secret.is_empty() {
+        return Err(malformed());
+    }
+    let made = known.created.map(node::convert::time_from_wire).unwrap_or_default();
+    let (prefix, allow_http) = (known.prefix.to_vec(), known.allow_http);
+    Ok(AccessKey { id: known.id, secret, name: known.name, role, prefix, allow_http, made })
+}

@@ -1,0 +1,38 @@
+//! The service `Keys`: watches and transactions.
+
+use std::{pin::Pin, sync::Arc};
+
+use node::Node;
+use proto::v1::{self as wire, keys_server};
+use tokio_stream::Stream;
+use tonic::{Request, Response, Status};
+
+#[derive(Clone)]
+pub struct KeysService {
+    node: Arc<Node>,
+}
+
+impl KeysService {
+    pub fn new(node: Arc<Node>) -> KeysService {
+        KeysService { node }
+    }
+}
+
+#[tonic::async_trait]
+impl keys_server::Keys for KeysService {
+    type WatchStream = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
+
+    async fn watch(
+        &self,
+        request: Request<wire::WatchRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        super::watch::watch(&self.node, request).await
+    }
+
+    async fn transact(
+        &self,
+        request: Request<wire::TransactRequest>,
+    ) -> Result<Response<wire::TransactResponse>, Status> {
+        super::transact::transact(&self.node, request).await
+    }
+}

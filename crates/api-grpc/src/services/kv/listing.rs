@@ -1,0 +1,113 @@
+//! Listings: keys in byte order, a page a message.
+//!
+//! Each page is linearizable, but the whole listing is no snapshot. The memory that a listing takes does not
+//! grow with its length.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use node::{
+    Error, Node, clock,
+    requests::{blocking, read_barrier},
+    stream::{Source, Unread},
+};
+use proto::v1 as wire;
+use replica::{
+    Value,
+    state::{self, Head, HeadValue},
+};
+
+const PAGE_ITEMS: usize = 512;
+/// Keys and small values that are read for one page. The record that exceeds this limit is the last one.
+const PAGE_BYTES: usize = 256 << 10;
+
+/// Sends the keys that the request asks for, as fast as the client reads them.
+pub async fn list(node: Arc<Node>, request: wire::ListRequest, pages: Source<wire::ListResponse>) {
+    let mut after = request.after.clone();
+    let mut left = if request.limit == 0 { u64::MAX } else { request.limit };
+    while left > 0 {
+        let wanted = PAGE_ITEMS.min(usize::try_from(left).unwrap_or(usize::MAX));
+        let items = match page(&node, request.prefix.clone(), after, wanted, request.hashes).await {
+            Ok(items) => items,
+            Err(status) => {
+                let _: Result<(), Unread> = pages.give(Err(status)).await;
+                return;
+            }
+        };
+        let Some(last) = items.last() else { return };
+        after = last.key.clone();
+        left -= items.len() as u64;
+        let now = Some(node::convert::time_to_wire(clock::now()));
+        if pages.give(Ok(wire::ListResponse { items, now })).await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn page(
+    node: &Arc<Node>,
+    prefix: Bytes,
+    after: Bytes,
+    max_items: usize,
+    has_hashes: bool,
+) -> Result<Vec<wire::list_response::Item>, Error> {
+    read_barrier(node).await?;
+    let store = node.state();
+    blocking(move || {
+        // No key lies between a key and the same one followed by a zero.
+        let from = if after.is_empty() { Vec::new() } else { [&after[..], &[0]].concat() };
+        let heads = state::heads(&*store, &prefix, &from, max_items, PAGE_BYTES)?;
+        Ok(heads.into_iter().map(|(key, head)| item(key, &head, has_hashes)).collect())
+    })
+    .await
+}
+
+fn item(key: Vec<u8>, head: &Head, has_hash: bool) -> wire::list_response::Item {
+    let hash = match &head.value {
+        _ if !has_hash => Bytes::new(),
+        HeadValue::Whole(Value::Inline(bytes)) => Bytes::copy_from_slice(blake3::hash(bytes).as_bytes()),
+        HeadValue::Whole(Value::Blob { hash, .. } | Value::Parts { hash, .. }) | HeadValue::Hash(hash) => {
+            Bytes::copy_from_slice(hash)
+        }
+    };
+    wire::list_response::Item {
+        key: key.into(),
+        meta: Some(node::convert::meta_to_wire(&head.meta)),
+        written: head.about.as_ref().map(|about| node::convert::time_to_wire(about.written)),
+        hash,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::{About, WallTime, state::Record};
+
+    use super::*;
+
+    fn head(value: Value, written: Option<WallTime>) -> Head {
+        let about = written.map(About::written);
+        Record { created: 3, modified: 5, expires: None, value, about, ordinal: 0 }.into()
+    }
+
+    #[test]
+    fn hashes_are_told_only_to_those_who_ask_and_of_small_values_too() {
+        let small = head(Value::Inline(b"v".to_vec()), None);
+        assert!(item(b"k".to_vec(), &small, false).hash.is_empty());
+        assert_eq!(item(b"k".to_vec(), &small, true).hash, blake3::hash(b"v").as_bytes()[..]);
+        let apart = Head { value: HeadValue::Hash([9; 32]), ..small.clone() };
+        assert_eq!(item(b"k".to_vec(), &apart, true).hash, [9; 32][..]);
+        let large = head(Value::Blob { hash: [7; 32], size: 100_000 }, None);
+        let told = item(b"k".to_vec(), &large, true);
+        assert_eq!(told.hash, [7; 32][..]);
+        assert_eq!(told.meta.unwrap().hash, [7; 32][..]);
+    }
+
+    #[test]
+    fn a_value_from_before_such_times_has_none() {
+        let value = || Value::Inline(Vec::new());
+        assert_eq!(item(b"k".to_vec(), &head(value(), None), false).written, None);
+        let written = WallTime { ms: 1_798_761_599_000, is_certain: false };
+        let told = item(b"k".to_vec(), &head(value(), Some(written)), false).written;
+        assert_eq!(told, Some(wire::WallTime { ms: written.ms, certain: false }));
+    }
+}

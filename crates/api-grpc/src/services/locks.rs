@@ -1,0 +1,153 @@
+//! The service `Locks`: reads the requests and checks what the caller may do. A caller that is bound to a
+//! prefix can use the locks whose names begin with it.
+
+use std::{sync::Arc, time::Duration};
+
+use node::{
+    Error, Node,
+    caller::Caller,
+    clock,
+    error::rejected,
+    locks::{self, Asked},
+    membership::features::understood,
+};
+use proto::v1::{self as wire, Reason, locks_server};
+use replica::state::{LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, Lock};
+use tonic::{Request, Response, Status};
+use trust::Role;
+
+const LEASE_DEFAULT_S: u32 = 30;
+/// Shorter than this, the election of a leader would cost every lock.
+const LEASE_MIN_S: u32 = 5;
+const LEASE_MAX_S: u32 = 3_600;
+const WAIT_MAX_S: u32 = 60;
+/// Locks in one answer.
+const LISTED_MAX: usize = 1_000;
+
+#[derive(Clone)]
+pub struct LocksService {
+    node: Arc<Node>,
+}
+
+impl LocksService {
+    pub fn new(node: Arc<Node>) -> LocksService {
+        LocksService { node }
+    }
+
+    /// Checks that the caller may change this lock, and that there can be one.
+    async fn admit(&self, caller: &Caller, name: &str) -> Result<(), Error> {
+        if !(1..=LOCK_NAME_MAX_BYTES).contains(&name.len()) {
+            return Err(malformed(format!("a lock's name has 1 to {LOCK_NAME_MAX_BYTES} bytes")));
+        }
+        caller.may(Role::Write, Some(name.as_bytes()))?;
+        understood(&self.node, 3).await
+    }
+}
+
+#[tonic::async_trait]
+impl locks_server::Locks for LocksService {
+    async fn take_lock(
+        &self,
+        request: Request<wire::TakeLockRequest>,
+    ) -> Result<Response<wire::TakeLockResponse>, Status> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        self.admit(&caller, &request.name).await?;
+        let patience = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
+        let (taken, lock) = match locks::take(&self.node, wanted(request)?, patience).await? {
+            Asked::Taken(lock) => (true, Some(lock)),
+            Asked::Held(lock) => (false, lock),
+        };
+        Ok(Response::new(wire::TakeLockResponse { taken, lock: lock.map(shown) }))
+    }
+
+    async fn renew_lock(
+        &self,
+        request: Request<wire::RenewLockRequest>,
+    ) -> Result<Response<wire::RenewLockResponse>, Status> {
+        let caller = Caller::of(&request);
+        let wire::RenewLockRequest { name, fence } = request.into_inner();
+        self.admit(&caller, &name).await?;
+        let held = locks::renew(&self.node, &name, fence).await?;
+        Ok(Response::new(wire::RenewLockResponse { held }))
+    }
+
+    async fn free_lock(
+        &self,
+        request: Request<wire::FreeLockRequest>,
+    ) -> Result<Response<wire::FreeLockResponse>, Status> {
+        let caller = Caller::of(&request);
+        let wire::FreeLockRequest { name, fence } = request.into_inner();
+        self.admit(&caller, &name).await?;
+        let freed = locks::free(&self.node, name, fence).await?;
+        Ok(Response::new(wire::FreeLockResponse { freed }))
+    }
+
+    async fn list_locks(
+        &self,
+        request: Request<wire::ListLocksRequest>,
+    ) -> Result<Response<wire::ListLocksResponse>, Status> {
+        let caller = Caller::of(&request);
+        caller.may_somewhere(Role::Read)?;
+        let after = request.into_inner().after;
+        understood(&self.node, 3).await?;
+        let locks = locks::list(&self.node).await?.into_iter();
+        let may_see = |lock: &Lock| caller.may(Role::Read, Some(lock.name.as_bytes())).is_ok();
+        let locks = locks.filter(|lock| lock.name > after && may_see(lock));
+        let locks = locks.take(LISTED_MAX).map(shown).collect();
+        Ok(Response::new(wire::ListLocksResponse { locks }))
+    }
+}
+
+fn wanted(request: wire::TakeLockRequest) -> Result<Lock, Error> {
+    let holder = <[u8; 16]>::try_from(&request.holder[..])
+        .map_err(|_| malformed("the holder of a lock is named by 16 random bytes".into()))?;
+    if request.who.len() > LOCK_WHO_MAX_BYTES {
+        return Err(malformed(format!("who holds the lock is said in at most {LOCK_WHO_MAX_BYTES} bytes")));
+    }
+    let silence_s = if request.lease_s == 0 { LEASE_DEFAULT_S } else { request.lease_s };
+    if !(LEASE_MIN_S..=LEASE_MAX_S).contains(&silence_s) {
+        return Err(malformed(format!("a lock's lease is {LEASE_MIN_S} s to {LEASE_MAX_S} s")));
+    }
+    Ok(Lock { name: request.name, holder, who: request.who, silence_s, since: clock::now(), fence: 0 })
+}
+
+fn shown(lock: Lock) -> wire::Lock {
+    wire::Lock {
+        name: lock.name,
+        fence: lock.fence,
+        who: lock.who,
+        lease_s: lock.silence_s,
+        since: Some(node::convert::time_to_wire(lock.since)),
+    }
+}
+
+fn malformed(message: String) -> Error {
+    rejected(Reason::Malformed, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request() -> wire::TakeLockRequest {
+        wire::TakeLockRequest { name: "backup".into(), holder: vec![7; 16].into(), ..Default::default() }
+    }
+
+    #[test]
+    fn a_lease_has_a_default_and_limits() {
+        let lease =
+            |lease_s| wanted(wire::TakeLockRequest { lease_s, ..request() }).map(|lock| lock.silence_s);
+        for (asked, given) in [(0, 30), (5, 5), (3_600, 3_600)] {
+            assert_eq!(lease(asked).unwrap(), given);
+        }
+        assert!(lease(4).is_err() && lease(3_601).is_err());
+    }
+
+    #[test]
+    fn a_holder_has_to_name_itself_and_may_not_talk_too_much() {
+        assert!(wanted(wire::TakeLockRequest { holder: vec![7; 15].into(), ..request() }).is_err());
+        assert!(wanted(wire::TakeLockRequest { who: "w".repeat(256), ..request() }).is_ok());
+        assert!(wanted(wire::TakeLockRequest { who: "w".repeat(257), ..request() }).is_err());
+    }
+}

@@ -1,0 +1,26 @@
+//! The gRPC services for clients. They parse a request, call the store or the node, and map the error.
+
+mod access_keys;
+mod admin;
+mod backup;
+mod calls;
+mod keys;
+mod kv;
+mod locks;
+mod messages;
+mod objects;
+mod page;
+mod scrub;
+mod transact;
+mod trust;
+mod watch;
+
+pub use admin::AdminService;
+pub use backup::BackupService;
+pub use keys::KeysService;
+pub use kv::KvService;
+pub use locks::LocksService;
+pub use objects::ObjectsService;
+pub use page::PageService;
+pub use scrub::ScrubService;
+pub use trust::TrustService;

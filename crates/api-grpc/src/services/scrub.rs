@@ -1,0 +1,80 @@
+//! The service `Scrub`.
+
+use std::sync::Arc;
+
+use node::{
+    Error, Node,
+    caller::Caller,
+    error::not_executed,
+    requests::member,
+    scrub::verify_now,
+    shared::{lost_blob::Named, scrub::Progress},
+    stream::{Outflow, outflow},
+};
+use proto::v1::{self as wire, Reason, scrub_server};
+use tonic::{Request, Response, Status};
+use trust::Role;
+
+#[derive(Clone)]
+pub struct ScrubService {
+    node: Arc<Node>,
+}
+
+impl ScrubService {
+    pub fn new(node: Arc<Node>) -> ScrubService {
+        ScrubService { node }
+    }
+}
+
+#[tonic::async_trait]
+impl scrub_server::Scrub for ScrubService {
+    type ScrubNowStream = Outflow<wire::ScrubNowResponse>;
+
+    async fn scrub_now(
+        &self,
+        request: Request<wire::ScrubNowRequest>,
+    ) -> Result<Response<Self::ScrubNowStream>, Status> {
+        Caller::of(&request).may(Role::Admin, None)?;
+        member(&self.node)?;
+        let mut seen = verify_now(&self.node);
+        let (source, answer) = outflow();
+        let node = self.node.clone();
+        tokio::spawn(async move {
+            loop {
+                tokio::select! {
+                    changed = seen.changed() => if changed.is_err() { break },
+                    () = node.stopped() => break,
+                }
+                let progress = seen.borrow_and_update().clone();
+                let is_end = progress.ended.is_some();
+                if source.give(to_wire(progress)).await.is_err() || is_end {
+                    return;
+                }
+            }
+            let stopping = not_executed(Reason::Stopping, "this node is shutting down");
+            let _ = source.give(Err(stopping)).await;
+        });
+        Ok(Response::new(answer))
+    }
+}
+
+fn to_wire(progress: Progress) -> Result<wire::ScrubNowResponse, Error> {
+    if let Some(Err(error)) = progress.ended {
+        let message = format!("this node cannot read its database: {error}");
+        return Err(not_executed(Reason::Unreadable, message));
+    }
+    Ok(wire::ScrubNowResponse {
+        images: progress.images,
+        bytes: progress.bytes,
+        read_images: progress.read_images,
+        read_bytes: progress.read_bytes,
+        damaged: progress.damaged,
+        repaired: progress.repaired,
+        not_repaired: progress.not_repaired,
+        named: progress.named.iter().map(Named::to_wire).collect(),
+        database_bytes: Some(progress.database_bytes),
+        database_damaged: progress.has_damaged_tables,
+        done: progress.ended.is_some(),
+        parts: progress.named.iter().flat_map(Named::parts_to_wire).collect(),
+    })
+}

@@ -1,0 +1,112 @@
+//! The service for admission: certificates, tokens, and the cluster's authority.
+
+use std::sync::Arc;
+
+use node::{Node, auth, caller::Caller};
+use proto::v1::{self as wire, trust_server};
+use tonic::{Request, Response, Status};
+use trust::Role;
+
+#[derive(Clone)]
+pub struct TrustService {
+    node: Arc<Node>,
+}
+
+impl TrustService {
+    pub fn new(node: Arc<Node>) -> TrustService {
+        TrustService { node }
+    }
+}
+
+#[tonic::async_trait]
+impl trust_server::Trust for TrustService {
+    async fn admit(
+        &self,
+        request: Request<wire::AdmitRequest>,
+    ) -> Result<Response<wire::AdmitResponse>, Status> {
+        let caller = Caller::of(&request);
+        Ok(Response::new(auth::admit(&self.node, &caller, request.into_inner()).await?))
+    }
+
+    async fn renew(
+        &self,
+        request: Request<wire::RenewRequest>,
+    ) -> Result<Response<wire::Certificate>, Status> {
+        let caller = Caller::of(&request);
+        Ok(Response::new(auth::renew(&self.node, &caller, &request.into_inner().csr).await?))
+    }
+
+    async fn create_cluster(
+        &self,
+        request: Request<wire::CreateClusterRequest>,
+    ) -> Result<Response<wire::CreateClusterResponse>, Status> {
+        Caller::of(&request).is_local()?;
+        Ok(Response::new(auth::create(&self.node, request.into_inner().voters, None).await?))
+    }
+
+    async fn recreate_cluster(
+        &self,
+        request: Request<wire::RecreateClusterRequest>,
+    ) -> Result<Response<wire::CreateClusterResponse>, Status> {
+        Caller::of(&request).is_local()?;
+        let wire::RecreateClusterRequest { voters, authority } = request.into_inner();
+        let earlier = auth::SavedAuthority::parse(authority.unwrap_or_default())?;
+        Ok(Response::new(auth::create(&self.node, voters, Some(earlier)).await?))
+    }
+
+    async fn save_authority(
+        &self,
+        request: Request<wire::SaveAuthorityRequest>,
+    ) -> Result<Response<wire::SavedAuthority>, Status> {
+        Caller::of(&request).is_local()?;
+        Ok(Response::new(auth::save_authority(&self.node).await?))
+    }
+
+    async fn join_cluster(
+        &self,
+        request: Request<wire::JoinClusterRequest>,
+    ) -> Result<Response<wire::JoinClusterResponse>, Status> {
+        Caller::of(&request).is_local()?;
+        Ok(Response::new(auth::join(&self.node, request.into_inner()).await?))
+    }
+
+    async fn local_login(
+        &self,
+        request: Request<wire::RenewRequest>,
+    ) -> Result<Response<wire::AdmitResponse>, Status> {
+        Caller::of(&request).is_local()?;
+        Ok(Response::new(auth::local_login(&self.node, &request.into_inner().csr).await?))
+    }
+
+    async fn new_token(
+        &self,
+        request: Request<wire::NewTokenRequest>,
+    ) -> Result<Response<wire::NewTokenResponse>, Status> {
+        Caller::of(&request).may(Role::Admin, None)?;
+        Ok(Response::new(auth::new_token(&self.node, request.into_inner()).await?))
+    }
+
+    async fn list_tokens(
+        &self,
+        request: Request<wire::ListTokensRequest>,
+    ) -> Result<Response<wire::ListTokensResponse>, Status> {
+        Caller::of(&request).may(Role::Admin, None)?;
+        Ok(Response::new(auth::list_tokens(&self.node).await?))
+    }
+
+    async fn revoke_token(
+        &self,
+        request: Request<wire::RevokeTokenRequest>,
+    ) -> Result<Response<wire::RevokeTokenResponse>, Status> {
+        Caller::of(&request).may(Role::Admin, None)?;
+        Ok(Response::new(auth::revoke_token(&self.node, &request.into_inner().id).await?))
+    }
+
+    async fn rotate_authority(
+        &self,
+        request: Request<wire::RotateAuthorityRequest>,
+    ) -> Result<Response<wire::RotateAuthorityResponse>, Status> {
+        Caller::of(&request).may(Role::Admin, None)?;
+        Ok(Response::new(auth::rotate(&self.node, request.into_inner().step()).await?))
+    }
+}

@@ -1,0 +1,210 @@
+//! `Keys.Watch`: every change of the keys with a prefix, in order, once.
+//!
+//! Each watch reads the changes that the node keeps ([`node::changes`]) as fast as its client takes them.
+//! One message at most waits for the client. A watch that misses something ends with an error that says where
+//! to go on; it never leaves anything out.
+//!
+//! A watch also ends
+//! - when the node stops, is removed, or hears no leader for a while: other nodes may know more;
+//! - after an hour: the caller connects again, and is then checked by the rules in force at that time.
+
+mod listing;
+
+use std::{
+    pin::Pin,
+    sync::{Arc, Mutex, PoisonError},
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use node::{
+    Error, Node,
+    caller::Caller,
+    changes::{Batch, Missed, Refusal, WATCHERS_MAX, Watcher},
+    error::{not_executed, rejected, too_old},
+    membership::features::understood,
+    requests::{member, not_leader, read_barrier},
+};
+use proto::v1::{self as wire, Reason};
+use raft::Index;
+use tokio::{
+    sync::mpsc::{self, Permit},
+    time::{Instant, sleep, sleep_until},
+};
+use tokio_stream::Stream;
+use tonic::{Request, Response, Status};
+use trust::Role;
+
+/// How often a watcher whose keys do not change is told how far it is, and the node looks whether it is still
+/// fit to tell anything.
+const PROGRESS_MS: u64 = 5_000;
+/// After this many such looks in a row without a leader, the watch ends.
+const LOOKS_WITHOUT_LEADER: u32 = 2;
+/// How often to look whether a client that takes nothing has missed something.
+const UNREAD_MS: u64 = 5_000;
+const AGE_MS: u64 = 3_600_000;
+
+type Changes = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
+
+pub async fn watch(
+    node: &Arc<Node>,
+    request: Request<wire::WatchRequest>,
+) -> Result<Response<Changes>, Status> {
+    Caller::of(&request).may(Role::Read, Some(&request.get_ref().prefix))?;
+    let wire::WatchRequest { prefix, after, listed } = request.into_inner();
+    member(node)?;
+    understood(node, 3).await?;
+    read_barrier(node).await?;
+    let lists = after == Some(0);
+    let begin = if lists { listed.as_ref().map(|listed| listed.revision) } else { after };
+    let newest = node.changes().through();
+    if begin.is_some_and(|begin| begin > newest) {
+        return Err(rejected(
+            Reason::Malformed,
+            format!("there is no such revision yet; the newest one is {newest}"),
+        )
+        .into());
+    }
+    let watcher = node.changes().watch(prefix.clone(), begin).map_err(|refusal| match refusal {
+        Refusal::Missed(missed) => missed_by(node, missed),
+        Refusal::TooMany => not_executed(
+            Reason::Overloaded,
+            format!("{WATCHERS_MAX} watch already, as many as allowed; ask another node"),
+        ),
+    })?;
+    let (messages, read) = mpsc::channel(1);
+    let end = Arc::new(Mutex::new(None));
+    let answer = Answer { messages: read, end: end.clone() };
+    let watch = Watch { node: node.clone(), watcher, messages };
+    tokio::spawn(async move {
+        let ended = watch.run(lists.then(|| listing::Listing::new(prefix, listed))).await;
+        if let End::Error(status) = ended {
+            *end.lock().unwrap_or_else(PoisonError::into_inner) = Some(*status);
+        }
+        // The answer ends with this, and the error must be there by then.
+        drop(watch);
+    });
+    Ok(Response::new(Box::pin(answer)))
+}
+
+/// Why a watch ends.
+enum End {
+    /// The client has gone, or is to connect again.
+    Quiet,
+    Error(Box<Status>),
+}
+
+impl From<Error> for End {
+    fn from(error: Error) -> End {
+        End::Error(Box::new(error.into()))
+    }
+}
+
+fn missed_by(node: &Node, missed: Missed) -> Error {
+    node.counts().watches_too_old.add_one();
+    too_old(missed.begin_after)
+}
+
+fn stopping() -> Error {
+    not_executed(Reason::Stopping, "this node is shutting down; go on at another")
+}
+
+struct Watch {
+    node: Arc<Node>,
+    watcher: Watcher,
+    messages: mpsc::Sender<wire::WatchResponse>,
+}
+
+impl Watch {
+    async fn run(&self, listing: Option<listing::Listing>) -> End {
+        let listed = match listing {
+            Some(listing) => self.list(listing).await,
+            None => Ok(()),
+        };
+        match listed {
+            Ok(()) => self.follow().await.unwrap_or_else(|end| end),
+            Err(end) => end,
+        }
+    }
+
+    /// Tells the changes as they come.
+    async fn follow(&self) -> Result<End, End> {
+        let old = Instant::now() + Duration::from_millis(AGE_MS);
+        let mut told = 0;
+        let mut without_leader = 0;
+        loop {
+            // What is read only now is as new as possible, and takes no memory while the client is busy.
+            let place = self.place().await?;
+            let batch = self.read(Index::MAX)?;
+            let is_last = batch.is_last;
+            if !batch.changes.is_empty() || is_last && batch.complete > told {
+                told = told.max(batch.complete);
+                place.send(message(batch));
+            }
+            if !is_last {
+                continue;
+            }
+            tokio::select! {
+                () = self.watcher.called() => without_leader = 0,
+                () = sleep(Duration::from_millis(PROGRESS_MS)) => {
+                    member(&self.node)?;
+                    without_leader = if self.node.is_led() { 0 } else { without_leader + 1 };
+                    if without_leader >= LOOKS_WITHOUT_LEADER {
+                        return Err(not_leader(&self.node, None).into());
+                    }
+                }
+                () = self.messages.closed() => return Ok(End::Quiet),
+                () = self.node.stopped() => return Ok(self.part(told, stopping().into())),
+                () = sleep_until(old) => return Ok(self.part(told, End::Quiet)),
+            }
+        }
+    }
+
+    /// Tells how far the watch came, so that it can go on elsewhere.
+    fn part(&self, told: Index, end: End) -> End {
+        if let (Ok(place), Ok(batch)) = (self.messages.try_reserve(), self.watcher.read(Index::MAX))
+            && batch.complete > told
+        {
+            place.send(message(batch));
+        }
+        end
+    }
+
+    /// Waits until the client has taken the last message but one.
+    async fn place(&self) -> Result<Permit<'_, wire::WatchResponse>, End> {
+        loop {
+            tokio::select! {
+                place = self.messages.reserve() => return place.map_err(|_| End::Quiet),
+                () = self.node.stopped() => return Err(stopping().into()),
+                () = sleep(Duration::from_millis(UNREAD_MS)) => {
+                    self.watcher.check().map_err(|missed| missed_by(&self.node, missed))?;
+                }
+            }
+        }
+    }
+
+    fn read(&self, until: Index) -> Result<Batch, End> {
+        self.watcher.read(until).map_err(|missed| missed_by(&self.node, missed).into())
+    }
+}
+
+fn message(batch: Batch) -> wire::WatchResponse {
+    wire::WatchResponse { changes: batch.changes, complete: batch.complete, ..Default::default() }
+}
+
+/// The messages of a watch as they go out, and the error at their end.
+struct Answer {
+    messages: mpsc::Receiver<wire::WatchResponse>,
+    end: Arc<Mutex<Option<Status>>>,
+}
+
+impl Stream for Answer {
+    type Item = Result<wire::WatchResponse, Status>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.messages.poll_recv(cx).map(|message| match message {
+            Some(message) => Some(Ok(message)),
+            None => self.end.lock().unwrap_or_else(PoisonError::into_inner).take().map(Err),
+        })
+    }
+}

@@ -1,0 +1,235 @@
+//! The keys as they are, for watches that begin with them.
+//!
+//! Keys change while they are listed, page by page. After each page, the changes that came meanwhile are told
+//! of all keys sent so far. So at each mark ([`wire::Listed`]) the client knows these keys as they were at
+//! one revision, the node keeps nothing in mind but that mark, and the next node can go on from there.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use node::{changes::present, requests::blocking};
+use proto::v1::{self as wire, ChangeType, KeyChange};
+use raft::Index;
+use replica::state;
+use storage::StateStore;
+
+use super::{End, Watch};
+
+const PAGE_ITEMS: usize = 512;
+/// Keys and small values that are read for one page. The record that exceeds this limit is the last one.
+const PAGE_BYTES: usize = 64 << 10;
+
+/// A listing that is under way.
+pub struct Listing {
+    prefix: Bytes,
+    /// The last key that was sent.
+    told: Option<Bytes>,
+}
+
+/// Some keys as they are at one moment.
+struct Page {
+    keys: Vec<KeyChange>,
+    /// This moment is not before the first of these revisions, and not after the second.
+    between: (Index, Index),
+}
+
+impl Listing {
+    pub fn new(prefix: Bytes, listed: Option<wire::Listed>) -> Listing {
+        Listing { prefix, told: listed.map(|listed| listed.key) }
+    }
+}
+
+impl Watch {
+    /// Tells all keys as they are.
+    pub(super) async fn list(&self, mut listing: Listing) -> Result<(), End> {
+        loop {
+            let page = self.page(&listing).await?;
+            let until = page.between.1;
+            let mut news = News::since(&listing, &page);
+            let last = page.keys.last().map(|last| last.key.clone());
+            let mut changes = page.keys;
+            // The state shows an entry a moment before its changes can be read.
+            self.node.changes().reached(until).await;
+            loop {
+                let batch = self.read(until)?;
+                changes.extend(batch.changes.into_iter().filter(|change| news.has(change)));
+                if batch.complete >= until {
+                    break;
+                }
+                let changes = std::mem::take(&mut changes);
+                self.place().await?.send(wire::WatchResponse { changes, ..Default::default() });
+            }
+            let place = self.place().await?;
+            let Some(key) = last else {
+                place.send(wire::WatchResponse { changes, complete: until, current: true, listed: None });
+                return Ok(());
+            };
+            listing.told = Some(key.clone());
+            let listed = Some(wire::Listed { key, revision: until });
+            place.send(wire::WatchResponse { changes, listed, ..Default::default() });
+        }
+    }
+
+    async fn page(&self, listing: &Listing) -> Result<Page, End> {
+        let _turn = self.node.changes().page().await;
+        let store = self.node.state();
+        let prefix = listing.prefix.clone();
+        // No key lies between a key and the same one followed by a zero.
+        let from = listing.told.as_ref().map(|told| [&told[..], &[0]].concat()).unwrap_or_default();
+        Ok(blocking(move || read(&*store, &prefix, &from)).await?)
+    }
+}
+
+fn read(store: &dyn StateStore, prefix: &[u8], from: &[u8]) -> Result<Page, replica::Error> {
+    let before = store.applied()?.index;
+    let records = state::records(store, prefix, from, PAGE_ITEMS, PAGE_BYTES)?;
+    let after = store.applied()?.index;
+    let keys = records.into_iter().map(|(key, record)| present(key, record)).collect();
+    Ok(Page { keys, between: (before, after) })
+}
+
+/// Tells which changes are news to a client that gets a page.
+struct News {
+    /// The last key of the pages before.
+    told: Option<Bytes>,
+    /// The last key of the page; `None` if no page follows.
+    last: Option<Bytes>,
+    before: Index,
+    /// The keys of the page, with the revision that the client knows.
+    known: HashMap<Bytes, Index>,
+}
+
+impl News {
+    fn since(listing: &Listing, page: &Page) -> News {
+        News {
+            told: listing.told.clone(),
+            last: page.keys.last().map(|last| last.key.clone()),
+            before: page.between.0,
+            known: page.keys.iter().map(|known| (known.key.clone(), known.revision)).collect(),
+        }
+    }
+
+    fn has(&mut self, change: &KeyChange) -> bool {
+        if self.told.as_ref().is_some_and(|told| change.key <= *told) {
+            return true;
+        }
+        let comes_later = self.last.as_ref().is_some_and(|last| change.key > *last);
+        if comes_later || change.revision <= self.before {
+            return false;
+        }
+        // The page may or may not show this change.
+        match self.known.get(&change.key) {
+            Some(known) => change.revision > *known,
+            // Either it was written after the page was read, or the page shows that it was deleted again, and
+            // then that is told, too.
+            None if change.r#type() == ChangeType::Put => {
+                self.known.insert(change.key.clone(), change.revision);
+                true
+            }
+            None => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    const KEYS: u64 = 12;
+    const PAGE: usize = 3;
+
+    /// Numbers that differ from seed to seed.
+    struct Numbers(u64);
+
+    impl Numbers {
+        fn below(&mut self, end: u64) -> u64 {
+            self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            (self.0 >> 33) % end
+        }
+    }
+
+    /// A state that changes, and its history.
+    #[derive(Default)]
+    struct World {
+        keys: BTreeMap<Bytes, Index>,
+        changes: Vec<KeyChange>,
+    }
+
+    impl World {
+        fn revision(&self) -> Index {
+            self.changes.len() as Index
+        }
+
+        fn change(&mut self, numbers: &mut Numbers) {
+            let revision = self.revision() + 1;
+            let key = Bytes::from(format!("{:02}", numbers.below(KEYS)));
+            let kind = match self.keys.remove(&key) {
+                Some(_) if numbers.below(2) == 0 => ChangeType::Delete,
+                _ => {
+                    self.keys.insert(key.clone(), revision);
+                    ChangeType::Put
+                }
+            };
+            self.changes.push(KeyChange { r#type: kind.into(), key, revision, ..Default::default() });
+        }
+
+        fn page(&self, told: Option<&Bytes>) -> Vec<KeyChange> {
+            let rest = self.keys.iter().filter(|(key, _)| told.is_none_or(|told| *key > told));
+            let present = |(key, revision): (&Bytes, &Index)| KeyChange {
+                r#type: ChangeType::Put.into(),
+                key: key.clone(),
+                revision: *revision,
+                ..Default::default()
+            };
+            rest.take(PAGE).map(present).collect()
+        }
+    }
+
+    /// What a client knows that believes everything it is told. A change that it is told twice, or too late,
+    /// shows.
+    fn tell(client: &mut BTreeMap<Bytes, Index>, seen: &mut Vec<(Bytes, Index)>, change: &KeyChange) {
+        let told = (change.key.clone(), change.revision);
+        assert!(!seen.contains(&told), "told twice: {told:?}");
+        assert!(client.get(&change.key).is_none_or(|known| *known < change.revision), "told too late");
+        seen.push(told);
+        match change.r#type() {
+            ChangeType::Put => drop(client.insert(change.key.clone(), change.revision)),
+            _ => assert!(client.remove(&change.key).is_some(), "the client never had {:?}", change.key),
+        }
+    }
+
+    #[test]
+    fn keys_that_change_while_they_are_listed_are_told_once_and_none_is_missed() {
+        for seed in 0..3_000 {
+            let (mut numbers, mut world) = (Numbers(seed), World::default());
+            (0..numbers.below(30)).for_each(|_| world.change(&mut numbers));
+            let mut listing = Listing { prefix: Bytes::new(), told: None };
+            let (mut client, mut seen) = (BTreeMap::new(), Vec::new());
+            let mut from = world.revision();
+            loop {
+                (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
+                let before = world.revision();
+                (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
+                let keys = world.page(listing.told.as_ref());
+                (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
+                let until = world.revision();
+                let page = Page { keys, between: (before, until) };
+                let mut news = News::since(&listing, &page);
+                let changes = &world.changes[from as usize..until as usize];
+                page.keys.iter().for_each(|key| tell(&mut client, &mut seen, key));
+                for change in changes.iter().filter(|change| news.has(change)) {
+                    tell(&mut client, &mut seen, change);
+                }
+                from = until;
+                let Some(last) = page.keys.last() else { break };
+                listing.told = Some(last.key.clone());
+                let known = world.keys.range(..=last.key.clone());
+                assert!(known.eq(client.range(..=last.key.clone())), "seed {seed}");
+                assert!(client.range(last.key.clone()..).count() <= 1, "the rest comes later");
+            }
+            assert_eq!(client, world.keys, "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,393 @@
+//! The address book: which node was found at which address.
+//!
+//! Invariants:
+//! - an address counts for a node only after that node answered there. Addresses from mDNS, a list, a caller
+//!   or the file of an earlier run are only candidates to be asked;
+//! - an address that answers with another identity belongs to that node from then on; this never removes
+//!   anything from the membership;
+//! - an address at which another cluster answers is asked again after pauses that get longer each time. If it
+//!   is reported again, it is asked at once;
+//! - the book is bounded. When it is full, the oldest candidate is removed, first of all those that never
+//!   answered.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex},
+    time::{Duration, Instant},
+};
+
+use raft::NodeId;
+use tokio::sync::watch;
+
+use super::{Address, Streams};
+use crate::convert::Identity;
+
+/// Addresses kept, including those at which a node has answered.
+const CANDIDATES_MAX: usize = 256;
+/// Pauses before an address of another cluster is asked again. They double each time, up to the longest. DHCP
+/// may give the address to a member later.
+const APART_PAUSE_FIRST_MS: u64 = 1_000;
+const APART_PAUSE_LONGEST_MS: u64 = 60_000;
+/// Callers remembered to be shown to users. Beyond this number, the one silent for longest is forgotten.
+const CALLERS_MAX: usize = 32;
+
+/// How an address came to be known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// Configured by the operator: always asked again.
+    Fixed,
+    /// Proven in an earlier run.
+    Remembered,
+    /// From mDNS or from a caller.
+    Heard,
+}
+
+#[derive(Debug)]
+pub struct Book {
+    me: NodeId,
+    pages: Mutex<Pages>,
+    /// Nodes to which this node's stream is up.
+    pub streams: Arc<Streams>,
+    /// Counts changes, so that other tasks can wait for one.
+    changes: watch::Sender<u64>,
+}
+
+#[derive(Debug, Default)]
+struct Pages {
+    candidates: BTreeMap<Address, Candidate>,
+    names: BTreeMap<NodeId, String>,
+    /// The board that each node said it runs on, also from earlier runs of this node.
+    boards: BTreeMap<NodeId, u64>,
+    contacts: BTreeMap<NodeId, Instant>,
+    /// Nodes that asked for this node's identity. What they say about themselves is unproven and only ever
+    /// shown.
+    callers: BTreeMap<NodeId, (Address, Identity, Instant)>,
+}
+
+#[derive(Debug)]
+struct Candidate {
+    origin: Origin,
+    /// The identity that answered last, and when.
+    answer: Option<(Identity, Instant)>,
+    /// Proven in an earlier run.
+    remembered: Option<NodeId>,
+    asked: Option<Instant>,
+    suggested: Instant,
+    /// How long to wait before asking again, because another cluster answered there.
+    pause: Duration,
+}
+
+impl Book {
+    pub fn new(me: NodeId) -> Book {
+        Book { me, pages: Mutex::default(), streams: Arc::default(), changes: watch::Sender::new(0) }
+    }
+
+    /// Adds an address where a node may listen.
+    pub fn suggest(&self, address: Address, origin: Origin) {
+        let mut pages = self.pages.lock().unwrap();
+        let now = Instant::now();
+        if let Some(known) = pages.candidates.get_mut(&address) {
+            known.suggested = now;
+            known.pause = Duration::ZERO;
+            if origin == Origin::Fixed {
+                known.origin = Origin::Fixed;
+            }
+            return;
+        }
+        if pages.candidates.len() >= CANDIDATES_MAX {
+            let stalest = |pages: &Pages| {
+                let loose = pages.candidates.iter().filter(|(_, known)| known.origin == Origin::Heard);
+                // Addresses that answered are removed last. They cannot stay for ever: a board has many over
+                // the years.
+                let use_of = |known: &Candidate| (known.answer.as_ref().map(|(_, at)| *at), known.suggested);
+                loose.min_by_key(|(_, known)| use_of(known)).map(|(address, _)| address.clone())
+            };
+            match stalest(&pages) {
+                Some(address) => drop(pages.candidates.remove(&address)),
+                None => return,
+            }
+        }
+        let fresh = Candidate {
+            origin,
+            answer: None,
+            remembered: None,
+            asked: None,
+            suggested: now,
+            pause: Duration::ZERO,
+        };
+        pages.candidates.insert(address, fresh);
+        drop(pages);
+        self.changed();
+    }
+
+    /// Adds addresses at which `id` answered in an earlier run of this node.
+    pub fn recall(
+        &self,
+        id: NodeId,
+        name: String,
+        board: Option<u64>,
+        addresses: impl IntoIterator<Item = Address>,
+    ) {
+        for address in addresses {
+            self.suggest(address.clone(), Origin::Remembered);
+            if let Some(known) = self.pages.lock().unwrap().candidates.get_mut(&address) {
+                known.remembered = Some(id);
+            }
+        }
+        let mut pages = self.pages.lock().unwrap();
+        pages.names.insert(id, name);
+        if let Some(board) = board {
+            pages.boards.insert(id, board);
+        }
+    }
+
+    /// Notes that a node answered at this address.
+    pub fn answered(&self, address: &Address, identity: Identity) {
+        let mut pages = self.pages.lock().unwrap();
+        let now = Instant::now();
+        // An address that keeps answering with new ids must not fill the memory.
+        if pages.names.len() < CANDIDATES_MAX || pages.names.contains_key(&identity.id) {
+            pages.names.insert(identity.id, identity.name.clone());
+            if let Some(board) = identity.board {
+                pages.boards.insert(identity.id, board);
+            }
+            pages.contacts.insert(identity.id, now);
+        }
+        let Some(known) = pages.candidates.get_mut(address) else { return };
+        let news = known.answer.as_ref().is_none_or(|(before, _)| *before != identity);
+        known.answer = Some((identity, now));
+        known.remembered = None;
+        known.pause = Duration::ZERO;
+        drop(pages);
+        if news {
+            self.changed();
+        }
+    }
+
+    /// Notes that the node at this address belongs to another cluster, or cannot communicate with this one.
+    pub fn apart(&self, address: &Address) {
+        if let Some(known) = self.pages.lock().unwrap().candidates.get_mut(address) {
+            (known.answer, known.remembered, known.asked) = (None, None, Some(Instant::now()));
+            if known.origin != Origin::Fixed {
+                let longest = Duration::from_millis(APART_PAUSE_LONGEST_MS);
+                known.pause = (known.pause * 2).clamp(Duration::from_millis(APART_PAUSE_FIRST_MS), longest);
+            }
+        }
+    }
+
+    /// Notes that no node of this cluster answered at this address just now.
+    pub fn silent(&self, address: &Address) {
+        if let Some(known) = self.pages.lock().unwrap().candidates.get_mut(address) {
+            known.asked = Some(Instant::now());
+        }
+    }
+
+    /// Notes that a member was heard, in whatever way.
+    pub fn contact(&self, id: NodeId) {
+        self.pages.lock().unwrap().contacts.insert(id, Instant::now());
+    }
+
+    /// Whether this node's stream to another is up.
+    pub fn is_reached(&self, id: NodeId) -> bool {
+        self.streams.level_of(id).is_some()
+    }
+
+    /// The addresses to ask for their identity: those that have not answered for `patience` and that `wanted`
+    /// accepts.
+    pub fn to_ask(&self, patience: Duration, wanted: impl Fn(Option<&Identity>) -> bool) -> Vec<Address> {
+        let mut pages = self.pages.lock().unwrap();
+        let now = Instant::now();
+        let mut due = Vec::new();
+        for (address, known) in &mut pages.candidates {
+            let answer = known.answer.as_ref();
+            let rested = known.asked.is_none_or(|asked| now - asked >= patience.max(known.pause))
+                && answer.is_none_or(|(_, at)| now - *at >= patience);
+            if rested && wanted(answer.map(|(identity, _)| identity)) {
+                known.asked = Some(now);
+                due.push(address.clone());
+            }
+        }
+        due
+    }
+
+    /// Notes a node that asked for this node's identity and gave its own.
+    pub fn called(&self, address: Address, identity: Identity) {
+        let mut pages = self.pages.lock().unwrap();
+        pages.callers.insert(identity.id, (address, identity, Instant::now()));
+        if pages.callers.len() > CALLERS_MAX
+            && let Some(quietest) = pages.callers.iter().min_by_key(|(_, (.., at))| *at).map(|(id, _)| *id)
+        {
+            pages.callers.remove(&quietest);
+        }
+    }
+
+    /// Nodes that called within `freshness`.
+    pub fn callers(&self, freshness: Duration) -> Vec<(Address, Identity)> {
+        let pages = self.pages.lock().unwrap();
+        let fresh = pages.callers.values().filter(|(.., at)| at.elapsed() <= freshness);
+        fresh.map(|(address, identity, _)| (address.clone(), identity.clone())).collect()
+    }
+
+    /// Other nodes that answered within `freshness`, each with its latest answer. `listed_only`: only those
+    /// at an address that the operator configured.
+    pub fn seen(&self, freshness: Duration, listed_only: bool) -> Vec<(Address, Identity)> {
+        let pages = self.pages.lock().unwrap();
+        let mut latest: BTreeMap<NodeId, (Instant, &Address, &Identity)> = BTreeMap::new();
+        for (address, known) in &pages.candidates {
+            if let Some((identity, at)) = &known.answer
+                && identity.id != self.me
+                && at.elapsed() <= freshness
+                && (known.origin == Origin::Fixed || !listed_only)
+                && latest.get(&identity.id).is_none_or(|(before, ..)| before < at)
+            {
+                latest.insert(identity.id, (*at, address, identity));
+            }
+        }
+        latest.into_values().map(|(_, address, identity)| (address.clone(), identity.clone())).collect()
+    }
+
+    /// An address that the operator configured for another node, but that is this node's own.
+    pub fn listed_self(&self) -> Option<Address> {
+        let pages = self.pages.lock().unwrap();
+        let mut listed = pages.candidates.iter().filter(|(_, known)| known.origin == Origin::Fixed);
+        listed
+            .find(|(_, known)| known.answer.as_ref().is_some_and(|(identity, _)| identity.id == self.me))
+            .map(|(address, _)| address.clone())
+    }
+
+    /// The addresses where a node may be reached, the most recently proven first.
+    pub fn addresses_of(&self, id: NodeId) -> Vec<Address> {
+        let pages = self.pages.lock().unwrap();
+        let mut found: Vec<(Option<Instant>, Address)> = Vec::new();
+        for (address, known) in &pages.candidates {
+            match &known.answer {
+                Some((identity, at)) if identity.id == id => found.push((Some(*at), address.clone())),
+                None if known.remembered == Some(id) => found.push((None, address.clone())),
+                _ => {}
+            }
+        }
+        found.sort_by_key(|(proven, _)| std::cmp::Reverse(*proven));
+        found.into_iter().map(|(_, address)| address).collect()
+    }
+
+    /// Whether a node has answered at this IP address, on any port.
+    pub fn has_node_at(&self, address: IpAddr) -> bool {
+        let pages = self.pages.lock().unwrap();
+        let mut proven =
+            pages.candidates.iter().filter(|(_, known)| known.answer.is_some() || known.remembered.is_some());
+        proven.any(|(other, _)| other.is_at(address))
+    }
+
+    /// The name in the node's last answer; if it never answered, the name that it gave when it called.
+    pub fn name_of(&self, id: NodeId) -> Option<String> {
+        let pages = self.pages.lock().unwrap();
+        let known = pages.names.get(&id).filter(|name| !name.is_empty());
+        known.or_else(|| pages.callers.get(&id).map(|(_, identity, _)| &identity.name)).cloned()
+    }
+
+    /// The feature level that the node told on the stream that is up now; without one, with its latest
+    /// answer. `None` if it has not answered in this run.
+    pub fn level_of(&self, id: NodeId) -> Option<u32> {
+        self.streams.level_of(id).or_else(|| self.level_answered(id))
+    }
+
+    fn level_answered(&self, id: NodeId) -> Option<u32> {
+        let pages = self.pages.lock().unwrap();
+        let answers = pages.candidates.values().filter_map(|known| known.answer.as_ref());
+        let latest = answers.filter(|(identity, _)| identity.id == id).max_by_key(|(_, at)| *at);
+        latest.map(|(identity, _)| identity.level)
+    }
+
+    pub fn board_of(&self, id: NodeId) -> Option<u64> {
+        self.pages.lock().unwrap().boards.get(&id).copied()
+    }
+
+    /// Time since a node was last heard in this run.
+    pub fn since_contact(&self, id: NodeId) -> Option<Duration> {
+        self.pages.lock().unwrap().contacts.get(&id).map(Instant::elapsed)
+    }
+
+    /// Counts changes; wait on it instead of polling.
+    pub fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+
+    fn changed(&self) {
+        self.changes.send_modify(|count| *count += 1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::convert::PROTOCOL_VERSION;
+
+    fn identity(id: u64, name: &str) -> Identity {
+        Identity {
+            protocol_version: PROTOCOL_VERSION,
+            id: NodeId(id),
+            boot: 1,
+            cluster_name: "home".into(),
+            cluster_id: None,
+            promised: None,
+            name: name.into(),
+            version: String::new(),
+            port: 7,
+            board: None,
+            level: 0,
+        }
+    }
+
+    #[test]
+    fn another_clusters_address_is_asked_ever_less_and_at_once_when_it_is_named_anew() {
+        let book = Book::new(NodeId(1));
+        let address = Address::from("10.0.0.2:7".to_owned());
+        let asked = || book.to_ask(Duration::ZERO, |_| true) == [address.clone()];
+        book.suggest(address.clone(), Origin::Heard);
+        book.answered(&address, identity(2, "pi2"));
+        assert!(asked());
+        let pauses: Vec<u64> = (0..8)
+            .map(|_| {
+                book.apart(&address);
+                assert!(!asked());
+                book.pages.lock().unwrap().candidates[&address].pause.as_secs()
+            })
+            .collect();
+        assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
+        assert_eq!(book.addresses_of(NodeId(2)), [], "no member is dialled there any more");
+        book.suggest(address.clone(), Origin::Heard);
+        assert!(asked());
+    }
+
+    #[test]
+    fn the_present_stream_tells_the_level_and_without_one_the_latest_answer_does() {
+        let book = Book::new(NodeId(1));
+        let level = |level| Identity { level, ..identity(2, "pi2") };
+        let [lan, wlan] = ["10.0.0.2:7", "10.0.1.2:7"].map(|address| Address::from(address.to_owned()));
+        assert_eq!(book.level_of(NodeId(2)), None);
+        for (address, level) in [(&lan, level(1)), (&wlan, level(0))] {
+            book.suggest(address.clone(), Origin::Heard);
+            book.answered(address, level);
+        }
+        assert_eq!(book.level_of(NodeId(2)), Some(0), "it was downgraded since it answered at the first one");
+        let stream = book.streams.open(NodeId(2), 1);
+        assert_eq!(book.level_of(NodeId(2)), Some(1));
+        drop(stream);
+        assert_eq!(book.level_of(NodeId(2)), Some(0));
+    }
+
+    #[test]
+    fn one_that_called_and_died_before_it_answered_keeps_its_name() {
+        let book = Book::new(NodeId(1));
+        assert_eq!(book.name_of(NodeId(2)), None);
+        book.called(Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2"));
+        assert_eq!(book.name_of(NodeId(2)).as_deref(), Some("pi2"));
+        book.answered(&Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2-renamed"));
+        assert_eq!(
+            book.name_of(NodeId(2)).as_deref(),
+            Some("pi2-renamed"),
+            "what it answers counts for more than what it called itself"
+        );
+    }
+}

@@ -1,0 +1,11 @@
+//! What this node knows of the other nodes: their identities, their addresses, and which streams are up.
+
+mod address;
+mod book;
+mod memory;
+mod streams;
+
+pub use address::Address;
+pub use book::{Book, Origin};
+pub use memory::Memory;
+pub use streams::Streams;

@@ -1,0 +1,80 @@
+//! Maintenance that an operator asks for: transfer of the leadership, log compaction, and whether a node can stop.
+
+use std::{sync::Arc, time::Duration};
+
+use proto::v1::{self as wire, Reason};
+use raft::NodeId;
+use replica::{Failure, Reply};
+use tokio::time::{Instant, timeout_at};
+
+use crate::{
+    Error, Node,
+    engine::{self, EngineStatus},
+    error::{not_executed, rejected},
+    membership::changes::{BUSY_PATIENCE_MS, CHANGE_TIMEOUT_MS, ask, durable, led},
+    requests::{member, refused},
+};
+
+const COMPACT_TIMEOUT_MS: u64 = 60_000;
+/// A voter that lags by more than this does not count as available when another one is to be stopped.
+const CAN_STOP_LAG_ENTRIES: u64 = 1_000;
+
+/// Begins to transfer the leadership: to this node, or else to the most suitable voter.
+pub async fn transfer_leader(
+    node: &Arc<Node>,
+    to: Option<NodeId>,
+) -> Result<wire::TransferLeaderResponse, Error> {
+    led(node)?;
+    match ask(node, Duration::from_millis(CHANGE_TIMEOUT_MS), |reply| engine::Request::Transfer { to, reply })
+        .await?
+    {
+        Reply::Transferring(heir) => Ok(wire::TransferLeaderResponse { node_id: heir.0 }),
+        Reply::NotExecuted(Failure::Invalid(why)) if to.is_some() => Err(rejected(Reason::NotAMember, why)),
+        Reply::NotExecuted(Failure::Invalid(why)) => Err(not_executed(Reason::NotCaughtUp, why)),
+        Reply::NotExecuted(failure) => Err(refused(node, failure)),
+        _ => unreachable!("a hand-over is not answered as anything else"),
+    }
+}
+
+/// Compacts this node's log now.
+pub async fn compact(node: &Arc<Node>) -> Result<wire::CompactResponse, Error> {
+    let before = member(node)?.engine.status().mark.index;
+    match ask(node, Duration::from_millis(COMPACT_TIMEOUT_MS), |reply| engine::Request::Compact { reply })
+        .await?
+    {
+        Reply::Compacted(mark) => {
+            // Waits until the status shows the compaction, so that the next status request reports it.
+            let mut statuses = member(node)?.engine.watch();
+            let seen = statuses.wait_for(|status| status.mark >= mark);
+            let _ = timeout_at(Instant::now() + Duration::from_millis(BUSY_PATIENCE_MS), seen).await;
+            let freed_entries = mark.index.saturating_sub(before);
+            Ok(wire::CompactResponse { mark_index: mark.index, freed_entries })
+        }
+        Reply::NotExecuted(failure) => Err(refused(node, failure)),
+        _ => unreachable!("a cut is not answered as anything else"),
+    }
+}
+
+/// This node must be the leader.
+pub fn can_stop(node: &Arc<Node>, id: NodeId) -> Result<wire::CanStopResponse, Error> {
+    let now = led(node)?;
+    let why = why_not_stop(&now, node.id, id);
+    Ok(wire::CanStopResponse { yes: why.is_none(), why: why.unwrap_or_default() })
+}
+
+/// Why a node must not be stopped now, as far as this leader knows; `None` if it may be stopped. `rusty-kv
+/// can-stop` does not rely on one node's answer: it asks all of them and demands more
+/// (`ClusterView::why_not_stop`).
+fn why_not_stop(now: &EngineStatus, me: NodeId, id: NodeId) -> Option<String> {
+    if now.changing {
+        return Some("a change of the membership is under way".into());
+    }
+    let fit = |other: NodeId| {
+        other == me
+            || durable(now, me, other)
+                .is_some_and(|durable| now.commit.saturating_sub(durable) <= CAN_STOP_LAG_ENTRIES)
+    };
+    let survives = now.membership.has_quorum(|other| other != id && fit(other));
+    (now.membership.is_voter(id) && !survives)
+        .then(|| "the other voters that are up and caught up are no quorum".into())
+}

@@ -1,0 +1,311 @@
+//! Admission: issues certificates to applicants that prove a token's secret, and renews the certificates of
+//! nodes and clients that have one.
+//!
+//! Invariants:
+//! - the proof is bound to this TLS session and this request, so a recorded or relayed proof is useless;
+//! - a use of the token is in the log before anything is signed. Each request counts as one use, however
+//!   often it is sent;
+//! - an applicant gets a node's certificate only if that node is not a voter and was never removed: no token
+//!   takes over a voter's vote;
+//! - wrong proofs are limited per minute, for each address and in total.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use proto::v1::{self as wire, Reason, admit_request::Who as Applicant};
+use replica::state::{self, AuthorityRecord, TokenGrant, TokenRecord, TrustChange, TrustOutcome};
+use tokio::time::Instant;
+use trust::{Authority, CLIENT_LIFE_S, Grant, NODE_LIFE_S, Role, Subject, UnixSecs, Who};
+
+use super::{cluster_time, tokens};
+use crate::{
+    Error, Node,
+    address_book::{Address, Origin},
+    caller::{Caller, Proven},
+    convert::PROTOCOL_VERSION,
+    error::{not_admitted, not_executed, rejected, unreadable},
+    membership::changes::add_learner,
+    requests::{member, not_leader, read_barrier},
+    shared::{paid::Paid, tls::Secured},
+};
+
+/// Requests for certificates are small.
+const CSR_MAX_BYTES: usize = 8 << 10;
+/// How long after installing a new authority this node assumes that every reachable node trusts it. The log
+/// spreads the authority as fast as any write, and nodes look for it every second. A client with a
+/// certificate of the new authority may connect to any node.
+const HEARD_BY_ALL_S: u64 = 5;
+
+/// The authorities that sign certificates, and the cluster that they sign for.
+pub struct Signer {
+    /// The id in certificates. A recovery from the loss of a majority gives the cluster a new id, but
+    /// certificates keep this one.
+    pub cluster_id: [u8; 16],
+    /// Signs nodes' certificates. While two authorities are trusted, this is at first the older one, so that
+    /// peers and clients that trust only that one accept the node.
+    for_nodes: Authority,
+    /// Signs clients' certificates. This is the newest authority, so that the certificates outlive the older
+    /// one; it is used as soon as every reachable node certainly trusts it.
+    for_clients: Authority,
+    /// Certificates of the trusted authorities, the newest first.
+    trusted: Vec<Vec<u8>>,
+}
+
+impl Signer {
+    pub fn sign(&self, csr: &[u8], subject: &Subject, now: UnixSecs, life_s: u64) -> Result<Vec<u8>, Error> {
+        let authority = match subject.who {
+            Who::Node(_) => &self.for_nodes,
+            Who::Client { .. } => &self.for_clients,
+        };
+        authority
+            .sign(csr, subject, now, life_s)
+            .map_err(|error| rejected(Reason::Malformed, error.to_string()))
+    }
+}
+
+/// Admits a board or a client that has a valid token.
+pub async fn admit(
+    node: &Arc<Node>,
+    caller: &Caller,
+    request: wire::AdmitRequest,
+) -> Result<wire::AdmitResponse, Error> {
+    let (Proven::Stranger { exporter }, Some(remote)) = (&caller.proven, caller.remote) else {
+        return Err(rejected(
+            Reason::Malformed,
+            "only who has no certificate yet asks to be let in, over TLS",
+        ));
+    };
+    if request.csr.len() > CSR_MAX_BYTES {
+        return Err(rejected(Reason::Malformed, "a request for a certificate is not so large"));
+    }
+    let proven = || -> Result<Option<TokenRecord>, Error> {
+        let (id, proof): (Result<[u8; 8], _>, Result<[u8; 32], _>) =
+            (request.token_id[..].try_into(), request.proof[..].try_into());
+        let (Ok(id), Ok(proof)) = (id, proof) else { return Ok(None) };
+        let known = state::token(&*node.state.get(), id).map_err(|error| unreadable(&error))?;
+        Ok(known.filter(|token| trust::verify_proof(&token.secret_hash, exporter, &request.csr, &proof)))
+    };
+    // A caller that knows the secret is not guessing, so wrong guesses of others do not lock it out.
+    let may_try = || match proven()?.is_some() || node.guesses.may_try(remote.ip(), Instant::now()) {
+        true => Ok(()),
+        false => Err(not_executed(Reason::Overloaded, "too many wrong tokens lately; try again in a minute")),
+    };
+    may_try()?;
+    // Only the leader admits callers, because it knows every use of the token.
+    let status = member(node)?.engine.status();
+    if status.leader != Some(node.id) {
+        return Err(not_leader(node, status.leader));
+    }
+    let mut paid = node.tls.admitting.lock().await;
+    // Many callers may have waited for the lock at once, and their wrong proofs count by now.
+    may_try()?;
+    read_barrier(node).await?;
+    let Some(token) = proven()? else {
+        node.guesses.note(remote.ip(), Instant::now());
+        node.tls.refused(remote.ip(), "a wrong token");
+        return Err(not_admitted(
+            "this token is not known here: it was revoked or belongs to another cluster; `rusty-kv token \
+             new` makes one",
+        ));
+    };
+    if token.uses_left == Some(0) && !paid.has(&token.id, &request.csr) {
+        return Err(not_admitted("this token is used up; `rusty-kv token new` makes another"));
+    }
+    if token.expires.is_some_and(|expires| expires <= cluster_time::now(node)) {
+        return Err(not_admitted("this token has expired; `rusty-kv token new` makes another"));
+    }
+    match (request.who, &token.grants) {
+        (Some(Applicant::Node(applicant)), TokenGrant::Node) => {
+            admit_node(node, &mut paid, &token.id, applicant, &request.csr, remote.ip()).await
+        }
+        (Some(Applicant::Client(_)), TokenGrant::Client { role, prefix }) => {
+            use_token(node, &mut paid, &token.id, &request.csr).await?;
+            let signer = signer(node)?;
+            let grant = Grant { role: role_of(*role), prefix: prefix.clone() };
+            let subject =
+                Subject { cluster_id: signer.cluster_id, who: Who::Client { id: random_id()?, grant } };
+            let certificate =
+                signer.sign(&request.csr, &subject, UnixSecs(cluster_time::now(node)), CLIENT_LIFE_S)?;
+            log::info!(address:% = remote.ip(); "a client logged in");
+            Ok(response(node, &signer, certificate))
+        }
+        (Some(Applicant::Node(_)), TokenGrant::Client { .. }) => Err(not_admitted(
+            "this token is for clients: `rusty-kv login TOKEN`; boards need one of `rusty-kv token new`",
+        )),
+        (Some(Applicant::Client(_)), TokenGrant::Node) => Err(not_admitted(
+            "this token is for boards; clients need one of `rusty-kv token new --client --role ROLE`",
+        )),
+        (None, _) => Err(rejected(Reason::Malformed, "nobody who could be let in")),
+    }
+}
+
+async fn admit_node(
+    node: &Arc<Node>,
+    paid: &mut Paid,
+    token: &[u8; 8],
+    applicant: wire::NodeApplicant,
+    csr: &[u8],
+    from: IpAddr,
+) -> Result<wire::AdmitResponse, Error> {
+    let me =
+        applicant.me.ok_or_else(|| rejected(Reason::Malformed, "a board that does not say who it is"))?;
+    let me = crate::convert::identity_from_wire(me)
+        .map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
+    if me.protocol_version != PROTOCOL_VERSION {
+        let message = format!(
+            "it speaks protocol version {}, this cluster {PROTOCOL_VERSION}; upgrade the older one",
+            me.protocol_version
+        );
+        return Err(rejected(Reason::ProtocolVersion, message));
+    }
+    if me.cluster_name != node.config.cluster_name.as_str() {
+        let message = format!(
+            "it is configured for cluster \"{}\", and the token is of \"{}\"; set cluster.name there",
+            me.cluster_name, node.config.cluster_name
+        );
+        return Err(rejected(Reason::OtherCluster, message));
+    }
+    let membership = member(node)?.engine.status().membership.clone();
+    if membership.is_voter(me.id) || me.id == node.id {
+        return Err(rejected(Reason::NotAMember, format!("node {} is a voter already", me.id)));
+    }
+    if state::is_removed(&*node.state.get(), me.id).map_err(|error| unreadable(&error))? {
+        return Err(rejected(
+            Reason::Removed,
+            format!("node {} was removed, and an id never comes back; wipe the board", me.id),
+        ));
+    }
+    let address = Address::from(std::net::SocketAddr::new(from, me.port));
+    node.book.suggest(address.clone(), Origin::Heard);
+    node.book.called(address.clone(), me.clone());
+    // The board is running, so its silence is measured from now on.
+    node.book.contact(me.id);
+    let wanted = trust_of(node)?.voters_wanted;
+    let on_their_way =
+        membership.learners.values().filter(|intent| **intent == raft::Intent::Promote).count();
+    let as_voter = membership.settled().voters.len() + on_their_way < usize::from(wanted);
+    // This comes before the token is used: another membership change may be under way, and a failure because
+    // of that must not use up a token for one board.
+    add_learner(node, me.id, me.level, as_voter, &address).await?;
+    use_token(node, paid, token, csr).await?;
+    let signer = signer(node)?;
+    let subject = Subject { cluster_id: signer.cluster_id, who: Who::Node(me.id.0) };
+    let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), NODE_LIFE_S)?;
+    log::info!(peer:% = me.id, name = me.name.as_str(), address:%; "let a board in");
+    Ok(response(node, &signer, certificate))
+}
+
+/// Issues a new certificate to a node or client that already has one.
+pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire::Certificate, Error> {
+    if csr.len() > CSR_MAX_BYTES {
+        return Err(rejected(Reason::Malformed, "a request for a certificate is not so large"));
+    }
+    let signer = signer_for_others(node)?;
+    let (who, life_s) = match &caller.proven {
+        Proven::Node(id) => {
+            if state::is_removed(&*node.state.get(), *id).map_err(|error| unreadable(&error))? {
+                return Err(rejected(Reason::Removed, format!("node {id} was removed from this cluster")));
+            }
+            (Who::Node(id.0), NODE_LIFE_S)
+        }
+        Proven::Client { id, grant } => (Who::Client { id: *id, grant: grant.clone() }, CLIENT_LIFE_S),
+        _ => return Err(rejected(Reason::Permission, "there is no certificate to be renewed")),
+    };
+    let subject = Subject { cluster_id: signer.cluster_id, who };
+    let leaf = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), life_s)?;
+    Ok(certificate(node, &signer, leaf))
+}
+
+/// The signer, made from the authorities in the replicated state.
+pub fn signer(node: &Arc<Node>) -> Result<Signer, Error> {
+    member(node)?;
+    let trust = trust_of(node)?;
+    let newest = trust.authorities.first().ok_or_else(|| tokens::no_authority(node))?;
+    let heard_by_all = Duration::from_secs(HEARD_BY_ALL_S);
+    let is_settled = |secured: Arc<Secured>| {
+        secured.credentials.tls.authorities.contains(&newest.cert)
+            && secured.since.is_none_or(|since| since.elapsed() >= heard_by_all)
+    };
+    let newest = if node.tls.current().is_some_and(is_settled) { newest } else { trust.shown() };
+    let authority = |AuthorityRecord { cert, key, .. }: &AuthorityRecord| {
+        Authority::from_der(cert, key).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
+    };
+    let (for_nodes, for_clients) = (authority(trust.shown())?, authority(newest)?);
+    Ok(Signer {
+        cluster_id: for_nodes.cluster_id(),
+        for_nodes,
+        for_clients,
+        trusted: trust.authorities.iter().map(|authority| authority.cert.clone()).collect(),
+    })
+}
+
+/// Like [`signer`], but fails if the state does not know the authority that signed this node's own
+/// certificate. Such a state is older than the node's credentials and may name an authority that no node
+/// trusts any more.
+pub fn signer_for_others(node: &Arc<Node>) -> Result<Signer, Error> {
+    member(node)?;
+    let trust = trust_of(node)?;
+    let is_known =
+        |secured: Arc<Secured>| trust.authorities.iter().any(|authority| authority.hash == secured.signer);
+    if node.tls.current().is_some_and(is_known) { signer(node) } else { Err(tokens::no_authority(node)) }
+}
+
+pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitResponse {
+    let members = node.member().map(|member| member.engine.status().membership.clone()).unwrap_or_default();
+    let addresses = members
+        .members()
+        .flat_map(|id| node.book.addresses_of(id))
+        .map(|address| address.to_string())
+        .collect();
+    wire::AdmitResponse {
+        certificate: Some(certificate(node, signer, leaf)),
+        cluster_id: signer.cluster_id.to_vec().into(),
+        cluster_name: node.config.cluster_name.to_string(),
+        addresses,
+        formed_id: node.member().map(|member| member.cluster_id.to_vec()).unwrap_or_default().into(),
+    }
+}
+
+pub fn random_id() -> Result<u64, Error> {
+    getrandom::u64()
+        .map_err(|error| not_executed(Reason::Stopping, format!("the system gives no randomness: {error}")))
+}
+
+pub fn certificate(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::Certificate {
+    let authorities = signer.trusted.iter().map(|authority| authority.clone().into()).collect();
+    wire::Certificate { leaf: leaf.into(), authorities, time_s: cluster_time::now(node) }
+}
+
+fn trust_of(node: &Node) -> Result<state::Trust, Error> {
+    state::trust(&*node.state.get())
+        .map_err(|error| unreadable(&error))?
+        .ok_or_else(|| tokens::no_authority(node))
+}
+
+async fn use_token(node: &Arc<Node>, paid: &mut Paid, id: &[u8; 8], csr: &[u8]) -> Result<(), Error> {
+    if paid.has(id, csr) {
+        return Ok(());
+    }
+    match tokens::change(node, TrustChange::UseToken { id: *id, at: cluster_time::now(node) }).await? {
+        TrustOutcome::TokenExpired => {
+            Err(not_admitted("this token has expired; `rusty-kv token new` makes another"))
+        }
+        TrustOutcome::TokenUsedUp => {
+            Err(not_admitted("this token is used up; `rusty-kv token new` makes another"))
+        }
+        TrustOutcome::TokenUnknown => {
+            Err(not_admitted("this token was revoked; `rusty-kv token new` makes another"))
+        }
+        _ => {
+            paid.note(id, csr);
+            Ok(())
+        }
+    }
+}
+
+fn role_of(role: u8) -> Role {
+    match role {
+        0 => Role::Read,
+        1 => Role::Write,
+        _ => Role::Admin,
+    }
+}

@@ -1,0 +1,106 @@
+//! Checks whether a board's cluster still counts the board as a member. This is asked when `cluster join` is
+//! run on a board that already belongs to a cluster.
+//!
+//! The board still belongs if the leader that it follows answers it. Otherwise the other boards may have
+//! removed it, or have continued as a new cluster after the loss of a majority, or too few of them are
+//! running. Each case has its own remedy, which only an operator can apply.
+
+use std::{sync::Arc, time::Duration};
+
+use proto::{
+    details,
+    v1::{self as wire, Reason},
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{
+    Error, Member, Node,
+    address_book::Address,
+    convert::Identity,
+    error::{not_executed, rejected},
+    peers::{Dialed, dial},
+};
+
+/// Long enough for an election, even among boards that have just started.
+const LED_WITHIN_MS: u64 = 10_000;
+const ROUND_PAUSE_MS: u64 = 500;
+const QUESTION_TIMEOUT_MS: u64 = 1_500;
+
+/// Returns `Ok` if the board still belongs; otherwise the error says why not, and what to do. `known`:
+/// addresses where members may be, in addition to those that this node has found.
+pub async fn belongs(node: &Arc<Node>, member: &Member, known: &[String]) -> Result<(), Error> {
+    let deadline = Instant::now() + Duration::from_millis(LED_WITHIN_MS);
+    let mut answered = false;
+    loop {
+        let status = member.engine.status();
+        let leader = status.leader.filter(|_| status.membership.contains(node.id));
+        if leader == Some(node.id) {
+            return Ok(());
+        }
+        let found =
+            leader.into_iter().chain(status.membership.members()).flat_map(|id| node.book.addresses_of(id));
+        for address in found.chain(known.iter().cloned().map(Address::from)) {
+            match timeout(Duration::from_millis(QUESTION_TIMEOUT_MS), identify(node, &address)).await {
+                // Only the leader's own answer counts: a removed board still remembers its leader, but that
+                // leader refuses to answer it.
+                Ok(Ok(other)) if other.cluster_id == Some(member.cluster_id) && Some(other.id) == leader => {
+                    return Ok(());
+                }
+                Ok(Ok(other)) if other.cluster_id == Some(member.cluster_id) => {
+                    answered |= other.id != node.id
+                }
+                Ok(Ok(Identity { cluster_id: Some(_), .. }) | Err(Reason::Removed)) => {
+                    return Err(left_behind(node, member));
+                }
+                _ => {}
+            }
+        }
+        if Instant::now() >= deadline {
+            return Err(alone(node, member, answered));
+        }
+        sleep(Duration::from_millis(ROUND_PAUSE_MS)).await;
+    }
+}
+
+async fn identify(node: &Node, address: &Address) -> Result<Identity, Reason> {
+    let Dialed { mut client, .. } = dial(&node.tls, address).await.map_err(|_| Reason::UnknownNode)?;
+    let me = crate::convert::identity_to_wire(&node.identity());
+    let answer = client.identify(wire::IdentifyRequest { me: Some(me) }).await;
+    let answer = answer.map_err(|status| details::read(status.details()).unwrap_or_default().reason())?;
+    let other = answer.into_inner().me.ok_or(Reason::Malformed)?;
+    crate::convert::identity_from_wire(other).map_err(|_| Reason::Malformed)
+}
+
+/// A recovery removes all nodes that were absent, so this message covers removal and recovery.
+fn left_behind(node: &Node, member: &Member) -> Error {
+    let message = format!(
+        "{} goes on without this board: it was removed, or the others had to recover from the loss of a \
+         majority",
+        name(node, member)
+    );
+    rejected(
+        Reason::Removed,
+        format!("{message}. Its id never comes back. To take it in again {}", node.how_to_rejoin()),
+    )
+}
+
+fn alone(node: &Node, member: &Member, answered: bool) -> Error {
+    let why = if answered {
+        "which has no leader: fewer than a quorum of its boards are up"
+    } else {
+        "of which no other board answers"
+    };
+    let message = format!("this board belongs to {} already, {why}. Start the others", name(node, member));
+    let gone = "if they are gone for good, `rusty-kv cluster recover --accept-loss` goes on with what this \
+                board holds";
+    not_executed(
+        Reason::NoLeader,
+        format!("{message}; {gone}. To give that up and enter another cluster {}", node.how_to_rejoin()),
+    )
+}
+
+/// The cluster's name with the start of its id, as two clusters may have the same name.
+fn name(node: &Node, member: &Member) -> String {
+    let id: String = member.cluster_id[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+    format!("cluster \"{}\" ({id})", node.config.cluster_name)
+}

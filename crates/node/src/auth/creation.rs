@@ -1,0 +1,228 @@
+//! Creation of a closed cluster by one node, which becomes its first voter.
+//!
+//! The steps have this order so that a node that is interrupted at any moment can continue where it was:
+//!
+//! 1. The node's credentials, with the authority's key, are written to its disk.
+//! 2. The formation record is written.
+//! 3. Once this node is the leader, it writes the authority to the log.
+//! 4. The key is removed from the credentials, because the replicated state now holds it.
+
+use std::{sync::Arc, time::SystemTime};
+
+use proto::v1::{self as wire, Reason};
+use raft::{Membership, RoleName};
+use replica::{
+    Command, Operation,
+    state::{self, AuthorityRecord, TrustChange},
+};
+use storage::{DataDir, Started};
+use tokio::task::spawn_blocking;
+use trust::{Authority, Credentials, KeyPair, NODE_LIFE_S, Subject, UnixSecs, Who};
+
+use super::{SavedAuthority, tokens};
+use crate::{
+    Error, Node,
+    credentials::{Founding, NodeCredentials},
+    error::{not_executed, rejected},
+    requests::write,
+};
+
+const VOTERS_DEFAULT: u8 = 3;
+const VOTERS_MAX: u32 = 7;
+/// Lifetime of the token that `cluster create` prints.
+const FIRST_TOKEN_TTL_S: u64 = 86_400;
+
+/// Makes this node the first voter of a new closed cluster, or reports that it already belongs to one. If the
+/// authorities of an earlier cluster are given, the new one goes on with them.
+pub async fn create(
+    node: &Arc<Node>,
+    voters: u32,
+    earlier: Option<SavedAuthority>,
+) -> Result<wire::CreateClusterResponse, Error> {
+    let _alone = node.tls.entering.lock().await;
+    let voters = match voters {
+        0 => VOTERS_DEFAULT,
+        1..=VOTERS_MAX => voters as u8,
+        _ => return Err(rejected(Reason::Malformed, format!("a cluster has 1 to {VOTERS_MAX} voters"))),
+    };
+    if let (Some(earlier), Some(secured)) = (&earlier, node.tls.current())
+        && !secured.credentials.tls.authorities.contains(&earlier.signs.cert)
+    {
+        return Err(rejected(
+            Reason::OtherCluster,
+            "this board belongs to a cluster with another authority already; only a new cluster can go on with a \
+             saved one",
+        ));
+    }
+    if let Some(member) = node.member() {
+        if node.tls.current().is_none() {
+            return Err(rejected(
+                Reason::OtherCluster,
+                "this node belongs to an open cluster, formed by --peers or --expect; a closed one is made \
+                 by a node that belongs to none",
+            ));
+        }
+        if let Some(earlier) = &earlier {
+            earlier.restore_https(node).await?;
+        }
+        return Ok(wire::CreateClusterResponse {
+            cluster_id: member.cluster_id.to_vec().into(),
+            cluster_name: node.config.cluster_name.to_string(),
+            created: false,
+            token: String::new(),
+        });
+    }
+    if DataDir::has_set_aside(&node.config.data_dir).unwrap_or(true) {
+        return Err(rejected(
+            Reason::OtherCluster,
+            format!(
+                "this board's disk has forgotten what a node held here, and a new cluster would delete the \
+                 images that are left of it. Enter the old one with \
+                 `rusty-kv cluster join TOKEN`; to begin anew all the same, stop the node and move {} away",
+                node.config.data_dir.display()
+            ),
+        ));
+    }
+    if node.unformed.has_promised() {
+        return Err(rejected(
+            Reason::OtherCluster,
+            "this node has promised to form a cluster with others; `rusty-kvd --forget-formation` takes that \
+             back",
+        ));
+    }
+    let cluster_id = match node.tls.current() {
+        // An earlier attempt was interrupted after it wrote the credentials and before the formation record.
+        Some(secured) if secured.credentials.founding.is_some() => secured.credentials.formed_id,
+        Some(_) => return Err(rejected(Reason::OtherCluster, "this node is just joining a cluster")),
+        None => {
+            if let Some(earlier) = &earlier {
+                earlier.is_unused(node).await?;
+            }
+            make_credentials(node, voters, earlier.as_ref()).await?
+        }
+    };
+    node.unformed.start_as(Started { cluster_id, membership: Membership::of_voters([node.id]) });
+    let mut formed = node.formed();
+    let _ = formed.wait_for(|formed| *formed).await;
+    until_founded(node).await?;
+    if let Some(earlier) = &earlier {
+        earlier.restore_https(node).await?;
+    }
+    let token = tokens::issue(node, replica::state::TokenGrant::Node, FIRST_TOKEN_TTL_S, 0).await?;
+    Ok(wire::CreateClusterResponse {
+        cluster_id: cluster_id.to_vec().into(),
+        cluster_name: node.config.cluster_name.to_string(),
+        created: true,
+        token,
+    })
+}
+
+/// Returns the id of the new cluster.
+async fn make_credentials(
+    node: &Arc<Node>,
+    voters: u8,
+    earlier: Option<&SavedAuthority>,
+) -> Result<[u8; 16], Error> {
+    // Cluster time does not go back, or logins that have expired would be valid again.
+    let now = wall_clock().max(earlier.map_or(0, |earlier| earlier.time_s));
+    let made = {
+        let (id, name) = (node.id.0, node.config.cluster_name.to_string());
+        let saved = earlier.map(|earlier| earlier.signs.clone());
+        move || -> Result<([u8; 16], NodeCredentials), trust::Error> {
+            let formed_id: [u8; 16] = rand_id()?;
+            let authority = match saved {
+                Some(saved) => Authority::from_der(&saved.cert, &saved.key)?,
+                None => Authority::make(formed_id, &name, UnixSecs(now))?,
+            };
+            let key = KeyPair::make()?;
+            let subject = Subject { cluster_id: authority.cluster_id(), who: Who::Node(id) };
+            let leaf = authority.sign(&key.csr()?, &subject, UnixSecs(now), NODE_LIFE_S)?;
+            let credentials = Credentials {
+                leaf,
+                key: key.key_der().to_vec(),
+                authorities: vec![authority.cert_der().to_vec()],
+            };
+            let founding = Founding { authority_key: authority.key_der().to_vec(), voters };
+            Ok((
+                formed_id,
+                NodeCredentials { tls: credentials, formed_id, time_s: now, founding: Some(founding) },
+            ))
+        }
+    };
+    let (cluster_id, credentials) =
+        made().map_err(|error| not_executed(Reason::Unformed, error.to_string()))?;
+    let node = node.clone();
+    match spawn_blocking(move || node.tls.install(credentials)).await {
+        Ok(Ok(())) => Ok(cluster_id),
+        Ok(Err(error)) => Err(not_executed(Reason::Unformed, error.to_string())),
+        Err(_) => Err(not_executed(Reason::Stopping, "this node is shutting down")),
+    }
+}
+
+/// Writes the authority to the log as soon as the node that made it becomes the leader. Returns when that is
+/// done, or at once if there is nothing to do.
+pub async fn found(node: Arc<Node>) {
+    let Some(member) = node.member() else { return };
+    let mut statuses = member.engine.watch();
+    loop {
+        let Some(secured) = node.tls.current() else { return };
+        let Some(founding) = &secured.credentials.founding else { return };
+        if state::trust(&*node.state.get()).is_ok_and(|trust| trust.is_some()) {
+            let credentials = NodeCredentials { founding: None, ..secured.credentials.clone() };
+            let installing = node.clone();
+            if let Ok(Err(error)) = spawn_blocking(move || installing.tls.install(credentials)).await {
+                log::error!(error:%; "could not take the authority's key out of this node's papers");
+            }
+            return;
+        }
+        let leads = statuses.borrow_and_update().role == RoleName::Leader;
+        if leads {
+            let cert = secured.credentials.tls.authorities[0].clone();
+            let authority = Authority::from_der(&cert, &founding.authority_key).map(|authority| {
+                AuthorityRecord { hash: authority.hash(), cert, key: founding.authority_key.clone() }
+            });
+            match authority {
+                Ok(authority) => {
+                    let change = TrustChange::Found {
+                        authority,
+                        voters_wanted: founding.voters,
+                        at: secured.credentials.time_s,
+                    };
+                    let command = Command { session: None, operation: Operation::Trust(change) };
+                    if let Err(status) = write(&node, command, None).await {
+                        log::debug!(reason = status.message(); "the authority is not in the log yet");
+                    } else {
+                        log::info!(cluster:% = node.config.cluster_name; "made a closed cluster");
+                        continue;
+                    }
+                }
+                Err(error) => return log::error!(error:%; "this node's papers hold no authority"),
+            }
+        }
+        if statuses.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Waits until the authority is in the replicated state, and its key no longer in this node's credentials.
+async fn until_founded(node: &Arc<Node>) -> Result<(), Error> {
+    let mut credentials = node.tls.watch();
+    let founded = credentials
+        .wait_for(|secured| secured.as_ref().is_some_and(|secured| secured.credentials.founding.is_none()));
+    match tokio::time::timeout(std::time::Duration::from_secs(10), founded).await {
+        Ok(Ok(_)) => Ok(()),
+        _ => Err(not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again")),
+    }
+}
+
+/// The time by this board's own clock. That may be in 1970; cluster time then starts there.
+pub fn wall_clock() -> u64 {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}
+
+fn rand_id() -> Result<[u8; 16], trust::Error> {
+    let mut id = [0; 16];
+    getrandom::fill(&mut id).map_err(|error| trust::Error::NoRandomness(error.to_string()))?;
+    Ok(id)
+}

@@ -1,0 +1,31 @@
+//! Login without a token for root on the board: the node's own socket gives out a certificate for one day.
+
+use std::sync::Arc;
+
+use proto::v1::{self as wire, Reason};
+use replica::state;
+use trust::{Grant, Role, Subject, UnixSecs, Who};
+
+use super::{admission, cluster_time};
+use crate::{
+    Error, Node,
+    error::{rejected, unreadable},
+};
+
+const LIFE_S: u64 = 86_400;
+
+pub async fn local_login(node: &Arc<Node>, csr: &[u8]) -> Result<wire::AdmitResponse, Error> {
+    if node.is_removed()
+        || state::is_removed(&*node.state.get(), node.id).map_err(|error| unreadable(&error))?
+    {
+        return Err(rejected(Reason::Removed, node.removed_message()));
+    }
+    let signer = admission::signer_for_others(node)?;
+    let grant = Grant { role: Role::Admin, prefix: Vec::new() };
+    let subject =
+        Subject { cluster_id: signer.cluster_id, who: Who::Client { id: admission::random_id()?, grant } };
+    // Cluster time may run slow, so the certificate may last longer than a day. That does no harm, because
+    // the key is never written to disk.
+    let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), LIFE_S)?;
+    Ok(admission::response(node, &signer, certificate))
+}

@@ -1,0 +1,27 @@
+//! This node's part in a closed cluster: its credentials, the admission of others, and cluster time.
+//!
+//! Invariants:
+//! - the node's key is made on the board and never leaves it; only a certificate signing request does;
+//! - no wall clock is used to judge a certificate: expiry is judged by cluster time, which only the log
+//!   advances.
+
+mod admission;
+mod belonging;
+mod cluster_time;
+mod creation;
+mod joining;
+mod local_login;
+mod renewal;
+mod rotation;
+mod saved_authority;
+mod tokens;
+
+pub use admission::{admit, renew};
+pub use cluster_time::keep_time;
+pub use creation::{create, found};
+pub use joining::join;
+pub use local_login::local_login;
+pub use renewal::keep_renewed;
+pub use rotation::rotate;
+pub use saved_authority::{SavedAuthority, save_authority};
+pub use tokens::{list_tokens, new_token, revoke_token};

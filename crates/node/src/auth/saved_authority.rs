@@ -1,0 +1,153 @@
+//! The cluster's authorities with their private keys, as `backup --authority` saves them. A new cluster that is
+//! made with them accepts the logins of the earlier one, and devices accept its https.
+//!
+//! - The keys leave and enter a node only through its own socket. Whoever may use that socket can also read them
+//!   in the node's files.
+//! - The new cluster has an id of its own, and nodes speak only to nodes with the same id. So boards of the earlier
+//!   cluster that come back stay outside, although their certificates are valid.
+//! - Clients cannot tell the two clusters apart. So none is made while a node with this authority is in sight.
+
+use std::{sync::Arc, time::Duration};
+
+use proto::v1::{self as wire, Reason};
+use replica::{
+    Operation,
+    state::{self, AccessChange, AuthorityRecord},
+};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use trust::{Authority, WebAuthority};
+
+use super::{cluster_time, joining, tokens};
+use crate::{
+    Error, Node,
+    error::{not_executed, rejected},
+    membership::features::is_active,
+    objects,
+    requests::{blocking, read_barrier},
+};
+
+/// A new cluster understands the authority for https after about a second.
+const UNDERSTOOD_WITHIN_MS: u64 = 10_000;
+/// Short, because the first device that asks for https makes the cluster create an authority of its own.
+const PAUSE_MS: u64 = 20;
+/// Time for all nodes in sight to show their certificates.
+const SHOWN_WITHIN_MS: u64 = 5_000;
+
+/// What a new cluster takes over from an earlier one.
+pub struct SavedAuthority {
+    pub signs: AuthorityRecord,
+    /// The earlier cluster's time when it was saved.
+    pub time_s: u64,
+    https: Option<AuthorityRecord>,
+}
+
+pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Error> {
+    read_barrier(node).await?;
+    let state = node.state.get();
+    let (trust, https) =
+        blocking(move || Ok((state::trust(&*state)?, state::http_authority(&*state)?))).await?;
+    let mut authorities = trust.map(|trust| trust.authorities).unwrap_or_default();
+    let authority = authorities.pop().ok_or_else(|| tokens::no_authority(node))?;
+    if !authorities.is_empty() {
+        let message =
+            "the cluster is replacing its authority; finish that first: `rusty-kv ca rotate --finish`";
+        return Err(not_executed(Reason::Busy, message));
+    }
+    log::info!("gave the private keys of the cluster's authorities to a backup on this board");
+    let (https_certificate, https_key) = https.map(|https| (https.cert, https.key)).unwrap_or_default();
+    Ok(wire::SavedAuthority {
+        cluster_name: node.config.cluster_name.to_string(),
+        time_s: cluster_time::now(node),
+        certificate: authority.cert.into(),
+        key: authority.key.into(),
+        https_certificate: https_certificate.into(),
+        https_key: https_key.into(),
+    })
+}
+
+impl SavedAuthority {
+    pub fn parse(saved: wire::SavedAuthority) -> Result<SavedAuthority, Error> {
+        let malformed =
+            |error: trust::Error| rejected(Reason::Malformed, format!("this is no saved authority: {error}"));
+        let signs = Authority::from_der(&saved.certificate, &saved.key).map_err(malformed)?;
+        let https = (!saved.https_key.is_empty())
+            .then(|| WebAuthority::from_der(&saved.https_certificate, &saved.https_key))
+            .transpose()
+            .map_err(malformed)?;
+        Ok(SavedAuthority {
+            signs: AuthorityRecord {
+                hash: signs.hash(),
+                cert: saved.certificate.to_vec(),
+                key: saved.key.to_vec(),
+            },
+            time_s: saved.time_s,
+            https: https.map(|https| AuthorityRecord {
+                hash: https.hash(),
+                cert: saved.https_certificate.to_vec(),
+                key: saved.https_key.to_vec(),
+            }),
+        })
+    }
+
+    /// Fails if a node that this authority has signed for answers in this network: the earlier cluster still runs,
+    /// or another board has made it anew already.
+    pub async fn is_unused(&self, node: &Node) -> Result<(), Error> {
+        let hash = self.signs.hash;
+        let mut asked: JoinSet<Option<String>> = joining::search(node, true)
+            .await
+            .into_iter()
+            .take(joining::CANDIDATES_MAX)
+            .map(|address| async move { joining::is_of(&address, hash).await.then_some(address) })
+            .collect();
+        let find = async {
+            while let Some(answer) = asked.join_next().await {
+                if let Ok(Some(address)) = answer {
+                    return Some(address);
+                }
+            }
+            None
+        };
+        match timeout(Duration::from_millis(SHOWN_WITHIN_MS), find).await {
+            Ok(Some(address)) => Err(rejected(
+                Reason::OtherCluster,
+                format!(
+                    "a board with this authority runs at {address}. If it belongs to the new cluster, enter that \
+                     with `rusty-kv cluster join TOKEN`. If it belongs to the old one, switch all old boards off: \
+                     logins could not tell the two clusters apart"
+                ),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Gives the new cluster the earlier authority for https.
+    pub async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Error> {
+        let Some(https) = &self.https else { return Ok(()) };
+        let understood = async {
+            while !is_active(node, 1).await? {
+                sleep(Duration::from_millis(PAUSE_MS)).await;
+            }
+            Ok::<(), Error>(())
+        };
+        let in_time = timeout(Duration::from_millis(UNDERSTOOD_WITHIN_MS), understood).await;
+        in_time.map_err(|_| {
+            not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again")
+        })??;
+        objects::write(node, Operation::Access(AccessChange::Authority(https.clone())), None).await?;
+        read_barrier(node).await?;
+        let state = node.state.get();
+        let known = blocking(move || state::http_authority(&*state)).await?;
+        if known.is_some_and(|known| known.hash == https.hash) {
+            return Ok(());
+        }
+        Err(rejected(
+            Reason::Malformed,
+            "the cluster is made, and its old logins are valid. But a device asked for https before the old \
+             authority for https was back, so the cluster has another one, which devices have to accept: \
+             `rusty-kv ca export`. `rusty-kv token new` prints the line for the other boards",
+        ))
+    }
+}

@@ -1,0 +1,136 @@
+//! A snapshot of the state from which a backup is read. It lasts as long as the stream that began it, unless the
+//! disk needs the space that it pins.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use proto::v1::{self as wire, Reason};
+use replica::{
+    Key,
+    state::{self, AccessKey},
+};
+use storage::{SpaceState, StateStore};
+use tokio::time::{Instant, sleep};
+
+use super::records::{page, value_of};
+use crate::{
+    Error, Node, clock,
+    convert::{shown, shown_bucket},
+    error::{not_executed, rejected},
+    objects::{Outgoing, outgoing_blobs},
+    requests::{blocking, read_barrier},
+    shared::backup_snapshots::Moment,
+    stream::{Outflow, Unread, outflow},
+};
+
+const PERIOD_MS: u64 = 1_000;
+/// The disk is short of room for a moment below so many times its low mark. Buckets that delete their oldest
+/// objects begin to do so at about that point.
+const SHORT_MARKS: u64 = 2;
+
+/// Waits until a moment has to end because the disk needs room. Returns false if it has ended otherwise.
+async fn until_in_the_way(node: &Node, id: u64) -> bool {
+    loop {
+        sleep(Duration::from_millis(PERIOD_MS)).await;
+        let Some(moment) = node.moments.get(id) else { return false };
+        let room = *node.disk.room.borrow();
+        let is_short = room.free_bytes < SHORT_MARKS.saturating_mul(room.low_mark_bytes);
+        // Deleted small values lie in tables of the state. Once those are merged, only the copy has them.
+        let has_old_tables = node.disk.merged() > moment.revision;
+        if is_short && (has_old_tables || moment.is_in_the_way.load(Ordering::Relaxed)) {
+            return true;
+        }
+    }
+}
+
+/// What a moment has besides keys.
+fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeResponse, replica::Error> {
+    let secret = |key: AccessKey| wire::SecretAccessKey { key: Some(shown(&key)), secret: key.secret };
+    Ok(wire::FreezeResponse {
+        revision: state.applied()?.index,
+        time: Some(crate::convert::time_to_wire(clock::now())),
+        // The time in the state is that of the last entry, which may be an hour old.
+        expiry_time: state::expiry_time(state)?.max(expiry_time),
+        buckets: state::buckets(state)?.into_iter().map(shown_bucket).collect(),
+        access_keys: state::access_keys(state)?.into_iter().map(secret).collect(),
+        fence_offset: state::fence_offset(state)?,
+        ..wire::FreezeResponse::default()
+    })
+}
+
+/// Takes a snapshot. The first message describes it; a second one is the error that ends it.
+pub async fn freeze(node: &Arc<Node>) -> Result<Outflow<wire::FreezeResponse>, Error> {
+    if node.disk.room.borrow().state == SpaceState::Floor {
+        let message = "the disk of this node is too full for a backup; delete data or free space there";
+        return Err(not_executed(Reason::NoRoom, message));
+    }
+    let mut place = node.moments.begin().ok_or_else(|| {
+        not_executed(Reason::Overloaded, "as many backups as allowed are under way here; try again")
+    })?;
+    read_barrier(node).await?;
+    let (state, cluster_name) = (node.state.get(), node.config.cluster_name.to_string());
+    let clock = node.timekeeper.clock();
+    let (frozen, head) = blocking(move || {
+        let frozen = state.freeze()?;
+        let head =
+            wire::FreezeResponse { cluster_name, ..head_of(&*frozen, clock.estimate(Instant::now()))? };
+        Ok((frozen, head))
+    })
+    .await?;
+    let id = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
+    place.open(id, frozen, head.revision);
+    let (messages, stream) = outflow();
+    // The moment ends with the stream, because that owns its place.
+    let stream = stream.holding(place);
+    let node = Arc::clone(node);
+    tokio::spawn(async move {
+        if messages.give(Ok(wire::FreezeResponse { moment: id, ..head })).await.is_err() {
+            return;
+        }
+        let end = tokio::select! {
+            () = node.stopped() => {
+                not_executed(Reason::Stopping, "this node is shutting down; begin again at another")
+            }
+            is_in_the_way = until_in_the_way(&node, id) => {
+                if !is_in_the_way {
+                    return;
+                }
+                log::info!("a backup begins again at a newer moment, because the disk needs room");
+                not_executed(Reason::NoRoom, "the disk needs the room of what was deleted; begin again")
+            }
+        };
+        node.moments.end(id);
+        let _: Result<(), Unread> = messages.give(Err(end)).await;
+    });
+    Ok(stream)
+}
+
+/// The next page of the keys of a snapshot.
+pub async fn read_keys(
+    node: &Node,
+    id: u64,
+    prefix: Bytes,
+    after: Bytes,
+) -> Result<Vec<wire::BackupRecord>, Error> {
+    let moment = get(node, id)?;
+    blocking(move || page(&*moment.state, &prefix, &after)).await
+}
+
+/// The bytes of a large value of a snapshot, from `offset` on.
+pub async fn read_value(node: &Arc<Node>, id: u64, key: Key, offset: u64) -> Result<Outgoing, Error> {
+    let moment = get(node, id)?;
+    let found = blocking(move || value_of(&*moment.state, &key)).await?;
+    let Some((blobs, size)) = found.filter(|(_, size)| offset <= *size) else {
+        return Err(rejected(Reason::Malformed, "the moment has no such large value"));
+    };
+    Ok(outgoing_blobs(node, blobs, offset, size - offset))
+}
+
+fn get(node: &Node, id: u64) -> Result<Arc<Moment>, Error> {
+    node.moments
+        .get(id)
+        .ok_or_else(|| not_executed(Reason::Changed, "this moment is over; begin a newer one"))
+}

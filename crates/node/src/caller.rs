@@ -1,0 +1,125 @@
+//! The caller of a connection: the identity that it has proven, and what that identity may do.
+//!
+//! Invariants:
+//! - what a caller says about itself never extends what its connection has proven;
+//! - in a closed cluster a caller without a certificate may ask to be admitted, and nothing else;
+//! - only nodes may use the peers' service, and each only in its own name.
+
+use std::net::SocketAddr;
+
+use proto::v1::Reason;
+use raft::NodeId;
+use tonic::Request;
+use trust::{Grant, Role};
+
+use crate::{
+    Error,
+    error::{forbidden, rejected},
+};
+
+pub const WITHOUT_LOGIN: &str = "this cluster is closed: log in with a token first, `rusty-kv login TOKEN`, \
+                                 or as root on one of its boards";
+
+/// One connection's caller.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    /// The address that it calls from; `None` over the local socket.
+    pub remote: Option<SocketAddr>,
+    pub proven: Proven,
+}
+
+/// What a connection has proven.
+#[derive(Clone, Debug)]
+pub enum Proven {
+    /// Nothing, and nothing has to be proven: this node's cluster is open, or it belongs to none.
+    Open,
+    /// That the caller is root, or the user that the node runs as, on this board. The operating system
+    /// confirms it.
+    Local,
+    /// Nothing yet: TLS without a certificate. `exporter` is a value of this connection that only its two
+    /// ends know.
+    Stranger {
+        exporter: [u8; 32],
+    },
+    Node(NodeId),
+    Client {
+        id: u64,
+        grant: Grant,
+    },
+}
+
+impl Caller {
+    /// The caller that sent this request.
+    pub fn of<T>(request: &Request<T>) -> Caller {
+        request.extensions().get::<Caller>().cloned().expect("every connection of ours says who called")
+    }
+
+    /// Checks that the caller may do what needs this role. `key` is the key concerned, a listing's prefix, or
+    /// `None`.
+    pub fn may(&self, needed: Role, key: Option<&[u8]>) -> Result<(), Error> {
+        match &self.proven {
+            Proven::Open | Proven::Local => Ok(()),
+            // Among nodes a node may do more than any client. Of the services for clients it only needs the
+            // status.
+            Proven::Node(_) if needed == Role::Read && key.is_none() => Ok(()),
+            Proven::Node(_) => Err(forbidden(
+                "a node's certificate is for speaking to nodes; `rusty-kv login TOKEN` gives a client's",
+            )),
+            Proven::Client { grant, .. } if grant.allows(needed, key) => Ok(()),
+            Proven::Client { grant, .. } if grant.allows(needed, None) || grant.role >= needed => {
+                Err(forbidden(format!(
+                    "this login is bound to keys that begin with \"{0}\"; `rusty-kv list {0}` shows them",
+                    grant.prefix.escape_ascii()
+                )))
+            }
+            Proven::Client { .. } => Err(forbidden(format!(
+                "this needs the role {}: on a board `sudo rusty-kv token new --client --role {}` prints the \
+                 line to type here",
+                name(needed),
+                name(needed)
+            ))),
+            Proven::Stranger { .. } => Err(forbidden(WITHOUT_LOGIN)),
+        }
+    }
+
+    /// Checks that the caller may do what needs this role for at least one key.
+    pub fn may_somewhere(&self, needed: Role) -> Result<(), Error> {
+        match &self.proven {
+            Proven::Client { grant, .. } => self.may(needed, Some(&grant.prefix)),
+            _ => self.may(needed, Some(b"")),
+        }
+    }
+
+    /// Checks that the caller may speak for node `id`.
+    pub fn is_node(&self, id: NodeId) -> Result<(), Error> {
+        match &self.proven {
+            Proven::Open => Ok(()),
+            Proven::Node(proven) if *proven == id => Ok(()),
+            Proven::Node(proven) => {
+                Err(rejected(Reason::Permission, format!("node {proven} speaks for node {id}")))
+            }
+            _ => {
+                Err(rejected(Reason::Permission, "only nodes with a certificate of this cluster speak here"))
+            }
+        }
+    }
+
+    /// Checks that the caller is on this board and could read the node's files anyway.
+    pub fn is_local(&self) -> Result<(), Error> {
+        match self.proven {
+            Proven::Local => Ok(()),
+            _ => Err(rejected(
+                Reason::LocalOnly,
+                "this is asked over the node's own socket: run it as root on the board",
+            )),
+        }
+    }
+}
+
+pub fn name(role: Role) -> &'static str {
+    match role {
+        Role::Read => "read",
+        Role::Write => "write",
+        Role::Admin => "admin",
+    }
+}

@@ -1,0 +1,78 @@
+//! Counters and timings, updated by the code that does the work.
+
+pub mod durations;
+
+use std::{
+    sync::{
+        Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Instant,
+};
+
+use replica::state::Bucket;
+
+use self::durations::Durations;
+
+#[derive(Debug)]
+pub struct Counts {
+    /// Changes from one known leader to another.
+    pub leader_changes: Count,
+    /// How long it took to write groups of entries to the log, including the sync.
+    pub log_syncs: Durations,
+    /// Requests that were carried out, measured from their arrival to their answer.
+    pub reads: Durations,
+    pub writes: Durations,
+    /// Measured from the first byte.
+    pub uploads: Durations,
+    pub writes_not_executed: Count,
+    pub writes_unknown: Count,
+    /// Blobs fetched from another node, because they were missing or damaged here.
+    pub blobs_repaired: Count,
+    /// Watches that could not be told everything, because changes were not kept any more.
+    pub watches_too_old: Count,
+    buckets: Mutex<Vec<Bucket>>,
+    pub started: Instant,
+}
+
+impl Counts {
+    /// The buckets with rules, as this node's state had them a moment ago.
+    pub fn buckets(&self) -> Vec<Bucket> {
+        self.buckets.lock().unwrap().clone()
+    }
+
+    pub fn set_buckets(&self, all: &[Bucket]) {
+        *self.buckets.lock().unwrap() = all.iter().filter(|bucket| bucket.usage.is_some()).cloned().collect();
+    }
+}
+
+impl Default for Counts {
+    fn default() -> Counts {
+        Counts {
+            leader_changes: Count::default(),
+            log_syncs: Durations::default(),
+            reads: Durations::default(),
+            writes: Durations::default(),
+            uploads: Durations::default(),
+            writes_not_executed: Count::default(),
+            writes_unknown: Count::default(),
+            blobs_repaired: Count::default(),
+            watches_too_old: Count::default(),
+            buckets: Mutex::default(),
+            started: Instant::now(),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Count(AtomicU64);
+
+impl Count {
+    pub fn add_one(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,213 @@
+//! Why a request failed. Every error says whether the request was executed, why not, and what to do next. Each
+//! protocol maps it to its own status codes.
+
+use proto::{
+    details,
+    v1::{ErrorDetail, Outcome, Reason},
+};
+use tonic::Code;
+
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{}", detail.message)]
+pub struct Error {
+    kind: Kind,
+    detail: Box<ErrorDetail>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// The request was not executed and will not be. It is safe to repeat.
+    NotExecuted,
+    /// The request itself is wrong.
+    Invalid,
+    Forbidden,
+    Unauthenticated,
+    /// The write may or may not take effect.
+    Unknown,
+    /// Like `Unknown`, because the caller's own deadline has passed.
+    DeadlineExceeded,
+}
+
+impl Error {
+    fn new(kind: Kind, reason: Reason, message: impl Into<String>) -> Error {
+        let outcome = match kind {
+            Kind::NotExecuted => Outcome::NotExecuted,
+            Kind::Invalid | Kind::Forbidden | Kind::Unauthenticated => Outcome::Rejected,
+            Kind::Unknown | Kind::DeadlineExceeded => Outcome::Unknown,
+        };
+        let (outcome, reason, message) = (outcome.into(), reason.into(), message.into());
+        Error { kind, detail: Box::new(ErrorDetail { outcome, reason, message, ..Default::default() }) }
+    }
+
+    /// The error that another node has reported; `None` if the status comes from the transport.
+    pub fn from_peer(status: &tonic::Status) -> Option<Error> {
+        let mut detail = details::read(status.details())?;
+        let kind = match (detail.outcome(), status.code()) {
+            (Outcome::NotExecuted, _) => Kind::NotExecuted,
+            (Outcome::Rejected, Code::PermissionDenied) => Kind::Forbidden,
+            (Outcome::Rejected, Code::Unauthenticated) => Kind::Unauthenticated,
+            (Outcome::Rejected, _) => Kind::Invalid,
+            (_, Code::DeadlineExceeded) => Kind::DeadlineExceeded,
+            _ => Kind::Unknown,
+        };
+        detail.message = status.message().to_owned();
+        Some(Error { kind, detail: Box::new(detail) })
+    }
+
+    pub fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    pub fn outcome(&self) -> Outcome {
+        self.detail.outcome()
+    }
+
+    pub fn reason(&self) -> Reason {
+        self.detail.reason()
+    }
+
+    pub fn message(&self) -> &str {
+        &self.detail.message
+    }
+
+    /// The error as it is sent to gRPC clients and peers.
+    pub fn detail(&self) -> &ErrorDetail {
+        &self.detail
+    }
+}
+
+impl From<Error> for ErrorDetail {
+    fn from(error: Error) -> ErrorDetail {
+        *error.detail
+    }
+}
+
+/// The details have the bare form here. The gRPC listener converts them to the form that the caller reads.
+impl From<Error> for tonic::Status {
+    fn from(error: Error) -> tonic::Status {
+        let code = match (error.kind, error.reason()) {
+            (Kind::NotExecuted, Reason::Overloaded | Reason::NoRoom) => Code::ResourceExhausted,
+            (Kind::NotExecuted, Reason::TooOld) => Code::OutOfRange,
+            (Kind::NotExecuted, _) => Code::Unavailable,
+            (Kind::Invalid, _) => Code::InvalidArgument,
+            (Kind::Forbidden, _) => Code::PermissionDenied,
+            (Kind::Unauthenticated, _) => Code::Unauthenticated,
+            (Kind::Unknown, _) => Code::Unknown,
+            (Kind::DeadlineExceeded, _) => Code::DeadlineExceeded,
+        };
+        let bytes = details::bare(&error.detail).into();
+        tonic::Status::with_details(code, error.detail.message, bytes)
+    }
+}
+
+/// The request was not executed and will not be.
+pub fn not_executed(reason: Reason, message: impl Into<String>) -> Error {
+    Error::new(Kind::NotExecuted, reason, message)
+}
+
+pub fn stopping() -> Error {
+    not_executed(Reason::Stopping, "this node is shutting down; ask another")
+}
+
+/// The request belongs to this leader. `address` is empty if it is not known.
+pub fn redirect(leader: raft::NodeId, address: String) -> Error {
+    let mut error = not_executed(Reason::NotLeader, format!("node {leader} leads"));
+    (error.detail.leader_id, error.detail.leader_address) = (leader.0, address);
+    error
+}
+
+/// The request itself is wrong.
+pub fn rejected(reason: Reason, message: impl Into<String>) -> Error {
+    Error::new(Kind::Invalid, reason, message)
+}
+
+/// The caller has not proven an identity with the necessary permission.
+pub fn forbidden(message: impl Into<String>) -> Error {
+    Error::new(Kind::Forbidden, Reason::Permission, message)
+}
+
+/// The token does not admit anybody, or no longer does.
+pub fn not_admitted(message: impl Into<String>) -> Error {
+    Error::new(Kind::Unauthenticated, Reason::NotAdmitted, message)
+}
+
+/// The write may or may not take effect.
+pub fn unknown(reason: Reason, message: impl Into<String>) -> Error {
+    Error::new(Kind::Unknown, reason, message)
+}
+
+/// The deadline that the caller set has passed, whatever the request was.
+pub fn too_late() -> Error {
+    let message = "the deadline of this request passed before it was done";
+    Error::new(Kind::DeadlineExceeded, Reason::TimedOut, message)
+}
+
+/// The session of a write is unknown or has expired. This attempt was not executed, whatever became of
+/// earlier ones.
+pub fn session_expired(index: raft::Index) -> Error {
+    let message =
+        format!("the session of this write is not known any more; a new one can be opened at index {index}");
+    let mut error = not_executed(Reason::SessionExpired, message);
+    error.detail.session_index = index;
+    error
+}
+
+/// Changes that somebody wants to watch are not kept any more. Those after `begin_after` are.
+pub fn too_old(begin_after: raft::Index) -> Error {
+    let message =
+        format!("this node only knows the changes after revision {begin_after}; another one may know more");
+    let mut error = not_executed(Reason::TooOld, message);
+    error.detail.begin_after = begin_after;
+    error
+}
+
+/// The rules of a bucket forbid a write.
+pub fn bucket_full() -> Error {
+    not_executed(
+        Reason::NoRoom,
+        "the bucket would be larger than its rules allow (`rusty-kv bucket list`); raise its size with \
+         `rusty-kv bucket set NAME --max SIZE`, or delete values",
+    )
+}
+
+/// Reading the local state failed.
+pub fn unreadable(error: &replica::Error) -> Error {
+    // The repair has logged it once, and the rest of the state can be read.
+    if error.is_damaged_value() {
+        return not_executed(Reason::BlobMissing, error.to_string());
+    }
+    log::error!(error:%; "the state cannot be read");
+    not_executed(Reason::Unreadable, format!("this node cannot read its state: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_keep_their_grpc_codes_and_survive_a_peer() {
+        for (error, code) in [
+            (stopping(), Code::Unavailable),
+            (redirect(raft::NodeId(7), "192.0.2.7:50051".into()), Code::Unavailable),
+            (session_expired(9), Code::Unavailable),
+            (not_executed(Reason::Overloaded, "m"), Code::ResourceExhausted),
+            (bucket_full(), Code::ResourceExhausted),
+            (too_old(3), Code::OutOfRange),
+            (rejected(Reason::Permission, "m"), Code::InvalidArgument),
+            (forbidden("m"), Code::PermissionDenied),
+            (not_admitted("m"), Code::Unauthenticated),
+            (unknown(Reason::TimedOut, "m"), Code::Unknown),
+            (too_late(), Code::DeadlineExceeded),
+        ] {
+            let status = tonic::Status::from(error.clone());
+            assert_eq!((status.code(), status.message()), (code, error.message()));
+            let relayed = Error::from_peer(&status).unwrap();
+            assert_eq!((relayed.kind(), relayed.detail()), (error.kind(), error.detail()));
+        }
+    }
+
+    #[test]
+    fn a_transport_error_says_nothing_about_the_outcome() {
+        assert!(Error::from_peer(&tonic::Status::unavailable("connection reset")).is_none());
+    }
+}

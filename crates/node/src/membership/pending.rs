@@ -1,0 +1,40 @@
+//! Nodes that are in sight and are not members.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use raft::NodeId;
+
+use crate::{Node, address_book::Address, convert::Identity};
+
+/// Nodes that answered within this time are shown as waiting to join.
+const PENDING_FRESH_MS: u64 = 10_000;
+
+/// Whether a node that is not a member was seen lately.
+pub fn is_pending(node: &Node, id: NodeId) -> bool {
+    outside(node).contains_key(&id)
+}
+
+/// Nodes seen lately that have this cluster's name, belong to no cluster and have not promised to form one.
+pub fn pending_nodes(node: &Node) -> Vec<Identity> {
+    let all = outside(node).into_values().map(|(_, other)| other);
+    all.filter(|other| other.promised.is_none() && other.cluster_id.is_none()).collect()
+}
+
+/// Nodes in sight that are not members, each listed once, however it was found.
+pub fn outside(node: &Node) -> BTreeMap<NodeId, (Address, Identity)> {
+    let fresh = Duration::from_millis(PENDING_FRESH_MS);
+    let everybody = node.book.callers(fresh).into_iter().chain(node.book.seen(fresh, false));
+    let status = node.member().map(|member| (member.cluster_id, member.engine.status()));
+    // The book may still hold what a member said about itself before it became one.
+    let is_member =
+        |other: &Identity| status.as_ref().is_some_and(|(_, status)| status.membership.contains(other.id));
+    // A node may have been contacted as a member because of an entry that was lost afterwards. It then
+    // believes that it belongs to this cluster, and only an operator can add it again.
+    let stranded =
+        |other: &Identity| status.as_ref().is_some_and(|(cluster, _)| other.cluster_id == Some(*cluster));
+    let of_this_name = |other: &Identity| other.cluster_name == node.config.cluster_name.as_str();
+    let outside = everybody.filter(|(_, other)| {
+        of_this_name(other) && !is_member(other) && (other.cluster_id.is_none() || stranded(other))
+    });
+    outside.map(|(address, other)| (other.id, (address, other))).collect()
+}

@@ -1,0 +1,166 @@
+//! Limits on the number of connections, for each kind of caller and for each address.
+//!
+//! Invariants:
+//! - a connection beyond a limit is closed at once, so that its caller goes to another node; one left in the
+//!   kernel's queue would wait for ever;
+//! - nodes never compete with clients, because their connections have a limit of their own. So a flood of
+//!   clients does not stop heartbeats;
+//! - this board itself is not counted by address, because a program on it could do worse.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    sync::{Arc, Mutex},
+};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Connections of nodes: two from each of six others, and some that are being closed.
+pub const NODE_CONNECTIONS_MAX: usize = 64;
+/// Connections of callers without a certificate, which ask for admission. They have a limit of their own so
+/// that clients that are already admitted do not wait behind them.
+pub const UNAUTHENTICATED_MAX: usize = 128;
+
+/// All connection slots of one node.
+#[derive(Debug)]
+pub struct ConnectionLimits {
+    nodes: Arc<Semaphore>,
+    clients: Arc<Semaphore>,
+    unauthenticated: Arc<Semaphore>,
+    by_address: Addresses,
+}
+
+/// Slots by address, with a maximum for each address.
+#[derive(Debug)]
+struct Addresses {
+    taken: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+    each_max: usize,
+}
+
+/// One slot; dropping it releases it.
+#[derive(Debug)]
+pub enum Permit {
+    Counted(#[allow(dead_code, reason = "held for its drop")] OwnedSemaphorePermit),
+    At(#[allow(dead_code, reason = "held for its drop")] AtAddress),
+}
+
+#[derive(Debug)]
+pub struct AtAddress {
+    address: IpAddr,
+    all: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+}
+
+impl ConnectionLimits {
+    pub fn new(clients_max: usize, per_address_max: usize) -> ConnectionLimits {
+        ConnectionLimits {
+            nodes: Arc::new(Semaphore::new(NODE_CONNECTIONS_MAX)),
+            clients: Arc::new(Semaphore::new(clients_max)),
+            unauthenticated: Arc::new(Semaphore::new(UNAUTHENTICATED_MAX)),
+            by_address: Addresses { taken: Arc::default(), each_max: per_address_max },
+        }
+    }
+
+    pub fn node(&self) -> Option<Permit> {
+        take(&self.nodes)
+    }
+
+    pub fn client(&self) -> Option<Permit> {
+        take(&self.clients)
+    }
+
+    pub fn unauthenticated(&self) -> Option<Permit> {
+        take(&self.unauthenticated)
+    }
+
+    /// Takes one of the slots of an address. A connection holds it from the moment it is accepted.
+    pub fn at(&self, address: IpAddr) -> Option<Permit> {
+        self.by_address.take(address)
+    }
+}
+
+impl Addresses {
+    fn take(&self, address: IpAddr) -> Option<Permit> {
+        let address = address.to_canonical();
+        let mut taken = self.taken.lock().unwrap();
+        let held = taken.get(&address).copied().unwrap_or(0);
+        if held >= self.each_max && !address.is_loopback() {
+            return None;
+        }
+        taken.insert(address, held + 1);
+        Some(Permit::At(AtAddress { address, all: self.taken.clone() }))
+    }
+}
+
+impl Drop for AtAddress {
+    fn drop(&mut self) {
+        let mut all = self.all.lock().unwrap();
+        let left = all.get_mut(&self.address).map(|held| {
+            *held -= 1;
+            *held
+        });
+        if left == Some(0) {
+            all.remove(&self.address);
+        }
+    }
+}
+
+fn take(limits: &Arc<Semaphore>) -> Option<Permit> {
+    limits.clone().try_acquire_owned().ok().map(Permit::Counted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_holds_so_many_places_and_gets_them_back() {
+        let limits = ConnectionLimits::new(8, 2);
+        let camera: IpAddr = "192.168.1.7".parse().unwrap();
+        let held = [limits.at(camera).unwrap(), limits.at(camera).unwrap()];
+        assert!(limits.at(camera).is_none());
+        assert!(limits.at("192.168.1.8".parse().unwrap()).is_some());
+        assert!(
+            limits.at("::ffff:192.168.1.7".parse().unwrap()).is_none(),
+            "the same address in another dress"
+        );
+        drop(held);
+        assert!(limits.at(camera).is_some());
+    }
+
+    #[test]
+    fn this_board_is_not_counted_by_address() {
+        let limits = ConnectionLimits::new(8, 1);
+        let held: Vec<_> = (0..5).map(|_| limits.at("127.0.0.1".parse().unwrap())).collect();
+        assert!(held.iter().all(Option::is_some));
+    }
+
+    #[test]
+    fn nobody_takes_a_place_of_another_kind() {
+        let limits = ConnectionLimits::new(1, 64);
+        let _client = limits.client().unwrap();
+        let _unauthenticated: Vec<_> =
+            (0..UNAUTHENTICATED_MAX).map(|_| limits.unauthenticated().unwrap()).collect();
+        assert!(limits.client().is_none() && limits.unauthenticated().is_none());
+        assert!(limits.node().is_some());
+        let limits = ConnectionLimits::new(1, 64);
+        let _unauthenticated: Vec<_> =
+            (0..UNAUTHENTICATED_MAX).map(|_| limits.unauthenticated().unwrap()).collect();
+        assert!(limits.client().is_some(), "whoever is in does not wait behind those who want to be");
+    }
+
+    #[test]
+    fn nodes_have_their_places_and_no_more() {
+        let limits = ConnectionLimits::new(1, 64);
+        let nodes: Vec<_> = (0..NODE_CONNECTIONS_MAX).map(|_| limits.node().unwrap()).collect();
+        assert!(limits.node().is_none());
+        drop(nodes);
+        assert!(limits.node().is_some());
+    }
+
+    #[test]
+    fn what_is_free_again_leaves_no_trace() {
+        let limits = ConnectionLimits::new(1, 1);
+        drop(limits.at("192.168.1.7".parse().unwrap()).unwrap());
+        assert!(limits.by_address.taken.lock().unwrap().is_empty());
+    }
+}

@@ -1,0 +1,83 @@
+//! What all listeners share: binding, accepting, and limits on connections.
+
+mod limits;
+
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    pin::pin,
+    time::Duration,
+};
+
+use tokio::{
+    net::{TcpListener, TcpStream},
+    task::JoinSet,
+    time::sleep,
+};
+
+pub use limits::{ConnectionLimits, Permit};
+
+/// Pause after a failed accept, for example for lack of file descriptors.
+const ACCEPT_PAUSE_MS: u64 = 100;
+/// Between two attempts to listen.
+const BIND_PAUSE_MS: u64 = 1_000;
+
+/// Listens at this address as soon as that is possible. An outgoing connection of any program may occupy the
+/// port for a while, and the address may not be assigned to this machine yet. `key` of the configuration
+/// names the address, and the log says for `whom` it is.
+pub async fn bind(address: SocketAddr, key: &str, whom: &str) -> TcpListener {
+    let mut told = false;
+    loop {
+        match TcpListener::bind(address).await {
+            Ok(listener) => return listener,
+            Err(error) if !told => {
+                log::warn!(
+                    address:%, error:%;
+                    "cannot listen for {whom}; trying again in the background. {key} says where to"
+                );
+                told = true;
+            }
+            Err(_) => {}
+        }
+        sleep(Duration::from_millis(BIND_PAUSE_MS)).await;
+    }
+}
+
+/// Repeats `accept` until it returns a connection. It is safe to cancel.
+pub async fn accept<T, F: Future<Output = io::Result<T>>>(mut accept: impl FnMut() -> F) -> T {
+    loop {
+        match accept().await {
+            Ok(connection) => return connection,
+            Err(_) => sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await,
+        }
+    }
+}
+
+/// Runs `handle` for each connection until `stop` resolves, and then waits for the open connections. A connection
+/// beyond the limits is closed at once.
+pub async fn serve<F: Future<Output = ()> + Send + 'static>(
+    listener: TcpListener,
+    limits: ConnectionLimits,
+    stop: impl Future<Output = ()>,
+    handle: impl Fn(TcpStream, IpAddr) -> F,
+) {
+    let mut stop = pin!(stop);
+    let mut open = JoinSet::new();
+    loop {
+        let (socket, from) = tokio::select! {
+            accepted = accept(|| listener.accept()) => accepted,
+            Some(_) = open.join_next() => continue,
+            () = &mut stop => break,
+        };
+        let from = from.ip().to_canonical();
+        if let Some(permits) = limits.at(from).zip(limits.client()) {
+            let connection = handle(socket, from);
+            open.spawn(async move {
+                connection.await;
+                drop(permits);
+            });
+        }
+    }
+    drop(listener);
+    while open.join_next().await.is_some() {}
+}

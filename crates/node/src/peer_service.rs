@@ -1,0 +1,459 @@
+//! The peers' service: identity, Raft messages, blobs and snapshots.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use proto::v1::{self as wire, Reason, raft_server};
+use raft::{NodeId, Term};
+use replica::{
+    BlobAcks, Command, Operation,
+    state::{self, BlobRef, BucketChange, LockChange},
+};
+use storage::BlobHash;
+use tokio::{
+    sync::mpsc,
+    task::spawn_blocking,
+    time::{sleep, timeout},
+};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::{
+    Error, Member, Node,
+    address_book::{Address, Origin},
+    blobs::{CHUNK_BYTES, Sink, SinkError, is_here, serve},
+    caller::{Caller, Proven},
+    convert::PROTOCOL_VERSION,
+    error::{not_executed, rejected, stopping},
+    membership::features::is_active,
+    recovery::give_anew,
+    repair::serve_copy,
+    requests::{blocking, write},
+    retention::disk_of,
+    shared::unformed::Hello,
+    snapshots,
+    stream::{Outflow, outflow},
+};
+
+const HELLO_TIMEOUT_MS: u64 = 5_000;
+const CHUNK_TIMEOUT_MS: u64 = 30_000;
+/// Time from the arrival of a blob's last byte until the entry that names the blob should be applied.
+const NAMED_WITHIN_MS: u64 = 10_000;
+/// Pages read from a snapshot and not yet sent.
+const PAGES_QUEUED: usize = 1;
+
+#[derive(Clone)]
+pub struct RaftService {
+    node: Arc<Node>,
+}
+
+impl RaftService {
+    pub fn new(node: Arc<Node>) -> RaftService {
+        RaftService { node }
+    }
+
+    /// This node's membership, if the peer belongs to the same cluster. Any node of the cluster may send
+    /// messages unless it was removed; which nodes count is decided by the Raft configuration. Otherwise a
+    /// node that was off while others were replaced could never catch up.
+    async fn member_of(&self, caller: &Caller, cluster_id: &[u8], from: NodeId) -> Result<&Member, Error> {
+        self.speaks_for(caller, from)?;
+        let member = self
+            .node
+            .member()
+            .ok_or_else(|| not_executed(Reason::Unformed, "this node belongs to no cluster yet"))?;
+        if crate::convert::cluster_id(cluster_id).map_err(malformed)? != member.cluster_id {
+            return Err(rejected(
+                Reason::OtherCluster,
+                format!("this node belongs to another cluster named \"{}\"", self.node.config.cluster_name),
+            ));
+        }
+        if from == self.node.id {
+            return Err(rejected(Reason::OtherCluster, "a node does not speak to itself"));
+        }
+        self.not_removed(caller, from).await?;
+        Ok(member)
+    }
+
+    /// Checks that the connection has proven the caller to be node `id`. A failure is counted.
+    fn speaks_for(&self, caller: &Caller, id: NodeId) -> Result<(), Error> {
+        caller.is_node(id).inspect_err(|refusal| self.count(caller, refusal.message()))
+    }
+
+    fn count(&self, caller: &Caller, why: &str) {
+        if let Some(remote) = caller.remote {
+            self.node.tls.refused(remote.ip(), why);
+        }
+    }
+
+    async fn not_removed(&self, caller: &Caller, from: NodeId) -> Result<(), Error> {
+        let state = self.node.state.get();
+        // If a worn SD card cannot be read, a healthy member must not be told that it was removed.
+        if blocking(move || state::is_removed(&*state, from)).await? {
+            self.count(caller, "a removed node");
+            return Err(rejected(
+                Reason::Removed,
+                format!("node {from} was removed from this cluster; wipe the board: it then has a new id"),
+            ));
+        }
+        Ok(())
+    }
+
+    async fn admit(&self, caller: &Caller, hello: &wire::peer_frame::Hello) -> Result<&Member, Error> {
+        self.speaks_for(caller, NodeId(hello.from))?;
+        if hello.protocol_version != PROTOCOL_VERSION {
+            let message = format!(
+                "node {:016x} speaks protocol version {}, this node {PROTOCOL_VERSION}; upgrade the older \
+                 one",
+                hello.from, hello.protocol_version
+            );
+            return Err(rejected(Reason::ProtocolVersion, message));
+        }
+        if hello.to != self.node.id.0 {
+            return Err(rejected(
+                Reason::OtherCluster,
+                format!("here is node {}, not {:016x}", self.node.id, hello.to),
+            ));
+        }
+        if self.node.member().is_none() && self.node.tls.current().is_none() {
+            let cluster_id = crate::convert::cluster_id(&hello.cluster_id).map_err(malformed)?;
+            self.node.unformed.note_hello(Hello {
+                from: NodeId(hello.from),
+                cluster_id,
+                cluster_name: hello.cluster_name.clone(),
+            });
+        }
+        self.member_of(caller, &hello.cluster_id, NodeId(hello.from)).await
+    }
+
+    /// Notes the address where a caller may itself listen.
+    fn note_caller(&self, remote: Option<SocketAddr>, port: u32) -> Option<Address> {
+        let port = u16::try_from(port).ok().filter(|port| *port != 0)?;
+        let address = Address::from(SocketAddr::new(remote?.ip(), port));
+        self.node.book.suggest(address.clone(), Origin::Heard);
+        Some(address)
+    }
+}
+
+#[tonic::async_trait]
+impl raft_server::Raft for RaftService {
+    type ConverseStream = ReceiverStream<Result<wire::PeerWelcome, Status>>;
+    type PullSnapshotStream = Outflow<wire::PullSnapshotResponse>;
+    type PullBlobStream = Outflow<wire::PullBlobResponse>;
+    type RenewStateStream = Outflow<wire::RenewStateResponse>;
+
+    async fn identify(
+        &self,
+        request: Request<wire::IdentifyRequest>,
+    ) -> Result<Response<wire::IdentifyResponse>, Status> {
+        let proven = Caller::of(&request);
+        let remote = proven.remote;
+        match &proven.proven {
+            Proven::Open => {}
+            Proven::Node(id) => self.not_removed(&proven, *id).await?,
+            _ => self.speaks_for(&proven, self.node.id)?,
+        }
+        if let Some(caller) = request.into_inner().me {
+            let caller = crate::convert::identity_from_wire(caller).map_err(malformed)?;
+            self.speaks_for(&proven, caller.id)?;
+            if caller.id != self.node.id
+                && !self.node.is_apart_from(&caller.cluster_name, caller.cluster_id)
+                && let Some(address) = self.note_caller(remote, caller.port.into())
+            {
+                self.node.book.called(address, caller);
+            }
+        }
+        Ok(Response::new(wire::IdentifyResponse {
+            me: Some(crate::convert::identity_to_wire(&self.node.identity())),
+        }))
+    }
+
+    async fn converse(
+        &self,
+        request: Request<Streaming<wire::PeerFrame>>,
+    ) -> Result<Response<Self::ConverseStream>, Status> {
+        let proven = Caller::of(&request);
+        let remote = proven.remote;
+        let mut frames = request.into_inner();
+        let first = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), frames.message()).await;
+        let hello = match first.map_err(|_| rejected(Reason::TooSlow, "no hello in time"))?? {
+            Some(wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(hello)) }) => hello,
+            _ => return Err(rejected(Reason::Malformed, "a stream between nodes starts with a hello").into()),
+        };
+        if let Err(refusal) = self.admit(&proven, &hello).await {
+            log::debug!(peer:% = NodeId(hello.from), reason = refusal.message(); "refused a stream");
+            return Err(refusal.into());
+        }
+        let from = NodeId(hello.from);
+        self.note_caller(remote, hello.port);
+        let (welcomes, stream) = mpsc::channel(1);
+        let welcome = wire::PeerWelcome { me: Some(crate::convert::identity_to_wire(&self.node.identity())) };
+        welcomes.try_send(Ok(welcome)).expect("the queue is new");
+        let node = self.node.clone();
+        tokio::spawn(async move {
+            let ended = tokio::select! {
+                ended = listen(&node, from, frames) => ended,
+                () = node.stopped() => Err(stopping().into()),
+            };
+            if let Err(status) = ended {
+                let _ = welcomes.send(Err(status)).await;
+            }
+        });
+        Ok(Response::new(ReceiverStream::new(stream)))
+    }
+
+    async fn push_blob(
+        &self,
+        request: Request<Streaming<wire::PushBlobRequest>>,
+    ) -> Result<Response<wire::Have>, Status> {
+        use wire::push_blob_request::Part;
+        let caller = Caller::of(&request);
+        let mut parts = request.into_inner();
+        let Some(Part::Header(header)) = next_part(&mut parts).await? else {
+            return Err(rejected(Reason::Malformed, "a blob transfer starts with a header").into());
+        };
+        self.member_of(&caller, &header.cluster_id, NodeId(header.from)).await?;
+        if header.to != self.node.id.0 {
+            return Err(rejected(
+                Reason::OtherCluster,
+                format!("here is node {}, not {:016x}", self.node.id, header.to),
+            )
+            .into());
+        }
+        let open = || Sink::open(&self.node.blobs, &self.node.fatal);
+        let mut sink = None;
+        loop {
+            // This is checked for each chunk, because a long transfer could fill the disk.
+            if !self.node.disk.takes_data().await {
+                return Err(not_executed(Reason::NoRoom, "this node is short of disk space").into());
+            }
+            match next_part(&mut parts).await? {
+                Some(Part::Chunk(chunk)) if chunk.len() <= CHUNK_BYTES => {
+                    sink.get_or_insert_with(open).write(chunk).await.map_err(|error| not_stored(&error))?
+                }
+                Some(Part::End(question)) => {
+                    let hash = crate::convert::hash(&question.hash).map_err(malformed)?;
+                    let blob = BlobRef { hash, size: question.size };
+                    if sink.is_some() || !is_here(&self.node, blob).await {
+                        // Without a chunk it is only asked whether the blob is here, unless it has no bytes.
+                        if sink.is_none() && blob.size > 0 {
+                            let message = format!("blob {} is not on this disk", BlobHash(hash));
+                            return Err(not_executed(Reason::BlobMissing, message).into());
+                        }
+                        let sink = sink.unwrap_or_else(open);
+                        sink.finish(BlobHash(hash)).await.map_err(|error| not_stored(&error))?;
+                    }
+                    self.promise(BlobHash(hash), question.collect).await?;
+                    tokio::spawn(look_for_its_name(self.node.clone(), hash));
+                    let have = wire::Have {
+                        node_id: self.node.id.0,
+                        term: question.term,
+                        collect: question.collect,
+                        hash: question.hash,
+                    };
+                    return Ok(Response::new(have));
+                }
+                Some(_) => {
+                    return Err(rejected(
+                        Reason::Malformed,
+                        "a blob transfer is one header, chunks, one end",
+                    )
+                    .into());
+                }
+                None => {
+                    return Err(not_executed(Reason::Truncated, "the transfer ended before its end").into());
+                }
+            }
+        }
+    }
+
+    async fn pull_blob(
+        &self,
+        request: Request<wire::PullBlobRequest>,
+    ) -> Result<Response<Self::PullBlobStream>, Status> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+        let hash = BlobHash(crate::convert::hash(&request.hash).map_err(malformed)?);
+        let blobs = self.node.blobs.files.clone();
+        // The caller treats a blob that no voter has as lost, so a read error must not look like a missing
+        // blob.
+        let size = blocking(move || Ok(blobs.has(&hash)?)).await?;
+        let size = size
+            .ok_or_else(|| not_executed(Reason::BlobMissing, format!("blob {hash} is not on this disk")))?;
+        let left = size.saturating_sub(request.offset);
+        let length = if request.length == 0 { left } else { request.length.min(left) };
+        let chunks = serve(self.node.blobs.clone(), hash, request.offset, length);
+        let (parts, stream) = outflow();
+        tokio::spawn(async move {
+            let part = |chunk: Result<_, storage::Error>| match chunk {
+                Ok(chunk) => Ok(wire::PullBlobResponse { chunk, size }),
+                Err(error) => Err(not_executed(Reason::HashMismatch, error.to_string())),
+            };
+            parts.give_all(chunks, part).await;
+        });
+        Ok(Response::new(stream))
+    }
+
+    async fn propose(
+        &self,
+        request: Request<wire::ProposeRequest>,
+    ) -> Result<Response<wire::ProposeResponse>, Status> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+        let command = Command::decode(&request.command)
+            .map_err(|error| rejected(Reason::Malformed, error.to_string()))?
+            .owned();
+        let is_understood = match level_asked_for(&command.operation) {
+            Some(level) => is_active(&self.node, level).await?,
+            None => false,
+        };
+        if !is_understood {
+            return Err(rejected(Reason::Malformed, "no node asks for this at this feature level").into());
+        }
+        let acks = request.answers.map(|answers| BlobAcks {
+            term: Term(answers.term),
+            collect: answers.collect,
+            nodes: answers.nodes.into_iter().map(NodeId).collect(),
+        });
+        let outcome = write(&self.node, command, acks).await?.encode().into();
+        Ok(Response::new(wire::ProposeResponse { outcome }))
+    }
+
+    async fn tell_room(
+        &self,
+        request: Request<wire::TellRoomRequest>,
+    ) -> Result<Response<wire::TellRoomResponse>, Status> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+        let disk = disk_of(&self.node);
+        Ok(Response::new(wire::TellRoomResponse {
+            spare_bytes: disk.spare_bytes,
+            used_bytes: disk.used_bytes,
+            reclaimed_index: disk.reclaimed,
+        }))
+    }
+
+    async fn fetch_value(
+        &self,
+        request: Request<wire::FetchValueRequest>,
+    ) -> Result<Response<wire::FetchValueResponse>, Status> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        let member = self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+        Ok(Response::new(serve_copy(&self.node, member, request).await?))
+    }
+
+    async fn pull_snapshot(
+        &self,
+        request: Request<wire::PullSnapshotRequest>,
+    ) -> Result<Response<Self::PullSnapshotStream>, Status> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
+        let mark = request
+            .mark
+            .map(crate::convert::log_id_from_wire)
+            .ok_or_else(|| rejected(Reason::Malformed, "a snapshot without a position"))?;
+        let copy = self.node.offered.get(mark);
+        let copy = copy.ok_or_else(|| {
+            not_executed(Reason::UnknownNode, format!("there is no snapshot at {mark} here (any more)"))
+        })?;
+        let (pages, read) = mpsc::channel(PAGES_QUEUED);
+        tokio::spawn(snapshots::give(copy, request.after.to_vec(), pages));
+        let (parts, stream) = outflow();
+        tokio::spawn(async move { parts.give_all(read, |page| page).await });
+        Ok(Response::new(stream))
+    }
+
+    async fn renew_state(
+        &self,
+        request: Request<wire::RenewStateRequest>,
+    ) -> Result<Response<Self::RenewStateStream>, Status> {
+        let caller = Caller::of(&request);
+        let request = request.into_inner();
+        let from = NodeId(request.from);
+        self.member_of(&caller, &request.cluster_id, from).await?;
+        Ok(Response::new(give_anew(&self.node, from, request.asks_only).await?))
+    }
+}
+
+impl RaftService {
+    /// Promises that this node keeps a blob. A later collection ends the promise.
+    async fn promise(&self, hash: BlobHash, collect: u64) -> Result<(), Error> {
+        let (blobs, state) = (self.node.blobs.files.clone(), self.node.state.get());
+        let promised = blocking(move || {
+            if state::collect(&*state)? < collect {
+                return Ok(None);
+            }
+            Ok(blobs.promise(&hash, collect)?)
+        });
+        match promised.await? {
+            Some(_) => Ok(()),
+            None => Err(not_executed(Reason::NotCaughtUp, "this node has yet to apply the last collection")),
+        }
+    }
+}
+
+/// The feature level of a command that a client may cause; `None` for others, which are the leader's own. Older
+/// members would end on a command of a later level.
+fn level_asked_for(operation: &Operation) -> Option<u32> {
+    use Operation::{Access, Backup, Bucket, Copy, Delete, Store, Transact, Upload};
+    match operation {
+        Operation::Lock(LockChange::RaiseFence { .. }) => Some(5),
+        Transact(_) | Backup(_) => Some(3),
+        Bucket(BucketChange::SetRules { .. }) => Some(2),
+        Bucket(BucketChange::ListOlder { .. } | BucketChange::Retire { .. }) => None,
+        Store { .. } | Copy { .. } | Delete { .. } | Bucket(_) | Access(_) | Upload(_) => Some(1),
+        _ => None,
+    }
+}
+
+/// Checks after a while whether a key refers to a new blob. A blob that arrived after its write had been
+/// refused is garbage, and nothing else reports it.
+async fn look_for_its_name(node: Arc<Node>, hash: [u8; 32]) {
+    sleep(Duration::from_millis(NAMED_WITHIN_MS)).await;
+    let state = node.state.get();
+    if matches!(spawn_blocking(move || state::refers_to(&*state, &hash)).await, Ok(Ok(false))) {
+        node.blobs.unnamed.notify_one();
+    }
+}
+
+/// Hands a peer's messages to the engine until the stream ends.
+async fn listen(node: &Node, from: NodeId, mut frames: Streaming<wire::PeerFrame>) -> Result<(), Status> {
+    let Some(member) = node.member() else { return Ok(()) };
+    while let Some(frame) = frames.message().await? {
+        let Some(wire::peer_frame::Part::Messages(messages)) = frame.part else {
+            return Err(rejected(Reason::Malformed, "a second hello").into());
+        };
+        let parsed: Result<Vec<_>, _> = messages
+            .messages
+            .into_iter()
+            .map(|message| crate::convert::message_from_wire(from, node.id, message))
+            .collect();
+        let parsed = parsed
+            .inspect_err(|error| log::warn!(peer:% = from, error:%; "a peer sent what no peer sends"))
+            .map_err(malformed)?;
+        node.book.contact(from);
+        member.engine.inbox().deliver(parsed);
+    }
+    Ok(())
+}
+
+async fn next_part(
+    parts: &mut Streaming<wire::PushBlobRequest>,
+) -> Result<Option<wire::push_blob_request::Part>, Status> {
+    let next = timeout(Duration::from_millis(CHUNK_TIMEOUT_MS), parts.message()).await;
+    Ok(next
+        .map_err(|_| not_executed(Reason::TooSlow, "the transfer stood still for too long"))??
+        .and_then(|request| request.part))
+}
+
+fn not_stored(error: &SinkError) -> Error {
+    log::warn!(error:%; "a blob from a peer could not be stored");
+    not_executed(Reason::NoRoom, error.to_string())
+}
+
+fn malformed(error: crate::convert::Malformed) -> Error {
+    rejected(Reason::Malformed, error.to_string())
+}

@@ -1,0 +1,60 @@
+//! Asks another node for its state.
+
+use std::time::Duration;
+
+use proto::v1 as wire;
+use raft::{NodeId, Term};
+use tokio::time::timeout;
+use tonic::{Code, Streaming};
+
+use super::installing::Offer;
+use crate::{
+    address_book::Address,
+    peers::{Dialed, dial},
+    shared::tls::Tls,
+};
+
+const DIAL_TIMEOUT_MS: u64 = 3_000;
+/// The leader confirms that it leads, and flushes its state to copy it.
+const OFFER_TIMEOUT_MS: u64 = 60_000;
+
+/// Who asks.
+#[derive(Clone, Copy, Debug)]
+pub struct Asker {
+    pub cluster_id: [u8; 16],
+    pub node: NodeId,
+}
+
+/// Returns the offer and the pages that follow it, or why there is none, in words for the operator.
+pub async fn ask(
+    guard: &Tls,
+    address: &Address,
+    asker: Asker,
+    asks_only: bool,
+) -> Result<(Offer, Streaming<wire::RenewStateResponse>), String> {
+    let told = |reason: &str| format!("{address}: {reason}");
+    let Dialed { mut client, .. } = timeout(Duration::from_millis(DIAL_TIMEOUT_MS), dial(guard, address))
+        .await
+        .map_err(|_| told("no answer"))?
+        .map_err(|error| error.to_string())?;
+    let request = wire::RenewStateRequest {
+        cluster_id: asker.cluster_id.to_vec().into(),
+        from: asker.node.0,
+        asks_only,
+    };
+    let offered = timeout(Duration::from_millis(OFFER_TIMEOUT_MS), async {
+        let mut parts = client.renew_state(request).await?.into_inner();
+        let first = parts.message().await?;
+        Ok((first, parts))
+    });
+    let (first, parts) = offered.await.map_err(|_| told("no answer"))?.map_err(|status: tonic::Status| {
+        match status.code() {
+            Code::Unimplemented => told("its version of rusty-kv cannot give its state; upgrade it"),
+            _ => told(status.message()),
+        }
+    })?;
+    let offer = first.and_then(|first| first.offer).ok_or_else(|| told("an answer without an offer"))?;
+    let mark =
+        offer.mark.map(crate::convert::log_id_from_wire).ok_or_else(|| told("a state without a position"))?;
+    Ok((Offer { mark, term: Term(offer.term), giver: NodeId(offer.giver) }, parts))
+}

@@ -1,0 +1,243 @@
+//! The damaged node's side: before it starts, it fetches the state from the leader and puts it in force.
+
+use std::time::Duration;
+
+use config::{Config, Formation};
+use proto::v1 as wire;
+use raft::LogId;
+use storage::{DataDir, LogImage, LogStore as _, SegmentLog, SpaceMonitor, StateHome};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep, timeout},
+};
+use tonic::Streaming;
+
+use super::{
+    asking::{Asker, ask},
+    installing::{Offer, batch},
+    repairs,
+};
+use crate::{
+    address_book::{Address, Book, Memory, Origin},
+    events,
+    shared::tls::Tls,
+    snapshots::{Arriving, Untaken},
+    supervision::{Phase, patiently},
+};
+
+/// Pause between two rounds of questions. It is long enough for the service manager to be told what the node
+/// waits for, see [`patiently`].
+const PAUSE_MS: u64 = 5_000;
+/// How long other nodes are looked for by mDNS in each pause.
+const LOOK_MS: u64 = 2_000;
+/// A node that can start with its damaged state does so after this time. Its vote may be what the others lack
+/// for a majority. If the state could not be opened, the node tries that again: perhaps the disks of all boards
+/// had failed for a moment, and no leader can be elected while all of them wait for one.
+const PATIENCE_S: u64 = 60;
+const PAGE_TIMEOUT_MS: u64 = 30_000;
+/// Pause before a repair on a disk that needed many. It bounds the wear if something else is at fault.
+const WORN_PAUSE_S: u64 = 3_600;
+/// Pause after a state that did not fit on the disk.
+const FULL_PAUSE_S: u64 = 3_600;
+
+/// A member whose log is sound and whose state is damaged. Its data directory is locked, and its state not
+/// open.
+pub struct Damaged {
+    pub dir: DataDir,
+    pub log: SegmentLog,
+    pub image: LogImage,
+    /// The last entry that is known to have been committed and durable here.
+    pub reached: LogId,
+    pub home: std::sync::Arc<dyn StateHome>,
+    /// What is damaged.
+    pub detail: String,
+    /// Whether the node can start with this state. It then goes on until it reads a damaged part.
+    pub opens: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Healed {
+    /// Another state is in force.
+    Anew,
+    /// Nobody could give the state. The node is to start with what it has, if it can.
+    NotNow,
+}
+
+/// Why an attempt failed.
+enum Obstacle {
+    /// Another attempt may succeed.
+    Passing(String),
+    /// The copy does not fit on the disk.
+    Full,
+    /// This disk fails.
+    Disk(String),
+}
+
+/// How this node reaches others without being a [`Node`](crate::Node) yet.
+struct Reach {
+    guard: Tls,
+    book: Book,
+    asker: Asker,
+}
+
+impl Damaged {
+    /// Returns when the state is replaced, or when it is time to try the old one again.
+    pub async fn heal(self, config: &Config) -> Result<Healed, String> {
+        log::error!(
+            message_id = events::STATE_DAMAGED, reason = self.detail.as_str();
+            "the database on this disk is damaged, and the log is sound: fetching the state anew from the \
+             leader; this node keeps its id"
+        );
+        let reach = self.reach(config)?;
+        if repairs::are_too_many(self.dir.path()) {
+            if self.opens {
+                log::warn!(
+                    "this disk damages the database again and again: replace it; starting without a repair"
+                );
+                return Ok(Healed::NotNow);
+            }
+            let waiting = "this disk damages the database again and again: replace it; waiting for an hour";
+            log::warn!("{waiting}");
+            patiently(Phase::Waiting(waiting.into()), sleep(Duration::from_secs(WORN_PAUSE_S))).await;
+        }
+        let begun = Instant::now();
+        let mut told = String::new();
+        loop {
+            let fetching =
+                Phase::Waiting("the database is damaged: fetching the state from the leader".into());
+            let (reason, pause) = match patiently(fetching, self.attempt(&reach, config)).await {
+                Ok(mark) => {
+                    log::info!(mark:% = mark, seconds = begun.elapsed().as_secs(); "fetched the state anew");
+                    if let Some(repairs) = repairs::note(self.dir.path()) {
+                        log::warn!(repairs; "this disk damages the database every few days; replace it");
+                    }
+                    return Ok(Healed::Anew);
+                }
+                Err(Obstacle::Disk(reason)) => return Err(reason),
+                Err(Obstacle::Full) => (
+                    "the disk has no room for another copy; free some".to_owned(),
+                    Duration::from_secs(FULL_PAUSE_S),
+                ),
+                Err(Obstacle::Passing(reason)) => (reason, Duration::from_millis(PAUSE_MS)),
+            };
+            if self.opens && begun.elapsed() + pause > Duration::from_secs(PATIENCE_S) {
+                log::warn!(reason = reason.as_str(); "nobody gives the state; starting with the damaged one");
+                return Ok(Healed::NotNow);
+            }
+            if reason != told {
+                log::warn!(
+                    reason = reason.as_str();
+                    "the database is damaged, and no leader with a majority gives the state yet; waiting. \
+                     Nothing is deleted. Start the other boards; if all are damaged, see \"A damaged \
+                     database\" in the manual"
+                );
+            }
+            let waiting =
+                format!("the database is damaged; waiting for a leader that gives the state: {reason}");
+            told = reason;
+            patiently(Phase::Waiting(waiting), reach.look_around(config, pause)).await;
+            if !self.opens && begun.elapsed() > Duration::from_secs(PATIENCE_S) {
+                log::info!("nobody gives the state; trying to open the damaged one again");
+                return Ok(Healed::NotNow);
+            }
+        }
+    }
+
+    fn reach(&self, config: &Config) -> Result<Reach, String> {
+        let formation = &self.image.formation;
+        let started = formation.started.as_ref().ok_or("a node outside any cluster has nobody to ask")?;
+        let book = Book::new(formation.node);
+        if let Formation::Peers(peers) = &config.formation {
+            for peer in peers {
+                book.suggest(Address::from(peer), Origin::Fixed);
+            }
+        }
+        Memory::recall(self.dir.path(), &book);
+        let guard = Tls::open(self.dir.path(), formation.node).map_err(|error| error.to_string())?;
+        Ok(Reach { guard, book, asker: Asker { cluster_id: started.cluster_id, node: formation.node } })
+    }
+
+    /// Asks all known nodes once, and takes the state of the one that gives it. Returns the state's position.
+    async fn attempt(&self, reach: &Reach, config: &Config) -> Result<LogId, Obstacle> {
+        let mut reasons = Vec::new();
+        for address in reach.book.to_ask(Duration::ZERO, |_| true) {
+            match ask(&reach.guard, &address, reach.asker, false).await {
+                Ok((offer, parts)) => {
+                    log::info!(from:% = offer.giver, mark:% = offer.mark; "the leader gives its state");
+                    return self.take(offer, parts, config).await;
+                }
+                Err(reason) => reasons.push(reason),
+            }
+        }
+        Err(Obstacle::Passing(match reasons.is_empty() {
+            true => "no other node is known".into(),
+            false => reasons.join("; "),
+        }))
+    }
+
+    async fn take(
+        &self,
+        offer: Offer,
+        mut parts: Streaming<wire::RenewStateResponse>,
+        config: &Config,
+    ) -> Result<LogId, Obstacle> {
+        let generation = self.image.generation + 1;
+        let batch = batch(&self.image, self.reached, offer, generation).map_err(Obstacle::Passing)?;
+        let home = self.home.clone();
+        let staged = on_disk(move || home.stage(generation)).await?;
+        let disk = SpaceMonitor::new(self.dir.path(), config.storage.low_mark_bytes);
+        let mut arriving = Arriving::new(staged, disk);
+        let position = loop {
+            let part = timeout(Duration::from_millis(PAGE_TIMEOUT_MS), parts.message()).await;
+            let part = part
+                .map_err(|_| Obstacle::Passing("the leader went silent".into()))?
+                .map_err(|status| Obstacle::Passing(status.message().into()))?;
+            let page = part
+                .and_then(|part| part.page)
+                .ok_or_else(|| Obstacle::Passing("the transfer ended early".into()))?;
+            match arriving.take(page, offer.mark).await {
+                Ok(None) => {}
+                Ok(Some(position)) => break position,
+                Err(Untaken::Wrong(why)) => return Err(Obstacle::Passing(why.into())),
+                Err(Untaken::NoSpace { .. }) => {
+                    drop(arriving);
+                    let home = self.home.clone();
+                    on_disk(move || home.remove(generation)).await?;
+                    return Err(Obstacle::Full);
+                }
+                Err(Untaken::Disk(error)) => return Err(Obstacle::Disk(error.to_string())),
+            }
+        };
+        assert_eq!(position.applied, offer.mark, "the last page sets the position");
+        // From here on the new state is in force. The next opening removes the damaged one.
+        self.log.persist(&[batch]).map_err(|error| Obstacle::Disk(error.to_string()))?;
+        Ok(offer.mark)
+    }
+}
+
+impl Reach {
+    /// Waits, and notes the addresses of nodes that announce themselves by mDNS meanwhile.
+    async fn look_around(&self, config: &Config, pause: Duration) {
+        let network = &config.network;
+        let scope = if self.guard.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
+        let waited = Instant::now() + pause;
+        if let Some(scope) = scope.clone()
+            && let Ok(seen) = discovery::find(scope, Duration::from_millis(LOOK_MS), |_| false).await
+        {
+            let ours = |cluster_id: Option<[u8; 16]>| cluster_id == Some(self.asker.cluster_id);
+            for sighting in seen.into_iter().filter(|seen| ours(seen.record.cluster_id)) {
+                for address in sighting.addresses {
+                    self.book.suggest(Address::from(address), Origin::Heard);
+                }
+            }
+        }
+        tokio::time::sleep_until(waited).await;
+    }
+}
+
+async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static,
+) -> Result<T, Obstacle> {
+    let done = spawn_blocking(work).await.expect("work on the disk ends in a result");
+    done.map_err(|error| Obstacle::Disk(error.to_string()))
+}

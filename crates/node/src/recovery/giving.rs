@@ -1,0 +1,116 @@
+//! The leader's side: gives a frozen copy of the state to a board that has lost its own.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use proto::v1::{self as wire, Reason};
+use raft::{NodeId, RoleName};
+use tokio::{sync::mpsc, time::timeout};
+
+use crate::{
+    Error, Node,
+    engine::EngineStatus,
+    error::not_executed,
+    requests::{blocking, member, not_leader, read_barrier},
+    snapshots,
+    stream::{Outflow, outflow},
+};
+
+/// A board that may stop is back by then, and asks for the state.
+const RESERVED_S: u64 = 120;
+/// Another board waits no longer than this, however slow the transfer is.
+const GIVING_MAX_S: u64 = 3_600;
+/// How long the entries that are in the log now may take to be applied.
+const APPLY_TIMEOUT_MS: u64 = 10_000;
+/// A member that was not heard from for this long does not count for the majority that goes on.
+const SILENT_MS: u64 = 3_000;
+/// Pages read from the copy and not yet sent.
+const PAGES_QUEUED: usize = 1;
+
+/// Offers the state to the member `to`, and sends it unless the member `asks_only` whether it may stop for
+/// it.
+pub async fn give_anew(
+    node: &Arc<Node>,
+    to: NodeId,
+    asks_only: bool,
+) -> Result<Outflow<wire::RenewStateResponse>, Error> {
+    leading(node)?;
+    read_barrier(node).await?;
+    // What `to` has acknowledged in this term is in the log by now.
+    let asked = leading(node)?;
+    if !can_spare(node, &asked, to) {
+        return Err(not_executed(
+            Reason::WouldLoseQuorum,
+            "the other boards that are up are no majority without this one",
+        ));
+    }
+    let lasts = Duration::from_secs(if asks_only { RESERVED_S } else { GIVING_MAX_S });
+    let turn = node.turns.take(to, Instant::now(), lasts).ok_or_else(|| {
+        not_executed(Reason::Busy, "another board is being given the state; this one is next")
+    })?;
+    let offer = |mark| wire::RenewStateResponse {
+        offer: Some(wire::renew_state_response::Offer {
+            mark: Some(crate::convert::log_id_to_wire(mark)),
+            term: asked.term.0,
+            giver: node.id.0,
+        }),
+        page: None,
+    };
+    if asks_only {
+        turn.reserve();
+        let (parts, stream) = outflow();
+        let _ = parts.give(Ok(offer(asked.last))).await;
+        return Ok(stream);
+    }
+    let mut statuses = node.member().expect("it leads").engine.watch();
+    let applied = statuses.wait_for(|status| status.applied >= asked.last.index);
+    if timeout(Duration::from_millis(APPLY_TIMEOUT_MS), applied).await.is_err() {
+        return Err(not_executed(Reason::TimedOut, "the latest writes are not committed yet"));
+    }
+    let state = node.state.get();
+    let (copy, mark) = blocking(move || {
+        let copy = state.freeze()?;
+        let mark = copy.applied()?;
+        Ok((copy, mark))
+    })
+    .await?;
+    if leading(node)?.term != asked.term {
+        return Err(not_executed(Reason::LeaderChanged, "the leader changed; ask again"));
+    }
+    log::info!(to:% = to, mark:% = mark; "giving the state to a board whose own is damaged");
+    let (pages, read) = mpsc::channel(PAGES_QUEUED);
+    tokio::spawn(snapshots::give(copy, Vec::new(), pages));
+    let (parts, stream) = outflow();
+    let first = offer(mark);
+    tokio::spawn(async move {
+        let giving = async {
+            if parts.give(Ok(first)).await.is_ok() {
+                let part = |page| Ok(wire::RenewStateResponse { offer: None, page: Some(page?) });
+                parts.give_all(read, part).await;
+            }
+        };
+        // If the time is over, the receiver notices that the last page is missing.
+        let _ = timeout(Duration::from_secs(GIVING_MAX_S), giving).await;
+        drop(turn);
+    });
+    Ok(stream)
+}
+
+/// The status of this node if it leads and has committed an entry of its own term.
+fn leading(node: &Arc<Node>) -> Result<Arc<EngineStatus>, Error> {
+    let status = member(node)?.engine.status();
+    match status.role == RoleName::Leader && status.settled_leader {
+        true => Ok(status),
+        false => Err(not_leader(node, status.leader)),
+    }
+}
+
+/// Whether the members that are up are a quorum without `id`.
+fn can_spare(node: &Node, status: &EngineStatus, id: NodeId) -> bool {
+    let silence = Duration::from_millis(SILENT_MS);
+    let is_up =
+        |other| other == node.id || node.book.since_contact(other).is_some_and(|since| since < silence);
+    status.membership.has_quorum(|other| other != id && is_up(other))
+}

@@ -1,0 +1,77 @@
+//! A running node whose state is damaged, but not where the node has to read it to go on. It ends to repair
+//! itself as soon as the others can do without it.
+
+use std::{sync::Arc, time::Duration};
+
+use raft::RoleName;
+use storage::Error;
+use tokio::{task::spawn_blocking, time::sleep};
+
+use super::asking::{Asker, ask};
+use crate::{Node, events};
+
+const LOOK_MS: u64 = 5_000;
+/// Pause after the others could not do without this node.
+const REFUSED_PAUSE_S: u64 = 60;
+/// Pause after a start that could not repair the state. Each attempt stops the node and wears its card.
+const IN_VAIN_PAUSE_S: u64 = 3_600;
+const HAND_OVER_TIMEOUT_MS: u64 = 2_000;
+
+/// Runs until the node stops.
+pub async fn keep_state_whole(node: Arc<Node>) {
+    if damage(&node).await.is_some() {
+        sleep(Duration::from_secs(IN_VAIN_PAUSE_S)).await;
+    }
+    let (mut is_told, mut told) = (false, String::new());
+    loop {
+        sleep(Duration::from_millis(LOOK_MS)).await;
+        let Some(detail) = damage(&node).await else { continue };
+        if !is_told {
+            log::error!(
+                message_id = events::STATE_DAMAGED, reason = detail.as_str();
+                "the database on this disk is damaged; this node ends to fetch its state anew from the \
+                 leader, as soon as the others can do without it"
+            );
+            is_told = true;
+        }
+        match may_stop(&node).await {
+            Ok(()) => {
+                let error = Error::DamagedTables { path: node.config.data_dir.clone(), detail };
+                return node.fatal.report("the state", &error);
+            }
+            Err(reason) => {
+                if reason != told {
+                    log::info!(reason = reason.as_str(); "this node goes on with a damaged database for now");
+                    told = reason;
+                }
+                sleep(Duration::from_secs(REFUSED_PAUSE_S)).await;
+            }
+        }
+    }
+}
+
+async fn damage(node: &Node) -> Option<String> {
+    let state = node.state.get();
+    let damage = spawn_blocking(move || state.damage()).await.ok().flatten();
+    node.damage.set_in_tables(damage.is_some());
+    damage
+}
+
+async fn may_stop(node: &Node) -> Result<(), String> {
+    let member = node.member().ok_or("this node belongs to no cluster")?;
+    if member.engine.status().role == RoleName::Leader
+        && member.engine.hand_over(Duration::from_millis(HAND_OVER_TIMEOUT_MS)).await.is_err()
+    {
+        return Err("no other node can take the lead".into());
+    }
+    let leader = member.engine.status().leader.ok_or("no leader is known")?;
+    let asker = Asker { cluster_id: member.cluster_id, node: node.id };
+    let mut reason = "the leader's address is not known".to_owned();
+    for address in node.book.addresses_of(leader) {
+        match ask(&node.tls, &address, asker, true).await {
+            Ok(_) => return Ok(()),
+            Err(refused) => reason = refused,
+        }
+    }
+    Err(reason)
+}

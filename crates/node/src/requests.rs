@@ -1,0 +1,187 @@
+//! The steps that every data call has in common: find the cluster, ask the engine, and wait for a limited
+//! time.
+
+use std::{sync::Arc, time::Duration};
+
+use proto::v1::{self as wire, ErrorDetail, Reason};
+use replica::{BlobAcks, Command, Failure, Reply, state::Outcome};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::spawn_blocking,
+    time::{Instant, sleep, timeout_at},
+};
+
+use crate::{
+    Error, Member, Node,
+    engine::Request,
+    error::{not_executed, redirect, rejected, session_expired, stopping, unknown, unreadable},
+};
+
+/// A write whose entry is not applied after this time has an unknown outcome.
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A read waits this long for a leader to confirm it: longer than an election.
+pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
+pub const READ_RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+/// The cluster that this node belongs to; an error if the node does not serve requests. A removed node hears
+/// no leader any more, so each of its reads would wait in vain.
+pub fn member(node: &Node) -> Result<&Member, Error> {
+    if node.is_stopping() {
+        return Err(stopping());
+    }
+    if node.is_removed() {
+        return Err(not_executed(Reason::Removed, node.removed_message()));
+    }
+    node.member().ok_or_else(|| {
+        not_executed(
+            Reason::Unformed,
+            format!("this node belongs to no cluster yet: {}", node.unformed.waits_for()),
+        )
+    })
+}
+
+/// Takes one of a limited number of permits; dropping it releases it.
+pub fn place(places: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Error> {
+    let taken = places.clone().try_acquire_owned();
+    taken.map_err(|_| {
+        not_executed(Reason::Overloaded, format!("as many {what} as allowed are under way; try again"))
+    })
+}
+
+/// Proposes a command and returns once it is applied here. Only the leader accepts it.
+pub async fn write(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
+    let begun = Instant::now();
+    let written = propose(node, command, acks).await;
+    count_write(node, begun, written.as_ref().err().map(Error::detail));
+    written
+}
+
+/// Each write is counted once, when it is answered.
+pub fn count_write(node: &Node, begun: Instant, error: Option<&ErrorDetail>) {
+    match error.map(|error| (error.outcome(), error.reason())) {
+        None => node.counts.writes.add(begun.elapsed()),
+        Some((wire::Outcome::Unknown, _)) => node.counts.writes_unknown.add_one(),
+        // A caller that is redirected to the leader repeats its write there.
+        Some((wire::Outcome::NotExecuted, reason)) if reason != Reason::NotLeader => {
+            node.counts.writes_not_executed.add_one()
+        }
+        Some(_) => {}
+    }
+}
+
+async fn propose(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> Result<Outcome, Error> {
+    let engine = &member(node)?.engine;
+    let answer = engine
+        .request(|reply| Request::Write { command, acks, reply })
+        .map_err(|_| refused(node, Failure::Overloaded))?;
+    match timeout_at(Instant::now() + WRITE_TIMEOUT, answer).await {
+        Ok(Ok(Reply::Written(Outcome::Expired { index }))) => Err(session_expired(index)),
+        Ok(Ok(Reply::Written(outcome))) => Ok(outcome),
+        Ok(Ok(Reply::Unknown)) => Err(fate_unknown()),
+        Ok(Ok(Reply::NotExecuted(failure))) => Err(refused(node, failure)),
+        Ok(Ok(_)) => unreachable!("a write is not answered as anything else"),
+        Ok(Err(_)) => Err(unknown(
+            Reason::Stopping,
+            "the node stopped while the write was under way; read the key to see what became of it",
+        )),
+        Err(_) => Err(unconfirmed_write()),
+    }
+}
+
+/// The outcome of a write is unknown: a later write of the session was applied first, or a snapshot replaced
+/// the entries that would show it.
+pub fn fate_unknown() -> Error {
+    unknown(Reason::LeaderChanged, "what became of the write is not known here any more; read the key")
+}
+
+/// The deadline of a write passed.
+pub fn unconfirmed_write() -> Error {
+    unknown(
+        Reason::TimedOut,
+        "the write was not confirmed in time: fewer than a quorum of nodes answer the leader; read the key \
+         later",
+    )
+}
+
+/// Runs work that reads the disk on a thread that may block.
+pub async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, replica::Error> + Send + 'static,
+) -> Result<T, Error> {
+    match spawn_blocking(work).await {
+        Ok(Ok(found)) => Ok(found),
+        Ok(Err(error)) => Err(unreadable(&error)),
+        Err(_) => Err(stopping()),
+    }
+}
+
+/// The deadline of a read passed.
+pub fn unconfirmed_read() -> Error {
+    not_executed(
+        Reason::TimedOut,
+        "no leader confirmed the read in time: fewer than a quorum of nodes answer each other",
+    )
+}
+
+/// Returns once everything acknowledged before the call is applied here.
+pub async fn read_barrier(node: &Arc<Node>) -> Result<(), Error> {
+    let deadline = Instant::now() + READ_TIMEOUT;
+    let engine = &member(node)?.engine;
+    loop {
+        let answer = engine
+            .request(|reply| Request::Read { reply })
+            .map_err(|_| refused(node, Failure::Overloaded))?;
+        match timeout_at(deadline, answer).await {
+            Ok(Ok(Reply::ReadNow)) => return Ok(()),
+            Ok(Ok(Reply::NotExecuted(failure))) if Instant::now() >= deadline => {
+                return Err(refused(node, failure));
+            }
+            Ok(Ok(Reply::NotExecuted(_))) => sleep(READ_RETRY_PAUSE).await,
+            Ok(Ok(_)) => unreachable!("a read is not answered as anything else"),
+            Ok(Err(_)) => {
+                return Err(stopping());
+            }
+            Err(_) => return Err(unconfirmed_read()),
+        }
+    }
+}
+
+/// The cluster refused a request.
+pub fn refused(node: &Node, failure: Failure) -> Error {
+    match failure {
+        Failure::NotLeader(leader) => not_leader(node, leader),
+        Failure::Overloaded => {
+            not_executed(Reason::Overloaded, "too many writes wait for their commit; try again")
+        }
+        Failure::NoSpace => not_executed(
+            Reason::NoRoom,
+            "the leader or a quorum of nodes is short of disk space (`rusty-kv status` shows which); delete \
+             data or free space there. If none is, a quorum has not reported its space yet; try again",
+        ),
+        Failure::Overwritten => {
+            not_executed(Reason::LeaderChanged, "the leader changed and the write was dropped; try again")
+        }
+        Failure::Busy => not_executed(
+            Reason::Busy,
+            "another change of the membership is under way, or the leader is new; try again",
+        ),
+        Failure::Invalid(why) => rejected(Reason::Malformed, why),
+        Failure::BlobNotHeld => {
+            not_executed(Reason::LeaderChanged, "the leader changed during the upload; try again")
+        }
+    }
+}
+
+pub fn not_leader(node: &Node, leader: Option<raft::NodeId>) -> Error {
+    let Some(leader) = leader else {
+        return not_executed(
+            Reason::NoLeader,
+            "no leader is known: an election is running, or fewer than a quorum of nodes are up",
+        );
+    };
+    let address = if leader == node.id {
+        Some(format!("127.0.0.1:{}", node.config.port))
+    } else {
+        node.book.addresses_of(leader).first().map(ToString::to_string)
+    };
+    redirect(leader, address.unwrap_or_default())
+}

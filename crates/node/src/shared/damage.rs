@@ -1,0 +1,78 @@
+//! The known damage of this node's database.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+};
+
+use dial::Channel;
+use proto::v1::raft_client::RaftClient;
+use raft::NodeId;
+use replica::state::Owner;
+use storage::BlobHash;
+use tokio::sync::Notify;
+
+use super::lost_blob::Named;
+use crate::counters::Count;
+
+/// With more damaged values than this, the whole state is fetched from the leader instead.
+const DAMAGED_MAX: usize = 4_096;
+/// Most values without a copy that are reported with their keys.
+const NAMED_MAX: usize = 64;
+
+#[derive(Default)]
+pub struct Damage {
+    /// By the keys of their records. A value has an owner once no peer had a copy of it.
+    pub(crate) values: Mutex<BTreeMap<Vec<u8>, Option<Owner>>>,
+    pub(crate) found: Notify,
+    /// What the file lists. It is locked during a repair pass.
+    pub(crate) saved: tokio::sync::Mutex<BTreeSet<Vec<u8>>>,
+    /// Connections that have worked. Damage rarely affects one value only.
+    pub(crate) peers: Mutex<BTreeMap<NodeId, RaftClient<Channel>>>,
+    is_in_tables: AtomicBool,
+    /// Values repaired since the start of the process.
+    pub repaired: Count,
+}
+
+impl Damage {
+    /// Number of values that are damaged and not repaired yet.
+    pub fn values(&self) -> u64 {
+        self.values.lock().unwrap().len() as u64
+    }
+
+    /// Some of the values of which no peer that responds has a copy.
+    pub(crate) fn lost(&self) -> Vec<Named> {
+        let named =
+            |Owner { key, hash }| Named { hash: BlobHash(hash), keys: vec![key], uploads: Vec::new() };
+        self.values.lock().unwrap().values().flatten().take(NAMED_MAX).cloned().map(named).collect()
+    }
+
+    pub fn is_in_tables(&self) -> bool {
+        self.is_in_tables.load(Ordering::Relaxed)
+    }
+
+    pub fn set_in_tables(&self, is_damaged: bool) {
+        self.is_in_tables.store(is_damaged, Ordering::Relaxed);
+    }
+
+    /// Returns false if there are too many to repair them one by one.
+    pub(crate) fn note(&self, record_key: &[u8]) -> bool {
+        let mut values = self.values.lock().unwrap();
+        if !values.contains_key(record_key) && values.len() < DAMAGED_MAX {
+            values.insert(record_key.to_vec(), None);
+            self.found.notify_one();
+        }
+        values.contains_key(record_key)
+    }
+
+    pub(crate) fn keys(&self) -> BTreeSet<Vec<u8>> {
+        self.values.lock().unwrap().keys().cloned().collect()
+    }
+
+    pub(crate) fn forget(&self, record_key: &[u8]) {
+        self.values.lock().unwrap().remove(record_key);
+    }
+}

@@ -1,0 +1,127 @@
+//! What is known about the disk: its free space, and how well it keeps up.
+
+use std::{
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use proto::v1::DiskUsage;
+use raft::Index;
+use storage::{SpaceReport, SpaceState};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout},
+};
+
+use super::forecast::Forecast;
+use crate::engine::ROOM_PATIENCE;
+
+pub struct Disk {
+    pub room: watch::Sender<SpaceReport>,
+    /// A snapshot did not fit, and is not fetched again before more space is free.
+    pub is_short_for_snapshot: AtomicBool,
+    /// Buckets lose their oldest values when disks are nearly full, so new data waits for the room.
+    pub is_room_coming: Arc<AtomicBool>,
+    /// What those buckets keep, however full the disks are.
+    pub protected_bytes: AtomicU64,
+    log_bytes: AtomicU64,
+    waits_ms: AtomicU64,
+    merged: AtomicU64,
+    reclaimed: AtomicU64,
+    forecast: Mutex<Forecast>,
+    usage: Mutex<Option<DiskUsage>>,
+}
+
+impl Disk {
+    pub fn new(room: SpaceReport) -> Disk {
+        Disk {
+            room: watch::Sender::new(room),
+            is_short_for_snapshot: AtomicBool::new(false),
+            is_room_coming: Arc::default(),
+            protected_bytes: AtomicU64::new(0),
+            log_bytes: AtomicU64::new(0),
+            waits_ms: AtomicU64::new(0),
+            merged: AtomicU64::new(0),
+            reclaimed: AtomicU64::new(0),
+            forecast: Mutex::default(),
+            usage: Mutex::default(),
+        }
+    }
+
+    /// Whether new data may come. Waits a while if room is coming.
+    pub async fn takes_data(&self) -> bool {
+        let has_room = |room: &SpaceReport| room.state == SpaceState::Enough;
+        if has_room(&self.room.borrow()) || !self.is_room_coming.load(Ordering::Relaxed) {
+            return has_room(&self.room.borrow());
+        }
+        let mut readings = self.room.subscribe();
+        timeout(ROOM_PATIENCE, readings.wait_for(has_room)).await.is_ok()
+    }
+
+    /// Takes a new reading. `reclaimed`: what was deleted up to this entry took no room any more before it.
+    pub fn note_room(&self, room: SpaceReport, reclaimed: Index) {
+        self.forecast.lock().unwrap().note(room.free_bytes, Instant::now());
+        self.room.send_replace(room);
+        self.reclaimed.store(reclaimed, Ordering::Release);
+    }
+
+    /// What was deleted up to this entry takes no room any more in the present reading.
+    pub fn reclaimed(&self) -> Index {
+        self.reclaimed.load(Ordering::Acquire)
+    }
+
+    /// The tables of the state have no deleted values any more that were there at this entry.
+    pub fn merged(&self) -> Index {
+        self.merged.load(Ordering::Relaxed)
+    }
+
+    pub fn set_merged(&self, through: Index) {
+        self.merged.store(through, Ordering::Relaxed);
+    }
+
+    /// Time until the free space reaches the low mark, if it goes on as in the last hours; `None` if that is
+    /// unknown or far away.
+    pub fn full_in_s(&self) -> Option<u64> {
+        self.forecast.lock().unwrap().reaches_in_s(self.room.borrow().low_mark_bytes)
+    }
+
+    /// What fills the disk; `None` unless it is short of space.
+    pub fn usage(&self) -> Option<DiskUsage> {
+        let is_short = self.room.borrow().state != SpaceState::Enough;
+        self.usage.lock().unwrap().filter(|_| is_short)
+    }
+
+    pub fn set_usage(&self, usage: Option<DiskUsage>) {
+        *self.usage.lock().unwrap() = usage;
+    }
+
+    /// The size of the log.
+    pub fn log_bytes(&self) -> u64 {
+        self.log_bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn set_log_bytes(&self, bytes: u64) {
+        self.log_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// How long the current write to the log has taken so far.
+    pub fn waits_ms(&self) -> u64 {
+        self.waits_ms.load(Ordering::Relaxed)
+    }
+
+    pub fn set_waits(&self, time: Duration) {
+        self.waits_ms.store(u64::try_from(time.as_millis()).unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+}
+
+/// Converts a storage reading to the core's type.
+pub fn disk_space_of(state: SpaceState) -> raft::DiskSpace {
+    match state {
+        SpaceState::Enough => raft::DiskSpace::Enough,
+        SpaceState::Low => raft::DiskSpace::Low,
+        SpaceState::Floor => raft::DiskSpace::Floor,
+    }
+}

@@ -1,0 +1,34 @@
+//! The active feature level, as far as this node knows it.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use replica::{WallTime, state};
+use storage::StateStore;
+use tokio::sync::Mutex;
+
+use crate::clock;
+
+#[derive(Debug, Default)]
+pub struct Features {
+    in_force: AtomicU32,
+    pub(crate) turn: Mutex<()>,
+}
+
+impl Features {
+    /// The level in force, as far as this node has heard. It may have been raised a moment ago.
+    pub fn level(&self) -> u32 {
+        self.in_force.load(Ordering::Relaxed)
+    }
+
+    /// The level that the state has. It is remembered.
+    pub(crate) fn look(&self, state: &dyn StateStore) -> Result<u32, replica::Error> {
+        let level = state::level(state)?;
+        self.in_force.fetch_max(level, Ordering::Relaxed);
+        Ok(level)
+    }
+
+    /// The time to keep with a value that is written now; `None` if not all members understand that.
+    pub fn time_of_write(&self) -> Option<WallTime> {
+        (self.level() >= 1).then(clock::now)
+    }
+}

@@ -1,0 +1,141 @@
+//! The blobs that this node holds, and what is known of those that it lacks.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use raft::NodeId;
+use storage::{BlobHash, Blobs};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+
+use super::push_links::PushLinks;
+use crate::events;
+
+/// Limit on the lost blobs that are listed; there may be more.
+const LOST_MAX: usize = 64;
+/// Limit on the blobs in transfer to one peer, for each upload allowed at a time. Transfers to a peer with a
+/// slow card go on after the quorum has answered; without a limit they would fill the memory of both nodes.
+const PUSHES_PER_UPLOAD: usize = 2;
+
+pub struct Holdings {
+    pub files: Blobs,
+    /// One permit for each upload allowed at a time.
+    pub uploads: Arc<Semaphore>,
+    /// Connections for the next blobs.
+    pub links: Arc<PushLinks>,
+    uploads_max: usize,
+    pushes_max: usize,
+    pushes: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
+    missing: AtomicU64,
+    damaged: AtomicU64,
+    complete_through: AtomicU64,
+    swept: AtomicU64,
+    /// Notified when a reader finds a blob missing or damaged: the keeper then searches for it.
+    pub absent: Notify,
+    /// Notified when a blob is stored that perhaps no key refers to: the keeper then looks for garbage.
+    pub unnamed: Notify,
+    lost: Mutex<BTreeSet<BlobHash>>,
+}
+
+impl Holdings {
+    pub fn new(files: Blobs, uploads_max: usize) -> Holdings {
+        Holdings {
+            files,
+            uploads: Arc::new(Semaphore::new(uploads_max)),
+            links: Arc::default(),
+            uploads_max,
+            pushes_max: PUSHES_PER_UPLOAD * uploads_max,
+            pushes: Mutex::default(),
+            missing: AtomicU64::new(0),
+            damaged: AtomicU64::new(0),
+            complete_through: AtomicU64::new(0),
+            swept: AtomicU64::new(0),
+            absent: Notify::new(),
+            unnamed: Notify::new(),
+            lost: Mutex::default(),
+        }
+    }
+
+    /// A permit to send one more blob to this peer, unless too many are in transfer.
+    pub fn permit_to_push(&self, peer: NodeId) -> Option<OwnedSemaphorePermit> {
+        let mut pushes = self.pushes.lock().unwrap();
+        let permits = pushes.entry(peer).or_insert_with(|| Arc::new(Semaphore::new(self.pushes_max)));
+        permits.clone().try_acquire_owned().ok()
+    }
+
+    /// Whether somebody uploads a blob to this node.
+    pub fn is_receiving(&self) -> bool {
+        self.uploads.available_permits() < self.uploads_max
+    }
+
+    /// Records that this disk's copy of a blob is damaged. The keeper then fetches another one. Waits for the
+    /// disk.
+    pub fn found_damaged(&self, hash: BlobHash, error: &storage::Error) {
+        let is_new = self.files.doubt(&hash).unwrap_or_else(|error| {
+            log::warn!(error:%; "the next start will not know that a blob is damaged");
+            true
+        });
+        if is_new {
+            self.damaged.fetch_add(1, Ordering::Relaxed);
+            log::error!(
+                message_id = events::BLOB_DAMAGED, blob:% = hash, error:%;
+                "the copy of a blob on this disk is damaged; another node's takes its place"
+            );
+        }
+        self.absent.notify_one();
+    }
+
+    /// Copies found damaged since the start of the process.
+    pub fn damaged(&self) -> u64 {
+        self.damaged.load(Ordering::Relaxed)
+    }
+
+    /// The number of blobs that the state refers to and that this node lacks.
+    pub fn missing(&self) -> u64 {
+        self.missing.load(Ordering::Relaxed)
+    }
+
+    pub fn set_missing(&self, count: u64) {
+        self.missing.store(count, Ordering::Relaxed);
+    }
+
+    /// The applied index up to which this node lacks no blob.
+    pub fn complete_through(&self) -> u64 {
+        self.complete_through.load(Ordering::Relaxed)
+    }
+
+    pub fn set_complete_through(&self, index: u64) {
+        self.complete_through.store(index, Ordering::Relaxed);
+    }
+
+    /// Blobs to which nothing referred at this index are removed.
+    pub fn swept(&self) -> u64 {
+        self.swept.load(Ordering::Relaxed)
+    }
+
+    pub fn set_swept(&self, index: u64) {
+        self.swept.store(index, Ordering::Relaxed);
+    }
+
+    /// Records whether this blob is lost, which means that no voter has it any more.
+    pub fn note_lost(&self, hash: BlobHash, is_lost: bool) {
+        let mut all = self.lost.lock().unwrap();
+        if !is_lost {
+            all.remove(&hash);
+        } else if all.len() < LOST_MAX && all.insert(hash) {
+            log::error!(
+                message_id = events::BLOB_LOST, blob:% = hash;
+                "no voter has this blob; `rusty-kv status` names its keys, which can only be deleted or \
+                 written anew"
+            );
+        }
+    }
+
+    pub fn lost(&self) -> Vec<BlobHash> {
+        self.lost.lock().unwrap().iter().copied().collect()
+    }
+}

@@ -1,0 +1,25 @@
+//! The in-memory data that the tasks of a node share: the fields of [`Node`](crate::Node).
+//!
+//! Nothing here starts work or knows the node. The tasks that use this data are in the modules above.
+
+pub mod backup_snapshots;
+pub mod board_hint;
+pub mod damage;
+pub mod disk;
+pub mod expiry_clock;
+pub mod feature_level;
+pub mod forecast;
+pub mod guesses;
+pub mod holdings;
+pub mod last_backup;
+pub mod locks;
+pub mod lost_blob;
+pub mod paid;
+pub mod push_links;
+pub mod relay;
+pub mod removal;
+pub mod scrub;
+pub mod timekeeper;
+pub mod tls;
+pub mod turns;
+pub mod unformed;

@@ -1,0 +1,85 @@
+//! Connections to peers that were used to send a blob, kept for a while to send the next one. A camera or a
+//! folder of pictures brings many small blobs, and connecting takes longer than sending one.
+//!
+//! Each connection carries one blob at a time, so a peer that is slow to take one does not delay others.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use dial::Channel;
+use proto::v1::raft_client::RaftClient;
+use raft::NodeId;
+use tokio::time::{Instant, sleep};
+
+const IDLE_MAX_MS: u64 = 10_000;
+/// After this time a connection is not used again, because certificates and addresses change.
+const AGE_MAX_MS: u64 = 600_000;
+
+#[derive(Debug, Default)]
+pub struct PushLinks {
+    idle: Mutex<BTreeMap<NodeId, Vec<Idle>>>,
+}
+
+#[derive(Debug)]
+struct Idle {
+    link: PushLink,
+    since: Instant,
+}
+
+/// A connection to a peer.
+#[derive(Clone, Debug)]
+pub struct PushLink {
+    pub client: RaftClient<Channel>,
+    peer: NodeId,
+    opened: Instant,
+}
+
+impl PushLink {
+    pub fn new(client: RaftClient<Channel>, peer: NodeId) -> PushLink {
+        PushLink { client, peer, opened: Instant::now() }
+    }
+}
+
+impl PushLinks {
+    pub fn take(&self, peer: NodeId) -> Option<PushLink> {
+        self.idle.lock().unwrap().get_mut(&peer)?.pop().map(|idle| idle.link)
+    }
+
+    /// Keeps a connection whose last request succeeded.
+    pub fn keep(self: &Arc<PushLinks>, link: PushLink) {
+        if link.opened.elapsed() >= Duration::from_millis(AGE_MAX_MS) {
+            return;
+        }
+        let mut idle = self.idle.lock().unwrap();
+        if idle.is_empty() {
+            tokio::spawn(self.clone().close_idle());
+        }
+        idle.entry(link.peer).or_default().push(Idle { link, since: Instant::now() });
+    }
+
+    /// Gives up the idle connections to a peer to which one has just failed. If it was restarted, all have, and
+    /// each would cost an upload one more attempt.
+    pub fn forget(&self, peer: NodeId) {
+        // The entry itself stays, because the task below ends when there is none.
+        if let Some(links) = self.idle.lock().unwrap().get_mut(&peer) {
+            links.clear();
+        }
+    }
+
+    /// Runs as long as there are idle connections.
+    async fn close_idle(self: Arc<PushLinks>) {
+        let limit = Duration::from_millis(IDLE_MAX_MS);
+        loop {
+            sleep(limit).await;
+            let mut idle = self.idle.lock().unwrap();
+            idle.values_mut().for_each(|links| links.retain(|idle| idle.since.elapsed() < limit));
+            idle.retain(|_, links| !links.is_empty());
+            if idle.is_empty() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Turns a blank node into a member: collects which nodes are there, records what formation
+//! decides, and starts the engine.
+
+use std::{sync::Arc, time::Duration};
+
+use replica::{Formation, Plan, Step};
+use storage::{DataDir, Formation as Record, LogStore};
+use tokio::task::spawn_blocking;
+
+use super::member::Entrance;
+use crate::{Node, peers::lan::WITHOUT_MDNS};
+
+/// An answer older than this is ignored, because the board may have been wiped since.
+const FRESH_MS: u64 = 1_500;
+const PERIOD_MS: u64 = 100;
+
+/// Runs until the node belongs to a cluster.
+pub async fn form(node: Arc<Node>, record: Record, entrance: Entrance) {
+    // Otherwise boards that all lost their data at once, for example in a power cut, would form a new cluster
+    // of the same name, healthy and empty, and delete the images of the old one as garbage.
+    let has_forgotten = DataDir::has_set_aside(&node.config.data_dir).unwrap_or(true);
+    let plan = match &node.config.formation {
+        _ if has_forgotten => Plan::Forgot,
+        config::Formation::Peers(peers) => Plan::Peers { addresses: peers.len() },
+        config::Formation::Expect(nodes) => Plan::Expect { nodes: nodes.get().into() },
+        config::Formation::Pending => Plan::Wait,
+    };
+    if let Some(promised) = &record.promised {
+        node.unformed.note_promise(promised.clone());
+    }
+    let mut formation = Formation::new(record, plan);
+    let mut changes = node.book.changes();
+    loop {
+        // With a list of peers, this node gives its promise only to nodes at the listed addresses. After
+        // that, the promises of the others are collected from any address.
+        let listed_only = matches!(plan, Plan::Peers { .. }) && formation.record().promised.is_none();
+        let seen = node.book.seen(Duration::from_millis(FRESH_MS), listed_only);
+        let seen: Vec<_> = seen.into_iter().map(|(_, identity)| identity.sighting()).collect();
+        if let Some(started) = node
+            .unformed
+            .take_start()
+            .filter(|_| formation.record().started.is_none() && formation.record().promised.is_none())
+        {
+            let record = formation.with_start(started);
+            if !save(&entrance, &record).await {
+                return;
+            }
+            formation.written(record);
+        }
+        let heard = node
+            .unformed
+            .take_hello()
+            .map(|hello| formation.heard_started(hello.from, hello.cluster_id, &hello.cluster_name));
+        match heard.filter(|step| matches!(step, Step::Start(_))).unwrap_or_else(|| formation.step(&seen)) {
+            Step::Wait(_) if let Some(own) = node.book.listed_self() => {
+                node.unformed
+                    .wait_for(format!("--peers names this node itself ({own}); list only the others"));
+            }
+            Step::Wait(reason) => node.unformed.wait_for(match node.unformed.tunnels() {
+                none if none.is_empty() => reason,
+                tunnels => format!("{reason}; {tunnels}: {WITHOUT_MDNS}"),
+            }),
+            Step::Promise(ids) => {
+                let record = formation.with_promise(ids.clone());
+                if !save(&entrance, &record).await {
+                    return;
+                }
+                formation.written(record);
+                log::info!(nodes = ids.len(); "promised to form a cluster");
+                node.unformed.note_promise(ids);
+                continue;
+            }
+            Step::Start(started) => {
+                let record = formation.with_start(started);
+                if !save(&entrance, &record).await {
+                    return;
+                }
+                formation.written(record);
+                continue;
+            }
+            Step::Formed => {
+                let started = formation.record().started.clone().expect("a formed node has started");
+                return entrance.enter(node, started).await;
+            }
+        }
+        let _ = tokio::time::timeout(Duration::from_millis(PERIOD_MS), changes.changed()).await;
+    }
+}
+
+/// Makes the record durable before any other node learns of it. Returns false if the process is about to end.
+async fn save(entrance: &Entrance, record: &Record) -> bool {
+    let (log, record): (Arc<dyn LogStore>, Record) = (entrance.log.clone(), record.clone());
+    match spawn_blocking(move || log.save_formation(&record)).await {
+        Ok(Ok(())) => true,
+        Ok(Err(error)) => {
+            entrance.fatal.report("formation", &error);
+            false
+        }
+        Err(_) => false,
+    }
+}

@@ -1,0 +1,189 @@
+//! Starts a member: its replica, its engine, the streams to its peers and the maintenance of its blobs.
+
+use std::{sync::Arc, time::Duration};
+
+use raft::Config;
+use replica::{Keep, Limits, Replica, state};
+use storage::{Anchor, DataDir, LogImage, LogStore, Started, StateHome};
+use tokio::{sync::mpsc, task::spawn_blocking};
+
+use crate::{
+    Member, Node, auth,
+    backup::follow_backups,
+    blobs::Keeper,
+    engine::{Condemn, Engine, NewPeer, Outbound, SnapshotRequests, Stores, Surroundings, TICK_MS},
+    events,
+    fatal::Fatal,
+    locks::keep_locks,
+    membership::{features::keep_level, replacing::fill_places},
+    objects::expire_uploads,
+    peers::Link,
+    recovery::keep_state_whole,
+    repair::{PeerFallback, keep_repaired},
+    retention::{keep_buckets, keep_expiry_time},
+    scrub::keep_verified,
+    shared::disk::disk_space_of,
+    snapshots::Fetcher,
+    supervision::{keep_usage_measured, merge_tables, upkeep},
+};
+
+/// Everything that is needed to become a member; used once.
+pub struct Entrance {
+    pub log: Arc<dyn LogStore>,
+    /// The contents of the log at startup; empty if this node did not belong to a cluster yet.
+    pub image: LogImage,
+    pub home: Arc<dyn StateHome>,
+    pub anchor: Anchor,
+    pub fatal: Fatal,
+}
+
+/// Shortest configurable interval between `collect` entries. A node that holds garbage may be down, and its
+/// last report must not fill the log with them.
+const COLLECT_MIN: Duration = Duration::from_secs(1);
+/// The log keeps at most one part in so many of the disk for nodes that were off.
+const LOG_DISK_DIVISOR: u64 = 16;
+
+impl Entrance {
+    /// Starts everything that a member runs, or reports why it cannot.
+    pub async fn enter(self, node: Arc<Node>, started: Started) {
+        let fatal = self.fatal.clone();
+        let cluster_id = started.cluster_id;
+        let opened = {
+            let node = node.clone();
+            spawn_blocking(move || self.open(&node, started)).await
+        };
+        match opened {
+            Ok(Ok((replica, stores, fatal))) => run(node, cluster_id, replica, stores, fatal),
+            Ok(Err(error)) => fatal.report("this node", &error),
+            Err(_) => {}
+        }
+    }
+
+    fn open(mut self, node: &Node, started: Started) -> Result<(Replica, Stores, Fatal), replica::Error> {
+        // Nothing is written before it is known that this version understands the state.
+        let position = state::position(&*node.state.get())?;
+        let mut record = self.anchor.read().clone();
+        if record.cluster_id != Some(started.cluster_id) {
+            record.cluster_id = Some(started.cluster_id);
+            self.anchor.write(&record)?;
+        }
+        let mut image = self.image;
+        image.formation.started = Some(started);
+        let generation = image.generation;
+        let vote = image.hard.vote.map_or("nobody".into(), |id| id.to_string());
+        log::info!(
+            term = image.hard.term.0, vote = vote.as_str(), last = image.last.index;
+            "found on the disk"
+        );
+        let mut replica = Replica::open(core_config(node), limits(node), image, position)?;
+        replica.log_began_with(self.log.size_bytes());
+        let stores = Stores {
+            log: self.log,
+            home: self.home,
+            state: node.state.clone(),
+            generation,
+            anchor: self.anchor,
+        };
+        Ok((replica, stores, self.fatal))
+    }
+}
+
+fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, fatal: Fatal) {
+    let applied = replica.applied();
+    let home = stores.home.clone();
+    home.set_fallback(Arc::new(PeerFallback::new(&node)));
+    let (outbound, new_peers) = Outbound::new();
+    let (blobs, news) = mpsc::unbounded_channel();
+    let (wanted, requests) = SnapshotRequests::channel();
+    let around = Surroundings {
+        outbound,
+        blobs,
+        changes: node.changes.clone(),
+        offered: node.offered.clone(),
+        wanted,
+        condemn: condemn(&node, fatal.clone()),
+        alarm: Box::new({
+            let node = node.clone();
+            move |what| node.raise_alarm(what)
+        }),
+        counts: node.counts.clone(),
+        fatal,
+        requests_max: node.config.limits.requests_queued,
+        is_room_coming: node.disk.is_room_coming.clone(),
+    };
+    let engine = Engine::start(replica, stores, around);
+    let room = node.disk.room.borrow().state;
+    engine.set_disk_space(disk_space_of(room));
+    let inbox = engine.inbox().clone();
+    node.join(Member { cluster_id, engine });
+    log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex(&cluster_id).as_str(); "member of a cluster");
+    tokio::spawn(link(node.clone(), cluster_id, new_peers));
+    tokio::spawn(Fetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
+    tokio::spawn(Keeper::new(node.clone(), applied).run(news));
+    tokio::spawn(fill_places(node.clone()));
+    tokio::spawn(keep_level(node.clone()));
+    tokio::spawn(expire_uploads(node.clone()));
+    tokio::spawn(keep_buckets(node.clone()));
+    tokio::spawn(keep_expiry_time(node.clone()));
+    tokio::spawn(keep_locks(node.clone()));
+    tokio::spawn(merge_tables(node.clone()));
+    tokio::spawn(follow_backups(node.clone()));
+    tokio::spawn(keep_verified(node.clone()));
+    tokio::spawn(keep_state_whole(node.clone()));
+    tokio::spawn(keep_repaired(node.clone()));
+    tokio::spawn(keep_usage_measured(node.clone()));
+    if node.tls.current().is_some() {
+        tokio::spawn(auth::keep_time(node.clone()));
+        tokio::spawn(auth::found(node.clone()));
+        tokio::spawn(auth::keep_renewed(node.clone()));
+    }
+    tokio::spawn(upkeep::watch_role(node));
+}
+
+/// Opens a stream to each peer that the engine starts to send to.
+async fn link(node: Arc<Node>, cluster_id: [u8; 16], mut new_peers: mpsc::UnboundedReceiver<NewPeer>) {
+    while let (Some((peer, end)), Some(member)) = (new_peers.recv().await, node.member()) {
+        let link = Link { peer, cluster_id, node: node.clone(), inbox: member.engine.inbox().clone() };
+        tokio::spawn(link.run(end));
+    }
+}
+
+/// Records durably that this node is suspect, before it stops. The next start then brings the
+/// board back as a new node.
+fn condemn(node: &Arc<Node>, fatal: Fatal) -> Condemn {
+    let data_dir = node.config.data_dir.clone();
+    Box::new(move |suspect| {
+        if let Err(error) = DataDir::condemn(&data_dir, &suspect.to_string()) {
+            log::error!(error:%; "could not write down that this node is suspect");
+        }
+        fatal.report("this node", suspect);
+    })
+}
+
+fn limits(node: &Node) -> Limits {
+    let storage = &node.config.storage;
+    let room = *node.disk.room.borrow();
+    let log_max_bytes = (room.free_bytes + room.used_bytes) / LOG_DISK_DIVISOR;
+    let keep = Keep { bytes: storage.log_keep_bytes.min(log_max_bytes), entries: storage.log_keep_entries };
+    Limits { keep, collect_ticks: ticks(node.config.limits.collect.max(COLLECT_MIN)) }
+}
+
+fn core_config(node: &Node) -> Config {
+    let timing = &node.config.timing;
+    Config {
+        heartbeat_ticks: ticks(timing.heartbeat),
+        election_min_ticks: ticks(timing.election_min),
+        election_max_ticks: ticks(timing.election_max),
+        disk_stall_ticks: ticks(timing.disk_stall),
+        // Two members that start in the same instant must not draw the same timeouts.
+        ..Config::with_defaults(node.id, node.boot ^ node.id.0, node.boot)
+    }
+}
+
+fn ticks(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX).div_ceil(TICK_MS)
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

@@ -1,0 +1,4 @@
+//! Starts a node.
+
+pub mod forming;
+pub mod member;

@@ -1,0 +1,288 @@
+//! This node's own view of its status, which is available without a quorum and before a cluster exists.
+
+use std::{sync::Arc, time::Duration};
+
+use config::Listen;
+use proto::v1 as wire;
+use raft::{Intent, Membership, NodeId, RoleName};
+use replica::{
+    LEVEL,
+    state::{self, Bucket, WhenFull},
+};
+use tokio::task::spawn_blocking;
+use trust::Role;
+
+use crate::{
+    Error, Node, VERSION,
+    address_book::Address,
+    caller::{Caller, Proven},
+    convert::Identity,
+    engine::EngineStatus,
+    membership::{board, changes::not_removed, newcomers::UPGRADE, pending::outside},
+    shared::lost_blob::Named,
+};
+
+/// Two followers do not exchange messages, but a stream between them is pinged at this interval.
+const PINGED_MS: u64 = 2_000;
+/// A voter silent for this long may be the node that ran on a new node's board before.
+const SILENT_MS: u64 = 5_000;
+/// Keys, and uploads in parts, listed for one lost blob.
+const LOST_KEYS_MAX: usize = 16;
+
+/// The status, as far as the caller may see it.
+pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusResponse, Error> {
+    caller.may(Role::Read, None)?;
+    if let Proven::Node(id) = caller.proven {
+        not_removed(node, id).await?;
+    }
+    let mut status = snapshot(node);
+    let lost = node.blobs.lost();
+    if !status.pending.is_empty() && node.member().is_some() {
+        let (state, mut pending) = (node.state.get(), status.pending.clone());
+        let noted = spawn_blocking(move || {
+            note_removed(&mut pending, |id| state::is_removed(&*state, id).unwrap_or(false));
+            pending
+        });
+        status.pending = noted.await.unwrap_or(status.pending);
+    }
+    // A caller that is restricted to a prefix must not learn of any other key.
+    status
+        .buckets
+        .retain(|bucket| caller.may(Role::Read, Some(format!("{}/", bucket.name).as_bytes())).is_ok());
+    if !lost.is_empty() || status.values_damaged > 0 {
+        let state = node.state.get();
+        let named = spawn_blocking(move || {
+            let unnamed = |hash| Named { hash, keys: Vec::new(), uploads: Vec::new() };
+            let one = |hash| Named::of(&*state, hash, LOST_KEYS_MAX).unwrap_or_else(|_| unnamed(hash));
+            lost.into_iter().map(one).collect::<Vec<_>>()
+        });
+        let mut named = named.await.unwrap_or_default();
+        named.extend(node.damage.lost());
+        status.blobs_lost = named.iter().map(Named::to_wire).collect();
+        let parts = named.iter().flat_map(Named::parts_to_wire);
+        status.parts_lost = parts.filter(|part| caller.may(Role::Read, Some(&part.key)).is_ok()).collect();
+        if caller.may(Role::Read, Some(b"")).is_err() {
+            status
+                .blobs_lost
+                .iter_mut()
+                .for_each(|lost| lost.keys.retain(|key| caller.may(Role::Read, Some(key)).is_ok()));
+            status.blobs_lost.retain(|lost| !lost.keys.is_empty());
+        }
+    }
+    Ok(status)
+}
+
+/// What is known without reading the disk.
+fn snapshot(node: &Node) -> wire::StatusResponse {
+    let room = *node.disk.room.borrow();
+    let secured = node.tls.current();
+    let credentials = secured.as_ref().map(|secured| &secured.credentials.tls);
+    let mut response = wire::StatusResponse {
+        node_id: node.id.0,
+        name: node.config.node_name.to_string(),
+        version: VERSION.into(),
+        cluster_name: node.config.cluster_name.to_string(),
+        role: wire::Role::Follower.into(),
+        free_bytes: room.free_bytes,
+        low_mark_bytes: room.low_mark_bytes,
+        room_low: room.state != storage::SpaceState::Enough,
+        insecure: secured.is_none() && node.config.network.listen == Listen::Any,
+        pending: pending(node),
+        waits_for: node.unformed.waits_for(),
+        blobs_missing: node.blobs.missing(),
+        port: node.config.port.into(),
+        closed: secured.is_some(),
+        certificate_left_s: node.tls.certificate_left_s(),
+        refused: node.tls.refused_count(),
+        authorities: credentials
+            .map(|credentials| {
+                credentials
+                    .authorities
+                    .iter()
+                    .map(|authority| trust::hash_of(authority).to_vec().into())
+                    .collect()
+            })
+            .unwrap_or_default(),
+        shown_authority: secured.as_ref().map(|secured| secured.signer.to_vec()).unwrap_or_default().into(),
+        cluster_time_s: node.tls.time().0,
+        log_bytes: node.disk.log_bytes(),
+        snapshot_index: node.offered.mark().map_or(0, |mark| mark.index),
+        leader_changes: node.counts.leader_changes.get(),
+        disk_waits_ms: node.disk.waits_ms(),
+        feature_level: node.features.level(),
+        full_in_s: node.disk.full_in_s(),
+        backup_age_s: node.last_backup.age_s(),
+        values_damaged: node.damage.values(),
+        database_damaged: node.damage.is_in_tables(),
+        disk_usage: node.disk.usage(),
+        buckets: node.counts.buckets().into_iter().filter_map(bucket).collect(),
+        ..wire::StatusResponse::default()
+    };
+    if let Some(member) = node.member() {
+        let status = member.engine.status();
+        response.cluster_id = member.cluster_id.to_vec().into();
+        response.role = role(status.role).into();
+        response.term = status.term.0;
+        response.leader_id = status.leader.map_or(0, |id| id.0);
+        response.last_index = status.last.index;
+        response.durable_index = status.durable;
+        response.commit_index = status.commit;
+        response.applied_index = status.applied;
+        response.state_hash = status.state_hash.to_vec().into();
+        response.entries_sent = status.peers.iter().map(|peer| peer.entries_sent).sum();
+        response.members = status.membership.members().map(|id| one(node, id, &status)).collect();
+        response.mark_index = status.mark.index;
+        response.membership_change = change_under_way(&status.membership, status.changing);
+        response.alarm = node.alarm();
+        if node.is_removed() {
+            response.waits_for = node.removed_message();
+        } else if status.leader.is_some() {
+            response.waits_for.clear();
+        } else if response.waits_for.is_empty() {
+            response.waits_for =
+                "a leader: an election is running, or fewer than a quorum of nodes are up".into();
+        }
+    }
+    response
+}
+
+/// Marks the pending nodes that were removed from this cluster. They can return only under another id.
+fn note_removed(pending: &mut [wire::Pending], is_removed: impl Fn(NodeId) -> bool) {
+    for node in pending.iter_mut().filter(|node| is_removed(NodeId(node.node_id))) {
+        node.removed = true;
+        node.why = "was removed; wipe its board, it then has a new id".into();
+    }
+}
+
+fn bucket(bucket: Bucket) -> Option<wire::BucketStatus> {
+    let usage = bucket.usage?;
+    Some(wire::BucketStatus {
+        name: bucket.name,
+        objects: usage.values,
+        bytes: usage.bytes,
+        max_bytes: bucket.rules.max_bytes.unwrap_or(0),
+        deletes_oldest: bucket.rules.when_full == WhenFull::DeleteOldest,
+        deleted_objects: usage.retired_values,
+        deleted_bytes: usage.retired_bytes,
+        counting: bucket.is_being_listed,
+    })
+}
+
+fn change_under_way(membership: &Membership, changing: bool) -> String {
+    match (membership.is_joint(), changing) {
+        (true, _) => {
+            "voters are being changed: both the old and the new ones must agree to every write until the new \
+             ones have everything"
+                .into()
+        }
+        (false, true) => "a change waits for its commit".into(),
+        (false, false) => String::new(),
+    }
+}
+
+fn one(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Member {
+    let me = id == node.id;
+    let known = status.peers.iter().find(|peer| peer.id == id);
+    let since =
+        since_contact(node, id, status).map(|since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
+    let membership = &status.membership;
+    let (intent, replaces) = match membership.learners.get(&id) {
+        None => (wire::LearnerIntent::Unspecified, 0),
+        Some(Intent::Stay) => (wire::LearnerIntent::Stay, 0),
+        Some(Intent::Promote) => (wire::LearnerIntent::Promote, 0),
+        Some(Intent::Replace(old)) => (wire::LearnerIntent::Replace, old.0),
+    };
+    let kind = match (membership.voters.contains(&id), membership.outgoing.contains(&id)) {
+        (true, _) => wire::MemberKind::Voter,
+        (false, true) => wire::MemberKind::Outgoing,
+        (false, false) => wire::MemberKind::Learner,
+    };
+    let durable = if me { Some(status.durable) } else { known.and_then(|peer| peer.durable) };
+    wire::Member {
+        node_id: id.0,
+        name: if me { node.config.node_name.to_string() } else { node.book.name_of(id).unwrap_or_default() },
+        addresses: node.book.addresses_of(id).iter().map(ToString::to_string).collect(),
+        voter: membership.is_voter(id),
+        last_contact_ms: if me { Some(0) } else { since },
+        durable_index: durable,
+        entries_sent: known.map(|peer| peer.entries_sent),
+        kind: kind.into(),
+        intent: intent.into(),
+        replaces,
+        outgoing_voter: membership.outgoing.contains(&id),
+        whole_index: if me { Some(node.blobs.complete_through()) } else { known.and_then(|peer| peer.whole) },
+        lag: durable
+            .filter(|_| status.role == RoleName::Leader)
+            .map(|durable| status.last.index.saturating_sub(durable)),
+        snapshot_under_way: known.is_some_and(|peer| peer.needs_snapshot),
+        feature_level: if me { Some(LEVEL) } else { node.book.level_of(id) },
+    }
+}
+
+fn since_contact(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
+    let heard = node.book.since_contact(id);
+    let pinged = (status.role != RoleName::Leader && node.book.is_reached(id))
+        .then_some(Duration::from_millis(PINGED_MS));
+    heard.into_iter().chain(pinged).min()
+}
+
+fn pending(node: &Node) -> Vec<wire::Pending> {
+    let status = node.member().map(|member| member.engine.status());
+    let shown = |(address, other): (Address, Identity)| {
+        let why = match (other.cluster_id.is_some(), other.promised.is_some()) {
+            (true, _) => "belongs to this cluster and is not, or no longer, a member".into(),
+            (false, true) => "is forming a cluster".into(),
+            (false, false) if other.level < node.features.level() => {
+                format!("belongs to no cluster, and is too old for this one; {UPGRADE}")
+            }
+            (false, false) => "belongs to no cluster".into(),
+        };
+        let earlier_id =
+            status.as_ref().and_then(|status| earlier_self(node, status, &other)).map_or(0, |id| id.0);
+        wire::Pending {
+            node_id: other.id.0,
+            name: other.name,
+            address: address.to_string(),
+            why,
+            removed: false,
+            earlier_id,
+        }
+    };
+    outside(node).into_values().map(shown).collect()
+}
+
+/// The voter whose place a node outside should take. Users are shown it long before the node would get that
+/// place by itself, so any other member from the same board, even a silent one, contradicts.
+fn earlier_self(node: &Node, status: &EngineStatus, other: &Identity) -> Option<NodeId> {
+    let is_silent = |id| {
+        id != node.id
+            && since_contact(node, id, status).is_none_or(|since| since > Duration::from_millis(SILENT_MS))
+    };
+    board::earlier_self(node, &status.membership, other.board?, is_silent, |_| true)
+}
+
+fn role(role: RoleName) -> wire::Role {
+    match role {
+        RoleName::Follower => wire::Role::Follower,
+        RoleName::PreCandidate | RoleName::Candidate => wire::Role::Candidate,
+        RoleName::Leader => wire::Role::Leader,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn whoever_was_removed_is_told_to_be_wiped_and_nobody_else() {
+        let told = |node_id| wire::Pending {
+            node_id,
+            why: "belongs to no cluster".into(),
+            ..wire::Pending::default()
+        };
+        let mut pending = [told(1), told(2)];
+        note_removed(&mut pending, |id| id == NodeId(2));
+        assert_eq!(pending[0], told(1));
+        assert!(pending[1].removed && pending[1].why.contains("wipe its board"), "{:?}", pending[1]);
+    }
+}
