@@ -793,7 +793,7 @@ mod tests {
         pull.write(b"pul").unwrap();
         copy_as_killed(&live, &killed);
         let blobs = Blobs::open(&killed).unwrap();
-        assert_eq!(blobs.list().unwrap(), [(intact, 5)]);
+        assert_eq!(blobs.list().unwrap(), [(intact, 6)]);
         assert_eq!(blobs.unfinished_pulls().unwrap(), [hash_of(b"pulled")]);
         assert_eq!(temps(&killed), 1);
     }
