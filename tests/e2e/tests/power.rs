@@ -304,7 +304,7 @@ impl PowerTest {
         let (writes, unknown, reads) = (self.load.acknowledged(), self.load.unknown(), self.load.reads());
         println!("{writes} writes acknowledged, {unknown} of unknown outcome, {reads} reads");
         println!(
-            "{} images acknowledged; read back on the way {} times",
+            "{} uploads acknowledged; read back on the way {} times",
             self.uploads.acknowledged().len(),
             self.uploads.read_back()
         );

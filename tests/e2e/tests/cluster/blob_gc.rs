@@ -94,7 +94,7 @@ async fn unreferenced_blobs_are_collected() {
 /// Waits until every disk holds this many blobs.
 async fn wait_for_blobs(cluster: &Cluster, count: u64) {
     let held = async || cluster.nodes.iter().map(|node| node.blobs().len() as u64).collect::<Vec<_>>();
-    eventually(40, &format!("every disk holds {count} images"), held, |held| {
+    eventually(40, &format!("every disk holds {count} blobs"), held, |held| {
         held.iter().all(|held| *held == count)
     })
     .await;

@@ -40,7 +40,7 @@ async fn repairs_damaged_blobs() {
     let printed = cluster.cli(&["scrub"], 0);
     println!("{printed}");
     for (node, found) in [(0, "2 damaged and repaired"), (1, "1 damaged and repaired"), (2, "all intact")] {
-        let line = format!("{}: {BLOBS} images read", cluster.nodes[node].name);
+        let line = format!("{}: {BLOBS} files read", cluster.nodes[node].name);
         let line = printed.lines().find(|printed| printed.starts_with(&line)).expect("each board reports");
         assert!(line.ends_with(found), "{line}");
     }
@@ -50,7 +50,7 @@ async fn repairs_damaged_blobs() {
     assert_eq!(cluster.nodes[0].count_logged("the copy of a blob on this disk is damaged"), 2);
     assert_eq!(cluster.cli(&["scrub"], 0).matches("all intact").count(), 3);
     stops.store(true, Ordering::Relaxed);
-    println!("{} images read meanwhile", reading.await.expect("the reader saw what was stored"));
+    println!("{} files read meanwhile", reading.await.expect("the reader saw what was stored"));
     cluster.converged().await;
     cluster.assert_no_panics();
 }
