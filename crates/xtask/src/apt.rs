@@ -5,12 +5,12 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::shown;
+use crate::shell;
 use crate::workspace;
 
 /// Writes an apt configuration file for these suites, for amd64 and arm64, and downloads their current
 /// package lists. The packages come from the mirror that this machine uses.
-pub fn knowing(dir: &str, suites: &[&str]) -> Result<PathBuf, String> {
+pub fn config_for(dir: &str, suites: &[&str]) -> Result<PathBuf, String> {
     let dir = workspace::target_dir().join(dir);
     let failed = |error: std::io::Error| format!("{}: {error}", dir.display());
     let mut ask = Command::new("apt-get");
@@ -37,6 +37,6 @@ pub fn knowing(dir: &str, suites: &[&str]) -> Result<PathBuf, String> {
     );
     let path = dir.join("apt.conf");
     fs::write(&path, config).map_err(failed)?;
-    shown::run(Command::new("apt-get").arg("update").env("APT_CONFIG", &path))?;
+    shell::run(Command::new("apt-get").arg("update").env("APT_CONFIG", &path))?;
     Ok(path)
 }

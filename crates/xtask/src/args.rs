@@ -1,273 +1,197 @@
-//! Parses the command line.
+//! The command line.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::{Args, Parser, ValueEnum};
+
 use crate::dist::Arch;
 use crate::stage::{self, Stage};
+use crate::workspace::Profile;
 
-#[derive(Debug, PartialEq)]
+pub const PROFILE_VARIABLE: &str = "RUSTY_KV_TEST_PROFILE";
+
+/// Developer commands of rusty-kv
+#[derive(Debug, Parser, PartialEq)]
+#[command(bin_name = "cargo xtask", args_override_self = true)]
 pub enum Command {
-    Help,
-    Test(TestRequest),
+    /// Run the tests; all of them with `test all`
+    Test(TestArgs),
+    /// Watch three nodes survive the loss of their leader
     Demo,
-    Bench(BenchRequest),
-    Soak(SoakRequest),
+    /// Benchmark a cluster on this machine
+    Bench(BenchArgs),
+    /// Simulate one seed after another; shrink and print those that fail
+    Soak(SoakArgs),
+    /// Build server and client for the boards (arm64)
     Cross,
-    Dist(Arch),
-    Repo(RepoRequest),
+    /// Build the Debian packages
+    Dist {
+        #[arg(long, value_enum, default_value_t = Arch::host())]
+        arch: Arch,
+        /// Pack the programs of this profile for the test stages, apart from the packages to ship
+        #[arg(long, value_name = "PROFILE", conflicts_with = "arch", hide = true)]
+        for_tests: Option<Profile>,
+    },
+    /// Make a signed apt repository of the Debian packages
+    Repo(RepoArgs),
 }
 
-/// A field that is `None` takes its usual location.
-#[derive(Debug, Default, PartialEq)]
-pub struct RepoRequest {
-    pub packages: Option<PathBuf>,
-    pub keys: Option<PathBuf>,
-    pub out: Option<PathBuf>,
-    pub url: Option<String>,
-}
-
-#[derive(Debug, PartialEq)]
-pub struct SoakRequest {
-    pub minutes: u64,
-    /// The first seed. If absent, the simulator chooses one.
-    pub seed: Option<u64>,
-}
-
-#[derive(Debug, PartialEq)]
-pub struct TestRequest {
-    /// In the order given; the everyday stages if none was named.
-    pub stages: Vec<&'static Stage>,
-    /// Time limit for all stages together, counted from the start of the command.
+#[derive(Args, Debug, PartialEq)]
+pub struct TestArgs {
+    /// The stages to run, in this order
+    #[arg(value_name = "STAGE", value_parser = stage_names(), default_values = stage::DEFAULT)]
+    stages: Vec<String>,
+    /// Time limit for all stages together, as in 90s, 80m or 2h
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub deadline: Option<Duration>,
+    /// Test optimized programs; the same as `--profile release`
+    #[arg(long)]
+    release: bool,
+    /// The cargo profile of the programs and tests
+    #[arg(long, env = PROFILE_VARIABLE, default_value = "dev")]
+    profile: Profile,
+}
+
+impl TestArgs {
+    pub fn stages(&self) -> Vec<&'static Stage> {
+        // `all` leaves out `stories`, whose tests the other stages contain.
+        let selects =
+            |name: &str, stage: &Stage| stage.name == name || (name == "all" && stage.name != "stories");
+        self.stages
+            .iter()
+            .flat_map(|name| stage::ALL.iter().filter(move |stage| selects(name, stage)))
+            .collect()
+    }
+
+    pub fn profile(&self) -> Profile {
+        if self.release { Profile::Release } else { self.profile }
+    }
+}
+
+#[derive(Args, Debug, PartialEq)]
+pub struct BenchArgs {
+    /// Measure what an idle cluster does
+    #[arg(value_parser = ["idle"])]
+    mode: Option<String>,
+    /// Compare with another store
+    #[arg(long, value_name = "STORE")]
+    pub beside: Option<Peer>,
+    /// Compare with another build of rusty-kvd
+    #[arg(long, value_name = "PROGRAM")]
+    beside_build: Option<String>,
+    /// Compare a closed cluster with an open one
+    #[arg(long)]
+    tls: bool,
+    /// Duration of each measurement
+    #[arg(long, value_name = "N")]
+    seconds: Option<u64>,
+    /// Numbers of concurrent clients
+    #[arg(long, value_name = "N,N...")]
+    clients: Option<String>,
+    /// Parts to run: writes, reads, each, uploads, http, files, failover, size
+    #[arg(long, value_name = "PART,PART...")]
+    only: Option<String>,
+    /// Number of failovers to measure
+    #[arg(long, value_name = "N")]
+    failovers: Option<u64>,
+    /// Use one gRPC call for each request
+    #[arg(long)]
+    unary: bool,
+    /// Build with link-time optimization, as for the boards
+    #[arg(long)]
+    pub shipped: bool,
+}
+
+impl BenchArgs {
+    /// The arguments that the `bench` program of `tests/e2e` interprets.
+    pub fn forwarded(&self) -> Vec<String> {
+        let switches = [("idle", self.mode.is_some()), ("--tls", self.tls), ("--unary", self.unary)];
+        let options = [
+            ("--beside-build", self.beside_build.clone()),
+            ("--seconds", self.seconds.map(|n| n.to_string())),
+            ("--clients", self.clients.clone()),
+            ("--only", self.only.clone()),
+            ("--failovers", self.failovers.map(|n| n.to_string())),
+        ];
+        let switches = switches.into_iter().filter(|(_, set)| *set).map(|(name, _)| name.to_owned());
+        let options = options.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));
+        switches.chain(options.flatten()).collect()
+    }
 }
 
 /// A store to compare with in the benchmark.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 pub enum Peer {
     Etcd,
     Nats,
 }
 
-#[derive(Debug, PartialEq)]
-pub struct BenchRequest {
-    pub beside: Option<Peer>,
-    /// Whether to measure programs that are optimized as those for the boards are.
-    pub as_shipped: bool,
-    /// Passed on to the `bench` program of the rigs, which interprets them.
-    pub rest: Vec<String>,
+#[derive(Args, Debug, PartialEq)]
+pub struct SoakArgs {
+    /// How long to run
+    #[arg(long, value_name = "N")]
+    pub minutes: u64,
+    /// The first seed
+    #[arg(long)]
+    pub seed: Option<u64>,
 }
 
-pub fn usage() -> String {
-    let stages: Vec<String> =
-        stage::ALL.iter().map(|stage| format!("  {:<9}{}", stage.name, stage.about)).collect();
-    format!(
-        "usage: cargo xtask test [STAGE...] [--deadline TIME]   run the tests, all of them with `test all`; \
-         TIME as in 90s, 80m or 2h\n       \
-         cargo xtask demo                               watch three nodes survive the loss of their leader\n \
-               \
-         cargo xtask bench [--beside etcd|nats | --beside-build PROGRAM | --tls] [--seconds N] \
-         [--clients N,N...] [--only PART,PART...] [--failovers N] [--unary] [--shipped]\n       \
-         cargo xtask bench idle [--seconds N]           measure a cluster on this machine; parts: writes \
-         reads each uploads http files failover size\n       \
-         cargo xtask soak --minutes N [--seed S]        simulate one seed after the other; failing ones are \
-         made small and shown\n       \
-         cargo xtask cross                              build server and client for the boards (arm64)\n     \
-           \
-         cargo xtask dist [--arch amd64|arm64]          make the Debian packages, for this machine's \
-         architecture if none is named\n       \
-         cargo xtask repo [--url URL] [--keys DIR] [--packages DIR] [--out DIR]\n                            \
-                                   \
-         make a signed apt repository of them\n\n\
-         stages (without a name: {}):\n{}",
-        stage::EVERYDAY.join(", "),
-        stages.join("\n")
-    )
+#[derive(Args, Debug, Default, PartialEq)]
+pub struct RepoArgs {
+    /// The URL at which the boards reach the repository [default: its path]
+    #[arg(long)]
+    pub url: Option<String>,
+    /// The directory of the signing key [default: ~/.config/rusty-kv/repo-key]
+    #[arg(long, value_name = "DIR", value_parser = absolute)]
+    pub keys: Option<PathBuf>,
+    /// The directory of the packages [default: target/dist]
+    #[arg(long, value_name = "DIR", value_parser = absolute)]
+    pub packages: Option<PathBuf>,
+    /// The directory of the repository [default: target/repo]
+    #[arg(long, value_name = "DIR", value_parser = absolute)]
+    pub out: Option<PathBuf>,
 }
 
-/// Error messages are complete sentences for the user.
-pub fn parse(mut words: impl Iterator<Item = String>) -> Result<Command, String> {
-    match words.next().as_deref() {
-        None => Err("xtask: say what to do".into()),
-        Some("help" | "--help" | "-h") => Ok(Command::Help),
-        Some("demo") => parse_alone(words, Command::Demo),
-        Some("cross") => parse_alone(words, Command::Cross),
-        Some("test") => parse_test(words),
-        Some("bench") => parse_bench(words),
-        Some("soak") => parse_soak(words),
-        Some("dist") => parse_dist(words),
-        Some("repo") => parse_repo(words),
-        Some(word) => Err(format!("xtask: unknown command '{word}'")),
-    }
+fn stage_names() -> PossibleValuesParser {
+    let stages = stage::ALL.iter().map(|stage| PossibleValue::new(stage.name).help(stage.about));
+    PossibleValuesParser::new(stages.chain([PossibleValue::new("all").help("every test")]))
 }
 
-/// Parses a command that takes no arguments.
-fn parse_alone(mut words: impl Iterator<Item = String>, command: Command) -> Result<Command, String> {
-    match words.next() {
-        None => Ok(command),
-        Some(word) if is_help(&word) => Ok(Command::Help),
-        Some(word) => Err(format!("xtask: unknown argument '{word}'")),
-    }
+/// Paths are passed to programs that run in another directory.
+fn absolute(path: &str) -> std::io::Result<PathBuf> {
+    std::path::absolute(path)
 }
 
-fn parse_test(mut words: impl Iterator<Item = String>) -> Result<Command, String> {
-    let mut request = TestRequest { stages: Vec::new(), deadline: None };
-    while let Some(word) = words.next() {
-        if is_help(&word) {
-            return Ok(Command::Help);
-        } else if word == "--deadline" {
-            let value = words.next().ok_or("xtask test: --deadline needs a time")?;
-            request.deadline = Some(parse_time(&value)?);
-        } else if let Some(value) = word.strip_prefix("--deadline=") {
-            request.deadline = Some(parse_time(value)?);
-        } else if word.starts_with('-') {
-            return Err(format!("xtask test: unknown flag '{word}'"));
-        } else if word == "all" {
-            // The other stages contain everything that `stories` runs.
-            request.stages.extend(stage::ALL.iter().filter(|stage| stage.name != "stories"));
-        } else {
-            request
-                .stages
-                .push(stage::named(&word).ok_or_else(|| format!("xtask test: unknown stage '{word}'"))?);
-        }
-    }
-    if request.stages.is_empty() {
-        request.stages.extend(stage::EVERYDAY.iter().filter_map(|name| stage::named(name)));
-    }
-    Ok(Command::Test(request))
-}
-
-fn parse_bench(mut words: impl Iterator<Item = String>) -> Result<Command, String> {
-    let mut request = BenchRequest { beside: None, as_shipped: false, rest: Vec::new() };
-    while let Some(word) = words.next() {
-        if is_help(&word) {
-            return Ok(Command::Help);
-        }
-        if word == "--shipped" {
-            request.as_shipped = true;
-            continue;
-        }
-        if matches!(word.as_str(), "--tls" | "--unary" | "idle") {
-            request.rest.push(word);
-            continue;
-        }
-        let value = words.next().ok_or_else(|| format!("xtask bench: {word} needs a value"))?;
-        match word.as_str() {
-            "--beside" => {
-                request.beside = Some(match value.as_str() {
-                    "etcd" => Peer::Etcd,
-                    "nats" => Peer::Nats,
-                    _ => return Err(format!("xtask bench: --beside knows etcd and nats, not '{value}'")),
-                });
-            }
-            "--seconds" | "--failovers" if value.parse::<u64>().is_err() => {
-                return Err(format!("xtask bench: {word} takes a number, not '{value}'"));
-            }
-            "--seconds" | "--failovers" | "--clients" | "--only" | "--beside-build" => {
-                request.rest.extend([word, value])
-            }
-            _ => return Err(format!("xtask bench: unknown flag '{word}'")),
-        }
-    }
-    Ok(Command::Bench(request))
-}
-
-fn parse_soak(mut words: impl Iterator<Item = String>) -> Result<Command, String> {
-    let (mut minutes, mut seed) = (None, None);
-    while let Some(word) = words.next() {
-        if is_help(&word) {
-            return Ok(Command::Help);
-        }
-        let value = words.next().ok_or_else(|| format!("xtask soak: {word} needs a value"))?;
-        let number =
-            value.parse::<u64>().map_err(|_| format!("xtask soak: {word} takes a number, not '{value}'"))?;
-        match word.as_str() {
-            "--minutes" => minutes = Some(number),
-            "--seed" => seed = Some(number),
-            _ => return Err(format!("xtask soak: unknown flag '{word}'")),
-        }
-    }
-    let minutes = minutes.ok_or("xtask soak: say for how long: --minutes N")?;
-    Ok(Command::Soak(SoakRequest { minutes, seed }))
-}
-
-fn parse_dist(mut words: impl Iterator<Item = String>) -> Result<Command, String> {
-    let mut arch = Arch::of_this_machine();
-    while let Some(word) = words.next() {
-        match word.as_str() {
-            word if is_help(word) => return Ok(Command::Help),
-            "--arch" => {
-                let value = words.next().ok_or("xtask dist: --arch needs a value")?;
-                let known = Arch::ALL.into_iter().find(|arch| arch.name() == value);
-                arch = known.ok_or_else(|| format!("xtask dist: --arch is amd64 or arm64, not '{value}'"))?;
-            }
-            _ => return Err(format!("xtask dist: unknown argument '{word}'")),
-        }
-    }
-    Ok(Command::Dist(arch))
-}
-
-fn parse_repo(mut words: impl Iterator<Item = String>) -> Result<Command, String> {
-    let mut request = RepoRequest::default();
-    while let Some(word) = words.next() {
-        if is_help(&word) {
-            return Ok(Command::Help);
-        }
-        let value = words.next().ok_or_else(|| format!("xtask repo: {word} needs a value"))?;
-        match word.as_str() {
-            "--url" => request.url = Some(value),
-            // Made absolute because other programs run in another directory.
-            "--packages" => request.packages = Some(absolute(value)?),
-            "--keys" => request.keys = Some(absolute(value)?),
-            "--out" => request.out = Some(absolute(value)?),
-            _ => return Err(format!("xtask repo: unknown flag '{word}'")),
-        }
-    }
-    Ok(Command::Repo(request))
-}
-
-fn absolute(path: String) -> Result<PathBuf, String> {
-    std::path::absolute(&path).map_err(|error| format!("xtask: '{path}': {error}"))
-}
-
-fn is_help(word: &str) -> bool {
-    matches!(word, "--help" | "-h")
-}
-
-fn parse_time(text: &str) -> Result<Duration, String> {
-    let complaint = || format!("xtask test: '{text}' is no time; write 90s, 80m or 2h");
-    let unit = text.chars().last().ok_or_else(complaint)?;
-    let seconds_per_unit = match unit {
-        's' => 1,
-        'm' => 60,
-        'h' => 3600,
-        _ => return Err(complaint()),
-    };
-    let count: u64 = text[..text.len() - 1].parse().map_err(|_| complaint())?;
-    count.checked_mul(seconds_per_unit).map(Duration::from_secs).ok_or_else(complaint)
+fn parse_time(text: &str) -> Result<Duration, &'static str> {
+    let in_unit = |(unit, seconds)| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(seconds);
+    let seconds = [('s', 1), ('m', 60), ('h', 3600)].into_iter().find_map(in_unit);
+    seconds.map(Duration::from_secs).ok_or("write a time as 90s, 80m or 2h")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parse_line(line: &str) -> Result<Command, String> {
-        parse(line.split_whitespace().map(String::from))
+    fn parse(line: &str) -> Result<Command, String> {
+        Command::try_parse_from(format!("xtask {line}").split_whitespace()).map_err(|error| error.to_string())
     }
 
-    fn stages_of(line: &str) -> Vec<&'static str> {
-        match parse_line(line) {
-            Ok(Command::Test(request)) => request.stages.iter().map(|stage| stage.name).collect(),
+    fn test_args(line: &str) -> TestArgs {
+        match parse(line) {
+            Ok(Command::Test(args)) => args,
             other => panic!("{line}: {other:?}"),
         }
     }
 
     #[test]
-    fn stages_run_in_the_order_asked_for_and_those_of_every_day_by_default() {
-        assert_eq!(stages_of("test cluster unit"), ["cluster", "unit"]);
-        assert_eq!(stages_of("test"), stage::EVERYDAY);
+    fn stages_run_in_the_given_order() {
+        let stages = |line| test_args(line).stages().iter().map(|stage| stage.name).collect::<Vec<_>>();
+        assert_eq!(stages("test cluster unit"), ["cluster", "unit"]);
+        assert_eq!(stages("test"), stage::DEFAULT);
         assert_eq!(
-            stages_of("test all"),
+            stages("test all"),
             [
                 "unit", "sim", "cluster", "keys", "http", "pictures", "power", "lan", "package", "board",
                 "ansible", "arm64"
@@ -276,46 +200,55 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_may_stand_anywhere_and_in_any_unit() {
+    fn deadline_takes_any_position_and_unit() {
         for (line, seconds) in [
             ("test --deadline 80m", 4800),
             ("test unit --deadline=90s", 90),
             ("test --deadline 2h unit", 7200),
         ] {
-            let Ok(Command::Test(request)) = parse_line(line) else { panic!("{line}") };
-            assert_eq!(request.deadline, Some(Duration::from_secs(seconds)), "{line}");
+            assert_eq!(test_args(line).deadline, Some(Duration::from_secs(seconds)), "{line}");
         }
     }
 
     #[test]
-    fn a_soak_takes_its_time_and_perhaps_a_seed() {
-        let soak = |minutes, seed| Ok(Command::Soak(SoakRequest { minutes, seed }));
-        assert_eq!(parse_line("soak --minutes 30"), soak(30, None));
-        assert_eq!(parse_line("soak --seed 7 --minutes 1"), soak(1, Some(7)));
+    fn release_selects_the_profile() {
+        assert_eq!(test_args("test --profile dev").profile(), Profile::Dev);
+        assert_eq!(test_args("test unit --release").profile(), Profile::Release);
     }
 
     #[test]
-    fn packages_are_made_for_this_machine_unless_told_otherwise() {
-        assert_eq!(parse_line("dist"), Ok(Command::Dist(Arch::of_this_machine())));
-        assert_eq!(parse_line("dist --arch arm64"), Ok(Command::Dist(Arch::Arm64)));
+    fn soak_takes_minutes_and_an_optional_seed() {
+        let soak = |minutes, seed| Ok(Command::Soak(SoakArgs { minutes, seed }));
+        assert_eq!(parse("soak --minutes 30"), soak(30, None));
+        assert_eq!(parse("soak --seed 7 --minutes 1"), soak(1, Some(7)));
+    }
+
+    #[test]
+    fn dist_defaults_to_the_host() {
+        let dist = |arch, for_tests| Ok(Command::Dist { arch, for_tests });
+        assert_eq!(parse("dist"), dist(Arch::host(), None));
+        assert_eq!(parse("dist --arch arm64"), dist(Arch::Arm64, None));
+        assert_eq!(parse("dist --for-tests dev"), dist(Arch::host(), Some(Profile::Dev)));
         let url = Some("http://pi1:8000".into());
         assert_eq!(
-            parse_line("repo --url http://pi1:8000"),
-            Ok(Command::Repo(RepoRequest { url, ..RepoRequest::default() }))
+            parse("repo --url http://pi1:8000"),
+            Ok(Command::Repo(RepoArgs { url, ..RepoArgs::default() }))
         );
     }
 
     #[test]
-    fn a_bench_hands_on_what_the_rigs_understand() {
-        let rest = ["--tls", "--seconds", "3", "--only", "writes"].map(String::from).into();
-        assert_eq!(
-            parse_line("bench --tls --shipped --seconds 3 --only writes"),
-            Ok(Command::Bench(BenchRequest { beside: None, as_shipped: true, rest }))
-        );
+    fn bench_forwards_its_options() {
+        let Ok(Command::Bench(args)) = parse("bench --tls --shipped --seconds 3 --only writes") else {
+            panic!()
+        };
+        assert!(args.shipped && args.beside.is_none());
+        assert_eq!(args.forwarded(), ["--tls", "--seconds", "3", "--only", "writes"]);
+        let Ok(Command::Bench(args)) = parse("bench --seconds 3 idle") else { panic!() };
+        assert_eq!(args.forwarded(), ["idle", "--seconds", "3"]);
     }
 
     #[test]
-    fn what_is_not_understood_is_named() {
+    fn errors_name_the_bad_argument() {
         for (line, named) in [
             ("test nonsense", "'nonsense'"),
             ("test --fast", "'--fast'"),
@@ -337,8 +270,8 @@ mod tests {
             ("repo --at x", "'--at'"),
             ("dance", "'dance'"),
         ] {
-            let complaint = parse_line(line).expect_err(line);
-            assert!(complaint.contains(named), "{line}: {complaint}");
+            let message = parse(line).expect_err(line);
+            assert!(message.contains(named), "{line}: {message}");
         }
     }
 }

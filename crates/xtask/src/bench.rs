@@ -1,14 +1,15 @@
-//! `cargo xtask bench`: builds the programs, fetches the store to compare with, and starts the rigs' `bench`
-//! program.
+//! `cargo xtask bench`: builds optimized programs, fetches the store to compare with, and starts the `bench`
+//! program of `tests/e2e`.
 
 use std::path::PathBuf;
-use std::process::{Command, ExitCode};
+use std::process::Command;
 
 use crate::apt;
-use crate::args::{BenchRequest, Peer};
+use crate::args::{BenchArgs, Peer};
 use crate::packages;
+use crate::shell;
 use crate::unpacked::Unpacked;
-use crate::workspace;
+use crate::workspace::{self, Profile};
 
 /// The most common alternative to this store.
 const ETCD: Unpacked = Unpacked { dir: "etcd", packages: &["etcd-server"], program: "usr/bin/etcd" };
@@ -17,47 +18,28 @@ const ETCD: Unpacked = Unpacked { dir: "etcd", packages: &["etcd-server"], progr
 const NATS: Unpacked =
     Unpacked { dir: "nats", packages: &["nats-server/trixie"], program: "usr/sbin/nats-server" };
 
-/// The clients of a measurement are in the rigs, which the tests compile with little optimization.
-const FAST_CLIENTS: &str = "profile.release.package.rigs.opt-level=3";
-
-pub fn run(request: &BenchRequest) -> ExitCode {
-    match prepare(request)
-        .and_then(|mut command| command.status().map_err(|error| format!("bench did not start: {error}")))
-    {
-        Ok(status) if status.success() => ExitCode::SUCCESS,
-        Ok(status) => complain(&format!("it ended with {status}")),
-        Err(complaint) => complain(&complaint),
-    }
-}
-
-fn complain(complaint: &str) -> ExitCode {
-    eprintln!("bench failed: {complaint}");
-    ExitCode::FAILURE
-}
-
-fn prepare(request: &BenchRequest) -> Result<Command, String> {
+pub fn run(args: &BenchArgs) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
-    let (programs, more) = (["server", "client", "bench"], ["--config", FAST_CLIENTS]);
-    let bench = match request.as_shipped {
-        true => workspace::build_as_shipped(&programs, &more)?.join("bench"),
-        false => {
-            workspace::build_with(&programs, &more)?;
-            workspace::binary("bench")
-        }
+    let programs = ["server", "client", "bench"];
+    let dir = if args.shipped {
+        workspace::build_as_shipped(&programs)?
+    } else {
+        Profile::Release.build(&programs)?;
+        Profile::Release.dir()
     };
-    let mut command = Command::new(bench);
-    command.args(&request.rest);
-    match request.beside {
-        Some(Peer::Etcd) => drop(command.arg("--beside-etcd").arg(ETCD.fetch()?)),
-        Some(Peer::Nats) => drop(command.arg("--beside-nats").arg(fetch_nats()?)),
+    let mut bench = Command::new(dir.join("bench"));
+    bench.args(args.forwarded());
+    match args.beside {
+        Some(Peer::Etcd) => drop(bench.arg("--beside-etcd").arg(ETCD.fetch()?)),
+        Some(Peer::Nats) => drop(bench.arg("--beside-nats").arg(fetch_nats()?)),
         None => {}
     }
-    Ok(command)
+    shell::run(&mut bench)
 }
 
 fn fetch_nats() -> Result<PathBuf, String> {
     if NATS.program().is_file() {
         return Ok(NATS.program());
     }
-    NATS.fetch_by(Some(&apt::knowing("debian-13", &["trixie"])?))
+    NATS.fetch_with(Some(&apt::config_for("debian-13", &["trixie"])?))
 }

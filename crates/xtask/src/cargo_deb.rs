@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::shown;
+use crate::shell;
 use crate::workspace;
 
 const VERSION: &str = "3.8.0";
@@ -18,6 +18,6 @@ pub fn installed() -> Result<PathBuf, String> {
     install.args(["install", "cargo-deb", "--locked", "--version", VERSION, "--root"]).arg(&root);
     // A separate target directory, so that this build and one of the workspace do not wait for each other.
     install.arg("--target-dir").arg(workspace::target_dir().join("cargo-deb/build"));
-    shown::run(&mut install)?;
+    shell::run(&mut install)?;
     Ok(program)
 }

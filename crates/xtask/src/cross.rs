@@ -7,17 +7,17 @@
 //! - Debian's own Rust compiler is used. The machine's toolchains are not changed, because rustup is never
 //!   run; see `packaging/cross/shim`.
 //! - Nothing is downloaded during compilation.
-//! - RocksDB is compiled once for all copies of the repository, and once more after a change from one way of
-//!   building to the other.
+//! - `.cargo/config.toml` selects `crates/xtask/compiler/cxx` for RocksDB. The `cc` crate recognizes clang in it
+//!   and passes `--target`. Its cache is in the target directory, which the container mounts writable.
 
 use std::env::consts::ARCH;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::Command;
 
 use crate::engine::Engine;
 use crate::packages;
-use crate::shown;
+use crate::shell;
 use crate::workspace;
 
 pub const TRIPLE: &str = "aarch64-unknown-linux-gnu";
@@ -27,35 +27,24 @@ const BUILD: [&str; 9] =
 const CROSS_VERSION: &str = "0.2.5";
 /// Time to compile the programs and RocksDB for the boards on two cores, once the image and `cross` itself are
 /// ready.
-const FIRST_BUILD_MINUTES: u64 = 35;
+const FIRST_BUILD_MINUTES: u64 = 30;
 
-pub fn run() -> ExitCode {
-    match build() {
-        Ok(dir) => {
-            println!("the programs for the boards are in {}", dir.display());
-            ExitCode::SUCCESS
-        }
-        Err(complaint) => {
-            eprintln!("cross failed: {complaint}");
-            ExitCode::FAILURE
-        }
-    }
+pub fn run() -> Result<(), String> {
+    println!("the programs for the boards are in {}", build()?.display());
+    Ok(())
 }
 
 /// Builds `rusty-kvd` and `rusty-kv` with their symbols, and returns the directory that contains them.
 pub fn build() -> Result<PathBuf, String> {
     if ARCH != "x86_64" {
-        return Err(
-            "it works on amd64 only; on a machine of the boards' kind, `cargo build --release` does the same"
-                .into(),
-        );
+        return Err("it works on amd64 only; on arm64, `cargo build --release` does the same".into());
     }
-    let build = match Engine::is_at_hand() {
+    let build = match Engine::is_available() {
         true => build_in_container,
         false if is_debian_12() => build_on_this_machine,
         false => return Err("it needs docker, or Debian 12".into()),
     };
-    shown::run(workspace::cargo().args(["fetch", "--locked"]))?;
+    shell::run(workspace::cargo().args(["fetch", "--locked"]))?;
     build()?;
     Ok(release_dir())
 }
@@ -66,8 +55,8 @@ pub fn target_dir() -> PathBuf {
 }
 
 /// How many minutes longer the first build takes than later ones.
-pub fn minutes_to_prepare() -> u64 {
-    if workspace::holds_rocksdb(&release_dir()) { 0 } else { FIRST_BUILD_MINUTES }
+pub fn first_build_minutes() -> u64 {
+    if release_dir().join("rusty-kvd").is_file() { 0 } else { FIRST_BUILD_MINUTES }
 }
 
 fn release_dir() -> PathBuf {
@@ -79,7 +68,7 @@ fn build_in_container() -> Result<(), String> {
     let container = format!("rusty-kv-cross-{}", std::process::id());
     let engine = Engine::find_or_start(&container)?;
     let folder = folder();
-    shown::run(engine.serve(&mut Command::new(folder.join("make-image"))))?;
+    shell::run(engine.attach(&mut Command::new(folder.join("make-image"))))?;
 
     let tools = workspace::target_dir().join(format!("cross-{CROSS_VERSION}"));
     if !tools.join("bin/cross").is_file() {
@@ -87,7 +76,7 @@ fn build_in_container() -> Result<(), String> {
         install.args(["install", "cross", "--locked", "--version", CROSS_VERSION, "--root"]).arg(&tools);
         // With this variable set, cargo would put the build products of `cross` into our own target
         // directory.
-        shown::run(install.env_remove("CARGO_TARGET_DIR"))?;
+        shell::run(install.env_remove("CARGO_TARGET_DIR"))?;
     }
 
     let mut cross = workspace::cargo_like(tools.join("bin/cross"));
@@ -97,11 +86,11 @@ fn build_in_container() -> Result<(), String> {
         .env("CARGO_TARGET_DIR", target_dir())
         .env("CARGO_NET_OFFLINE", "true");
     cross
-        .env("PATH", workspace::path_behind(&folder.join("shim")))
+        .env("PATH", workspace::path_with(&folder.join("shim")))
         .env("CROSS_CUSTOM_TOOLCHAIN", "1")
         .env("XARGO_HOME", tools.join("xargo"));
     cross.env("CROSS_CONTAINER_OPTS", format!("--network none --name {container}"));
-    shown::run(engine.serve(&mut cross))
+    shell::run(engine.attach(&mut cross))
 }
 
 fn build_on_this_machine() -> Result<(), String> {
@@ -114,12 +103,11 @@ fn build_on_this_machine() -> Result<(), String> {
         .args(workspace::AS_SHIPPED)
         .env("CARGO_TARGET_DIR", target_dir())
         .env("CARGO_NET_OFFLINE", "true");
-    // The path leaves out rustup, which would use its own compiler. The variables below are those that
+    // The path leaves out rustup, which would use its own compiler. The linker is the one that
     // Cross.toml sets in a container.
     cargo.env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
     cargo.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", "aarch64-linux-gnu-gcc");
-    cargo.env("CXX_aarch64_unknown_linux_gnu", workspace::root().join("crates/xtask/compiler/clang++"));
-    shown::run(&mut cargo)
+    shell::run(&mut cargo)
 }
 
 fn folder() -> PathBuf {

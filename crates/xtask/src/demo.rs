@@ -6,13 +6,13 @@
 
 use std::fs;
 use std::io::Read;
-use std::process::{Child, ExitCode, Stdio};
+use std::process::{Child, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::nodes::{self, Nodes, name};
 use crate::packages;
-use crate::workspace;
+use crate::workspace::{self, Profile};
 
 const PHOTO: &str = "tests/photo/astronaut.png";
 const KEY: &str = "photos/astronaut";
@@ -21,33 +21,19 @@ const POLL_MS: u64 = 20;
 const FAILOVER_LIMIT_S: u64 = 30;
 const LOG_TAIL_LINES: usize = 15;
 
-pub fn run() -> ExitCode {
-    let prepared =
-        packages::install_missing(packages::BUILD).and_then(|()| workspace::build(&["server", "client"]));
-    match prepared.and_then(|()| tell()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(complaint) => {
-            eprintln!("demo failed: {complaint}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn tell() -> Result<(), String> {
+pub fn run() -> Result<(), String> {
+    packages::install_missing(packages::BUILD)?;
+    Profile::Dev.build(&["server", "client"])?;
     let mut nodes = Nodes::start()?;
-    let told = story(&mut nodes);
-    if told.is_err() {
-        eprintln!("{}", nodes.log_tails(LOG_TAIL_LINES));
-    }
-    told
+    scenario(&mut nodes).inspect_err(|_| eprintln!("{}", nodes.log_tails(LOG_TAIL_LINES)))
 }
 
-fn story(nodes: &mut Nodes) -> Result<(), String> {
+fn scenario(nodes: &mut Nodes) -> Result<(), String> {
     let photo_path = workspace::root().join(PHOTO);
     let photo = fs::read(&photo_path).map_err(|error| format!("{}: {error}", photo_path.display()))?;
 
-    println!("\n1. Three nodes start. None is told of another; they find each other by mDNS on loopback.");
-    for index in nodes.living() {
+    println!("\n1. Three nodes start. Without a list of peers, they find each other by mDNS on loopback.");
+    for index in nodes.running() {
         println!("   {} on port {}", name(index), nodes.port(index));
     }
     let formation = form(nodes)?;
@@ -55,7 +41,7 @@ fn story(nodes: &mut Nodes) -> Result<(), String> {
     println!("   one cluster after {:.1} s; {} leads in term {term}", formation.as_secs_f64(), name(leader));
 
     println!("\n2. A photograph of {} bytes is uploaded; each node keeps a copy.", photo.len());
-    let mut upload = nodes.client(&nodes.living());
+    let mut upload = nodes.client(&nodes.running());
     // The client shows the progress itself, and only on a terminal.
     upload.args(["upload", KEY]).arg(&photo_path).stdout(Stdio::inherit()).stderr(Stdio::inherit());
     nodes::succeeded("upload", upload.output())?;
@@ -63,7 +49,7 @@ fn story(nodes: &mut Nodes) -> Result<(), String> {
     println!("\n3. The leader, {}, is killed with SIGKILL.", name(leader));
     let killed = Instant::now();
     nodes.kill(leader)?;
-    let survivors = nodes.living();
+    let survivors = nodes.running();
     let mut write = nodes.client(&survivors);
     write.args(["--timeout", &format!("{FAILOVER_LIMIT_S}s"), "set", "written-after-the-kill", "yes"]);
     write.stdout(Stdio::null()).stderr(Stdio::piped());
@@ -100,7 +86,7 @@ fn story(nodes: &mut Nodes) -> Result<(), String> {
 
 fn form(nodes: &mut Nodes) -> Result<Duration, String> {
     let start = Instant::now();
-    let mut wait = nodes.client(&nodes.living());
+    let mut wait = nodes.client(&nodes.running());
     let output = wait.args(["wait", "--healthy", "--timeout", "30s"]).output();
     nodes.check_alive()?;
     nodes::succeeded("waiting for the cluster", output)?;
@@ -112,7 +98,7 @@ fn settled(nodes: &mut Nodes) -> Result<(usize, u64), String> {
     let limit = Instant::now() + Duration::from_secs(FAILOVER_LIMIT_S);
     loop {
         let view = nodes.view();
-        if let Some(settled) = view.as_ref().and_then(|view| view.settled(&nodes.living())) {
+        if let Some(settled) = view.as_ref().and_then(|view| view.settled(&nodes.running())) {
             return Ok(settled);
         }
         nodes.check_alive()?;
@@ -127,11 +113,11 @@ fn settled(nodes: &mut Nodes) -> Result<(usize, u64), String> {
 /// the acknowledgement.
 fn watch_election(nodes: &mut Nodes, killed: Instant, mut write: Child) -> Result<Duration, String> {
     let acknowledged = thread::spawn(move || {
-        let mut complaint = String::new();
+        let mut message = String::new();
         if let Some(mut stderr) = write.stderr.take() {
-            let _ = stderr.read_to_string(&mut complaint);
+            let _ = stderr.read_to_string(&mut message);
         }
-        (write.wait(), killed.elapsed(), complaint)
+        (write.wait(), killed.elapsed(), message)
     });
     let mut shown = None;
     while !acknowledged.is_finished() {
@@ -142,12 +128,12 @@ fn watch_election(nodes: &mut Nodes, killed: Instant, mut write: Child) -> Resul
         shown = view;
     }
     nodes.check_alive()?;
-    let (status, took, complaint) = acknowledged.join().expect("does not panic");
+    let (status, took, message) = acknowledged.join().expect("does not panic");
     match status {
         Ok(status) if status.success() => {
             println!("   {:>5} ms  a new write is acknowledged", took.as_millis());
             Ok(took)
         }
-        other => Err(format!("no write was acknowledged: {other:?}; {}", complaint.trim())),
+        other => Err(format!("no write was acknowledged: {other:?}; {}", message.trim())),
     }
 }

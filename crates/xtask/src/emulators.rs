@@ -30,16 +30,16 @@ pub fn fetch() -> Result<(), String> {
     if all.iter().all(|wanted| wanted.program().is_file()) {
         return Ok(());
     }
-    let config = apt::knowing("debian-12", &["bookworm", "bookworm-backports"])?;
+    let config = apt::config_for("debian-12", &["bookworm", "bookworm-backports"])?;
     for wanted in all {
-        wanted.fetch_by(Some(&config))?;
+        wanted.fetch_with(Some(&config))?;
     }
-    leave_alone(&QEMU_10.program())?;
-    leave_alone(&QEMU_7.program())
+    remove_siblings(&QEMU_10.program())?;
+    remove_siblings(&QEMU_7.program())
 }
 
 /// Removes the other files in the program's directory: emulators of thirty other architectures.
-fn leave_alone(program: &Path) -> Result<(), String> {
+fn remove_siblings(program: &Path) -> Result<(), String> {
     let dir = program.parent().expect("a program lies in a directory");
     let others = fs::read_dir(dir).map_err(|error| format!("{}: {error}", dir.display()))?.flatten();
     for other in others.map(|entry| entry.path()).filter(|path| path != program) {

@@ -17,10 +17,10 @@ use crate::packages;
 use crate::workspace;
 
 /// Long, because another engine that uses the images may be in the middle of its work.
-const START_LIMIT_S: u64 = 120;
+const START_TIMEOUT_S: u64 = 120;
 const POLL_MS: u64 = 100;
 /// Text in the last line of the log of an engine that cannot run.
-const GIVES_UP: &str = "failed to start daemon";
+const FATAL_ERROR: &str = "failed to start daemon";
 
 /// The arguments are the name of the container and, if an engine is to be started, its runtime directory with
 /// the socket and its data directory.
@@ -43,7 +43,7 @@ pub struct Engine {
 
 impl Engine {
     /// Whether an engine is running or could be started.
-    pub fn is_at_hand() -> bool {
+    pub fn is_available() -> bool {
         answers(None)
             || (packages::is_root() && packages::has_tool("docker") && packages::has_tool("dockerd"))
     }
@@ -55,17 +55,18 @@ impl Engine {
         }
         let data = workspace::target_dir().join("engine");
         fs::create_dir_all(&data).map_err(|error| format!("{}: {error}", data.display()))?;
-        // In the temporary directory, because the path of a socket must be short.
-        let run = std::env::temp_dir().join(format!("rusty-kv-engine-{}", std::process::id()));
+        // In the temporary directory, because the path of a socket must be short. The shell removes it.
+        let run = tempfile::TempDir::with_prefix("rusty-kv-engine-");
+        let run = run.map_err(|error| format!("no temporary directory: {error}"))?.keep();
         let host = format!("unix://{}/socket", run.display());
         println!("starting dockerd, which writes to {}/log", data.display());
         let keeper = keep(&[container, &run.to_string_lossy(), &data.to_string_lossy()])?;
         let engine = Engine { host: Some(host), keeper };
-        let end = Instant::now() + Duration::from_secs(START_LIMIT_S);
+        let end = Instant::now() + Duration::from_secs(START_TIMEOUT_S);
         while !answers(engine.host.as_deref()) {
-            let said = last_line(&data.join("log"));
-            if said.contains(GIVES_UP) || Instant::now() > end {
-                return Err(format!("dockerd does not run here: {said}"));
+            let line = last_line(&data.join("log"));
+            if line.contains(FATAL_ERROR) || Instant::now() > end {
+                return Err(format!("dockerd does not run here: {line}"));
             }
             thread::sleep(Duration::from_millis(POLL_MS));
         }
@@ -73,7 +74,7 @@ impl Engine {
     }
 
     /// Makes `command` use this engine.
-    pub fn serve<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+    pub fn attach<'a>(&self, command: &'a mut Command) -> &'a mut Command {
         command.envs(self.host.iter().map(|host| ("DOCKER_HOST", host)))
     }
 }

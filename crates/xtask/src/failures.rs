@@ -6,12 +6,12 @@ const REASON_CHARS: usize = 300;
 
 #[derive(Debug, Default)]
 pub struct Failures {
-    place: Place,
+    section: Section,
     found: Vec<Failure>,
 }
 
 #[derive(Debug, Default, PartialEq)]
-enum Place {
+enum Section {
     /// Outside the part of the output that describes failed tests.
     #[default]
     Elsewhere,
@@ -31,30 +31,30 @@ impl Failures {
     /// Processes one line of output.
     pub fn read(&mut self, line: &str) {
         if line.starts_with("test result: ") {
-            self.place = Place::Elsewhere;
+            self.section = Section::Elsewhere;
         } else if line == "failures:" {
-            self.place = Place::Output;
-        } else if self.place != Place::Elsewhere {
-            self.read_of_failed(line);
+            self.section = Section::Output;
+        } else if self.section != Section::Elsewhere {
+            self.read_failure(line);
         }
     }
 
-    fn read_of_failed(&mut self, line: &str) {
+    fn read_failure(&mut self, line: &str) {
         if let Some(test) = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----")) {
             self.found.push(Failure { test: test.into(), reason: String::new() });
-            self.place = Place::Output;
+            self.section = Section::Output;
             return;
         }
         let Some(failure) = self.found.last_mut() else { return };
-        if self.place == Place::Reason {
+        if self.section == Section::Reason {
             if line.is_empty() || line.starts_with("note: ") || line == "stack backtrace:" {
-                self.place = Place::Output;
+                self.section = Section::Output;
             } else {
                 failure.reason += &format!(" {}", line.trim());
             }
         } else if let Some(reason) = beginning_of_reason(line).filter(|_| failure.reason.is_empty()) {
             failure.reason = reason.into();
-            self.place = Place::Reason;
+            self.section = Section::Reason;
         }
     }
 
@@ -70,7 +70,7 @@ impl Failures {
 /// Returns the start of the failure message if the line reports a panic or a returned error.
 fn beginning_of_reason(line: &str) -> Option<&str> {
     match line.strip_prefix("thread '") {
-        Some(panic) => panic.split_once(" panicked at ").map(|(_, place)| place),
+        Some(panic) => panic.split_once(" panicked at ").map(|(_, location)| location),
         None => line.strip_prefix("Error: "),
     }
 }
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn each_failed_test_is_named_with_what_it_said() {
+    fn lists_failed_tests_with_their_messages() {
         let output = "test a::b ... FAILED\n\nsuccesses:\n\n---- c stdout ----\nthread 'c' (7) panicked at \
                       x.rs:1:1:\nas it should\n\n\
                       successes:\n    c\n\nfailures:\n\n---- a::b stdout ----\nhaving begun\n\n\
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_story_is_cut_short() {
+    fn truncates_long_messages() {
         let output = format!("failures:\n---- a stdout ----\nError: {}\n", "é".repeat(2 * REASON_CHARS));
         assert_eq!(lines_of(&output)[0].chars().count(), "FAILED a: ".len() + REASON_CHARS);
     }

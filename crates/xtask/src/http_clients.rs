@@ -1,10 +1,10 @@
-//! The programs that people use with S3, for the stages `http` and `pictures`, and for the stage `keys` a
+//! S3 clients for the stages `http` and `pictures`, and for the stage `keys` a
 //! Python with the libraries that the examples of the manual need. None of them is installed.
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::shown;
+use crate::shell;
 use crate::unpacked::Unpacked;
 use crate::workspace;
 
@@ -18,12 +18,12 @@ const FROM_DEBIAN: [Unpacked; 2] = [
 /// are for programs that speak gRPC.
 const IN_PYTHON: [&str; 5] = ["awscli", "boto3", "s3cmd", "grpcio", "grpcio-reflection"];
 
-/// Fetches what is missing, and prints why something could not be had.
+/// Fetches what is missing, and prints why something could not be fetched.
 pub fn fetch() {
     let from_debian = FROM_DEBIAN.iter().map(|program| program.fetch().map(drop));
     for outcome in from_debian.chain([python().map(drop)]) {
-        if let Err(complaint) = outcome {
-            println!("{complaint}");
+        if let Err(message) = outcome {
+            println!("{message}");
         }
     }
 }
@@ -38,6 +38,6 @@ pub fn python() -> Result<PathBuf, String> {
          --disable-pip-version-check --upgrade {}",
         IN_PYTHON.join(" ")
     );
-    shown::run(Command::new("sh").args(["-c", &script]).current_dir(&dir))?;
+    shell::run(Command::new("sh").args(["-c", &script]).current_dir(&dir))?;
     Ok(dir.join("venv/bin/python"))
 }

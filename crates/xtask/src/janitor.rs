@@ -14,7 +14,7 @@ const SCRIPT: &str = r#"
 groups=" "
 while read -r verb group; do
     case $verb in
-    guard) groups="$groups$group " ;;
+    watch) groups="$groups$group " ;;
     forget) groups="${groups%% $group *} ${groups#* $group }" ;;
     esac
 done
@@ -29,7 +29,7 @@ pub struct Janitor {
 
 impl Janitor {
     /// `remove`: a directory to remove when this program ends.
-    pub fn hire(remove: Option<&Path>) -> io::Result<Janitor> {
+    pub fn start(remove: Option<&Path>) -> io::Result<Janitor> {
         let mut command = Command::new("sh");
         command.arg("-c").arg(SCRIPT).arg("janitor").args(remove).stdin(Stdio::piped()).process_group(0);
         let mut shell = command.spawn()?;
@@ -41,7 +41,7 @@ impl Janitor {
     /// The janitor kills it together with every process that it started.
     pub fn spawn(&mut self, command: &mut Command) -> io::Result<Child> {
         let child = command.process_group(0).spawn()?;
-        self.tell("guard", &child)?;
+        self.send("watch", &child)?;
         Ok(child)
     }
 
@@ -49,10 +49,10 @@ impl Janitor {
     /// its process id.
     pub fn forget(&mut self, child: &Child) {
         // If the janitor has ended, it has nothing left to kill.
-        let _ = self.tell("forget", child);
+        let _ = self.send("forget", child);
     }
 
-    fn tell(&mut self, verb: &str, child: &Child) -> io::Result<()> {
+    fn send(&mut self, verb: &str, child: &Child) -> io::Result<()> {
         let pipe = self.pipe.as_mut().expect("open until dropped");
         writeln!(pipe, "{verb} {}", child.id())
     }
@@ -85,10 +85,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_guarded_dies_with_the_janitor_and_what_is_forgotten_does_not() {
-        let dir = std::env::temp_dir().join(format!("xtask-janitor-{}", std::process::id()));
-        std::fs::create_dir(&dir).unwrap();
-        let mut janitor = Janitor::hire(Some(&dir)).unwrap();
+    fn kills_all_children_except_forgotten_ones() {
+        let dir = tempfile::tempdir().unwrap().keep();
+        let mut janitor = Janitor::start(Some(&dir)).unwrap();
         let mut children: Vec<Child> = (0..4).map(|_| janitor.spawn(&mut sleeper()).unwrap()).collect();
         janitor.forget(&children[1]);
         janitor.forget(&children[2]);

@@ -2,7 +2,7 @@
 //!
 //! Each command works on a Debian machine that has only git, rustup and gcc: it installs what it needs,
 //! prints every command that installs something, and leaves no process running, however it ends. This crate
-//! has no dependencies, so that it builds in seconds before anything is installed.
+//! is compiled before anything is installed, so its dependencies must need neither clang nor protoc.
 
 mod apt;
 mod args;
@@ -16,13 +16,12 @@ mod engine;
 mod failures;
 mod http_clients;
 mod janitor;
-mod json;
 mod nodes;
 mod notices;
 mod packages;
 mod pictures;
 mod repo;
-mod shown;
+mod shell;
 mod soak;
 mod stage;
 mod suite;
@@ -33,30 +32,25 @@ mod workspace;
 
 use std::process::ExitCode;
 
+use clap::Parser;
+
 use args::Command;
 
-/// Exit code for an invalid command line.
-const EXIT_USAGE: u8 = 2;
-
 fn main() -> ExitCode {
-    let command = match args::parse(std::env::args().skip(1)) {
-        Ok(command) => command,
-        Err(complaint) => {
-            eprintln!("{complaint}\n\n{}", args::usage());
-            return ExitCode::from(EXIT_USAGE);
-        }
-    };
-    match command {
-        Command::Help => {
-            println!("{}", args::usage());
-            ExitCode::SUCCESS
-        }
-        Command::Test(request) => suite::run(&request),
+    let result = match Command::parse() {
+        Command::Test(args) => return suite::run(&args),
         Command::Demo => demo::run(),
-        Command::Bench(request) => bench::run(&request),
-        Command::Soak(request) => soak::run(&request),
+        Command::Bench(args) => bench::run(&args),
+        Command::Soak(args) => soak::run(&args),
         Command::Cross => cross::run(),
-        Command::Dist(arch) => dist::run(arch),
-        Command::Repo(request) => repo::run(&request),
+        Command::Dist { arch, for_tests } => dist::run(arch, for_tests),
+        Command::Repo(args) => repo::run(&args),
+    };
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(message) => {
+            eprintln!("{} failed: {message}", std::env::args().nth(1).unwrap_or_default());
+            ExitCode::FAILURE
+        }
     }
 }

@@ -5,9 +5,10 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
+use serde_json::Value;
+
 use crate::janitor::Janitor;
-use crate::json::Json;
-use crate::workspace;
+use crate::workspace::Profile;
 
 pub const COUNT: usize = 3;
 
@@ -66,11 +67,12 @@ impl Nodes {
     /// Starts the nodes. They have not formed a cluster yet when this returns.
     pub fn start() -> Result<Nodes, String> {
         let process = std::process::id();
-        let dir = std::env::temp_dir().join(format!("rusty-kv-demo-{process}"));
-        fs::create_dir(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-        let janitor = Janitor::hire(Some(&dir)).map_err(|error| format!("cannot start a shell: {error}"))?;
+        let dir = tempfile::TempDir::with_prefix("rusty-kv-demo-");
+        // The janitor removes it, also after Ctrl+C.
+        let dir = dir.map_err(|error| format!("no temporary directory: {error}"))?.keep();
+        let janitor = Janitor::start(Some(&dir)).map_err(|error| format!("cannot start a shell: {error}"))?;
         let config = dir.join("empty.toml");
-        write(&config, b"")?;
+        fs::write(&config, "").map_err(|error| format!("{}: {error}", config.display()))?;
         let mut nodes = Nodes { nodes: Vec::new(), dir, config, cluster: format!("demo-{process}"), janitor };
         for port in free_ports().map_err(|error| format!("no free port on loopback: {error}"))? {
             let process = nodes.spawn_node(port)?;
@@ -94,9 +96,7 @@ impl Nodes {
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(|error| error.to_string())?)
             .stderr(log);
-        self.janitor
-            .spawn(&mut command)
-            .map_err(|error| format!("{}: {error}", workspace::binary("server").display()))
+        self.janitor.spawn(&mut command).map_err(|error| format!("the server did not start: {error}"))
     }
 
     /// Kills the node with SIGKILL.
@@ -122,7 +122,7 @@ impl Nodes {
         self.nodes[index].port
     }
 
-    pub fn living(&self) -> Vec<usize> {
+    pub fn running(&self) -> Vec<usize> {
         (0..self.nodes.len()).filter(|index| self.nodes[*index].process.is_some()).collect()
     }
 
@@ -142,24 +142,25 @@ impl Nodes {
     /// The status that the nodes report, or `None` if none answers.
     pub fn view(&self) -> Option<View> {
         let output = self
-            .client(&self.living())
+            .client(&self.running())
             .args(["--timeout", "2s", "-o", "json", "status"])
             .stderr(Stdio::null())
             .output()
             .ok()?;
-        let status = Json::parse(std::str::from_utf8(&output.stdout).ok()?)?;
-        let text = |json: &Json, field: &str| json.get(field).and_then(Json::text).map(String::from);
-        let members = status.get("members")?.list();
-        let leader_id = text(&status, "leader_id");
-        let leader =
-            members.iter().find(|member| leader_id.is_some() && text(member, "node_id") == leader_id);
-        let role = |member: &Json| {
-            let node = self.by_name(&text(member, "name")?)?;
-            Some(Role { node, role: text(member, "role")?, term: text(member, "term")?.parse().ok()? })
+        let status: Value = serde_json::from_slice(&output.stdout).ok()?;
+        let (members, leader_id) = (status["members"].as_array()?, &status["leader_id"]);
+        let index = |member: &Value| self.by_name(member["name"].as_str()?);
+        let leader = members.iter().find(|member| !leader_id.is_null() && member["node_id"] == *leader_id);
+        let role = |member: &Value| {
+            Some(Role {
+                node: index(member)?,
+                role: member["role"].as_str()?.into(),
+                term: member["term"].as_u64()?,
+            })
         };
         let mut roles: Vec<Role> = members.iter().filter_map(role).collect();
         roles.sort_by_key(|role| role.node);
-        Some(View { leader: leader.and_then(|member| self.by_name(&text(member, "name")?)), roles })
+        Some(View { leader: leader.and_then(index), roles })
     }
 
     fn by_name(&self, wanted: &str) -> Option<usize> {
@@ -184,7 +185,7 @@ impl Nodes {
     /// A command for one of our binaries that ignores the user's settings and leaves nothing in the user's
     /// directories.
     fn isolated(&self, binary: &str) -> Command {
-        let mut command = Command::new(workspace::binary(binary));
+        let mut command = Command::new(Profile::Dev.dir().join(binary));
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy();
             if name.starts_with("RUSTY_KV_") || name.starts_with("XDG_") {
@@ -202,7 +203,7 @@ impl Nodes {
 
 impl Drop for Nodes {
     fn drop(&mut self) {
-        for index in self.living() {
+        for index in self.running() {
             // If this fails, the janitor kills the process.
             let _ = self.kill(index);
         }
@@ -211,10 +212,6 @@ impl Drop for Nodes {
 
 pub fn name(index: usize) -> String {
     format!("node{}", index + 1)
-}
-
-pub fn write(path: &Path, bytes: &[u8]) -> Result<(), String> {
-    fs::write(path, bytes).map_err(|error| format!("{}: {error}", path.display()))
 }
 
 /// Returns the output, or an error that contains the client's message.

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::json::Json;
+use serde_json::Value;
+
+use crate::shell;
 use crate::workspace;
 
 const NAMES: [&str; 5] = ["licen", "copying", "notice", "copyright", "unlicense"];
@@ -29,19 +31,19 @@ pub fn of(package: &str) -> Result<String, String> {
         "{p}",
     ];
     let built_in: BTreeSet<String> =
-        answer(&tree)?.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect();
-    let metadata =
-        Json::parse(&answer(&["metadata", "--format-version", "1"])?).ok_or("cargo metadata gave no JSON")?;
+        cargo(&tree)?.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect();
+    let metadata = serde_json::from_str::<Value>(&cargo(&["metadata", "--format-version", "1"])?)
+        .map_err(|error| format!("cargo metadata: {error}"))?;
     let mut crates_by_text: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for found in metadata.get("packages").map(Json::list).unwrap_or_default() {
-        let field = |name| found.get(name).and_then(Json::text);
+    for found in metadata["packages"].as_array().into_iter().flatten() {
+        let field = |name: &str| found[name].as_str();
         let (Some(name), Some(version), Some(manifest)) =
             (field("name"), field("version"), field("manifest_path"))
         else {
             continue;
         };
-        let from_elsewhere = found.get("source") != Some(&Json::Null);
-        if from_elsewhere && built_in.contains(name) {
+        let is_third_party = !found["source"].is_null();
+        if is_third_party && built_in.contains(name) {
             for text in texts_below(Path::new(manifest).parent().ok_or("a manifest lies in a directory")?)? {
                 crates_by_text.entry(text).or_default().insert(format!("{name} {version}"));
             }
@@ -54,13 +56,8 @@ pub fn of(package: &str) -> Result<String, String> {
     Ok(crates_by_text.iter().map(paragraph).collect::<Vec<_>>().join("\n"))
 }
 
-fn answer(args: &[&str]) -> Result<String, String> {
-    let output =
-        workspace::cargo().args(args).output().map_err(|error| format!("cargo did not start: {error}"))?;
-    match output.status.success() {
-        true => String::from_utf8(output.stdout).map_err(|error| format!("cargo {}: {error}", args[0])),
-        false => Err(format!("cargo {} failed: {}", args[0], String::from_utf8_lossy(&output.stderr))),
-    }
+fn cargo(args: &[&str]) -> Result<String, String> {
+    shell::output(workspace::cargo().args(args))
 }
 
 /// Includes the licences of C sources that a crate contains.

@@ -19,7 +19,7 @@ pub struct Package {
 }
 
 /// How many seconds apt waits for another installation to finish.
-const PATIENTLY: &str = "--option=DPkg::Lock::Timeout=300";
+const LOCK_TIMEOUT: &str = "--option=DPkg::Lock::Timeout=300";
 /// The option above does not cover the package lists: on a machine that has just started, its own daily
 /// update makes ours fail at once, so it is tried again.
 const UPDATES_MAX: u32 = 12;
@@ -27,19 +27,15 @@ const UPDATE_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
 /// Needed for every build.
 pub const BUILD: &[Package] = &[
-    Package { name: "g++", why: "compiles RocksDB", present: || has_tool("g++") || has_tool("c++") },
-    Package {
-        name: "clang",
-        why: "headers for reading RocksDB's C interface",
-        present: || has_tool("clang"),
-    },
+    Package { name: "g++", why: "provides the C++ library", present: || has_tool("g++") || has_tool("c++") },
+    Package { name: "clang", why: "compiles RocksDB", present: || has_tool("clang") },
     Package { name: "libclang-dev", why: "reads RocksDB's C interface", present: has_libclang },
     Package { name: "protobuf-compiler", why: "compiles proto/", present: || has_tool("protoc") },
 ];
 
 const E2FSPROGS: Package = Package {
     name: "e2fsprogs",
-    why: "formats cards of the tests' own",
+    why: "formats the tests' disk images",
     present: || has_system_tool("mkfs.ext4"),
 };
 
@@ -48,7 +44,7 @@ pub const POWER: &[Package] = &[
     E2FSPROGS,
     Package {
         name: "libeatmydata1",
-        why: "swallows syncs, to see that the loss is noticed",
+        why: "drops syncs, to check that the tests detect the loss",
         present: || has_library("libeatmydata.so"),
     },
 ];
@@ -78,7 +74,7 @@ pub const BOARDS: &[Package] = &[ENGINE, MMDEBSTRAP];
 
 const LINTIAN: Package = Package {
     name: "lintian",
-    why: "knows what Debian expects of a package",
+    why: "checks packages against Debian's policy",
     present: || has_tool("lintian"),
 };
 
@@ -92,15 +88,15 @@ const PYTHON_VENV: Package = Package {
 };
 
 const CURL: Package =
-    Package { name: "curl", why: "is what people and cameras use", present: || has_tool("curl") };
+    Package { name: "curl", why: "is the HTTP client of the tests", present: || has_tool("curl") };
 
-/// Needed by tests with scripts that people write.
+/// Needed by tests of the example scripts.
 pub const KEYS: &[Package] = &[PYTHON_VENV];
 
-/// Needed by tests with the programs that HTTP clients use.
+/// Needed by tests with HTTP and S3 clients.
 pub const HTTP: &[Package] = &[CURL, PYTHON_VENV];
 
-/// Needed by tests of what people do with pictures.
+/// Needed by tests of cameras and the web page.
 pub const PICTURES: &[Package] = &[
     CURL,
     PYTHON_VENV,
@@ -109,7 +105,7 @@ pub const PICTURES: &[Package] = &[
     Package { name: "chromium", why: "shows the page", present: || has_tool("chromium") },
     Package {
         name: "chromium-driver",
-        why: "lets tests use the browser as people do",
+        why: "lets tests control the browser",
         present: || has_tool("chromedriver"),
     },
 ];
@@ -137,7 +133,7 @@ pub const IMAGES: &[Package] = &[MMDEBSTRAP];
 
 const ARM64_BINUTILS: Package = Package {
     name: "binutils-aarch64-linux-gnu",
-    why: "reads programs for boards, and takes their symbols out",
+    why: "inspects and strips arm64 programs",
     present: || has_tool("aarch64-linux-gnu-objdump"),
 };
 
@@ -177,7 +173,7 @@ pub fn update_lists() -> Result<(), String> {
 }
 
 fn apt_get(args: &[&str]) -> Result<(), String> {
-    as_root(&[&["apt-get", PATIENTLY], args].concat())
+    as_root(&[&["apt-get", LOCK_TIMEOUT], args].concat())
 }
 
 pub fn as_root(command: &[&str]) -> Result<(), String> {
@@ -217,7 +213,7 @@ fn has_library(name: &str) -> bool {
     std::iter::once(root.to_path_buf()).chain(subdirectories(root)).any(|dir| dir.join(name).is_file())
 }
 
-/// Searches the places where the bindgen of the RocksDB crate looks for libclang.
+/// Searches the directories where the bindgen of the RocksDB crate looks for libclang.
 fn has_libclang() -> bool {
     if let Some(named) = env::var_os("LIBCLANG_PATH") {
         return Path::new(&named).exists();
@@ -225,7 +221,7 @@ fn has_libclang() -> bool {
     let library_dirs = ["/usr/lib", "/usr/lib64", "/usr/local/lib"].into_iter().map(Path::new);
     library_dirs.flat_map(|dir| std::iter::once(dir.to_path_buf()).chain(subdirectories(dir))).any(|dir| {
         let llvm_lib = dir.join("lib");
-        holds_libclang(&dir) || holds_libclang(&llvm_lib)
+        contains_libclang(&dir) || contains_libclang(&llvm_lib)
     })
 }
 
@@ -234,7 +230,7 @@ fn subdirectories(dir: &Path) -> Vec<std::path::PathBuf> {
     entries.map(|entry| entry.path()).filter(|path| path.is_dir()).collect()
 }
 
-fn holds_libclang(dir: &Path) -> bool {
+fn contains_libclang(dir: &Path) -> bool {
     std::fs::read_dir(dir).into_iter().flatten().flatten().any(|entry| {
         let name = entry.file_name();
         let name = name.to_string_lossy();

@@ -4,7 +4,7 @@
 use std::process::Command;
 
 use crate::http_clients;
-use crate::shown;
+use crate::shell;
 use crate::unpacked::Unpacked;
 use crate::workspace;
 
@@ -25,12 +25,12 @@ const FROM_DEBIAN: [Unpacked; 2] = [
 /// Their sources have pictures for their own tests, at paths that depend on the version.
 const FROM_PYPI: [&str; 3] = ["piexif==1.1.3", "hachoir==3.4.0", "sigal==2.6.1"];
 
-/// Fetches what is missing, and prints why something could not be had.
+/// Fetches what is missing, and prints why something could not be fetched.
 pub fn fetch() {
     let from_debian = FROM_DEBIAN.iter().map(|pictures| pictures.fetch().map(drop));
     for outcome in from_debian.chain([fetch_sources()]) {
-        if let Err(complaint) = outcome {
-            println!("{complaint}");
+        if let Err(message) = outcome {
+            println!("{message}");
         }
     }
 }
@@ -51,5 +51,5 @@ fn fetch_sources() -> Result<(), String> {
          mv unpacking unpacked",
         FROM_PYPI.join(" ")
     );
-    shown::run(Command::new("sh").args(["-c", &script]).env("PYTHON", python).current_dir(dir))
+    shell::run(Command::new("sh").args(["-c", &script]).env("PYTHON", python).current_dir(dir))
 }

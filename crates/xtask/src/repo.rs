@@ -10,12 +10,12 @@ use std::env;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::Command;
 
-use crate::args::RepoRequest;
+use crate::args::RepoArgs;
 use crate::dist;
 use crate::packages;
-use crate::shown;
+use crate::shell;
 use crate::workspace;
 
 const SUITE: &str = "stable";
@@ -29,21 +29,8 @@ Description: rusty-kv for small boards
 SignWith: yes
 ";
 
-pub fn run(request: &RepoRequest) -> ExitCode {
-    match make(request) {
-        Ok(told) => {
-            println!("{told}");
-            ExitCode::SUCCESS
-        }
-        Err(complaint) => {
-            eprintln!("repo failed: {complaint}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn make(request: &RepoRequest) -> Result<String, String> {
-    let from = request.packages.clone().unwrap_or_else(dist::dir);
+pub fn run(args: &RepoArgs) -> Result<(), String> {
+    let from = args.packages.clone().unwrap_or_else(dist::dir);
     let packages = if from.is_dir() { dist::packages_in(&from)? } else { Vec::new() };
     if packages.is_empty() {
         return Err(format!(
@@ -52,9 +39,9 @@ fn make(request: &RepoRequest) -> Result<String, String> {
         ));
     }
     packages::install_missing(packages::REPOSITORY)?;
-    let repo = request.out.clone().unwrap_or_else(|| workspace::target_dir().join("repo"));
-    let url = request.url.clone().unwrap_or_else(|| format!("file://{}", repo.display()));
-    let key = Key::in_dir(request.keys.clone().map_or_else(keys_of_user, Ok)?)?;
+    let repo = args.out.clone().unwrap_or_else(|| workspace::target_dir().join("repo"));
+    let url = args.url.clone().unwrap_or_else(|| format!("file://{}", repo.display()));
+    let key = Key::in_dir(args.keys.clone().map_or_else(keys_of_user, Ok)?)?;
 
     let notes = repo.with_extension("notes");
     remove(&repo)?;
@@ -62,7 +49,7 @@ fn make(request: &RepoRequest) -> Result<String, String> {
     write(&notes.join("conf/distributions"), DISTRIBUTIONS)?;
     let mut include = Command::new("reprepro");
     include.env("GNUPGHOME", &key.dir).arg("--basedir").arg(&notes).arg("--outdir").arg(&repo);
-    shown::run(include.args(["includedeb", SUITE]).args(&packages))?;
+    shell::run(include.args(["includedeb", SUITE]).args(&packages))?;
     // These files would only be needed to add packages later.
     remove(&notes)?;
 
@@ -71,13 +58,14 @@ fn make(request: &RepoRequest) -> Result<String, String> {
     write(&repo.join("rusty-kv.asc"), &public)?;
     write(&repo.join("rusty-kv.sources"), &sources)?;
     let repo = repo.display();
-    Ok(format!(
+    println!(
         "\n{sources}\n\
          This is {repo}/rusty-kv.sources; on a board it belongs in /etc/apt/sources.list.d/. Then: sudo apt \
          update && sudo apt install rusty-kv\n\
          To serve it to others: python3 -m http.server --directory {repo} 8000, after `cargo xtask repo \
          --url http://THIS-MACHINE:8000`"
-    ))
+    );
+    Ok(())
 }
 
 /// Unlike build products, the key must survive a `cargo clean`, because boards trust no other key.
@@ -122,9 +110,9 @@ impl Key {
             .create(&dir)
             .map_err(|error| format!("{}: {error}", dir.display()))?;
         let key = Key { dir };
-        if key.answer(&["--list-secret-keys", "--with-colons"])?.is_empty() {
+        if key.gpg(&["--list-secret-keys", "--with-colons"])?.is_empty() {
             println!("making a key to sign with, in {}: keep it, boards trust no other", key.dir.display());
-            key.answer(&[
+            key.gpg(&[
                 "--passphrase",
                 "",
                 "--quick-generate-key",
@@ -138,21 +126,13 @@ impl Key {
     }
 
     fn public(&self) -> Result<String, String> {
-        self.answer(&["--armor", "--export"])
+        self.gpg(&["--armor", "--export"])
     }
 
-    fn answer(&self, args: &[&str]) -> Result<String, String> {
-        let output = Command::new("gpg")
-            .arg("--homedir")
-            .arg(&self.dir)
-            .args(["--batch", "--quiet"])
-            .args(args)
-            .output();
-        let output = output.map_err(|error| format!("gpg did not start: {error}"))?;
-        match output.status.success() {
-            true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-            false => Err(format!("gpg: {}", String::from_utf8_lossy(&output.stderr).trim())),
-        }
+    fn gpg(&self, args: &[&str]) -> Result<String, String> {
+        shell::output(
+            Command::new("gpg").arg("--homedir").arg(&self.dir).args(["--batch", "--quiet"]).args(args),
+        )
     }
 }
 

@@ -1,26 +1,14 @@
-//! `cargo xtask soak`: simulates one seed after the other until the time is up.
+//! `cargo xtask soak`: simulates one seed after another until the time is up.
 
-use std::process::ExitCode;
-
-use crate::args::SoakRequest;
-use crate::packages;
+use crate::args::SoakArgs;
+use crate::shell;
 use crate::stage;
 
-pub fn run(request: &SoakRequest) -> ExitCode {
-    if let Err(complaint) = packages::install_missing(packages::BUILD) {
-        eprintln!("soak failed: {complaint}");
-        return ExitCode::FAILURE;
+pub fn run(args: &SoakArgs) -> Result<(), String> {
+    let mut soak = stage::simulator("run");
+    soak.args(["--", "soak", "--minutes", &args.minutes.to_string()]);
+    if let Some(seed) = args.seed {
+        soak.args(["--seed", &seed.to_string()]);
     }
-    let mut command = stage::simulator(&["soak", "--minutes", &request.minutes.to_string()]);
-    if let Some(seed) = request.seed {
-        command.args(["--seed", &seed.to_string()]);
-    }
-    match command.status() {
-        Ok(status) if status.success() => ExitCode::SUCCESS,
-        Ok(_) => ExitCode::FAILURE,
-        Err(error) => {
-            eprintln!("soak did not start: {error}");
-            ExitCode::FAILURE
-        }
-    }
+    shell::run(&mut soak)
 }

@@ -3,38 +3,40 @@
 //! - A stage starts only if its time budget fits into the remaining time. Otherwise it counts as one skipped
 //!   test.
 //! - A stage that is still running at the deadline is killed and counts as failed.
+//! - A stage fails if it names a test that does not exist.
 //! - The output ends with a report: each stage with its time and, below it, the tests that were skipped or
 //!   failed; then the slowest tests. The very last line contains only the totals: `N passed, N failed, N
 //!   skipped`.
 
 use std::io::{BufRead, BufReader, Read};
-use std::path::Path;
 use std::process::{ExitCode, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::args::TestRequest;
+use crate::args::{PROFILE_VARIABLE, TestArgs};
 use crate::failures::Failures;
 use crate::janitor::{self, Janitor};
 use crate::packages;
+use crate::shell;
 use crate::stage::{Kind, Stage, Step};
 use crate::tally::Tally;
 use crate::times::Times;
+use crate::workspace::Profile;
 
 const POLL_MS: u64 = 50;
 
-pub fn run(request: &TestRequest) -> ExitCode {
-    let deadline = request.deadline.map(|allowed| Instant::now() + allowed);
+pub fn run(args: &TestArgs) -> ExitCode {
+    let deadline = args.deadline.map(|allowed| Instant::now() + allowed);
     let start = Instant::now();
     let (mut total, mut times) = (Tally::default(), Times::default());
     let mut report = Vec::new();
-    if let Err(complaint) = packages::install_missing(packages::BUILD) {
-        println!("{complaint}");
+    if let Err(message) = packages::install_missing(packages::BUILD) {
+        println!("{message}");
         total.failed += 1;
-        report.push(format!("install   FAILED: {complaint}"));
+        report.push(format!("install   FAILED: {message}"));
     } else {
-        for stage in &request.stages {
-            let (tally, lines) = run_stage(stage, deadline, &mut times);
+        for stage in args.stages() {
+            let (tally, lines) = run_stage(stage, args.profile(), deadline, &mut times);
             total.add(tally);
             report.extend(lines);
         }
@@ -52,8 +54,13 @@ pub fn run(request: &TestRequest) -> ExitCode {
 }
 
 /// Returns the counts of the stage and its lines in the report.
-fn run_stage(stage: &Stage, deadline: Option<Instant>, times: &mut Times) -> (Tally, Vec<String>) {
-    let needed = stage.budget_minutes();
+fn run_stage(
+    stage: &Stage,
+    profile: Profile,
+    deadline: Option<Instant>,
+    times: &mut Times,
+) -> (Tally, Vec<String>) {
+    let needed = stage.budget_minutes(profile);
     if let Some(left) = deadline.map(minutes_left).filter(|left| *left < needed as f64) {
         let line = format!("{:<10}skipped: needs {needed} min, {left:.1} min left", stage.name);
         println!("\n== {line}");
@@ -63,12 +70,12 @@ fn run_stage(stage: &Stage, deadline: Option<Instant>, times: &mut Times) -> (Ta
     let start = Instant::now();
     let mut tally = Tally::default();
     let mut notes = Vec::new();
-    if let Err(complaint) = packages::install_missing(stage.packages) {
+    if let Err(message) = packages::install_missing(stage.packages) {
         // The tests check for what they need themselves, and report what they had to skip.
-        println!("{complaint}");
-        notes.push(format!("          install: {complaint}"));
+        println!("{message}");
+        notes.push(format!("          install: {message}"));
     }
-    for step in stage.steps() {
+    for step in stage.steps(profile) {
         let name = step.name;
         let outcome = run_step(step, deadline);
         tally.add(outcome.tally);
@@ -91,6 +98,8 @@ struct Outcome {
     tally: Tally,
     notes: Vec<String>,
     times: Times,
+    /// The names of the tests that were started.
+    tests: Vec<String>,
     /// The steps after this one cannot succeed.
     blocks_the_rest: bool,
 }
@@ -101,7 +110,7 @@ fn run_step(mut step: Step, deadline: Option<Instant>) -> Outcome {
         let tally = Tally::one_skipped();
         return Outcome { tally, notes: vec![format!("skipped: {reason}")], ..Outcome::default() };
     }
-    println!("-- {}: {}", step.name, command_line(&step));
+    println!("-- {}: {}", step.name, shell::command_line(&step.command));
     let mut outcome = Outcome::default();
     let success = match watch(&mut step, deadline, &mut outcome) {
         Ok(Ended::ByItself(status)) => status.success(),
@@ -118,10 +127,10 @@ fn run_step(mut step: Step, deadline: Option<Instant>) -> Outcome {
     };
     match (step.kind, success) {
         (Kind::Check, true) => outcome.tally.passed += 1,
-        (Kind::Tests, false) if outcome.tally.failed > 0 => {}
-        (Kind::Tests, true) if outcome.tally.is_blank() => {
+        (Kind::Tests(_), false) if outcome.tally.failed > 0 => {}
+        (Kind::Tests(_), true) if outcome.tally.is_blank() => {
             outcome.tally.failed += 1;
-            outcome.notes.push("FAILED: there is no such test".into());
+            outcome.notes.push("FAILED: no test was run".into());
         }
         (_, false) => {
             outcome.tally.failed += 1;
@@ -130,10 +139,19 @@ fn run_step(mut step: Step, deadline: Option<Instant>) -> Outcome {
         }
         _ => {}
     }
-    if outcome.tally.elsewhere > 0 && step.kind == Kind::Tests {
+    if let Kind::Tests(filters) = step.kind
+        && !outcome.tests.is_empty()
+    {
+        for filter in filters.iter().filter(|filter| !outcome.tests.iter().any(|test| test.contains(*filter)))
+        {
+            outcome.tally.failed += 1;
+            outcome.notes.push(format!("FAILED: no test matches {filter}"));
+        }
+    }
+    if outcome.tally.ignored > 0 && matches!(step.kind, Kind::Tests(_)) {
         outcome.notes.push(format!(
             "{} tests left out here: other stages, or other tests, run them",
-            outcome.tally.elsewhere
+            outcome.tally.ignored
         ));
     }
     outcome
@@ -146,10 +164,12 @@ enum Ended {
 
 /// Runs the step, prints its output as it arrives, and counts the tests.
 fn watch(step: &mut Step, deadline: Option<Instant>, outcome: &mut Outcome) -> std::io::Result<Ended> {
-    let mut janitor = Janitor::hire(None)?;
+    let mut janitor = Janitor::start(None)?;
+    // The programs under test would read it as one of their own settings.
+    step.command.env_remove(PROFILE_VARIABLE);
     let mut child = janitor.spawn(step.command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
     let output = child.stdout.take().expect("piped");
-    let reader = thread::spawn(move || read_counts(output));
+    let reader = thread::spawn(move || read_output(output));
     let ended = loop {
         if let Some(status) = child.try_wait()? {
             break Ended::ByItself(status);
@@ -162,26 +182,24 @@ fn watch(step: &mut Step, deadline: Option<Instant>, outcome: &mut Outcome) -> s
         thread::sleep(Duration::from_millis(POLL_MS));
     };
     janitor.forget(&child);
-    let (tally, notes, times) = reader.join().expect("the reader does not panic");
-    outcome.tally = tally;
-    outcome.times = times;
-    outcome.notes.extend(notes);
+    *outcome = reader.join().expect("the reader does not panic");
     Ok(ended)
 }
 
-/// Returns the counts, a line for each test that was skipped or failed, and how long each test took.
-fn read_counts(output: impl Read) -> (Tally, Vec<String>, Times) {
-    let (mut tally, mut failures, mut notes, mut times) =
-        (Tally::default(), Failures::default(), Vec::new(), Times::default());
+/// Prints the output, and collects the tests with their results and times from it.
+fn read_output(output: impl Read) -> Outcome {
+    let (mut outcome, mut failures) = (Outcome::default(), Failures::default());
     for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
         let line = String::from_utf8_lossy(&line);
         println!("{line}");
-        notes.extend(tally.read(&line).map(|reason| format!("skipped: {reason}")));
+        let test = line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... "));
+        outcome.tests.extend(test.map(|(name, _)| name.to_owned()));
+        outcome.notes.extend(outcome.tally.read(&line).map(|reason| format!("skipped: {reason}")));
         failures.read(&line);
-        times.read(&line);
+        outcome.times.read(&line);
     }
-    notes.extend(failures.lines());
-    (tally, notes, times)
+    outcome.notes.extend(failures.lines());
+    outcome
 }
 
 fn minutes_and_seconds(time: Duration) -> String {
@@ -192,8 +210,23 @@ fn minutes_left(deadline: Instant) -> f64 {
     deadline.saturating_duration_since(Instant::now()).as_secs_f64() / 60.0
 }
 
-fn command_line(step: &Step) -> String {
-    let program = Path::new(step.command.get_program()).file_name().unwrap_or_default();
-    let words = std::iter::once(program).chain(step.command.get_args()).map(|word| word.to_string_lossy());
-    words.collect::<Vec<_>>().join(" ")
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    fn outcome_with(filters: &'static [&'static str]) -> Outcome {
+        let mut command = Command::new("printf");
+        command.arg("test a::b ... ok <0.1s>\ntest a::c ... ok\ntest result: ok. 2 passed; 0 failed\n");
+        run_step(Step { name: "test", command, kind: Kind::Tests(filters) }, None)
+    }
+
+    #[test]
+    fn missing_test_fails_the_step() {
+        assert_eq!(outcome_with(&["a::", "a::c"]).tally.failed, 0);
+        let outcome = outcome_with(&["a::b", "a::renamed"]);
+        assert_eq!((outcome.tally.passed, outcome.tally.failed), (2, 1));
+        assert_eq!(outcome.notes, ["FAILED: no test matches a::renamed"]);
+    }
 }

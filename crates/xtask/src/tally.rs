@@ -10,7 +10,7 @@ pub struct Tally {
     pub failed: u64,
     pub skipped: u64,
     /// Ignored in this run. The stage or test that does run them counts them.
-    pub elsewhere: u64,
+    pub ignored: u64,
     /// Tests that skipped themselves in the current binary. Its result line, which is still to come, counts
     /// them as passed.
     unsettled: u64,
@@ -28,7 +28,7 @@ impl Tally {
             self.passed += count(counts, "passed").saturating_sub(self.unsettled);
             self.unsettled = 0;
             self.failed += count(counts, "failed");
-            self.elsewhere += count(counts, "ignored");
+            self.ignored += count(counts, "ignored");
         }
         None
     }
@@ -46,7 +46,7 @@ impl Tally {
         self.passed += other.passed;
         self.failed += other.failed;
         self.skipped += other.skipped;
-        self.elsewhere += other.elsewhere;
+        self.ignored += other.ignored;
     }
 }
 
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn closing_lines_of_several_binaries_add_up() {
+    fn results_of_several_binaries_add_up() {
         let tally = read_all(&[
             "running 6 tests",
             "test passed::failed ... ok",
@@ -78,7 +78,7 @@ mod tests {
             "test result: FAILED. 2 passed; 3 failed; 0 ignored; 0 measured; 7 filtered out; finished in \
              1.20s",
         ]);
-        assert_eq!(tally, Tally { passed: 7, failed: 3, elsewhere: 1, ..Tally::default() });
+        assert_eq!(tally, Tally { passed: 7, failed: 3, ignored: 1, ..Tally::default() });
     }
 
     #[test]

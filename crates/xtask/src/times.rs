@@ -6,7 +6,7 @@ use std::time::Duration;
 /// How many tests the report lists.
 const SLOWEST: usize = 10;
 /// The report leaves out tests that are faster than this.
-const WORTH_NAMING: Duration = Duration::from_secs(1);
+const THRESHOLD: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub struct Times(Vec<(Duration, String)>);
@@ -14,8 +14,8 @@ pub struct Times(Vec<(Duration, String)>);
 impl Times {
     /// Processes one line of output. Lines about a test look like `test a::b ... ok <1.234s>`.
     pub fn read(&mut self, line: &str) {
-        let told = line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... "));
-        let Some((test, outcome)) = told else { return };
+        let parts = line.strip_prefix("test ").and_then(|rest| rest.split_once(" ... "));
+        let Some((test, outcome)) = parts else { return };
         let seconds = outcome.rsplit_once('<').and_then(|(_, time)| time.strip_suffix("s>")?.parse().ok());
         if let Some(took) = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
             self.0.push((took, test.to_owned()));
@@ -28,7 +28,7 @@ impl Times {
 
     /// The slowest tests, one line for each.
     pub fn lines(mut self) -> impl Iterator<Item = String> {
-        self.0.retain(|(took, _)| *took >= WORTH_NAMING);
+        self.0.retain(|(took, _)| *took >= THRESHOLD);
         self.0.sort_by(|a, b| b.cmp(a));
         self.0.into_iter().take(SLOWEST).map(|(took, test)| format!("{:>6.1} s  {test}", took.as_secs_f64()))
     }
@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_slowest_tests_are_named_with_their_times() {
+    fn lists_the_slowest_tests() {
         let mut times = Times::default();
         for line in [
             "test quick ... ok <0.002s>",
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn only_so_many_are_named() {
+    fn list_is_limited() {
         let mut times = Times::default();
         (1..=2 * SLOWEST).for_each(|seconds| times.read(&format!("test t{seconds} ... ok <{seconds}.000s>")));
         let lines: Vec<String> = times.lines().collect();

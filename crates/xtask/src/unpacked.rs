@@ -21,19 +21,19 @@ impl Unpacked {
     /// Downloads and unpacks the packages unless that was done before. Returns the path of the program.
     pub fn fetch(&self) -> Result<PathBuf, String> {
         // A newly installed machine has no package lists yet.
-        let again = |complaint| {
+        let again = |message| {
             if !packages::has_tool("apt-get") {
-                return Err(complaint);
+                return Err(message);
             }
             packages::update_lists()?;
-            self.fetch_by(None)
+            self.fetch_with(None)
         };
-        self.fetch_by(None).or_else(again)
+        self.fetch_with(None).or_else(again)
     }
 
     /// Like [`fetch`](Self::fetch), but with another apt configuration than the machine's, and without
     /// updating the package lists.
-    pub fn fetch_by(&self, apt_config: Option<&Path>) -> Result<PathBuf, String> {
+    pub fn fetch_with(&self, apt_config: Option<&Path>) -> Result<PathBuf, String> {
         let (dir, program) = (self.dir(), self.program());
         if program.is_file() {
             return Ok(program);

@@ -2,13 +2,67 @@
 
 use std::env;
 use std::ffi::{OsStr, OsString};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Arguments for cargo that optimize across crates, as for the boards. That takes too long for tests, and makes
-/// an answer come up to a fifth sooner.
+use clap::ValueEnum;
+
+use crate::shell;
+
+/// Arguments for cargo that turn on link-time optimization, as for the boards. It makes builds much slower, and
+/// cuts latency by up to a fifth.
 pub const AS_SHIPPED: [&str; 4] =
     ["--config", "profile.release.lto=true", "--config", "profile.release.codegen-units=1"];
+
+/// Overrides where `crates/xtask/compiler/cxx` caches RocksDB.
+const ROCKSDB_CACHE_VARIABLE: &str = "RUSTY_KV_ROCKSDB_CACHE";
+/// Time to compile RocksDB on two cores.
+const ROCKSDB_MINUTES: u64 = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+pub enum Profile {
+    Dev,
+    Release,
+}
+
+impl Profile {
+    pub fn name(self) -> &'static str {
+        match self {
+            Profile::Dev => "dev",
+            Profile::Release => "release",
+        }
+    }
+
+    /// The directory of this profile's programs.
+    pub fn dir(self) -> PathBuf {
+        target_dir().join(if self == Profile::Dev { "debug" } else { "release" })
+    }
+
+    /// A cargo command for the whole workspace, which is also what plain `cargo build` and `cargo test` select.
+    /// Another selection of packages would enable other features, and compile dependencies again.
+    pub fn cargo(self, subcommand: &str) -> Command {
+        let mut command = cargo();
+        command.args([subcommand, "--workspace"]).args((self == Profile::Release).then_some("--release"));
+        command
+    }
+
+    /// How many minutes longer than usual the next build takes on two cores, if it is the first one.
+    pub fn first_build_minutes(self) -> u64 {
+        if self.dir().join("server").is_file() {
+            return 0;
+        }
+        let crates = if self == Profile::Dev { 7 } else { 15 };
+        crates + if rocksdb_is_cached() { 0 } else { ROCKSDB_MINUTES }
+    }
+
+    pub fn build(self, programs: &[&str]) -> Result<(), String> {
+        if let minutes @ 1.. = self.first_build_minutes() {
+            println!("The first build takes about {minutes} minutes on two cores.");
+        }
+        shell::run(self.cargo("build").args(bin_args(programs)))
+    }
+}
 
 /// The repository's top directory.
 pub fn root() -> PathBuf {
@@ -21,24 +75,16 @@ pub fn target_dir() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), |set| root().join(set))
 }
 
-/// A release binary of the workspace.
-pub fn binary(name: &str) -> PathBuf {
-    target_dir().join("release").join(name)
-}
-
-/// A command for the cargo that runs this program, in the top directory of the repository. It compiles C++
-/// with the wrappers in `crates/xtask/compiler`.
+/// A command for the cargo that runs this program, in the top directory of the repository.
 pub fn cargo() -> Command {
-    let mut command = cargo_like(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.env("PATH", path_behind(&root().join("crates/xtask/compiler")));
-    command
+    cargo_like(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
 /// The value of `PATH` with this directory in front.
-pub fn path_behind(first: &Path) -> OsString {
+pub fn path_with(first: &Path) -> OsString {
     let path = env::var_os("PATH").unwrap_or_default();
     env::join_paths(std::iter::once(first.to_path_buf()).chain(env::split_paths(&path)))
-        .expect("the path was one already")
+        .expect("no directory contains a colon")
 }
 
 /// Like [`cargo`], but for another cargo, or a program that calls one.
@@ -58,54 +104,26 @@ pub fn cargo_like(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Whether RocksDB, which takes a quarter of an hour to compile, is already compiled.
-pub fn rocksdb_is_built() -> bool {
-    holds_rocksdb(&target_dir().join("release"))
-}
-
-/// The same for the directory of another build.
-pub fn holds_rocksdb(release: &Path) -> bool {
-    rocksdb_in(release).is_some()
-}
-
-/// The directory that holds the compiled library.
-fn rocksdb_in(release: &Path) -> Option<PathBuf> {
-    let builds = std::fs::read_dir(release.join("build")).ok()?.flatten();
-    builds
-        .filter(|entry| entry.file_name().to_string_lossy().starts_with("librocksdb-sys-"))
-        .map(|entry| entry.path().join("out"))
-        .find(|out| out.join("librocksdb.a").is_file())
-}
-
-/// Builds these programs with the same features as the tests, so that both share the compiled crates.
-pub fn build(programs: &[&str]) -> Result<(), String> {
-    build_with(programs, &[])
-}
-
-/// The same, with further arguments for cargo.
-pub fn build_with(programs: &[&str], more: &[&str]) -> Result<(), String> {
-    let wait = if rocksdb_is_built() { "" } else { " (the first time: 10 to 20 minutes)" };
-    build_by(cargo(), wait, programs, more)
-}
-
-/// The same, but optimized as the programs for the boards are. Returns the directory that contains them.
-pub fn build_as_shipped(programs: &[&str], more: &[&str]) -> Result<PathBuf, String> {
+/// Builds the programs with link-time optimization, and returns the directory that contains them.
+pub fn build_as_shipped(programs: &[&str]) -> Result<PathBuf, String> {
+    // A separate target directory keeps them from replacing the ordinary release build.
     let dir = target_dir().join("shipped");
-    let mut cargo = cargo();
-    cargo.env("CARGO_TARGET_DIR", &dir).args(AS_SHIPPED);
-    if let Some(rocksdb) = rocksdb_in(&target_dir().join("release")) {
-        cargo.env("ROCKSDB_LIB_DIR", rocksdb).env("ROCKSDB_STATIC", "1");
-    }
-    build_by(cargo, " (the first time: half an hour)", programs, more)?;
+    println!("The first build takes about 25 minutes on two cores.");
+    let mut build = Profile::Release.cargo("build");
+    build.env("CARGO_TARGET_DIR", &dir).env(ROCKSDB_CACHE_VARIABLE, rocksdb_cache());
+    shell::run(build.args(AS_SHIPPED).args(bin_args(programs)))?;
     Ok(dir.join("release"))
 }
 
-fn build_by(mut cargo: Command, wait: &str, programs: &[&str], more: &[&str]) -> Result<(), String> {
-    println!("Building{wait} ...");
-    let programs = programs.iter().flat_map(|program| ["--bin", program]);
-    match cargo.args(["build", "--release", "--workspace"]).args(programs).args(more).status() {
-        Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(format!("the build failed ({status})")),
-        Err(error) => Err(format!("cargo did not start: {error}")),
-    }
+fn bin_args<'a>(programs: &[&'a str]) -> impl Iterator<Item = &'a str> {
+    programs.iter().flat_map(|program| ["--bin", program])
+}
+
+fn rocksdb_cache() -> PathBuf {
+    env::var_os(ROCKSDB_CACHE_VARIABLE).map_or_else(|| target_dir().join("rocksdb"), PathBuf::from)
+}
+
+fn rocksdb_is_cached() -> bool {
+    let mut builds = fs::read_dir(rocksdb_cache()).into_iter().flatten().flatten();
+    builds.any(|build| build.path().join("1.o").is_file())
 }
