@@ -1,0 +1,216 @@
+//! Checks the structure of the repository: which crate may depend on which, that modules form no import
+//! cycles, and that every test is run.
+
+mod imports;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::LazyLock;
+
+use serde_json::Value;
+
+/// Each crate with all workspace crates that it may use. A line names only crates of the lines above it, so
+/// the dependencies cannot form a cycle.
+const LAYERS: &[(&str, &str)] = &[
+    ("raft", ""),
+    ("storage", "raft"),
+    ("storage-rocks", "raft storage"),
+    ("replica", "raft storage"),
+    ("proto", ""),
+    ("discovery", ""),
+    ("trust", ""),
+    ("dial", "trust"),
+    ("client", "proto discovery trust dial"),
+    ("rusty-kv", "proto discovery trust dial client"),
+    ("config", "discovery"),
+    ("thumbnails", ""),
+    ("node", "raft storage replica proto discovery trust dial config"),
+    ("store", "raft storage replica proto config thumbnails node"),
+    // The protocols are siblings: none uses another.
+    ("api-grpc", "raft storage replica proto discovery trust dial config node store"),
+    ("api-http", "raft replica proto config thumbnails node store"),
+    ("api-ftp", "raft replica proto config node store"),
+    (
+        "rusty-kvd",
+        "raft storage storage-rocks replica discovery config thumbnails node store api-grpc api-http api-ftp",
+    ),
+    ("programs", "rusty-kv rusty-kvd"),
+    ("xtask", ""),
+    ("linearizability", ""),
+    ("sim", "raft storage replica linearizability"),
+    ("fuzz", "raft storage replica proto discovery trust client config node store api-http"),
+    ("e2e", "proto discovery trust dial client linearizability"),
+];
+
+/// Third-party crates, by the prefix of their names, with the only crates that may use them. Asynchronous IO
+/// stays in the outer crates, so that the simulator can run the code that keeps data safe.
+const RESTRICTED: &[(&str, &str)] = &[
+    ("tokio", "discovery dial client rusty-kv node store api-grpc api-http api-ftp rusty-kvd e2e"),
+    ("tonic", "proto discovery dial client rusty-kv node api-grpc e2e"),
+    ("rocksdb", "storage-rocks"),
+    ("librocksdb", "storage-rocks"),
+];
+
+/// Crates with all the third-party crates that they may use.
+const CLOSED: &[(&str, &str)] = &[
+    ("raft", ""),
+    // A third-party checker, with which the tests compare ours.
+    ("linearizability", "stateright"),
+    // It is compiled before clang and protoc are installed.
+    ("xtask", "clap serde_json tempfile proc-macro2"),
+];
+
+/// The members of the workspace, as `cargo metadata` describes them.
+static PACKAGES: LazyLock<Vec<Value>> = LazyLock::new(|| {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    let output =
+        cargo.args(["metadata", "--no-deps", "--format-version=1"]).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    list(&serde_json::from_slice::<Value>(&output.stdout).unwrap()["packages"]).to_vec()
+});
+
+#[test]
+fn layers_list_every_crate_in_order() {
+    for (index, (name, allowed)) in LAYERS.iter().enumerate() {
+        for used in allowed.split_whitespace() {
+            assert!(lookup(&LAYERS[..index], used).is_some(), "{name} -> {used} points downward in LAYERS");
+        }
+        assert!(PACKAGES.iter().any(|package| package["name"] == *name), "{name} is gone: remove its line");
+    }
+    for name in PACKAGES.iter().map(|package| text(&package["name"])) {
+        assert!(lookup(LAYERS, name).is_some(), "{name} is a new crate: add it to LAYERS");
+    }
+}
+
+/// Covers dependencies of every kind: normal ones, and those for tests, build scripts or a single target.
+#[test]
+fn crates_use_only_what_they_may() {
+    let contains = |names: &str, name| names.split_whitespace().any(|listed| listed == name);
+    let mut violations = Vec::new();
+    for package in PACKAGES.iter() {
+        let name = text(&package["name"]);
+        for dependency in list(&package["dependencies"]) {
+            let used = text(&dependency["name"]);
+            let table = if dependency["source"].is_null() { LAYERS } else { CLOSED };
+            // A crate's tests may depend on the crate itself, to turn on one of its features.
+            let listed = used == name || lookup(table, name).is_none_or(|allowed| contains(allowed, used));
+            let restricted =
+                RESTRICTED.iter().any(|(prefix, users)| used.starts_with(prefix) && !contains(users, name));
+            if !listed || restricted {
+                violations.push(format!("{name} must not use {used}"));
+            }
+        }
+    }
+    assert!(violations.is_empty(), "\n{}", violations.join("\n"));
+}
+
+#[test]
+fn modules_have_no_import_cycles() {
+    let mut report = String::new();
+    for target in PACKAGES.iter().flat_map(|package| list(&package["targets"])) {
+        if target["kind"][0] == "lib" || target["kind"][0] == "bin" {
+            let root_file = Path::new(text(&target["src_path"]));
+            report.extend(
+                imports::cycles(root_file).iter().map(|cycle| format!("\n{}: {cycle}", root_file.display())),
+            );
+        }
+    }
+    assert!(report.is_empty(), "{report}");
+}
+
+/// A build of the workspace unifies features, so a single dependency on `planted` would reach the server.
+#[test]
+fn planted_faults_are_opt_in() {
+    for package in PACKAGES.iter() {
+        let name = &package["name"];
+        for (feature, enables) in package["features"].as_object().unwrap() {
+            assert!(
+                feature == "planted" || !enables.to_string().contains("planted"),
+                "{name}: {feature} enables it"
+            );
+        }
+        for dependency in list(&package["dependencies"]) {
+            assert!(
+                !dependency["features"].to_string().contains("planted"),
+                "{name} enables it in {}",
+                dependency["name"]
+            );
+        }
+    }
+}
+
+#[test]
+fn debian_changelog_has_the_current_version() {
+    let version = env!("CARGO_PKG_VERSION");
+    let changelog = fs::read_to_string(root().join("packaging/deb/changelog")).unwrap();
+    assert!(
+        changelog.starts_with(&format!("rusty-kv ({version}) ")),
+        "packaging/deb/changelog needs an entry for {version}"
+    );
+}
+
+/// Ignored tests may exist only in `tests/e2e`, where a stage runs them, or in a file that runs them itself
+/// with `--ignored`, in a separate process.
+#[test]
+fn no_test_is_ignored_for_good() {
+    for path in ["crates", "tests"].iter().flat_map(|folder| rust_files(&root().join(folder))) {
+        let source = fs::read_to_string(&path).unwrap();
+        let is_run = path.starts_with(root().join("tests/e2e")) || source.contains("--ignored");
+        assert!(is_run || !source.contains("#[ignore"), "{}", path.display());
+    }
+}
+
+#[test]
+fn every_e2e_module_has_a_stage() {
+    let stages = fs::read_to_string(root().join("crates/xtask/src/stage.rs")).unwrap();
+    for entry in fs::read_dir(root().join("tests/e2e/tests")).unwrap() {
+        let path = entry.unwrap().path();
+        let module = path.file_stem().unwrap().to_string_lossy();
+        assert!(module == "main" || stages.contains(&format!("\"{module}::\"")), "no stage runs {module}");
+    }
+}
+
+/// Where one binary contains all tests of a package, cargo does not notice a file that no `mod` names.
+#[test]
+fn every_test_file_is_compiled() {
+    for package in PACKAGES.iter() {
+        let folder = Path::new(text(&package["manifest_path"])).with_file_name("tests");
+        let roots = list(&package["targets"]).iter().map(|target| Path::new(text(&target["src_path"])));
+        let compiled: Vec<PathBuf> =
+            roots.filter(|file| file.starts_with(&folder)).flat_map(imports::files).collect();
+        for file in rust_files(&folder) {
+            assert!(compiled.contains(&file), "{} is not part of any test binary", file.display());
+        }
+    }
+}
+
+fn lookup<'a>(table: &[(&str, &'a str)], name: &str) -> Option<&'a str> {
+    table.iter().find(|(listed, _)| *listed == name).map(|(_, names)| *names)
+}
+
+fn list(value: &Value) -> &[Value] {
+    value.as_array().unwrap()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap()
+}
+
+fn rust_files(folder: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for path in fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path()) {
+        if path.extension().is_some_and(|extension| extension == "rs") {
+            found.push(path);
+        } else if path.is_dir() && !path.is_symlink() && !path.ends_with("target") {
+            found.extend(rust_files(&path));
+        }
+    }
+    found
+}
+
+fn root() -> PathBuf {
+    // Read at run time, not at compile time, because a build directory may outlive the source directory.
+    let own = PathBuf::from(std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests"));
+    own.ancestors().nth(2).unwrap().to_path_buf()
+}
