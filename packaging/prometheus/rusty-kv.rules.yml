@@ -1,17 +1,17 @@
 # What the owner of a cluster has to act on. Each alert says what to do next.
 #
 # Name this file under rule_files in prometheus.yml. docs/monitoring.md in the repository explains the rest and what each figure means.
-# Figures of a peer are told by whoever leads: `max by` keeps an alert going when that changes.
+# The leader reports the metrics of its peers; `max by` keeps an alert firing when the leader changes.
 groups:
   - name: rusty-kv
     rules:
-      # All other alerts are silent about a node whose figures do not arrive.
+      # All other alerts are silent about a node whose metrics do not arrive.
       - alert: RustyKvScrapeFails
         expr: up{job="rusty-kv"} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not told Prometheus its figures for 5 minutes"
+          summary: "Prometheus has not been able to scrape {{ $labels.instance }} for 5 minutes"
           description: >-
             Check its power and its network, then `systemctl status rusty-kv` on it. If the node runs,
             `network.metrics` of its configuration must name an address that Prometheus reaches. Prometheus must know
@@ -34,7 +34,7 @@ groups:
         annotations:
           summary: "{{ $labels.name }} has not been heard for {{ $value | humanizeDuration }}: the cluster can lose fewer boards"
           description: >-
-            Check its power and its network, then `systemctl status rusty-kv` on it. If the board is gone for good, put another in its place:
+            Check its power and its network, then `systemctl status rusty-kv` on it. If the board is gone for good, replace it:
             `rusty-kv member replace {{ $labels.peer }} NEW`.
 
       - alert: RustyKvMemberBehind
@@ -54,8 +54,8 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.name }} has lost what it had stored: the node is not counted any more"
           description: >-
-            Replace its card if this was not your doing. The board comes back as a new node, which `rusty-kv member list` shows; put it in the
-            place of the old one: `rusty-kv member replace {{ $labels.peer }} NEW`.
+            Replace its card if this was not your doing. The board comes back as a new node, which `rusty-kv member list` shows; let it
+            replace the old one: `rusty-kv member replace {{ $labels.peer }} NEW`.
 
       - alert: RustyKvStatesDiffer
         expr: rusty_kv_states_differ == 1
@@ -110,10 +110,10 @@ groups:
         expr: increase(rusty_kv_leader_changes_total[1h]) > 5
         labels: {severity: warning}
         annotations:
-          summary: "The lead has changed {{ $value | humanize }} times in an hour, says {{ $labels.instance }}"
+          summary: "The leader has changed {{ $value | humanize }} times in an hour, says {{ $labels.instance }}"
           description: >-
             Nothing is written while it changes. Wi-Fi or cards that stall for longer than timing.election_min_ms are the usual reason: `rusty-kv
-            doctor` tells; raise the timing on all nodes.
+            doctor` checks both; raise the timing on all nodes.
 
       - alert: RustyKvBlobsMissing
         expr: rusty_kv_blobs_missing > 0
@@ -157,7 +157,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}, and with it its part in the cluster"
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}; the node then drops out of the cluster"
           description: >-
-            Nodes renew theirs by themselves when a third of its time is left, so something is in the way: `journalctl -u rusty-kv` on the board
-            tells what.
+            Nodes renew theirs by themselves when a third of its lifetime is left, so renewal is failing: `journalctl -u rusty-kv` on the board
+            shows the cause.

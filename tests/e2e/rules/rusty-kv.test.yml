@@ -84,7 +84,7 @@ tests:
             exp_annotations:
               summary: "pi2 has not been heard for 10m 0s: the cluster can lose fewer boards"
               description: >-
-                Check its power and its network, then `systemctl status rusty-kv` on it. If the board is gone for good, put another in its place:
+                Check its power and its network, then `systemctl status rusty-kv` on it. If the board is gone for good, replace it:
                 `rusty-kv member replace 2 NEW`.
       # The one that is silent has an alert of its own.
       - alertname: RustyKvMemberBehind
