@@ -60,7 +60,7 @@ async fn logins_survive_restore() {
     let status: serde_json::Value = serde_json::from_str(&ask(&["-o", "json", "status"], 0)).unwrap();
     assert_eq!(status["members"].as_array().unwrap().len(), 2, "{status}");
     // It is another cluster all the same: its backups do not replace those of the old one.
-    assert!(ask(&["backup", "--keep", "1", dir], 0).contains("belongs to another cluster"));
+    assert!(ask(&["backup", "--keep", "1", dir], 0).contains("of another cluster"));
 
     ask(&["backup", "--verify", dir], 0);
     let text = fs::read_to_string(file).unwrap().replace("\"time_s\": 1", "\"time_s\": 2");
