@@ -9,18 +9,17 @@ use proto::v1::call_request::Call;
 use proto::v1::call_response::Answer;
 use proto::v1::{self, Reason, WriteResult};
 
-use crate::cluster::find;
-use crate::cluster::id::ClusterId;
-use crate::cluster::remembered::AddressCache;
-use crate::cluster::survey::Survey;
-use crate::connection::fault::{Effect, Fault};
+use crate::address_cache::AddressCache;
+use crate::cluster_id::ClusterId;
 use crate::connection::pool::Pool;
-use crate::connection::tries::Tries;
+use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::explain;
-use crate::list::Listing;
+use crate::fault::{Effect, Fault};
+use crate::find;
 use crate::meta::{Condition, Meta};
 use crate::options::Options;
+use crate::survey::Survey;
 use crate::{INLINE_VALUE_BYTES, KEY_BYTES};
 
 /// A handle on one cluster. Clones share its connections.
@@ -79,8 +78,8 @@ impl Written {
 impl Client {
     /// Finds the cluster. With given addresses nothing is sent before the first call.
     pub async fn connect(targets: Targets, options: Options) -> Result<Client, Error> {
-        let memory = AddressCache::of_user();
-        let keep = memory.clone().filter(|_| options.remember);
+        let cache = AddressCache::of_user();
+        let keep = cache.clone().filter(|_| options.remember);
         let pool = match targets {
             Targets::Given(peers) => {
                 Pool::new(peers, options.cluster.clone(), None, keep, options.connections)
@@ -88,7 +87,7 @@ impl Client {
             Targets::Find => {
                 let found = find::find(
                     options.cluster.as_deref(),
-                    memory.as_ref(),
+                    cache.as_ref(),
                     options.login.as_ref(),
                     options.timeout,
                 )
@@ -123,14 +122,14 @@ impl Client {
 
     /// Whether this client's own certificate was signed by the authority with this hash.
     pub fn is_trusted_by(&self, authority: &[u8]) -> bool {
-        self.pool.comes_by(authority)
+        self.pool.is_trusted_by(authority)
     }
 
     /// An error if nodes of more than one matching cluster have answered so far. Asking the user is better
     /// than writing to the wrong cluster.
     pub fn ambiguity(&self) -> Option<Error> {
-        let met = self.pool.met();
-        (met.len() > 1).then(|| find::ambiguous_cluster(&met))
+        let seen = self.pool.clusters_seen();
+        (seen.len() > 1).then(|| find::ambiguous_cluster(&seen))
     }
 
     /// Stores a value of at most 64 KiB; [`Client::put`] takes any size.
@@ -165,13 +164,13 @@ impl Client {
     pub(crate) async fn get_within(&self, key: &[u8], time: Duration) -> Result<Option<Value>, Error> {
         check_key(key)?;
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
-        let mut tries = Tries::new(&self.pool, time);
+        let mut retry = Retry::new(&self.pool, time);
         loop {
-            let node = tries.next().await?;
-            let answer = node.call(Call::Get(request.clone()), Effect::None, tries.attempt_bound()).await;
+            let node = retry.next().await?;
+            let answer = node.call(Call::Get(request.clone()), Effect::None, retry.attempt_bound()).await;
             match answer.and_then(value) {
                 Ok(value) => return Ok(value),
-                Err(fault) => tries.failed(&node, fault).await?,
+                Err(fault) => retry.failed(&node, fault).await?,
             }
         }
     }
@@ -187,12 +186,6 @@ impl Client {
         self.write(|session| Call::Delete(v1::DeleteRequest { session, ..request.clone() }), deleted).await
     }
 
-    /// Lists at most `limit` keys that begin with `prefix` and come after `after` (empty: from the first
-    /// key). Nothing is sent yet.
-    pub fn list(&self, prefix: &[u8], after: &[u8], limit: Option<u64>) -> Listing {
-        Listing::new(self.clone(), prefix, after, limit)
-    }
-
     /// Asks every member for its own view of the cluster, which needs no quorum. Ends within `time`.
     pub async fn survey(&self, time: Duration) -> Survey {
         Survey::take(&self.pool, time).await
@@ -204,13 +197,13 @@ impl Client {
         call: impl Fn(Option<v1::Session>) -> Call,
         read: impl Fn(Answer) -> Result<T, Fault>,
     ) -> Result<T, Error> {
-        let mut tries = Tries::of_write(&self.pool, self.options.timeout);
+        let mut retry = Retry::of_write(&self.pool, self.options.timeout);
         let mut opened = None;
         loop {
-            let node = tries.next().await?;
+            let node = retry.next().await?;
             let session = opened.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let answer =
-                node.call(call(Some(session.stamp())), Effect::Possible, tries.attempt_bound()).await;
+                node.call(call(Some(session.stamp())), Effect::Possible, retry.attempt_bound()).await;
             match answer.and_then(|answer| Ok((revision(&answer), read(answer)?))) {
                 Ok((revision, done)) => {
                     self.pool.sessions.give_back(session, revision);
@@ -218,15 +211,15 @@ impl Client {
                 }
                 Err(fault) => {
                     let expired = fault.expired;
-                    tries.failed(&node, fault).await?;
+                    retry.failed(&node, fault).await?;
                     opened = Some(self.pool.sessions.after(session, expired)?);
                 }
             }
         }
     }
 
-    pub(crate) fn tries(&self) -> Tries {
-        Tries::new(&self.pool, self.options.timeout)
+    pub(crate) fn retry(&self) -> Retry {
+        Retry::new(&self.pool, self.options.timeout)
     }
 
     /// `peer` executed a write, so it is the leader.

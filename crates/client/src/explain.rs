@@ -1,17 +1,16 @@
 //! The texts of errors: what was tried, what was found, what to do. Pure.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use discovery::Peer;
 use proto::v1::{Outcome, Reason};
 
-use crate::cluster::survey::Survey;
-use crate::cluster::view::{ClusterView, quorum};
-use crate::connection::fault::Fault;
-use crate::connection::pool::NodeError;
 use crate::error::{Error, Kind};
+use crate::fault::Fault;
+use crate::fault::NodeError;
+use crate::survey::Survey;
+use crate::view::{ClusterView, quorum};
 
 /// Most addresses named in one message.
 const NAMED: usize = 8;
@@ -34,18 +33,18 @@ pub enum RequestKind {
 }
 
 /// The error of a request that no node executed in `elapsed`.
-pub fn gave_up(misses: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: Duration) -> Error {
+pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: Duration) -> Error {
     let view = ClusterView::of(survey);
     let seconds = format!("{:.1} s", elapsed.as_secs_f32());
     if survey.answers.is_empty() {
-        return nobody(misses, &format!(" after {seconds}"));
+        return nobody(failures, &format!(" after {seconds}"));
     }
     let not_executed = |message: String, next: &str| Error::new(Kind::NotExecuted, message, next);
     if let Some(trouble) = trouble(&view) {
         return not_executed(format!("{} (tried for {seconds})", trouble.found), &trouble.next)
             .because(trouble.reason);
     }
-    let refusal = misses.iter().find_map(|(peer, miss)| match miss {
+    let refusal = failures.iter().find_map(|(peer, failure)| match failure {
         NodeError::Refused(reason, text) if *reason != Reason::NotLeader => Some((peer, *reason, text)),
         _ => None,
     });
@@ -56,7 +55,7 @@ pub fn gave_up(misses: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: Dur
         )
         .because(reason),
         None => not_executed(
-            format!("gave up after {seconds}: {}", list(misses)),
+            format!("gave up after {seconds}: {}", list(failures)),
             "try again; `rusty-kv status` shows the state of the cluster",
         ),
     }
@@ -150,27 +149,27 @@ pub fn no_leader(survey: &Survey, elapsed: Duration) -> Error {
 
 /// The error if no node answered at all in the first round.
 pub fn no_answer(survey: &Survey) -> Error {
-    let misses: BTreeMap<Peer, NodeError> = survey.silent.iter().cloned().collect();
-    permanent_failure(&misses).unwrap_or_else(|| nobody(&misses, ""))
+    let failures: BTreeMap<Peer, NodeError> = survey.silent.iter().cloned().collect();
+    permanent_failure(&failures).unwrap_or_else(|| nobody(&failures, ""))
 }
 
 /// The error if nodes of a closed cluster do not admit this user and no other node serves the request. Silent
 /// nodes would not admit the user either.
-pub fn locked_out(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
-    let any = misses.values().any(|miss| matches!(miss, NodeError::LockedOut(_)));
-    let alone = misses.values().all(|miss| !matches!(miss, NodeError::Refused(..)));
-    (any && alone).then(|| Error::new(Kind::Rejected, list(misses), LOG_IN).because(Reason::Permission))
+pub fn locked_out(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
+    let any = failures.values().any(|failure| matches!(failure, NodeError::LockedOut(_)));
+    let alone = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
+    (any && alone).then(|| Error::new(Kind::Rejected, list(failures), LOG_IN).because(Reason::Permission))
 }
 
 /// The error if waiting cannot help: this user is not admitted, or only nodes that cannot be used answer.
-pub fn permanent_failure(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
-    locked_out(misses).or_else(|| all_foreign(misses))
+pub fn permanent_failure(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
+    locked_out(failures).or_else(|| all_foreign(failures))
 }
 
-fn all_foreign(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
+fn all_foreign(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
     let reason =
-        |miss: &NodeError| if let NodeError::Foreign(reason, _) = miss { Some(*reason) } else { None };
-    let reasons: Option<Vec<Reason>> = misses.values().map(reason).collect();
+        |failure: &NodeError| if let NodeError::Foreign(reason, _) = failure { Some(*reason) } else { None };
+    let reasons: Option<Vec<Reason>> = failures.values().map(reason).collect();
     let reason = *reasons?.first()?;
     let next = match reason {
         Reason::OtherCluster => {
@@ -181,7 +180,7 @@ fn all_foreign(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
         Reason::Removed => next_step(Kind::Rejected, reason),
         _ => "check the port (the default is 50051), and that client and node have the same version",
     };
-    Some(Error::new(Kind::Rejected, list(misses), next).because(reason))
+    Some(Error::new(Kind::Rejected, list(failures), next).because(reason))
 }
 
 /// What to do about a refusal.
@@ -220,44 +219,34 @@ pub fn next_step(kind: Kind, reason: Reason) -> &'static str {
     }
 }
 
-fn nobody(misses: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
+fn nobody(failures: &BTreeMap<Peer, NodeError>, after: &str) -> Error {
     let next =
         "check that rusty-kvd runs there (systemctl status rusty-kv), or name another node with --addr";
-    Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", list(misses)), next)
+    Error::new(Kind::NotExecuted, format!("no node answers{after}: {}", list(failures)), next)
 }
 
 /// `pi1:50051, pi2:50051: no answer; pi3:50051: Connection refused`. What nodes said comes first, because it
 /// helps more than the silence of others.
-fn list(misses: &BTreeMap<Peer, NodeError>) -> String {
-    let mut sorted: Vec<(&Peer, &NodeError)> = misses.iter().collect();
-    sorted.sort_by_key(|(_, miss)| matches!(miss, NodeError::Unreachable(_)));
+fn list(failures: &BTreeMap<Peer, NodeError>) -> String {
+    let mut sorted: Vec<(&Peer, &NodeError)> = failures.iter().collect();
+    sorted.sort_by_key(|(_, failure)| matches!(failure, NodeError::Unreachable(_)));
     let mut alike: Vec<(String, Vec<String>)> = Vec::new();
-    for (peer, miss) in sorted.into_iter().take(NAMED) {
-        match alike.iter_mut().find(|(text, _)| *text == miss.to_string()) {
+    for (peer, failure) in sorted.into_iter().take(NAMED) {
+        match alike.iter_mut().find(|(text, _)| *text == failure.to_string()) {
             Some((_, peers)) => peers.push(peer.to_string()),
-            None => alike.push((miss.to_string(), vec![peer.to_string()])),
+            None => alike.push((failure.to_string(), vec![peer.to_string()])),
         }
     }
     let mut named: Vec<String> =
         alike.into_iter().map(|(text, peers)| format!("{}: {text}", peers.join(", "))).collect();
-    if misses.len() > NAMED {
-        named.push(format!("and {} more", misses.len() - NAMED));
+    if failures.len() > NAMED {
+        named.push(format!("and {} more", failures.len() - NAMED));
     }
     if named.is_empty() { "no address is known".into() } else { named.join("; ") }
 }
 
 fn plural(n: usize) -> &'static str {
     if n == 1 { "" } else { "s" }
-}
-
-impl fmt::Display for NodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (NodeError::Unreachable(text)
-        | NodeError::Foreign(_, text)
-        | NodeError::LockedOut(text)
-        | NodeError::Refused(_, text)) = self;
-        f.write_str(text)
-    }
 }
 
 #[doc(hidden)]
@@ -270,8 +259,8 @@ pub fn nobody_at(survey: &Survey) -> Error {
 }
 
 #[deprecated(note = "renamed to `permanent_failure`")]
-pub fn hopeless(misses: &BTreeMap<Peer, NodeError>) -> Option<Error> {
-    permanent_failure(misses)
+pub fn hopeless(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
+    permanent_failure(failures)
 }
 
 #[cfg(test)]
@@ -280,8 +269,8 @@ mod tests {
 
     use super::*;
 
-    fn misses(list: &[(&str, NodeError)]) -> BTreeMap<Peer, NodeError> {
-        list.iter().map(|(peer, miss)| (peer.parse().unwrap(), miss.clone())).collect()
+    fn failures(list: &[(&str, NodeError)]) -> BTreeMap<Peer, NodeError> {
+        list.iter().map(|(peer, failure)| (peer.parse().unwrap(), failure.clone())).collect()
     }
 
     fn refused() -> NodeError {
@@ -313,7 +302,7 @@ mod tests {
     #[test]
     fn a_lost_quorum_names_the_boards_to_look_at() {
         let survey = Survey { answers: vec![answer(1, 0)], silent: vec![] };
-        let error = gave_up(&misses(&[("pi2", refused())]), &survey, TEN);
+        let error = gave_up(&failures(&[("pi2", refused())]), &survey, TEN);
         assert_eq!(error.message, "found 3 nodes, 1 answers; a quorum needs 2 (tried for 10.0 s)");
         assert_eq!(error.next, "check power and network of pi2, pi3");
         assert_eq!(error.kind, Kind::NotExecuted);
@@ -325,7 +314,7 @@ mod tests {
         let error = unknown(
             RequestKind::Data,
             &"pi1".parse().unwrap(),
-            &Fault::timed_out(crate::connection::fault::Effect::Possible),
+            &Fault::timed_out(crate::fault::Effect::Possible),
             &survey,
         );
         let found = "found 3 nodes, 1 answers; a quorum needs 2";
@@ -338,7 +327,7 @@ mod tests {
 
     #[test]
     fn nobody_there_names_what_was_tried() {
-        let error = gave_up(&misses(&[("pi2", refused())]), &Survey::default(), TEN);
+        let error = gave_up(&failures(&[("pi2", refused())]), &Survey::default(), TEN);
         assert_eq!(error.message, "no node answers after 10.0 s: pi2:50051: Connection refused");
         assert!(error.next.contains("--addr"));
     }
@@ -347,7 +336,7 @@ mod tests {
     fn all_answer_but_no_leader_is_elected() {
         let survey = Survey { answers: vec![answer(1, 0), answer(2, 0), answer(3, 0)], silent: vec![] };
         let error = gave_up(
-            &misses(&[("pi2", NodeError::Refused(Reason::NoLeader, "election".into()))]),
+            &failures(&[("pi2", NodeError::Refused(Reason::NoLeader, "election".into()))]),
             &survey,
             TEN,
         );
@@ -358,7 +347,7 @@ mod tests {
     fn a_serving_cluster_that_refuses_is_quoted() {
         let survey = Survey { answers: vec![answer(1, 2), answer(2, 2), answer(3, 2)], silent: vec![] };
         let error = gave_up(
-            &misses(&[("pi2", NodeError::Refused(Reason::Overloaded, "512 requests wait".into()))]),
+            &failures(&[("pi2", NodeError::Refused(Reason::Overloaded, "512 requests wait".into()))]),
             &survey,
             TEN,
         );
@@ -369,16 +358,16 @@ mod tests {
     #[test]
     fn strangers_are_told_at_once_only_if_nobody_else_may_come() {
         let other = || NodeError::Foreign(Reason::OtherCluster, "belongs to cluster \"b\"".into());
-        assert_eq!(permanent_failure(&misses(&[("pi2", other())])).unwrap().kind, Kind::Rejected);
-        assert_eq!(permanent_failure(&misses(&[("pi2", other()), ("pi3", refused())])), None);
-        assert_eq!(permanent_failure(&misses(&[])), None);
+        assert_eq!(permanent_failure(&failures(&[("pi2", other())])).unwrap().kind, Kind::Rejected);
+        assert_eq!(permanent_failure(&failures(&[("pi2", other()), ("pi3", refused())])), None);
+        assert_eq!(permanent_failure(&failures(&[])), None);
     }
 
     #[test]
     fn whoever_is_locked_out_is_told_at_once_also_if_a_board_is_down() {
         let out = || NodeError::LockedOut("it does not accept this login".into());
         let error =
-            permanent_failure(&misses(&[("pi1", refused()), ("pi2", out()), ("pi4", out())])).unwrap();
+            permanent_failure(&failures(&[("pi1", refused()), ("pi2", out()), ("pi4", out())])).unwrap();
         assert!(error.kind == Kind::Rejected && error.next.contains("rusty-kv login"), "{error:?}");
         assert_eq!(
             error.message,
@@ -386,7 +375,7 @@ mod tests {
         );
         let speaks = NodeError::Refused(Reason::NoLeader, "election".into());
         assert_eq!(
-            permanent_failure(&misses(&[("pi2", out()), ("pi3", speaks)])),
+            permanent_failure(&failures(&[("pi2", out()), ("pi3", speaks)])),
             None,
             "another one lets this user in"
         );

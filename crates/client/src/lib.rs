@@ -8,6 +8,8 @@
 //! # Ok(()) }
 //! ```
 //!
+//! `docs/client-library.md` is the guide, and `examples/quickstart.rs` a complete program.
+//!
 //! Promises:
 //! - An [`Error`] says what became of the request: not executed, rejected, or outcome unknown. A request that
 //!   is known not to have been executed is sent again, to any node, until the deadline. The caller therefore
@@ -30,47 +32,53 @@
 //! Not included: exactly-once requests about the membership. They name the wanted state, so they can be
 //! repeated.
 
+mod address_cache;
+mod admin;
 mod backup;
 mod client;
-mod cluster;
+mod cluster_id;
 mod connection;
 mod deprecated;
 mod error;
 pub mod explain;
+mod fault;
+pub mod find;
+pub mod home;
 mod list;
 mod locks;
 mod login;
 mod meta;
 mod options;
+mod random;
+mod survey;
 mod transact;
 mod transfer;
+pub mod view;
 pub mod watch;
 
-pub use backup::{Snapshot, SnapshotError};
-pub use client::{Client, Deleted, Targets, Value, Written};
-pub use cluster::{
-    find::{self, Seen, discover},
-    id::{ClusterId, matches_cluster},
+pub use address_cache::AddressCache;
+pub use admin::{
     members::{Change, Changed, Compacted, Stage},
     objects::NewAccessKey,
-    remembered::AddressCache,
-    survey::Survey,
-    view::{self, ClusterView, Intent, LostView, MemberView, PendingView, Standing, Verdict},
 };
-pub use connection::{fault::Effect, pool::NodeError};
+pub use backup::{Snapshot, SnapshotError};
+pub use client::{Client, Deleted, Targets, Value, Written};
+pub use cluster_id::{ClusterId, matches_cluster};
 pub use deprecated::*;
 pub use discovery::{Peer, parse_peers};
 pub use error::{Error, Kind};
+pub use fault::{Effect, NodeError};
+pub use find::{Seen, discover};
 pub use list::{Item, Listing};
 pub use locks::{Answer, Lock, LockHolder, LockQueue};
 pub use login::{
     admission,
     file::{Login, Logins},
-    home,
 };
 pub use meta::{Condition, Meta, WallTime};
 pub use options::Options;
 pub use proto::v1::Reason;
+pub use survey::Survey;
 pub use transact::{Check, Transacted, Transaction};
 pub use transfer::{
     copy::Copied,
@@ -80,6 +88,7 @@ pub use transfer::{
     standard,
     upload::Ready,
 };
+pub use view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, Verdict};
 
 /// Values up to this size travel in one message and live in the database; larger ones are streamed.
 pub const INLINE_VALUE_BYTES: usize = 64 * 1024;

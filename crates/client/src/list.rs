@@ -11,10 +11,10 @@ use proto::v1;
 use tonic::Streaming;
 
 use crate::client::Client;
-use crate::connection::fault::{Effect, Fault};
 use crate::connection::pool::Node;
-use crate::connection::tries::{attempt, next_message};
+use crate::connection::retry::{attempt, next_message};
 use crate::error::Error;
+use crate::fault::{Effect, Fault};
 use crate::meta::{Meta, WallTime, hash_from_wire};
 
 /// A key and its metadata.
@@ -41,10 +41,12 @@ pub struct Listing {
     ended: bool,
 }
 
-impl Listing {
-    pub(crate) fn new(client: Client, prefix: &[u8], after: &[u8], limit: Option<u64>) -> Listing {
+impl Client {
+    /// Lists at most `limit` keys that begin with `prefix` and come after `after` (empty: from the first
+    /// key). Nothing is sent yet.
+    pub fn list(&self, prefix: &[u8], after: &[u8], limit: Option<u64>) -> Listing {
         Listing {
-            client,
+            client: self.clone(),
             prefix: Bytes::copy_from_slice(prefix),
             after: Bytes::copy_from_slice(after),
             left: limit,
@@ -54,7 +56,9 @@ impl Listing {
             ended: limit == Some(0),
         }
     }
+}
 
+impl Listing {
     /// Also asks for the hashes of small values. Must be called before the first page.
     pub fn with_hashes(self) -> Listing {
         Listing { has_hashes: true, ..self }
@@ -67,22 +71,22 @@ impl Listing {
 
     /// The next keys, at least one; `None` at the end. The client's timeout applies to each page.
     pub async fn next_page(&mut self) -> Result<Option<Vec<Item>>, Error> {
-        let mut tries = self.client.tries();
+        let mut retry = self.client.retry();
         while !self.ended {
             let (node, mut stream) = match self.stream.take() {
                 Some(open) => open,
                 None => {
-                    let node = tries.next().await?;
-                    match attempt(tries.attempt_bound(), Effect::None, node.kv().list(self.request())).await {
+                    let node = retry.next().await?;
+                    match attempt(retry.attempt_bound(), Effect::None, node.kv().list(self.request())).await {
                         Ok(stream) => (node, stream),
                         Err(fault) => {
-                            tries.failed(&node, fault).await?;
+                            retry.failed(&node, fault).await?;
                             continue;
                         }
                     }
                 }
             };
-            let page = next_message(tries.attempt_bound(), &mut stream).await;
+            let page = next_message(retry.attempt_bound(), &mut stream).await;
             match page.and_then(|page| page.map(|page| self.accept(page)).transpose()) {
                 Ok(None) => self.ended = true,
                 Ok(Some(items)) => {
@@ -91,7 +95,7 @@ impl Listing {
                         return Ok(Some(items));
                     }
                 }
-                Err(fault) => tries.failed(&node, fault).await?,
+                Err(fault) => retry.failed(&node, fault).await?,
             }
         }
         Ok(None)

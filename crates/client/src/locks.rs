@@ -21,22 +21,18 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::{
-    client::Client,
-    connection::{
-        fault::Effect,
-        tries::{Tries, attempt},
-    },
-    error::{Error, Kind},
-    meta::WallTime,
-};
+use crate::client::Client;
+use crate::connection::retry::{Retry, attempt};
+use crate::error::{Error, Kind};
+use crate::fault::Effect;
+use crate::meta::WallTime;
 
 /// How long a node may take for an answer beyond the time that it was asked to wait.
 const ANSWER_MS: u64 = 3_000;
 /// Longest time for which a node is asked to wait.
 const WAIT_MAX_S: u64 = 50;
 /// Longest time between two looks at the clock, because timers stand still while the machine sleeps.
-const LOOK_MS: u64 = 1_000;
+const CLOCK_POLL_MS: u64 = 1_000;
 /// A lock is renewed after this part of its lease.
 const RENEWED_AFTER: u32 = 6;
 /// A node that does not answer for this part of the lease is given up for another one.
@@ -136,14 +132,14 @@ impl Client {
 }
 
 impl LockQueue {
-    /// Waits for the lock, at most for about `patience`, and not longer than a minute. Call it again to wait
+    /// Waits for the lock, at most for about `timeout`, and not longer than a minute. Call it again to wait
     /// on; the place in the queue is kept for some seconds.
-    pub async fn acquire(&mut self, patience: Duration) -> Result<Answer, Error> {
+    pub async fn acquire(&mut self, timeout: Duration) -> Result<Answer, Error> {
         let (client, started) = (&self.client, Instant::now());
-        let mut tries = Tries::new(&client.pool, patience + client.options.timeout);
+        let mut retry = Retry::new(&client.pool, timeout + client.options.timeout);
         loop {
-            let node = tries.next_leader().await?;
-            let left = patience.saturating_sub(started.elapsed()).as_millis().div_ceil(1_000) as u64;
+            let node = retry.next_leader().await?;
+            let left = timeout.saturating_sub(started.elapsed()).as_millis().div_ceil(1_000) as u64;
             let wait_s = left.min(WAIT_MAX_S);
             let request = TakeLockRequest { wait_s: wait_s as u32, ..self.request.clone() };
             let sent = since_start();
@@ -153,7 +149,7 @@ impl LockQueue {
             let answer = match answer {
                 Ok(answer) => client.led(&node.peer, answer),
                 Err(fault) => {
-                    tries.failed(&node, fault).await?;
+                    retry.failed(&node, fault).await?;
                     continue;
                 }
             };
@@ -177,8 +173,8 @@ impl LockQueue {
 
 impl Lock {
     fn begin(client: Client, name: String, fence: u64, times: Times, sent: Duration) -> Lock {
-        let (told, held) = watch::channel(Held::Renewed(sent));
-        let renewing = tokio::spawn(keep(client.clone(), name.clone(), fence, times.lease, told));
+        let (sender, held) = watch::channel(Held::Renewed(sent));
+        let renewing = tokio::spawn(keep(client.clone(), name.clone(), fence, times.lease, sender));
         Lock { client, name, fence, times, held, renewing }
     }
 
@@ -203,10 +199,10 @@ impl Lock {
             if left.is_zero() {
                 return;
             }
-            let mut news = self.held.clone();
+            let mut updates = self.held.clone();
             tokio::select! {
-                () = sleep(left.min(Duration::from_millis(LOOK_MS))) => {}
-                Ok(()) = news.changed() => {}
+                () = sleep(left.min(Duration::from_millis(CLOCK_POLL_MS))) => {}
+                Ok(()) = updates.changed() => {}
             }
         }
     }
@@ -215,10 +211,10 @@ impl Lock {
     pub async fn release(self) -> Result<(), Error> {
         self.renewing.abort();
         let request = FreeLockRequest { name: self.name.clone(), fence: self.fence };
-        let tries = Tries::new(&self.client.pool, self.client.options.timeout);
+        let retry = Retry::new(&self.client.pool, self.client.options.timeout);
         // Freeing it twice has the same effect as freeing it once.
-        tries
-            .send(Effect::None, Tries::attempt_bound, request, async |node, request| {
+        retry
+            .send(Effect::None, Retry::attempt_bound, request, async |node, request| {
                 node.locks().free_lock(request).await
             })
             .await
@@ -233,7 +229,7 @@ impl Drop for Lock {
 }
 
 /// Renews a lock until it is lost.
-async fn keep(client: Client, name: String, fence: u64, lease: Duration, told: watch::Sender<Held>) {
+async fn keep(client: Client, name: String, fence: u64, lease: Duration, sender: watch::Sender<Held>) {
     loop {
         sleep(lease / RENEWED_AFTER).await;
         let renewed = loop {
@@ -246,7 +242,7 @@ async fn keep(client: Client, name: String, fence: u64, lease: Duration, told: w
                 }
             }
         };
-        told.send_replace(renewed.map_or(Held::Lost, Held::Renewed));
+        sender.send_replace(renewed.map_or(Held::Lost, Held::Renewed));
         if renewed.is_none() {
             return;
         }
@@ -259,17 +255,17 @@ async fn renew(
     name: &str,
     fence: u64,
     lease: Duration,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Option<Duration>, Error> {
-    let mut tries = Tries::new(&client.pool, patience);
+    let mut retry = Retry::new(&client.pool, timeout);
     loop {
-        let node = tries.next().await?;
+        let node = retry.next().await?;
         let sent = since_start();
-        let bound = tries.bound().min(Instant::now() + lease / ATTEMPT);
+        let bound = retry.bound().min(Instant::now() + lease / ATTEMPT);
         let call = async { node.locks().renew_lock(RenewLockRequest { name: name.into(), fence }).await };
         match attempt(bound, Effect::None, call).await {
             Ok(answer) => return Ok(client.led(&node.peer, answer.held.then_some(sent))),
-            Err(fault) => tries.failed(&node, fault).await?,
+            Err(fault) => retry.failed(&node, fault).await?,
         }
     }
 }

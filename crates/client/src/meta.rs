@@ -2,7 +2,7 @@
 
 use proto::v1;
 
-use crate::connection::fault::Fault;
+use crate::fault::Fault;
 
 /// A key's revisions, size and hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,9 +19,9 @@ use bytes::Bytes;
 use proto::v1::{self, Reason, transact_request as wire};
 
 use crate::client::{Client, check_key};
-use crate::connection::fault::{Effect, Fault};
-use crate::connection::tries::{Tries, attempt};
+use crate::connection::retry::{Retry, attempt};
 use crate::error::{Error, Kind};
+use crate::fault::{Effect, Fault};
 use crate::meta::Condition;
 use crate::transfer::source::{Opened, Source};
 
@@ -95,14 +95,14 @@ impl Client {
         let request = &transaction.0;
         let conditions = request.conditions.iter().map(|condition| &condition.key);
         conditions.chain(request.writes.iter().map(|write| &write.key)).try_for_each(|key| check_key(key))?;
-        let mut tries = Tries::of_write(&self.pool, self.options.timeout);
+        let mut retry = Retry::of_write(&self.pool, self.options.timeout);
         let mut opened = None;
         loop {
-            let node = tries.next_leader().await?;
+            let node = retry.next_leader().await?;
             let session = opened.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let request = v1::TransactRequest { session: Some(session.stamp()), ..request.clone() };
             let call = async { node.keys().transact(request).await };
-            let answer = attempt(tries.attempt_bound(), Effect::Possible, call).await;
+            let answer = attempt(retry.attempt_bound(), Effect::Possible, call).await;
             match answer.and_then(|answer| transacted(&answer, transaction)) {
                 Ok(transacted) => {
                     let revision = if let Transacted::Done { revision } = transacted { revision } else { 0 };
@@ -111,7 +111,7 @@ impl Client {
                 }
                 Err(fault) => {
                     let expired = fault.expired;
-                    tries.failed(&node, fault).await?;
+                    retry.failed(&node, fault).await?;
                     opened = Some(self.pool.sessions.after(session, expired)?);
                 }
             }
@@ -143,9 +143,9 @@ impl Client {
 }
 
 fn transacted(answer: &v1::TransactResponse, asked: &Transaction) -> Result<Transacted, Fault> {
-    let place = answer.false_condition as usize;
+    let index = answer.false_condition as usize;
     match answer.revision {
-        0 if place < asked.0.conditions.len() => Ok(Transacted::ConditionFalse { place }),
+        0 if index < asked.0.conditions.len() => Ok(Transacted::ConditionFalse { place: index }),
         0 => Err(Fault::not_understood("neither a revision nor a condition").of_write()),
         revision => Ok(Transacted::Done { revision }),
     }

@@ -16,10 +16,10 @@ use tokio::time::timeout_at;
 use tonic::{Status, Streaming};
 
 use crate::client::Client;
-use crate::connection::fault::{Effect, Fault};
 use crate::connection::pool::Node;
 use crate::error::Error;
 use crate::explain;
+use crate::fault::{Effect, Fault};
 use crate::meta::{Meta, WallTime};
 
 /// Changes of keys that are already listed wait in memory until all are. If they are more than this, they
@@ -160,7 +160,7 @@ impl Watch {
             };
             match self.take(response) {
                 Ok(None) => {}
-                Ok(Some(told)) => return Ok(told),
+                Ok(Some(event)) => return Ok(event),
                 Err(fault) => {
                     let (node, _) = self.stream.as_ref().expect("the response came from it");
                     return Err(explain::refusal(&node.peer, &fault));
@@ -173,12 +173,12 @@ impl Watch {
     /// once.
     async fn open(&mut self) -> Result<Opened, Error> {
         self.part = Part::default();
-        let mut tries = self.client.tries();
+        let mut retry = self.client.retry();
         // What the nodes said since one of them gave another answer.
         let mut too_old = Vec::new();
         loop {
-            let node = tries.next().await?;
-            let begun = timeout_at(tries.attempt_bound(), begin(&node, self.request())).await;
+            let node = retry.next().await?;
+            let begun = timeout_at(retry.attempt_bound(), begin(&node, self.request())).await;
             let fault = match begun {
                 Ok(Ok((stream, first))) => {
                     self.stream = Some((node, stream));
@@ -203,7 +203,7 @@ impl Watch {
                     Fault::timed_out(Effect::None)
                 }
             };
-            tries.failed(&node, fault).await?;
+            retry.failed(&node, fault).await?;
         }
     }
 
@@ -345,8 +345,8 @@ mod tests {
         WatchResponse { changes, listed: Some(Listed { key: key.into(), revision }), ..Default::default() }
     }
 
-    fn told(told: Option<Watched>) -> Vec<(String, u64)> {
-        let Some(Watched::Changes(changes)) = told else { panic!("no changes: {told:?}") };
+    fn observe(event: Option<Watched>) -> Vec<(String, u64)> {
+        let Some(Watched::Changes(changes)) = event else { panic!("no changes: {event:?}") };
         changes.iter().map(|change| (String::from_utf8_lossy(&change.key).into(), change.revision)).collect()
     }
 
@@ -364,7 +364,7 @@ mod tests {
         assert_eq!(watch.request().after, Some(4));
         assert_eq!(watch.take(half).unwrap(), None);
         let rest = WatchResponse { changes: vec![deleted("b", 5)], complete: 7, ..Default::default() };
-        assert_eq!(told(watch.take(rest).unwrap()), these(&[("a", 5), ("b", 5)]));
+        assert_eq!(changes_of(watch.take(rest).unwrap()), these(&[("a", 5), ("b", 5)]));
         assert_eq!((watch.revision(), watch.request().after), (Some(7), Some(7)));
     }
 
@@ -372,9 +372,9 @@ mod tests {
     async fn all_keys_come_once_and_then_what_changed_meanwhile() {
         let mut watch = watch(Some(0)).await;
         let first = watch.take(page(vec![put("a", 1), put("b", 2)], "b", 4)).unwrap();
-        assert_eq!(told(first), these(&[("a", 1), ("b", 2)]));
+        assert_eq!(changes_of(first), these(&[("a", 1), ("b", 2)]));
         let second = watch.take(page(vec![put("c", 3), put("d", 6), deleted("a", 5), put("b", 7)], "d", 7));
-        assert_eq!(told(second.unwrap()), these(&[("c", 3), ("d", 6)]));
+        assert_eq!(changes_of(second.unwrap()), these(&[("c", 3), ("d", 6)]));
         assert_eq!(watch.revision(), None);
         let WatchRequest { after, listed, .. } = watch.request();
         assert_eq!((after, listed), (Some(0), Some(Listed { key: "d".into(), revision: 7 })));
@@ -387,7 +387,7 @@ mod tests {
         assert_eq!(watch.take(last).unwrap(), Some(Watched::Current));
         assert_eq!(watch.revision(), Some(4), "a watch from there tells all that is still to come");
         let meanwhile = these(&[("a", 5), ("b", 7), ("b", 8), ("e", 9)]);
-        assert_eq!(told(Some(watch.next().await.unwrap())), meanwhile);
+        assert_eq!(changes_of(Some(watch.next().await.unwrap())), meanwhile);
         assert_eq!(watch.revision(), Some(9));
     }
 }

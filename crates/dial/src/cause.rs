@@ -126,7 +126,7 @@ mod tests {
         endpoint
     }
 
-    async fn greet(endpoint: Endpoint, config: Arc<ClientConfig>) -> Result<Channel, transport::Error> {
+    async fn handshake(endpoint: Endpoint, config: Arc<ClientConfig>) -> Result<Channel, transport::Error> {
         crate::tls(endpoint, config, trust::server_name(&CLUSTER)).await.map(|(channel, _)| channel)
     }
 
@@ -147,7 +147,7 @@ mod tests {
         let (_, health) = tonic_health::server::health_reporter();
         let server = Server::builder().add_service(health);
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        let cause = cause(&greet(endpoint, caller(&[&authority()])).await.unwrap_err());
+        let cause = cause(&handshake(endpoint, caller(&[&authority()])).await.unwrap_err());
         assert!(matches!(cause, Cause::NotTls), "{cause:?}");
         assert_eq!(cause.to_string(), "received corrupt message of type InvalidContentType");
     }
@@ -155,7 +155,7 @@ mod tests {
     #[tokio::test]
     async fn a_server_of_an_unknown_authority_is_not_trusted() {
         let endpoint = tls_server(&authority()).await;
-        let cause = cause(&greet(endpoint, caller(&[&authority()])).await.unwrap_err());
+        let cause = cause(&handshake(endpoint, caller(&[&authority()])).await.unwrap_err());
         assert!(matches!(cause, Cause::Untrusted(CertificateError::UnknownIssuer)), "{cause:?}");
         assert_eq!(cause.to_string(), "invalid peer certificate: UnknownIssuer");
     }
@@ -163,7 +163,7 @@ mod tests {
     #[tokio::test]
     async fn a_caller_of_an_unknown_authority_is_refused() {
         let (known, unknown) = (authority(), authority());
-        let channel = greet(tls_server(&known).await, caller(&[&unknown, &known])).await.unwrap();
+        let channel = handshake(tls_server(&known).await, caller(&[&unknown, &known])).await.unwrap();
         let cause = cause(&call(channel).await);
         assert!(matches!(cause, Cause::Refused(_)), "{cause:?}");
         assert_eq!(cause.to_string(), "received fatal alert: UnknownCA");
@@ -173,7 +173,7 @@ mod tests {
     async fn a_silent_server_gives_no_answer() {
         let (_silent, endpoint) = listen().await;
         let endpoint = endpoint.connect_timeout(Duration::from_millis(50));
-        let cause = cause(&greet(endpoint, caller(&[&authority()])).await.unwrap_err());
+        let cause = cause(&handshake(endpoint, caller(&[&authority()])).await.unwrap_err());
         assert!(matches!(cause, Cause::NoAnswer), "{cause:?}");
     }
 }

@@ -112,7 +112,7 @@ async fn connect(
             if !is_allowed {
                 return Err(ended());
             }
-            let session = greet(&uri, config, name).await?;
+            let session = handshake(&uri, config, name).await?;
             *noted.lock().unwrap() = Some(proof_of(&session)?);
             Ok::<_, io::Error>(TokioIo::new(session))
         }
@@ -132,7 +132,7 @@ fn ended() -> io::Error {
     io::Error::new(io::ErrorKind::ConnectionAborted, ENDED)
 }
 
-async fn greet(
+async fn handshake(
     uri: &Uri,
     config: Arc<ClientConfig>,
     name: ServerName<'static>,

@@ -21,8 +21,8 @@ use mdns_sd::{Receiver, ServiceEvent};
 use tokio::time::Instant;
 
 use crate::announce::{SERVICE_TYPE, instance_name};
-use crate::discovery::Shared;
 use crate::record::hex;
+use crate::shared::Shared;
 use crate::sighting::{Refusal, Sighting};
 
 /// Most nodes known at a time. A LAN has a handful; the bound is against floods.
@@ -71,7 +71,7 @@ impl Browser {
         };
         // The query is sent before the first `next`, so that a node that browses and then announces misses no
         // answer.
-        let _opened_or_told_by_next = browser.open();
+        let _retried_by_next = browser.open();
         browser
     }
 
@@ -95,7 +95,7 @@ impl Browser {
             };
             match received {
                 Ok(event) => {
-                    if let Some(event) = self.judge(event) {
+                    if let Some(event) = self.handle(event) {
                         return Some(event);
                     }
                 }
@@ -121,7 +121,7 @@ impl Browser {
         self.shared.engine.browse(SERVICE_TYPE)
     }
 
-    fn judge(&mut self, event: ServiceEvent) -> Option<Event> {
+    fn handle(&mut self, event: ServiceEvent) -> Option<Event> {
         match event {
             ServiceEvent::ServiceResolved(service) => {
                 self.reopen_pause = Duration::from_millis(REOPEN_FIRST_MS);
@@ -152,7 +152,7 @@ fn instance_of(fullname: &str) -> &str {
 #[derive(Default)]
 struct Known {
     nodes: BTreeMap<String, Result<Sighting, Refusal>>,
-    told_full: bool,
+    logged_full: bool,
     refusals_logged: usize,
 }
 
@@ -163,7 +163,7 @@ impl Known {
             return None;
         }
         if before.is_none() && self.nodes.len() == KNOWN_LIMIT {
-            if !std::mem::replace(&mut self.told_full, true) {
+            if !std::mem::replace(&mut self.logged_full, true) {
                 log::warn!(limit = KNOWN_LIMIT; "more nodes announce themselves than are kept; the rest is \
                                                  ignored");
             }
@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(known.refusals_logged, REFUSALS_LOGGED_MAX);
     }
 
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
 
     /// A node on loopback whose id contains this process's id.
     fn newcomer(which: u64) -> (Discovery, Record) {
@@ -284,11 +284,11 @@ mod tests {
         let mut browser = discovery.browse();
         discovery.shared.engine.stop_browse(SERVICE_TYPE).unwrap();
         let (_other, record) = newcomer(0x7e57);
-        timeout(PATIENCE, next_about(&mut browser, record.node_id)).await.expect("the newcomer is seen");
+        timeout(TIMEOUT, next_about(&mut browser, record.node_id)).await.expect("the newcomer is seen");
 
         discovery.shutdown().await;
         let end = async { while browser.next().await.is_some() {} };
-        timeout(PATIENCE, end).await.expect("the end is reported");
+        timeout(TIMEOUT, end).await.expect("the end is reported");
     }
 
     #[tokio::test]
@@ -296,7 +296,7 @@ mod tests {
         let discovery = Discovery::start(Scope::Loopback).unwrap();
         let mut browser = discovery.browse();
         let (other, record) = newcomer(0x7e58);
-        timeout(PATIENCE, next_about(&mut browser, record.node_id)).await.expect("the newcomer is seen");
+        timeout(TIMEOUT, next_about(&mut browser, record.node_id)).await.expect("the newcomer is seen");
 
         for _ in 0..3 {
             let now = Instant::now();
@@ -308,12 +308,12 @@ mod tests {
                 if browser.ask_again_at > now && browser.successor.is_none() {
                     break;
                 }
-                assert!(now.elapsed() < PATIENCE, "it does not ask, or does not read the new answers");
+                assert!(now.elapsed() < TIMEOUT, "it does not ask, or does not read the new answers");
             }
         }
         other.shutdown().await;
         let gone =
-            timeout(PATIENCE, next_about(&mut browser, record.node_id)).await.expect("its departure is seen");
+            timeout(TIMEOUT, next_about(&mut browser, record.node_id)).await.expect("its departure is seen");
         assert_eq!(gone, Event::Gone(record.node_id));
     }
 }

@@ -22,6 +22,7 @@ use crate::browse::Browser;
 use crate::error::Error;
 use crate::interfaces::Scope;
 use crate::record::Record;
+use crate::shared::{Announced, Shared};
 
 /// How long `shutdown` waits for the goodbye.
 const GOODBYE_TIMEOUT_MS: u64 = 1_000;
@@ -31,19 +32,6 @@ const BUSY_PAUSE_MS: u64 = 10;
 /// A running mDNS engine.
 pub struct Discovery {
     pub(crate) shared: Arc<Shared>,
-}
-
-/// What a [`Discovery`] and its [`Browser`] share.
-pub(crate) struct Shared {
-    pub engine: ServiceDaemon,
-    pub scope: Scope,
-    pub browsing: AtomicBool,
-    announced: Mutex<Option<Announced>>,
-}
-
-struct Announced {
-    node_id: u64,
-    listen: SocketAddr,
 }
 
 impl Discovery {
@@ -119,13 +107,6 @@ impl Discovery {
 impl Drop for Discovery {
     fn drop(&mut self) {
         let _ended_already_or_busy = self.shared.engine.shutdown();
-    }
-}
-
-impl Shared {
-    /// The id of the node announced here, which browsing must not report.
-    pub fn own_id(&self) -> Option<u64> {
-        self.announced.lock().unwrap().as_ref().map(|announced| announced.node_id)
     }
 }
 

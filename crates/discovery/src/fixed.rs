@@ -36,13 +36,13 @@ pub struct BadPeer {
 /// Parses a comma-separated list of at least one node, each named once.
 pub fn parse_peers(list: &str) -> Result<Vec<Peer>, BadPeer> {
     let mut peers = Vec::new();
-    for piece in list.split(',') {
-        let peer: Peer = piece.parse()?;
+    for item in list.split(',') {
+        let peer: Peer = item.parse()?;
         if peers.contains(&peer) {
-            return Err(bad(piece, "it is named twice"));
+            return Err(bad(item, "it is named twice"));
         }
         if peers.len() == PEERS_LIMIT {
-            return Err(bad(piece, "it is one too many, a list has at most 32"));
+            return Err(bad(item, "it is one too many, a list has at most 32"));
         }
         peers.push(peer);
     }
@@ -52,9 +52,9 @@ pub fn parse_peers(list: &str) -> Result<Vec<Peer>, BadPeer> {
 impl FromStr for Peer {
     type Err = BadPeer;
 
-    fn from_str(piece: &str) -> Result<Peer, BadPeer> {
-        let refuse = |why| bad(piece, why);
-        let trimmed = piece.trim();
+    fn from_str(item: &str) -> Result<Peer, BadPeer> {
+        let refuse = |why| bad(item, why);
+        let trimmed = item.trim();
         let address = match trimmed.split_once("://") {
             None => trimmed,
             Some(("http", rest)) => rest.strip_suffix('/').unwrap_or(rest),
@@ -82,8 +82,8 @@ impl fmt::Display for Peer {
     }
 }
 
-fn bad(piece: &str, why: &'static str) -> BadPeer {
-    BadPeer { piece: piece.chars().take(HOST_BYTES).collect(), why }
+fn bad(item: &str, why: &'static str) -> BadPeer {
+    BadPeer { piece: item.chars().take(HOST_BYTES).collect(), why }
 }
 
 fn split(address: &str) -> Result<(&str, Option<&str>), &'static str> {
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn the_bad_piece_is_named() {
         let long = "x".repeat(254);
-        for (list, piece, why) in [
+        for (list, item, why) in [
             ("", "", "missing"),
             ("a,,b", "", "missing"),
             ("a,b:0", "b:0", "port"),
@@ -192,7 +192,7 @@ mod tests {
             (&long, &long[..253], "253"),
         ] {
             let error = parse_peers(list).expect_err(list);
-            assert_eq!(error.piece, piece, "{list}");
+            assert_eq!(error.piece, item, "{list}");
             assert!(error.why.contains(why), "{list}: {error}");
         }
         let many: Vec<String> = (0..33).map(|n| format!("pi{n}")).collect();

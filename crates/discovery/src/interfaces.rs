@@ -100,10 +100,10 @@ impl Scope {
                 .collect(),
             _ => Vec::new(),
         };
-        let told = |(name, is_p2p): (&str, bool)| {
+        let describe = |(name, is_p2p): (&str, bool)| {
             if is_p2p { format!("{name} (point-to-point: no mDNS)") } else { String::from(name) }
         };
-        let all: Vec<String> = up.into_iter().map(told).chain(missing).collect();
+        let all: Vec<String> = up.into_iter().map(describe).chain(missing).collect();
         if all.is_empty() { "none is up".to_string() } else { all.join(", ") }
     }
 }

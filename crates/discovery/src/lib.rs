@@ -22,6 +22,7 @@ mod fixed;
 mod interfaces;
 mod name;
 mod record;
+mod shared;
 mod sighting;
 
 pub use browse::{Browser, Event};

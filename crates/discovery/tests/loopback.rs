@@ -11,7 +11,7 @@ use discovery::{Browser, Discovery, Error, Event, PROTOCOL_VERSION, Record, Scop
 use tokio::time::{sleep, timeout};
 
 /// Generous: a node is seen within about a second on an idle machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Node {
     discovery: Discovery,
@@ -47,7 +47,7 @@ impl Node {
     /// error.
     async fn sees(&mut self, ours: &[u64], mut expected: Vec<Event>) {
         while !expected.is_empty() {
-            let event = timeout(PATIENCE, self.browser.next())
+            let event = timeout(TIMEOUT, self.browser.next())
                 .await
                 .unwrap_or_else(|_| panic!("still waiting for {expected:?}"))
                 .unwrap();
@@ -106,7 +106,7 @@ async fn nodes_come_change_and_leave() {
     a.sees_nothing(&ours, Duration::from_secs(3)).await;
 
     // One node leaves and comes back.
-    timeout(PATIENCE, c.discovery.shutdown()).await.expect("a goodbye is bounded");
+    timeout(TIMEOUT, c.discovery.shutdown()).await.expect("a goodbye is bounded");
     a.sees(&ours, vec![Event::Gone(ours[2])]).await;
     let c = Node::start("kitchen", ours[2], 3);
     a.sees(&ours, vec![c.sighting(3)]).await;
@@ -116,7 +116,7 @@ async fn nodes_come_change_and_leave() {
 async fn a_client_finds_without_announcing() {
     let node = Node::start("garden", random_id(), 4);
     let wanted = |seen: &[Sighting]| seen.iter().any(|sighting| sighting.record == node.record);
-    let found = find(Scope::Loopback, PATIENCE, wanted).await.unwrap();
+    let found = find(Scope::Loopback, TIMEOUT, wanted).await.unwrap();
     assert!(wanted(&found));
 }
 

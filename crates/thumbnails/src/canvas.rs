@@ -6,7 +6,7 @@
 /// The longer side of a thumbnail in pixels, at most.
 pub const SIDE_MAX: u32 = 320;
 /// A grey on which both dark and light drawings can be seen.
-const GROUND: f32 = 144.0;
+const BACKGROUND: f32 = 144.0;
 
 /// Red, green, blue and opacity.
 pub type Pixel = [u8; 4];
@@ -31,7 +31,7 @@ pub struct Canvas {
 }
 
 /// A finished thumbnail.
-pub struct Small {
+pub struct Bitmap {
     pub width: usize,
     pub height: usize,
     /// Red, green and blue of each pixel, row by row.
@@ -85,14 +85,14 @@ impl Canvas {
         }
     }
 
-    pub fn finish(self) -> Small {
-        let on_ground = |[red, green, blue, opacity]: [f32; 4]| {
-            let ground = GROUND * (1.0 - opacity);
-            [red, green, blue].map(|colour| (colour + ground + 0.5) as u8)
+    pub fn finish(self) -> Bitmap {
+        let on_background = |[red, green, blue, opacity]: [f32; 4]| {
+            let background = BACKGROUND * (1.0 - opacity);
+            [red, green, blue].map(|colour| (colour + background + 0.5) as u8)
         };
         let rows = self.sums.chunks_exact(self.width + 1).take(self.height);
-        let pixels = rows.flat_map(|row| &row[..self.width]).map(|sum| on_ground(*sum)).collect();
-        Small { width: self.width, height: self.height, pixels }
+        let pixels = rows.flat_map(|row| &row[..self.width]).map(|sum| on_background(*sum)).collect();
+        Bitmap { width: self.width, height: self.height, pixels }
     }
 }
 
@@ -103,8 +103,8 @@ fn add(sum: &mut [f32; 4], pixel: [f32; 4], weight: f32) {
 }
 
 /// Where a row or column goes if it becomes `scale` (at most 1) rows or columns.
-fn share(place: u32, scale: f64) -> Share {
-    let (begin, end) = (f64::from(place) * scale, f64::from(place + 1) * scale);
+fn share(position: u32, scale: f64) -> Share {
+    let (begin, end) = (f64::from(position) * scale, f64::from(position + 1) * scale);
     let border = begin.floor() + 1.0;
     Share {
         first: begin as usize,

@@ -5,27 +5,27 @@ use std::f32::consts::{FRAC_1_SQRT_2, PI};
 
 /// How exactly each of the 64 waves of a block is stored, by rows: the proposals of the standard, halved, which
 /// programs call a quality of 75.
-const BRIGHTNESS_STEPS: [u8; 64] = [
+const LUMA_QUANTIZATION: [u8; 64] = [
     8, 6, 5, 8, 12, 20, 26, 31, 6, 6, 7, 10, 13, 29, 30, 28, 7, 7, 8, 12, 20, 29, 35, 28, 7, 9, 11, 15, 26,
     44, 40, 31, 9, 11, 19, 28, 34, 55, 52, 39, 12, 18, 28, 32, 41, 52, 57, 46, 25, 32, 39, 44, 52, 61, 60,
     51, 36, 46, 48, 49, 56, 50, 52, 50,
 ];
-const COLOUR_STEPS: [u8; 64] = [
+const CHROMA_QUANTIZATION: [u8; 64] = [
     9, 9, 12, 24, 50, 50, 50, 50, 9, 11, 13, 33, 50, 50, 50, 50, 12, 13, 28, 50, 50, 50, 50, 50, 24, 33, 50,
     50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50,
     50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50,
 ];
 
 /// The order in which the waves of a block are stored, the slowest first.
-const ORDER: [u8; 64] = [
+const ZIGZAG: [u8; 64] = [
     0, 1, 8, 16, 9, 2, 3, 10, 17, 24, 32, 25, 18, 11, 4, 5, 12, 19, 26, 33, 40, 48, 41, 34, 27, 20, 13, 6, 7,
     14, 21, 28, 35, 42, 49, 56, 57, 50, 43, 36, 29, 22, 15, 23, 30, 37, 44, 51, 58, 59, 52, 45, 38, 31, 39,
     46, 53, 60, 61, 54, 47, 55, 62, 63,
 ];
 
 /// The number of codes of each length, for the differences of the slowest waves and for all others.
-const SLOWEST_LENGTHS: [u8; 16] = [0, 1, 5, 1, 1, 1, 1, 1, 1, 0, 0, 0, 0, 0, 0, 0];
-const OTHER_LENGTHS: [u8; 16] = [0, 2, 1, 3, 3, 2, 4, 3, 5, 5, 4, 4, 0, 0, 1, 125];
+const DC_LENGTHS: [u8; 16] = [0, 1, 5, 1, 1, 1, 1, 1, 1, 0, 0, 0, 0, 0, 0, 0];
+const AC_LENGTHS: [u8; 16] = [0, 2, 1, 3, 3, 2, 4, 3, 5, 5, 4, 4, 0, 0, 1, 125];
 /// The symbols with the shortest codes: how many zeros come before a wave, and its number of bits. All others
 /// follow in the order of their numbers.
 const FREQUENT: [u8; 37] = [
@@ -34,14 +34,14 @@ const FREQUENT: [u8; 37] = [
     0x62, 0x72, 0x82,
 ];
 const SIXTEEN_ZEROS: u8 = 0xF0;
-const NO_MORE: u8 = 0x00;
+const END_OF_BLOCK: u8 = 0x00;
 
 /// Writes a picture of at most 65,535 pixels in each direction, given row by row.
 pub fn encode(width: usize, pixels: &[[u8; 3]]) -> Vec<u8> {
     let height = pixels.len() / width;
     assert!(height > 0 && width * height == pixels.len(), "rows are complete");
     let side = |side: usize| u16::try_from(side).expect("a JPEG has at most 65,535 pixels in each direction");
-    let symbols = [(0..12).collect(), other_symbols()];
+    let symbols = [(0..12).collect(), ac_symbols()];
     let mut file = vec![0xFF, 0xD8];
     let mut segment = |marker: u8, body: &[&[u8]]| {
         let body = body.concat();
@@ -50,19 +50,19 @@ pub fn encode(width: usize, pixels: &[[u8; 3]]) -> Vec<u8> {
         file.extend(body);
     };
     segment(0xE0, &[b"JFIF\0\x01\x01\0\0\x01\0\x01\0\0"]);
-    for (table, steps) in [(0, BRIGHTNESS_STEPS), (1, COLOUR_STEPS)] {
-        segment(0xDB, &[&[table], &ORDER.map(|place| steps[usize::from(place)])]);
+    for (table, steps) in [(0, LUMA_QUANTIZATION), (1, CHROMA_QUANTIZATION)] {
+        segment(0xDB, &[&[table], &ZIGZAG.map(|index| steps[usize::from(index)])]);
     }
     let size = [side(height).to_be_bytes(), side(width).to_be_bytes()].concat();
     segment(0xC0, &[&[8], &size, &[3, 1, 0x22, 0, 2, 0x11, 1, 3, 0x11, 1]]);
-    segment(0xC4, &[&[0x00], &SLOWEST_LENGTHS, &symbols[0]]);
-    segment(0xC4, &[&[0x10], &OTHER_LENGTHS, &symbols[1]]);
+    segment(0xC4, &[&[0x00], &DC_LENGTHS, &symbols[0]]);
+    segment(0xC4, &[&[0x10], &AC_LENGTHS, &symbols[1]]);
     segment(0xDA, &[&[3, 1, 0, 2, 0, 3, 0, 0, 63, 0]]);
 
-    let mut data = Data {
-        slowest_codes: codes(&SLOWEST_LENGTHS, &symbols[0]),
-        other_codes: codes(&OTHER_LENGTHS, &symbols[1]),
-        heights: heights(),
+    let mut scan = Scan {
+        dc_codes: codes(&DC_LENGTHS, &symbols[0]),
+        ac_codes: codes(&AC_LENGTHS, &symbols[1]),
+        dct_basis: dct_basis(),
         file,
         bits: 0,
         count: 0,
@@ -73,27 +73,35 @@ pub fn encode(width: usize, pixels: &[[u8; 3]]) -> Vec<u8> {
         let four = [(0, 0), (1, 0), (0, 1), (1, 1)].map(|(right, down)| pixel(2 * x + right, 2 * y + down));
         [0, 1, 2].map(|colour| four.iter().map(|pixel| pixel[colour]).sum::<f32>() / 4.0)
     };
-    let blue = |x, y| (mean(x, y)[2] - brightness(mean(x, y))) / 1.772;
-    let red = |x, y| (mean(x, y)[0] - brightness(mean(x, y))) / 1.402;
-    let mut before = [0; 3];
+    let blue = |x, y| (mean(x, y)[2] - luma(mean(x, y))) / 1.772;
+    let red = |x, y| (mean(x, y)[0] - luma(mean(x, y))) / 1.402;
+    let mut previous_dc = [0; 3];
     for y in (0..height).step_by(16) {
         for x in (0..width).step_by(16) {
             for (right, down) in [(0, 0), (8, 0), (0, 8), (8, 8)] {
-                let block = |column, row| brightness(pixel(x + right + column, y + down + row)) - 128.0;
-                data.write(block, &BRIGHTNESS_STEPS, &mut before[0]);
+                let block = |column, row| luma(pixel(x + right + column, y + down + row)) - 128.0;
+                scan.write(block, &LUMA_QUANTIZATION, &mut previous_dc[0]);
             }
-            data.write(|column, row| blue(x / 2 + column, y / 2 + row), &COLOUR_STEPS, &mut before[1]);
-            data.write(|column, row| red(x / 2 + column, y / 2 + row), &COLOUR_STEPS, &mut before[2]);
+            scan.write(
+                |column, row| blue(x / 2 + column, y / 2 + row),
+                &CHROMA_QUANTIZATION,
+                &mut previous_dc[1],
+            );
+            scan.write(
+                |column, row| red(x / 2 + column, y / 2 + row),
+                &CHROMA_QUANTIZATION,
+                &mut previous_dc[2],
+            );
         }
     }
-    data.finish()
+    scan.finish()
 }
 
-fn brightness([red, green, blue]: [f32; 3]) -> f32 {
+fn luma([red, green, blue]: [f32; 3]) -> f32 {
     0.299 * red + 0.587 * green + 0.114 * blue
 }
 
-fn other_symbols() -> Vec<u8> {
+fn ac_symbols() -> Vec<u8> {
     let all = (0x00..=0xFF).filter(|symbol| (1..=10).contains(&(symbol & 15)));
     FREQUENT.into_iter().chain(all.filter(|symbol| !FREQUENT.contains(symbol))).collect()
 }
@@ -114,57 +122,58 @@ fn codes(lengths: &[u8; 16], symbols: &[u8]) -> [(u32, u32); 256] {
 }
 
 /// The height of each wave at each of the eight dots of a row or column.
-fn heights() -> [[f32; 8]; 8] {
-    let height = |wave: usize, dot: usize| {
-        let turn = (2 * dot + 1) as f32 * wave as f32 * PI / 16.0;
-        turn.cos() / 2.0 * if wave == 0 { FRAC_1_SQRT_2 } else { 1.0 }
+fn dct_basis() -> [[f32; 8]; 8] {
+    let cosine = |frequency: usize, sample: usize| {
+        let angle = (2 * sample + 1) as f32 * frequency as f32 * PI / 16.0;
+        angle.cos() / 2.0 * if frequency == 0 { FRAC_1_SQRT_2 } else { 1.0 }
     };
-    std::array::from_fn(|wave| std::array::from_fn(|dot| height(wave, dot)))
+    std::array::from_fn(|frequency| std::array::from_fn(|sample| cosine(frequency, sample)))
 }
 
 /// The compressed blocks behind the headers.
-struct Data {
-    slowest_codes: [(u32, u32); 256],
-    other_codes: [(u32, u32); 256],
-    heights: [[f32; 8]; 8],
+struct Scan {
+    dc_codes: [(u32, u32); 256],
+    ac_codes: [(u32, u32); 256],
+    dct_basis: [[f32; 8]; 8],
     file: Vec<u8>,
     /// Bits that do not fill a byte yet.
     bits: u64,
     count: u32,
 }
 
-impl Data {
+impl Scan {
     /// Writes a block whose dots, from -128 to 127, are given by column and row. The slowest wave is told by its
     /// difference from the one before.
-    fn write(&mut self, dot: impl Fn(usize, usize) -> f32, steps: &[u8; 64], before: &mut i32) {
+    fn write(&mut self, sample: impl Fn(usize, usize) -> f32, steps: &[u8; 64], previous_dc: &mut i32) {
         let rows: [[f32; 8]; 8] = std::array::from_fn(|row| {
-            let dots: [f32; 8] = std::array::from_fn(|column| dot(column, row));
-            self.heights.map(|wave| wave.iter().zip(dots).map(|(height, dot)| height * dot).sum())
+            let samples: [f32; 8] = std::array::from_fn(|column| sample(column, row));
+            self.dct_basis
+                .map(|cosines| cosines.iter().zip(samples).map(|(cosine, sample)| cosine * sample).sum())
         });
-        let stored = ORDER.map(|place| {
-            let place = usize::from(place);
-            let down = self.heights[place / 8].iter().zip(rows);
-            let strength: f32 = down.map(|(height, row)| height * row[place % 8]).sum();
-            (strength / f32::from(steps[place])).round() as i32
+        let quantized = ZIGZAG.map(|index| {
+            let index = usize::from(index);
+            let down = self.dct_basis[index / 8].iter().zip(rows);
+            let coefficient: f32 = down.map(|(cosine, row)| cosine * row[index % 8]).sum();
+            (coefficient / f32::from(steps[index])).round() as i32
         });
-        let difference = stored[0] - std::mem::replace(before, stored[0]);
-        self.put(self.slowest_codes[bits_of(difference) as usize]);
+        let difference = quantized[0] - std::mem::replace(previous_dc, quantized[0]);
+        self.put(self.dc_codes[bits_of(difference) as usize]);
         self.put_value(difference);
         let mut zeros = 0;
-        for wave in &stored[1..] {
-            if *wave == 0 {
+        for coefficient in &quantized[1..] {
+            if *coefficient == 0 {
                 zeros += 1;
                 continue;
             }
             for _ in 0..zeros / 16 {
-                self.put(self.other_codes[usize::from(SIXTEEN_ZEROS)]);
+                self.put(self.ac_codes[usize::from(SIXTEEN_ZEROS)]);
             }
-            self.put(self.other_codes[(zeros % 16) << 4 | bits_of(*wave) as usize]);
-            self.put_value(*wave);
+            self.put(self.ac_codes[(zeros % 16) << 4 | bits_of(*coefficient) as usize]);
+            self.put_value(*coefficient);
             zeros = 0;
         }
         if zeros > 0 {
-            self.put(self.other_codes[usize::from(NO_MORE)]);
+            self.put(self.ac_codes[usize::from(END_OF_BLOCK)]);
         }
     }
 

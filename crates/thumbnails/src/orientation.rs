@@ -1,7 +1,7 @@
 //! How a camera was held. It stores its pictures as the sensor sees them, and tells by a number from 1 to 8 how
 //! they are to be turned.
 
-use crate::canvas::Small;
+use crate::canvas::Bitmap;
 
 /// As EXIF numbers it.
 const TAG: u16 = 0x0112;
@@ -49,14 +49,14 @@ fn number(exif: &[u8]) -> Option<u16> {
     let directory = if is_little { u32::from_le_bytes(first) } else { u32::from_be_bytes(first) } as usize;
     let entries = usize::from(short(directory)?);
     let entry = (0..entries)
-        .map(|place| directory + 2 + place * ENTRY_BYTES)
+        .map(|position| directory + 2 + position * ENTRY_BYTES)
         .take_while(|at| at + ENTRY_BYTES <= exif.len())
         .find(|at| short(*at) == Some(TAG))?;
     (short(entry + 2)? == TYPE_SHORT).then(|| short(entry + 8))?
 }
 
 /// Turns a thumbnail as its camera was held.
-pub(crate) fn upright(small: Small, orientation: Orientation) -> Small {
+pub(crate) fn upright(small: Bitmap, orientation: Orientation) -> Bitmap {
     let Orientation { mirror_columns, mirror_rows, swap } = orientation;
     let (width, height) = if swap { (small.height, small.width) } else { (small.width, small.height) };
     let from = |x: usize, y: usize| {
@@ -66,5 +66,5 @@ pub(crate) fn upright(small: Small, orientation: Orientation) -> Small {
         small.pixels[y * small.width + x]
     };
     let pixels = (0..height).flat_map(|y| (0..width).map(move |x| (x, y))).map(|(x, y)| from(x, y)).collect();
-    Small { width, height, pixels }
+    Bitmap { width, height, pixels }
 }

@@ -20,11 +20,15 @@ use rustls::pki_types::CertificateDer;
 use crate::clock::{BEGINNING, NO_END};
 use crate::grant::PREFIX_MAX_BYTES;
 use crate::key_pair::{no_randomness, requested_key};
-use crate::subject::SCHEME;
-use crate::{Error, KeyPair, Subject, UnixSecs, Who, certificate, hex, tls};
+use crate::subject::{SCHEME, decode_hex};
+use crate::{Error, KeyPair, Subject, UnixSecs, Who, certificate, tls};
 
 /// Longest cluster name that a certificate can carry.
 pub const CLUSTER_NAME_MAX_BYTES: usize = 64;
+
+/// Most authorities that are trusted at a time: the current one, and earlier ones whose certificates are
+/// still in use.
+pub const AUTHORITIES_MAX: usize = 4;
 
 pub struct Authority {
     cluster_id: [u8; 16],
@@ -40,7 +44,7 @@ impl Authority {
         let serial = certificate::new_serial(now)?;
         // The serial gives two authorities of one cluster different names, so that only one of them has to be
         // tried to find the signer of a certificate.
-        let mut params = blank(&format!("rusty-kv authority {}", hex::encode(&serial)), &serial, NO_END);
+        let mut params = blank(&format!("rusty-kv authority {}", hex::encode(serial)), &serial, NO_END);
         params.distinguished_name.push(DnType::OrganizationName, cluster_name);
         params.subject_alt_names.push(uri(&own_uri(&cluster_id)));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -116,8 +120,8 @@ impl Authority {
 impl fmt::Debug for Authority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Authority")
-            .field("cluster_id", &hex::encode(&self.cluster_id))
-            .field("hash", &hex::encode(&self.hash()))
+            .field("cluster_id", &hex::encode(self.cluster_id))
+            .field("hash", &hex::encode(self.hash()))
             .finish()
     }
 }
@@ -132,7 +136,7 @@ pub(crate) fn cluster_of(cert_der: &[u8]) -> Result<[u8; 16], Error> {
     certificate::read(cert_der, |cert| {
         let id =
             certificate::only_uri(cert)?.strip_prefix(SCHEME).and_then(|rest| rest.strip_suffix(AUTHORITY));
-        id.and_then(hex::decode_array).ok_or_else(|| Error::malformed("authority", "it names no cluster"))
+        id.and_then(decode_hex).ok_or_else(|| Error::malformed("authority", "it names no cluster"))
     })
 }
 

@@ -1,4 +1,4 @@
-//! How long certificates are valid, and how their contents are read. Nothing is verified here; `judge` does
+//! How long certificates are valid, and how their contents are read. Nothing is verified here; `verifier` does
 //! that.
 //!
 //! All certificates are valid from 1970 on, so this date does not tell when one was signed. The holder needs

@@ -10,13 +10,14 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use webpki::EndEntityCert;
 
 use crate::clock::GivenTime;
-use crate::judge::{Judge, explained, only_our_signatures};
+use crate::verifier::{Verifier, only_our_signatures, to_tls_error};
 use crate::{Clock, Credentials, Error, tls};
 
 /// The configuration for calls that use the name from [`server_name`](crate::server_name). The clock is read
 /// in each handshake. Changed credentials need a new configuration.
 pub fn client_config(credentials: &Credentials, clock: Clock) -> Result<Arc<ClientConfig>, Error> {
-    let servers = Arc::new(Servers(Judge::new(credentials.subject()?.cluster_id, &credentials.authorities)?));
+    let servers =
+        Arc::new(Servers(Verifier::new(credentials.subject()?.cluster_id, &credentials.authorities)?));
     let config = ClientConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(clock)))
         .with_protocol_versions(tls::VERSIONS)
         .expect("ring speaks TLS 1.3")
@@ -38,7 +39,7 @@ pub(crate) fn hardened(mut config: ClientConfig) -> ClientConfig {
 }
 
 #[derive(Debug)]
-struct Servers(Judge);
+struct Servers(Verifier);
 
 impl ServerCertVerifier for Servers {
     fn verify_server_cert(
@@ -49,10 +50,10 @@ impl ServerCertVerifier for Servers {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        self.0.admit_server(leaf, now)?;
+        self.0.check_server(leaf, now)?;
         EndEntityCert::try_from(leaf)
             .and_then(|cert| cert.verify_is_valid_for_subject_name(name))
-            .map_err(explained)?;
+            .map_err(to_tls_error)?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -5,12 +5,8 @@ use std::fmt;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
 use crate::certificate::{expires, issued};
-use crate::judge::Judge;
+use crate::verifier::Verifier;
 use crate::{Error, Subject, UnixSecs, hash_of, subject_of};
-
-/// Most authorities that are trusted at a time: the current one, and earlier ones whose certificates are
-/// still in use.
-pub const AUTHORITIES_MAX: usize = 4;
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Credentials {
@@ -72,5 +68,5 @@ impl fmt::Debug for Credentials {
 
 /// Whether `authority` has signed `leaf`, regardless of its expiry.
 fn signed_by(leaf: &[u8], authority: &[u8]) -> bool {
-    Judge::of_one(authority).is_ok_and(|judge| judge.has_signed(leaf))
+    Verifier::of_one(authority).is_ok_and(|verifier| verifier.has_signed(leaf))
 }

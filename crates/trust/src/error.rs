@@ -1,7 +1,5 @@
 //! Errors in data that others sent or that was stored.
 
-use crate::hex;
-
 /// An error caused from outside this program. No message contains a secret.
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 pub enum Error {

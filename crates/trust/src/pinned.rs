@@ -19,7 +19,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::client_config::hardened;
 use crate::clock::{BEGINNING, GivenTime};
-use crate::judge::{Judge, only_our_signatures, refused};
+use crate::verifier::{Verifier, only_our_signatures, refused};
 use crate::{Error, authority, tls};
 
 /// The configuration for calls that use [`joining_name`](crate::joining_name). The server's certificate tells
@@ -53,8 +53,8 @@ impl ServerCertVerifier for Pinned {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let pinned = others.iter().take(CHAIN_MAX).find(|cert| authority::hash_of(cert) == self.ca_hash);
-        let judge = Judge::of_one(pinned.ok_or_else(|| refused(Error::NotPinned))?).map_err(refused)?;
-        judge.admit_server(leaf, now).map(|()| ServerCertVerified::assertion())
+        let verifier = Verifier::of_one(pinned.ok_or_else(|| refused(Error::NotPinned))?).map_err(refused)?;
+        verifier.check_server(leaf, now).map(|()| ServerCertVerified::assertion())
     }
 
     only_our_signatures!();

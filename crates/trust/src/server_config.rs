@@ -13,7 +13,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DistinguishedName, ServerConfig};
 
 use crate::clock::GivenTime;
-use crate::judge::{Judge, only_our_signatures};
+use crate::verifier::{Verifier, only_our_signatures};
 use crate::{Clock, Credentials, Error, Who, tls};
 
 /// The configuration for a node. The clock is read in each handshake. Changed credentials need a new
@@ -23,7 +23,7 @@ pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Serv
     if !matches!(subject.who, Who::Node(_)) {
         return Err(Error::NotANode);
     }
-    let callers = Arc::new(Callers(Judge::new(subject.cluster_id, &credentials.authorities)?));
+    let callers = Arc::new(Callers(Verifier::new(subject.cluster_id, &credentials.authorities)?));
     let mut config = ServerConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(clock)))
         .with_protocol_versions(tls::VERSIONS)
         .expect("ring speaks TLS 1.3")
@@ -38,7 +38,7 @@ pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Serv
 }
 
 #[derive(Debug)]
-struct Callers(Judge);
+struct Callers(Verifier);
 
 impl ClientCertVerifier for Callers {
     fn client_auth_mandatory(&self) -> bool {
@@ -57,7 +57,7 @@ impl ClientCertVerifier for Callers {
         _others: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        self.0.admit_caller(leaf, now).map(|()| ClientCertVerified::assertion())
+        self.0.check_caller(leaf, now).map(|()| ClientCertVerified::assertion())
     }
 
     only_our_signatures!();

@@ -7,8 +7,8 @@
 
 use std::str::FromStr;
 
+use crate::Error;
 use crate::grant::{Grant, PREFIX_MAX_BYTES};
-use crate::{Error, hex};
 
 /// The holder of a certificate.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -27,7 +27,7 @@ pub(crate) const SCHEME: &str = "rusty-kv://";
 
 impl Subject {
     pub fn to_uri(&self) -> String {
-        let cluster = hex::encode(&self.cluster_id);
+        let cluster = hex::encode(self.cluster_id);
         match &self.who {
             Who::Node(id) => format!("{SCHEME}{cluster}{NODE}{id:016x}"),
             Who::Client { id, grant: Grant { role, prefix } } => {
@@ -44,7 +44,7 @@ impl FromStr for Subject {
         Error::unless_within("subject", uri.len(), URI_MAX_BYTES)?;
         let rest = uri.strip_prefix(SCHEME).ok_or_else(|| wrong("it does not begin with rusty-kv://"))?;
         let (cluster, who) = rest.split_at_checked(CLUSTER_DIGITS).ok_or_else(|| wrong(CLUSTER_FORM))?;
-        let cluster_id = hex::decode_array(cluster).ok_or_else(|| wrong(CLUSTER_FORM))?;
+        let cluster_id = decode_hex(cluster).ok_or_else(|| wrong(CLUSTER_FORM))?;
         let who = if let Some(id) = who.strip_prefix(NODE) {
             Who::Node(read_id(id)?)
         } else if let Some(client) = who.strip_prefix(CLIENT) {
@@ -70,14 +70,18 @@ fn read_client(text: &str) -> Result<Who, Error> {
     let (id, rest) = text.split_once(ROLE).ok_or_else(|| wrong("it names no role"))?;
     let (role, prefix) = rest.split_once(PREFIX).ok_or_else(|| wrong("it names no prefix"))?;
     Error::unless_within("prefix", prefix.len() / 2, PREFIX_MAX_BYTES)?;
-    let prefix = hex::decode(prefix).ok_or_else(|| wrong("the prefix is not lower-case hex"))?;
+    let prefix = decode_hex(prefix).ok_or_else(|| wrong("the prefix is not lower-case hex"))?;
     Ok(Who::Client { id: read_id(id)?, grant: Grant { role: role.parse()?, prefix } })
 }
 
 fn read_id(text: &str) -> Result<u64, Error> {
-    hex::decode_array(text)
-        .map(u64::from_be_bytes)
-        .ok_or_else(|| wrong("the id is not 16 lower-case hex digits"))
+    decode_hex(text).map(u64::from_be_bytes).ok_or_else(|| wrong("the id is not 16 lower-case hex digits"))
+}
+
+/// Accepts only lower-case digits, so that each value has exactly one spelling.
+pub(crate) fn decode_hex<T: hex::FromHex>(text: &str) -> Option<T> {
+    let is_lower_case = !text.bytes().any(|byte| byte.is_ascii_uppercase());
+    T::from_hex(text).ok().filter(|_| is_lower_case)
 }
 
 fn wrong(why: &'static str) -> Error {

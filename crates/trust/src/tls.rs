@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use rustls::crypto::CryptoProvider;
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{DnsName, ServerName};
-use rustls::{PeerIncompatible, SupportedProtocolVersion};
-
-use crate::{hex, judge};
+use rustls::{PeerIncompatible, SignatureScheme, SupportedProtocolVersion};
 
 /// The name under which the nodes of a cluster are verified, whatever address was dialled.
 pub fn server_name(cluster_id: &[u8; 16]) -> ServerName<'static> {
@@ -24,12 +22,18 @@ pub(crate) fn host_name(cluster_id: &[u8; 16]) -> String {
 }
 
 pub(crate) const VERSIONS: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
+/// The only signature algorithms accepted, for certificates and for handshakes.
+pub const ALGORITHMS: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorithms {
+    all: &[webpki::ring::ECDSA_P256_SHA256],
+    mapping: &[(SignatureScheme::ECDSA_NISTP256_SHA256, &[webpki::ring::ECDSA_P256_SHA256])],
+};
+
 const DOMAIN: &str = "rusty-kv.internal";
 const JOINING: &str = "join.rusty-kv.internal";
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
-        signature_verification_algorithms: judge::ALGORITHMS,
+        signature_verification_algorithms: ALGORITHMS,
         ..rustls::crypto::ring::default_provider()
     })
 }

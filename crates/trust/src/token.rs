@@ -14,7 +14,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest;
 
-use crate::{Error, hex, random};
+use crate::{Error, random};
 
 /// Length of every token's text.
 pub const TOKEN_BYTES: usize = MARK.len() + HASH_CHARS + 1 + SECRET_CHARS;
@@ -68,7 +68,7 @@ impl FromStr for Token {
 
 impl fmt::Debug for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Token").field("id", &hex::encode(&self.id)).finish_non_exhaustive()
+        f.debug_struct("Token").field("id", &hex::encode(self.id)).finish_non_exhaustive()
     }
 }
 

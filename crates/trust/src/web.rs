@@ -30,7 +30,7 @@ use rustls::{
 };
 
 use crate::{
-    CLUSTER_NAME_MAX_BYTES, Error, KeyPair, UnixSecs, certificate, hash_of, hex, key_pair::no_randomness,
+    CLUSTER_NAME_MAX_BYTES, Error, KeyPair, UnixSecs, certificate, hash_of, key_pair::no_randomness,
 };
 
 /// How long a certificate is valid before and after the time of its signing.
@@ -158,7 +158,7 @@ impl WebAuthority {
 
 impl fmt::Debug for WebAuthority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("WebAuthority").field("hash", &hex::encode(&self.hash())).finish_non_exhaustive()
+        f.debug_struct("WebAuthority").field("hash", &hex::encode(self.hash())).finish_non_exhaustive()
     }
 }
 
@@ -224,7 +224,7 @@ mod tests {
         authority.sign(&KeyPair::make().unwrap(), "pi1", subjects, NOW).unwrap()
     }
 
-    fn judged(authority: &WebAuthority, leaf: &[u8], at: UnixSecs) -> Result<(), webpki::Error> {
+    fn verify(authority: &WebAuthority, leaf: &[u8], at: UnixSecs) -> Result<(), webpki::Error> {
         let (cert, leaf) = (CertificateDer::from(authority.cert_der()), CertificateDer::from(leaf));
         let anchors = [webpki::anchor_from_trusted_cert(&cert).unwrap()];
         let leaf = EndEntityCert::try_from(&leaf).unwrap();
@@ -238,13 +238,13 @@ mod tests {
         let authority = authority();
         for private in ["pi1.local", "pi1.lan", "pi1.home.arpa", "localhost"] {
             assert!(is_private_name(private));
-            assert_eq!(judged(&authority, &leaf(&authority, vec![dns(private)]), NOW), Ok(()), "{private}");
+            assert_eq!(verify(&authority, &leaf(&authority, vec![dns(private)]), NOW), Ok(()), "{private}");
         }
         for public in ["bank.example", "local.example", "evillocal", "pi1"] {
             assert!(!is_private_name(public));
             let leaf = leaf(&authority, vec![dns("pi1.local"), dns(public)]);
             assert_eq!(
-                judged(&authority, &leaf, NOW),
+                verify(&authority, &leaf, NOW),
                 Err(webpki::Error::NameConstraintViolation),
                 "{public}"
             );
@@ -265,7 +265,7 @@ mod tests {
         ] {
             let address: IpAddr = address.parse().unwrap();
             let leaf = leaf(&authority, vec![SanType::IpAddress(address)]);
-            assert_eq!(judged(&authority, &leaf, NOW).is_ok(), is_private, "{address}");
+            assert_eq!(verify(&authority, &leaf, NOW).is_ok(), is_private, "{address}");
             assert_eq!(is_private_address(address), is_private, "{address}");
         }
     }
@@ -298,7 +298,7 @@ mod tests {
             (NOW.0 + WEB_LIFE_S, true),
             (NOW.0 + WEB_LIFE_S + 1, false),
         ] {
-            assert_eq!(judged(&authority, &leaf, UnixSecs(at)).is_ok(), is_valid, "{at}");
+            assert_eq!(verify(&authority, &leaf, UnixSecs(at)).is_ok(), is_valid, "{at}");
         }
     }
 

@@ -5,20 +5,20 @@
 //! - Everything that restores can be repeated: a key that has the same bytes already is left alone. So these
 //!   requests are sent again after any failure, and carry no session.
 
-mod moment;
-mod restoring;
+mod restore;
+mod snapshot;
 
 use std::sync::Arc;
 
 use tonic::{Response, Status};
 
-use crate::{
-    client::Client,
-    connection::{fault::Effect, pool::Node, tries::Tries},
-    error::Error,
-};
+use crate::client::Client;
+use crate::connection::pool::Node;
+use crate::connection::retry::Retry;
+use crate::error::Error;
+use crate::fault::Effect;
 
-pub use moment::{Snapshot, SnapshotError};
+pub use snapshot::{Snapshot, SnapshotError};
 
 impl Client {
     /// Sends a request that can be repeated until a node carries it out.
@@ -27,7 +27,7 @@ impl Client {
         request: Q,
         call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
     ) -> Result<A, Error> {
-        let tries = Tries::new(&self.pool, self.options.stall);
-        tries.send(Effect::None, Tries::bound, request, call).await
+        let retry = Retry::new(&self.pool, self.options.stall);
+        retry.send(Effect::None, Retry::bound, request, call).await
     }
 }

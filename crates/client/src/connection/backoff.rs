@@ -26,12 +26,6 @@ impl Backoff {
     }
 }
 
-/// A number for [`Backoff::pause`]. Without system randomness all clients pause equally long, which is slow
-/// but not wrong.
-pub fn random() -> u32 {
-    getrandom::u32().unwrap_or(u32::MAX / 2)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

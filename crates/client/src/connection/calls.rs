@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_stream::Stream;
 use tonic::{Code, Status, Streaming};
 
-use crate::connection::fault::{Effect, Fault};
+use crate::fault::{Effect, Fault};
 
 /// The number of calls without an answer that a node accepts on one stream.
 const CALLS_MAX: usize = 1_024;
@@ -42,7 +42,7 @@ pub enum Lost {
 
 struct Shared {
     state: Mutex<State>,
-    room: Semaphore,
+    permits: Semaphore,
 }
 
 #[derive(Default)]
@@ -71,8 +71,8 @@ enum End {
 impl Calls {
     /// Must be called in a runtime, which runs the stream until it ends.
     pub fn open(channel: Channel) -> Calls {
-        let shared = Arc::new(Shared { state: Mutex::default(), room: Semaphore::new(CALLS_MAX) });
-        tokio::spawn(converse(shared.clone(), channel));
+        let shared = Arc::new(Shared { state: Mutex::default(), permits: Semaphore::new(CALLS_MAX) });
+        tokio::spawn(run_stream(shared.clone(), channel));
         Calls { shared }
     }
 
@@ -82,9 +82,9 @@ impl Calls {
 
     pub async fn call(&self, call: Call, effect: Effect, bound: Instant) -> Result<Answer, Lost> {
         let not_sent = || Lost::Fault(Fault::timed_out(Effect::None));
-        let _room = match self.shared.room.try_acquire() {
-            Ok(room) => room,
-            Err(_) => timeout_at(bound, self.shared.room.acquire())
+        let _permit = match self.shared.permits.try_acquire() {
+            Ok(permit) => permit,
+            Err(_) => timeout_at(bound, self.shared.permits.acquire())
                 .await
                 .map_err(|_| not_sent())?
                 .expect("nobody closes it"),
@@ -197,12 +197,12 @@ impl Shared {
 }
 
 /// Runs the stream until it ends, and then notifies the waiting calls.
-async fn converse(shared: Arc<Shared>, channel: Channel) {
+async fn run_stream(shared: Arc<Shared>, channel: Channel) {
     // If the runtime drops this future early, that also ends the stream.
-    let mut ending =
-        Ending { shared: shared.clone(), end: End::Broken("the runtime of the connection ended".into()) };
+    let mut guard =
+        EndGuard { shared: shared.clone(), end: End::Broken("the runtime of the connection ended".into()) };
     let requests = Requests { shared: shared.clone(), has_gathered: false };
-    ending.end = match KvClient::new(channel).calls(requests).await {
+    guard.end = match KvClient::new(channel).calls(requests).await {
         Ok(response) => listen(&shared, response.into_inner()).await,
         Err(status) => End::Refused(status),
     };
@@ -231,7 +231,7 @@ fn take_ready(
         match Pin::new(&mut *responses).poll_next(cx) {
             Poll::Ready(Some(Ok(answer))) => answers.push(answer),
             Poll::Ready(Some(Err(status))) => {
-                return Poll::Ready(Some(End::Broken(crate::connection::fault::innermost(&status))));
+                return Poll::Ready(Some(End::Broken(crate::fault::innermost(&status))));
             }
             Poll::Ready(None) => return Poll::Ready(Some(End::Broken("the node ended the stream".into()))),
             Poll::Pending if answers.is_empty() => return Poll::Pending,
@@ -241,12 +241,12 @@ fn take_ready(
     Poll::Ready(None)
 }
 
-struct Ending {
+struct EndGuard {
     shared: Arc<Shared>,
     end: End,
 }
 
-impl Drop for Ending {
+impl Drop for EndGuard {
     fn drop(&mut self) {
         let mut state = self.shared.state.lock().unwrap();
         state.end = Some(self.end.clone());
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn calls_that_follow_answers_leave_together_and_a_single_one_at_once() {
-        let shared = Arc::new(Shared { state: Mutex::default(), room: Semaphore::new(CALLS_MAX) });
+        let shared = Arc::new(Shared { state: Mutex::default(), permits: Semaphore::new(CALLS_MAX) });
         let mut requests = Requests { shared: shared.clone(), has_gathered: false };
         let woken = Arc::new(Woken::default());
         let waker = woken.clone().into();

@@ -1,9 +1,9 @@
-//! Connections to the nodes, and a request's way from one to the next until it is answered.
+//! Connections to the nodes, and retries of requests across them.
 
+pub mod active_login;
 pub mod backoff;
 pub mod calls;
-pub mod fault;
-pub mod login_in_use;
 pub mod pool;
+pub mod retry;
 pub mod sessions;
-pub mod tries;
+pub mod survey;

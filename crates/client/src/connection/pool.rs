@@ -34,13 +34,13 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Status;
 use tonic::transport::Endpoint;
 
-use crate::cluster::id::{ClusterId, matches_cluster};
-use crate::cluster::remembered::{AddressCache, Remembered};
+use crate::address_cache::{AddressCache, KnownCluster};
+use crate::cluster_id::{ClusterId, matches_cluster};
+use crate::connection::active_login::ActiveLogin;
 use crate::connection::calls::{Calls, Lost};
-use crate::connection::fault::{Effect, Fault};
-use crate::connection::login_in_use::LoginInUse;
+use crate::connection::retry::attempt;
 use crate::connection::sessions::Sessions;
-use crate::connection::tries::attempt;
+use crate::fault::{Effect, Fault};
 use crate::login::file::Login;
 
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
@@ -51,10 +51,10 @@ const PING_INTERVAL_MS: u64 = 2_000;
 const PING_TIMEOUT_MS: u64 = 3_000;
 /// Longest time to wait for the given addresses to identify themselves, and the time to wait after the first
 /// has answered.
-const MEET_MS: u64 = 1_000;
+const IDENTIFY_ALL_MS: u64 = 1_000;
 const SETTLE_MS: u64 = 500;
 /// Most clusters that are recorded.
-const CLUSTERS_MET: usize = 8;
+const CLUSTERS_SEEN_MAX: usize = 8;
 /// Most addresses kept besides the given ones; a cluster has at most 7 members.
 const LEARNED_PEERS: usize = 32;
 
@@ -77,24 +77,11 @@ enum Line {
     Unary,
 }
 
-/// Why a node cannot be used now.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NodeError {
-    /// Nothing answers there.
-    Unreachable(String),
-    /// What answers there is not a rusty-kv node, or is a node of another cluster.
-    Foreign(Reason, String),
-    /// It belongs to a closed cluster that does not admit this user.
-    LockedOut(String),
-    /// It answered, but did not execute the request.
-    Refused(Reason, String),
-}
-
 pub struct Pool {
     given: Vec<Peer>,
     wanted: Option<String>,
-    memory: Option<AddressCache>,
-    login: Option<LoginInUse>,
+    cache: Option<AddressCache>,
+    login: Option<ActiveLogin>,
     /// Number of connections to each node.
     lanes: usize,
     turn: AtomicUsize,
@@ -109,7 +96,7 @@ struct State {
     preferred: Option<Peer>,
     cluster: Option<ClusterId>,
     /// Matching clusters that answered at given addresses, each with the address that answered.
-    met: BTreeMap<ClusterId, Remembered>,
+    seen: BTreeMap<ClusterId, KnownCluster>,
     /// One slot for each lane.
     slots: BTreeMap<Peer, Vec<Arc<Slot>>>,
 }
@@ -162,7 +149,7 @@ impl Node {
     pub async fn call(&self, call: Call, effect: Effect, bound: Instant) -> Result<Answer, Fault> {
         if let Some(stream) = self.stream() {
             match stream.call(call.clone(), effect, bound).await {
-                Ok(Answer::Error(detail)) => return Err(Fault::told(detail, effect)),
+                Ok(Answer::Error(detail)) => return Err(Fault::from_detail(detail, effect)),
                 Ok(answer) => return Ok(answer),
                 Err(Lost::Fault(fault)) => return Err(fault),
                 Err(Lost::NoSuchMethod) => *self.line.lock().unwrap() = Line::Unary,
@@ -202,20 +189,20 @@ impl Pool {
         given: Vec<Peer>,
         wanted: Option<String>,
         cluster: Option<ClusterId>,
-        memory: Option<AddressCache>,
+        cache: Option<AddressCache>,
         lanes: usize,
     ) -> Pool {
         let state = State {
             learned: Vec::new(),
             preferred: None,
             cluster,
-            met: BTreeMap::new(),
+            seen: BTreeMap::new(),
             slots: BTreeMap::new(),
         };
         Pool {
             given,
             wanted,
-            memory,
+            cache,
             login: None,
             lanes: lanes.max(1),
             turn: AtomicUsize::new(0),
@@ -225,13 +212,13 @@ impl Pool {
     }
 
     /// Whether this authority signed the login's certificate. Always true without a login.
-    pub fn comes_by(&self, authority: &[u8]) -> bool {
+    pub fn is_trusted_by(&self, authority: &[u8]) -> bool {
         self.login.as_ref().is_none_or(|login| login.current().is_signed_by(authority))
     }
 
     /// Connects as this user of a closed cluster.
     pub fn with_login(self, login: Option<Login>) -> Pool {
-        Pool { login: login.map(LoginInUse::new), ..self }
+        Pool { login: login.map(ActiveLogin::new), ..self }
     }
 
     /// Asks the given addresses at once to identify themselves. Once a node has answered, the addresses that
@@ -250,7 +237,7 @@ impl Pool {
                 (peer, node)
             });
         }
-        let mut until = Instant::now() + time.min(Duration::from_millis(MEET_MS));
+        let mut until = Instant::now() + time.min(Duration::from_millis(IDENTIFY_ALL_MS));
         while !waiting.is_empty()
             && let Ok(Some(Ok((peer, node)))) = timeout_at(until, asking.join_next()).await
         {
@@ -272,8 +259,8 @@ impl Pool {
     }
 
     /// The matching clusters that answered at given addresses.
-    pub fn met(&self) -> Vec<Remembered> {
-        self.state.lock().unwrap().met.values().cloned().collect()
+    pub fn clusters_seen(&self) -> Vec<KnownCluster> {
+        self.state.lock().unwrap().seen.values().cloned().collect()
     }
 
     /// Every address worth a try, the most promising first.
@@ -289,7 +276,7 @@ impl Pool {
     }
 
     /// The first candidate, if its connection is already open.
-    pub fn favourite(&self, lane: usize) -> Option<Arc<Node>> {
+    pub fn preferred_connection(&self, lane: usize) -> Option<Arc<Node>> {
         let state = self.state.lock().unwrap();
         let peer = state.preferred.iter().chain(&self.given).chain(&state.learned).next()?;
         let open = state.slots.get(peer)?[lane].try_lock().ok()?;
@@ -356,13 +343,13 @@ impl Pool {
     }
 
     async fn open(&self, peer: &Peer, lane: usize) -> Result<Arc<Node>, NodeError> {
-        let login = self.login.as_ref().map(LoginInUse::current);
+        let login = self.login.as_ref().map(ActiveLogin::current);
         // With a login, a node must prove its identity, even on this machine: while the node is down, any
         // program may use its port.
         let (channel, identity) = identified(peer, login.as_ref()).await?;
         self.admit(peer, &identity)?;
         if let Some(login) = &self.login {
-            login.keep_young(&channel, &identity).await;
+            login.renew_if_due(&channel, &identity).await;
         }
         Ok(Arc::new(Node { peer: peer.clone(), identity, lane, channel, line: Mutex::new(Line::Closed) }))
     }
@@ -376,9 +363,9 @@ impl Pool {
                 id.filter(|_| matches_cluster(self.wanted.as_deref(), &identity.cluster_name, id))
             {
                 state.cluster.get_or_insert(id);
-                if state.met.len() < CLUSTERS_MET && self.given.contains(peer) {
-                    let fresh = || Remembered::new(id, &identity.cluster_name, [peer.to_string()]);
-                    state.met.entry(id).or_insert_with(fresh);
+                if state.seen.len() < CLUSTERS_SEEN_MAX && self.given.contains(peer) {
+                    let fresh = || KnownCluster::new(id, &identity.cluster_name, [peer.to_string()]);
+                    state.seen.entry(id).or_insert_with(fresh);
                 }
             }
             state.cluster
@@ -388,17 +375,17 @@ impl Pool {
             return Err(NodeError::Foreign(Reason::OtherCluster, text));
         }
         if id.is_some() {
-            self.sessions.told(identity.applied_index);
+            self.sessions.observe(identity.applied_index);
         }
         self.learn(identity.members.iter().flat_map(|member| &member.addresses));
-        if let (Some(memory), Some(id)) = (&self.memory, id) {
+        if let (Some(cache), Some(id)) = (&self.cache, id) {
             let own = peer.to_string();
             let addresses = identity.members.iter().flat_map(|member| member.addresses.iter().cloned());
-            let told = Remembered::new(id, &identity.cluster_name, addresses.chain([own]));
+            let known = KnownCluster::new(id, &identity.cluster_name, addresses.chain([own]));
             // A board that still fetches the state knows no members, and cannot serve yet.
             match identity.members.is_empty() {
-                true => memory.store_if_new(&told),
-                false => memory.store(&told),
+                true => cache.store_if_new(&known),
+                false => cache.store(&known),
             }
         }
         Ok(())
@@ -414,7 +401,7 @@ async fn identified(peer: &Peer, login: Option<&Login>) -> Result<(Channel, Stat
     let mut admin = AdminClient::new(channel.clone());
     let asking = timeout(Duration::from_millis(IDENTIFY_TIMEOUT_MS), admin.status(StatusRequest {}));
     let answer = asking.await.map_err(|_| NodeError::Unreachable(Fault::timed_out(Effect::None).message))?;
-    let identity = answer.map_err(|status| miss(&status))?.into_inner();
+    let identity = answer.map_err(|status| failure(&status))?.into_inner();
     is_known.store(true, Ordering::Relaxed);
     Ok((channel, identity))
 }
@@ -446,7 +433,7 @@ async fn connect(
 }
 
 /// Why a node does not identify itself.
-fn miss(status: &Status) -> NodeError {
+fn failure(status: &Status) -> NodeError {
     let fault = Fault::of(status, Effect::None);
     match fault.reason {
         Reason::Removed => NodeError::Foreign(fault.reason, fault.message),

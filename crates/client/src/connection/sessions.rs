@@ -46,7 +46,7 @@ pub struct Sessions {
 #[derive(Default)]
 struct State {
     /// The largest index that a node is known to have applied.
-    told: u64,
+    applied: u64,
     /// In the order of their last use.
     idle: VecDeque<Session>,
 }
@@ -60,9 +60,9 @@ impl Session {
 
 impl Sessions {
     /// Records that a node of the cluster has applied this index.
-    pub fn told(&self, index: u64) {
+    pub fn observe(&self, index: u64) {
         let mut state = self.state.lock().unwrap();
-        state.told = state.told.max(index);
+        state.applied = state.applied.max(index);
     }
 
     /// Takes a session for one write.
@@ -72,7 +72,7 @@ impl Sessions {
             if let Some(session) = state.idle.pop_back() {
                 return Ok(Session { serial: session.serial + 1, ..session });
             }
-            state.told
+            state.applied
         };
         let id = getrandom::u64().map_err(|error| {
             Error::new(
@@ -84,12 +84,12 @@ impl Sessions {
         Ok(Session { id, opened, serial: 1, used: 0 })
     }
 
-    /// Takes back a session whose write has a known result. `told` is an index applied by then, or 0 if none
+    /// Takes back a session whose write has a known result. `applied` is an index applied by then, or 0 if none
     /// was reported.
-    pub fn give_back(&self, session: Session, told: u64) {
+    pub fn give_back(&self, session: Session, applied: u64) {
         let mut state = self.state.lock().unwrap();
-        state.told = state.told.max(told);
-        let used = state.told;
+        state.applied = state.applied.max(applied);
+        let used = state.applied;
         state.idle.push_back(Session { used, ..session });
         if state.idle.len() > IDLE_MAX {
             state.idle.pop_front();
@@ -110,7 +110,7 @@ impl Sessions {
     pub fn replace(&self, expired: &Session, index: u64) -> Result<Session, Error> {
         {
             let mut state = self.state.lock().unwrap();
-            state.told = state.told.max(index);
+            state.applied = state.applied.max(index);
             state.idle.retain(|idle| idle.used > expired.used);
         }
         self.take()
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn the_session_used_last_is_taken_first_with_the_next_number() {
         let sessions = Sessions::default();
-        sessions.told(7);
+        sessions.observe(7);
         let (a, b) = (sessions.take().unwrap(), sessions.take().unwrap());
         assert_ne!(a.id, b.id);
         assert_eq!((a.opened, a.serial, b.opened, b.serial), (7, 1, 7, 1));
@@ -141,8 +141,8 @@ mod tests {
     #[test]
     fn an_older_index_told_later_changes_nothing() {
         let sessions = Sessions::default();
-        sessions.told(9);
-        sessions.told(3);
+        sessions.observe(9);
+        sessions.observe(3);
         assert_eq!(sessions.take().unwrap().opened, 9);
     }
 
@@ -163,12 +163,12 @@ mod tests {
     #[test]
     fn with_an_expired_session_those_used_before_it_are_forgotten_and_no_others() {
         let sessions = Sessions::default();
-        let [before, expiring, behind] = [(); 3].map(|()| sessions.take().unwrap());
-        let survivor = behind.id;
+        let [before, expiring, after] = [(); 3].map(|()| sessions.take().unwrap());
+        let survivor = after.id;
         sessions.give_back(before, 10);
         sessions.give_back(expiring, 11);
         let expiring = sessions.take().unwrap();
-        sessions.give_back(behind, 12);
+        sessions.give_back(after, 12);
         let new = sessions.replace(&expiring, 50).unwrap();
         assert_eq!((new.id, new.serial), (survivor, 2));
         let new = sessions.replace(&new, 50).unwrap();

@@ -15,8 +15,8 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Endpoint;
 use trust::{KeyPair, Token};
 
-use crate::connection::fault::{Effect, Fault};
 use crate::error::{Error, Kind};
+use crate::fault::{Effect, Fault};
 use crate::login::file::Login;
 
 const CONNECT_TIMEOUT_MS: u64 = 2_000;
@@ -59,36 +59,37 @@ struct Applicant<'a> {
     csr: Vec<u8>,
     /// Why there is no login yet. A member's answer takes precedence over an address without a member.
     last: Error,
-    met_a_member: bool,
+    reached_member: bool,
 }
 
 type Refusal = (Error, Option<String>);
-type Met = (Peer, Channel, Proof);
+type Connected = (Peer, Channel, Proof);
 
 impl<'a> Applicant<'a> {
     fn new(token: &'a Token, name: &'a str) -> Result<Applicant<'a>, Error> {
-        let key = KeyPair::make().map_err(trouble)?;
-        let csr = key.csr().map_err(trouble)?;
+        let key = KeyPair::make().map_err(key_error)?;
+        let csr = key.csr().map_err(key_error)?;
         let last = Error::new(Kind::NotExecuted, "no node answers", "name one with --addr HOST");
-        Ok(Applicant { token, name, key, csr, last, met_a_member: false })
+        Ok(Applicant { token, name, key, csr, last, reached_member: false })
     }
 
     /// `None` if another attempt may succeed.
     async fn ask_all(&mut self, peers: impl Iterator<Item = Peer>) -> Result<Option<Login>, Error> {
         let ca_hash = self.token.ca_hash;
-        let mut dialling: JoinSet<Result<Met, Error>> = peers.map(|peer| meet(peer, ca_hash)).collect();
+        let mut dialling: JoinSet<Result<Connected, Error>> =
+            peers.map(|peer| connect_pinned(peer, ca_hash)).collect();
         let mut named = 0;
-        while let Some(met) = dialling.join_next().await {
-            let (peer, channel, proof) = match met.expect("dialling does not panic") {
-                Ok(met) => met,
+        while let Some(connected) = dialling.join_next().await {
+            let (peer, channel, proof) = match connected.expect("dialling does not panic") {
+                Ok(connected) => connected,
                 Err(error) => {
-                    if !self.met_a_member {
+                    if !self.reached_member {
                         self.last = error;
                     }
                     continue;
                 }
             };
-            self.met_a_member = true;
+            self.reached_member = true;
             match self.ask(&peer, channel, &proof).await {
                 Ok(mut login) => {
                     if !login.peers.contains(&peer) {
@@ -104,7 +105,7 @@ impl<'a> Applicant<'a> {
                         leader.and_then(|address| address.parse().ok()).filter(|_| named < NAMED_MAX)
                     {
                         named += 1;
-                        dialling.spawn(meet(leader, ca_hash));
+                        dialling.spawn(connect_pinned(leader, ca_hash));
                     }
                     self.last = error;
                 }
@@ -154,7 +155,7 @@ impl<'a> Applicant<'a> {
 }
 
 /// Connects to a node and makes it prove that it belongs to the token's cluster.
-async fn meet(peer: Peer, ca_hash: [u8; 32]) -> Result<Met, Error> {
+async fn connect_pinned(peer: Peer, ca_hash: [u8; 32]) -> Result<Connected, Error> {
     let endpoint = Endpoint::from_shared(format!("http://{peer}"))
         .map_err(|why| unreachable(&peer, &why.to_string()))?;
     let endpoint = endpoint.connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS));
@@ -192,8 +193,8 @@ pub async fn log_in_locally(socket: &Path, time: Duration) -> Result<Login, Erro
 async fn admitted_locally(socket: &Path) -> Result<Login, Error> {
     let channel = local(socket).await?;
     let (mut trust, mut admin) = (TrustClient::new(channel.clone()), AdminClient::new(channel));
-    let key = KeyPair::make().map_err(trouble)?;
-    let csr = key.csr().map_err(trouble)?;
+    let key = KeyPair::make().map_err(key_error)?;
+    let csr = key.csr().map_err(key_error)?;
     let answer = trust
         .local_login(v1::RenewRequest { csr: csr.into() })
         .await
@@ -284,7 +285,7 @@ fn is_final(reason: Reason) -> bool {
     )
 }
 
-fn trouble(error: trust::Error) -> Error {
+fn key_error(error: trust::Error) -> Error {
     Error::new(Kind::File, error.to_string(), "")
 }
 

@@ -24,10 +24,10 @@ use proto::v1;
 use serde::{Deserialize, Serialize};
 use trust::{Clock, Credentials, KeyPair, Subject, UnixSecs, Who};
 
-use crate::cluster::id::{ClusterId, matches_cluster};
-use crate::connection::backoff::random;
+use crate::cluster_id::{ClusterId, matches_cluster};
 use crate::error::{Error, Kind};
-use crate::login::home;
+use crate::home;
+use crate::random::random;
 
 /// A larger file is not ours.
 const FILE_BYTES: u64 = 64 << 10;
@@ -47,7 +47,7 @@ pub struct Login {
     credentials: Credentials,
     time_s: u64,
     /// Where the login is stored, if it is.
-    kept: Option<Logins>,
+    store: Option<Logins>,
 }
 
 /// The logins of a user, by cluster.
@@ -62,7 +62,7 @@ struct OnDisk {
     cluster_name: String,
     addresses: Vec<String>,
     #[serde(flatten)]
-    papers: NodeCredentials,
+    stored: NodeCredentials,
 }
 
 /// The fields that a user's login and a node's credentials file have in common.
@@ -106,7 +106,7 @@ impl Login {
                 authorities: certificate.authorities.iter().map(|authority| authority.to_vec()).collect(),
             },
             time_s: certificate.time_s,
-            kept: None,
+            store: None,
         };
         match login.check() {
             Ok(()) => Ok(login),
@@ -116,17 +116,17 @@ impl Login {
 
     /// The login of a stopped node, made from `papers.toml` in its data directory. With it, other nodes
     /// report their status and allow nothing else.
-    pub fn of_node(papers: &str, cluster_name: &str, peers: Vec<Peer>) -> Option<Login> {
-        let papers: NodeCredentials = toml::from_str(papers).ok()?;
-        let credentials = papers.credentials().ok()?;
+    pub fn of_node(credentials_file: &str, cluster_name: &str, peers: Vec<Peer>) -> Option<Login> {
+        let stored: NodeCredentials = toml::from_str(credentials_file).ok()?;
+        let credentials = stored.credentials().ok()?;
         let cluster_id = ClusterId(credentials.subject().ok()?.cluster_id);
         Some(Login {
             cluster_id,
             cluster_name: cluster_name.into(),
             peers,
             credentials,
-            time_s: papers.time_s,
-            kept: None,
+            time_s: stored.time_s,
+            store: None,
         })
     }
 
@@ -192,8 +192,8 @@ impl Login {
         };
         let mut login = Login::of(answer, key)?;
         login.peers.clone_from(&self.peers);
-        login.kept.clone_from(&self.kept);
-        if let Some(logins) = &self.kept {
+        login.store.clone_from(&self.store);
+        if let Some(logins) = &self.store {
             logins.store(&login)?;
         }
         Ok(login)
@@ -234,11 +234,11 @@ impl Logins {
     /// The logins for the wanted cluster; several if nothing tells them apart. The error names a file that
     /// may be the right one but cannot be used.
     pub fn matching(&self, wanted: Option<&str>) -> Result<Vec<Login>, Error> {
-        let (mut meant, mut unusable) = (Vec::new(), Vec::new());
+        let (mut matching, mut unusable) = (Vec::new(), Vec::new());
         for (cluster_id, login) in self.read_all() {
             match login {
                 Ok(login) if matches_cluster(wanted, &login.cluster_name, Some(cluster_id)) => {
-                    meant.push(login)
+                    matching.push(login)
                 }
                 Ok(_) => {}
                 Err(error) => unusable.push((cluster_id, error)),
@@ -248,10 +248,10 @@ impl Logins {
         // name, this file may be the right one.
         match unusable
             .into_iter()
-            .find(|(cluster_id, _)| meant.is_empty() || matches_cluster(wanted, "", Some(*cluster_id)))
+            .find(|(cluster_id, _)| matching.is_empty() || matches_cluster(wanted, "", Some(*cluster_id)))
         {
             Some((_, error)) => Err(error),
-            None => Ok(meant),
+            None => Ok(matching),
         }
     }
 
@@ -261,7 +261,7 @@ impl Logins {
             let cluster_id = ClusterId::from_hex(path.file_name()?.to_str()?.strip_suffix(".toml")?)?;
             Some((
                 cluster_id,
-                read(&path, cluster_id).map(|login| Login { kept: Some(self.clone()), ..login }),
+                read(&path, cluster_id).map(|login| Login { store: Some(self.clone()), ..login }),
             ))
         };
         entries.filter_map(|entry| one(entry.path())).collect()
@@ -277,7 +277,7 @@ impl Logins {
             format: FORMAT,
             cluster_name: login.cluster_name.clone(),
             addresses: login.peers.iter().map(Peer::to_string).collect(),
-            papers: NodeCredentials {
+            stored: NodeCredentials {
                 time_s: login.time_s,
                 key: text(&login.credentials.key),
                 leaf: text(&login.credentials.leaf),
@@ -323,15 +323,15 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     if disk.format != FORMAT {
         return Err(damaged("it is of a later version of this program"));
     }
-    let credentials = disk.papers.credentials().map_err(|error| damaged(&error.to_string()))?;
+    let credentials = disk.stored.credentials().map_err(|error| damaged(&error.to_string()))?;
     let peers = disk.addresses.iter().filter_map(|address| address.parse().ok()).collect();
     let login = Login {
         cluster_id,
         cluster_name: disk.cluster_name,
         peers,
         credentials,
-        time_s: disk.papers.time_s,
-        kept: None,
+        time_s: disk.stored.time_s,
+        store: None,
     };
     login.check().map_err(|why| damaged(&why))?;
     Ok(login)

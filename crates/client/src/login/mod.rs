@@ -1,5 +1,4 @@
-//! What lets a user in to a closed cluster: how a login is obtained, and where it is kept.
+//! Logins to closed clusters: how they are obtained and stored.
 
 pub mod admission;
 pub mod file;
-pub mod home;

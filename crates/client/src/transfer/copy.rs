@@ -6,9 +6,9 @@ use bytes::Bytes;
 use proto::v1::{CopyRequest, Outcome, Reason};
 
 use crate::client::{Client, Written, check_key, written};
-use crate::connection::fault::Effect;
-use crate::connection::tries::{Tries, attempt};
+use crate::connection::retry::{Retry, attempt};
 use crate::error::Error;
+use crate::fault::Effect;
 use crate::meta::Condition;
 
 /// The result of a copy.
@@ -38,15 +38,15 @@ impl Client {
             condition: Condition::to_wire(condition),
             session: None,
         };
-        let mut tries = Tries::of_write(&self.pool, self.options.stall);
+        let mut retry = Retry::of_write(&self.pool, self.options.stall);
         let mut opened = None;
         loop {
-            let node = tries.next_leader().await?;
+            let node = retry.next_leader().await?;
             let session = opened.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             let request = CopyRequest { session: Some(session.stamp()), ..request.clone() };
             let call = async { node.kv().copy(request).await };
             // The leader may have to ask the other nodes for the value first, so this gets all the time.
-            let answer = attempt(tries.bound(), Effect::Possible, call).await;
+            let answer = attempt(retry.bound(), Effect::Possible, call).await;
             match answer.and_then(|answer| written(answer.result(), answer.meta)) {
                 Ok(written) => {
                     self.pool.sessions.give_back(session, written.revision());
@@ -58,7 +58,7 @@ impl Client {
                 }
                 Err(fault) => {
                     let expired = fault.expired;
-                    tries.failed(&node, fault).await?;
+                    retry.failed(&node, fault).await?;
                     opened = Some(self.pool.sessions.after(session, expired)?);
                 }
             }

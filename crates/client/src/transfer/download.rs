@@ -20,10 +20,10 @@ use tonic::Streaming;
 
 use crate::Progress;
 use crate::client::{Client, Value};
-use crate::connection::fault::{Effect, Fault};
 use crate::connection::pool::Node;
-use crate::connection::tries::{Tries, attempt, next_message};
+use crate::connection::retry::{Retry, attempt, next_message};
 use crate::error::{Error, Kind};
+use crate::fault::{Effect, Fault};
 use crate::meta::Meta;
 use crate::transfer::sink::Sink;
 
@@ -104,12 +104,12 @@ impl Client {
             offset: 0,
             hasher: blake3::Hasher::new(),
         };
-        let mut tries = Tries::new(&self.pool, self.options.stall);
+        let mut retry = Retry::new(&self.pool, self.options.stall);
         loop {
-            let node = tries.next().await?;
-            match fetch.stream(&node, &mut tries, self.options.stall, progress).await {
+            let node = retry.next().await?;
+            match fetch.stream(&node, &mut retry, self.options.stall, progress).await {
                 Ok(()) => return fetch.finish().await.map(|()| true),
-                Err(Ended::Fault(fault)) => tries.failed(&node, fault).await?,
+                Err(Ended::Fault(fault)) => retry.failed(&node, fault).await?,
                 Err(Ended::Changed) => return Ok(false),
                 Err(Ended::Local(error)) => return Err(error),
             }
@@ -122,7 +122,7 @@ impl Fetch<'_, '_> {
     async fn stream(
         &mut self,
         node: &Arc<Node>,
-        tries: &mut Tries,
+        retry: &mut Retry,
         stall: Duration,
         progress: Progress<'_>,
     ) -> Result<(), Ended> {
@@ -132,12 +132,12 @@ impl Fetch<'_, '_> {
             length: 0,
             revision: self.meta.modify_revision,
         };
-        let answer = attempt(bound(tries), Effect::None, node.kv().download(request)).await;
+        let answer = attempt(bound(retry), Effect::None, node.kv().download(request)).await;
         let mut stream = answer.map_err(ended)?;
-        let head = next(&mut stream, tries).await?;
+        let head = next(&mut stream, retry).await?;
         self.check_head(head)?;
         while self.offset < self.meta.size {
-            let Some(Part::Chunk(chunk)) = next(&mut stream, tries).await? else {
+            let Some(Part::Chunk(chunk)) = next(&mut stream, retry).await? else {
                 return Err(Ended::Fault(Fault::silent(Effect::None, "the stream ended early")));
             };
             let rest = self.meta.size - self.offset;
@@ -148,7 +148,7 @@ impl Fetch<'_, '_> {
             self.hasher.update(&chunk);
             self.offset += chunk.len() as u64;
             if !chunk.is_empty() {
-                tries.extend(stall);
+                retry.extend(stall);
                 progress(self.offset, Some(self.meta.size));
             }
         }
@@ -177,13 +177,13 @@ impl Fetch<'_, '_> {
     }
 }
 
-async fn next(stream: &mut Streaming<DownloadResponse>, tries: &Tries) -> Result<Option<Part>, Ended> {
-    let message = next_message(bound(tries), stream).await.map_err(ended)?;
+async fn next(stream: &mut Streaming<DownloadResponse>, retry: &Retry) -> Result<Option<Part>, Ended> {
+    let message = next_message(bound(retry), stream).await.map_err(ended)?;
     Ok(message.and_then(|message| message.part))
 }
 
-fn bound(tries: &Tries) -> Instant {
-    tries.bound().min(Instant::now() + Duration::from_millis(GAP_MS))
+fn bound(retry: &Retry) -> Instant {
+    retry.bound().min(Instant::now() + Duration::from_millis(GAP_MS))
 }
 
 fn ended(fault: Fault) -> Ended {

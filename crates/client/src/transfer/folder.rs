@@ -25,9 +25,9 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::task::spawn_blocking;
 
 use crate::CHUNK_BYTES;
-use crate::connection::backoff::random;
 use crate::error::Error;
 use crate::meta::WallTime;
+use crate::random::random;
 use crate::transfer::part::Part;
 use crate::transfer::sink::Sink;
 
@@ -56,7 +56,7 @@ pub enum Found {
 }
 
 /// Bytes that wait to become a file of the folder.
-pub(crate) struct Placed {
+pub(crate) struct FolderFile {
     pub writer: tokio::fs::File,
     /// `None` once it has become the file. It is dropped before `directory`, through which its path leads.
     part: Option<Part>,
@@ -118,9 +118,9 @@ impl Folder {
     ) -> Result<Sink<'static>, Error> {
         let name = self.path.join(path).display().to_string();
         let (folder, path) = (self.clone(), path.to_path_buf());
-        let placed = spawn_blocking(move || folder.place(&path, written)).await;
-        match placed.expect("opening a file does not panic") {
-            Ok(placed) => Ok(Sink::placed(name, placed)),
+        let folder_file = spawn_blocking(move || folder.create_file(&path, written)).await;
+        match folder_file.expect("opening a file does not panic") {
+            Ok(folder_file) => Ok(Sink::folder_file(name, folder_file)),
             Err(error) => Err(Error::file(format!("cannot write {name}"), error)),
         }
     }
@@ -135,14 +135,14 @@ impl Folder {
         }
     }
 
-    fn place(self: &Arc<Folder>, path: &Path, written: Option<WallTime>) -> io::Result<Placed> {
+    fn create_file(self: &Arc<Folder>, path: &Path, written: Option<WallTime>) -> io::Result<FolderFile> {
         let directory = self.directory(path, true).inspect_err(|error| self.note(error))?;
         // This path leads to the directory that was opened, whatever lies under its name by now.
         let name = Path::new("/proc/self/fd").join(directory.as_raw_fd().to_string()).join(name_of(path)?);
         let is_there = statat(&directory, name_of(path)?, AtFlags::SYMLINK_NOFOLLOW).is_ok();
         let part = Part::beside(&name, is_there).inspect_err(|error| self.note(error))?;
         let writer = tokio::fs::File::from_std(part.file.try_clone()?);
-        Ok(Placed { writer, part: Some(part), directory, name, written, folder: self.clone() })
+        Ok(FolderFile { writer, part: Some(part), directory, name, written, folder: self.clone() })
     }
 
     fn stat(&self, path: &Path) -> io::Result<Stat> {
@@ -181,7 +181,7 @@ impl Folder {
     }
 }
 
-impl Placed {
+impl FolderFile {
     pub async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.writer.write_all(bytes).await.inspect_err(|error| self.folder.note(error))
     }
@@ -247,7 +247,7 @@ fn ignores_case(directory: &OwnedFd) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transfer::sink::tests::{directory, names};
+    use crate::transfer::sink::tests::names;
 
     async fn write(folder: &Arc<Folder>, path: &str, bytes: &[u8]) -> Result<(), Error> {
         let written = Some(WallTime { ms: 1_000_000_000_000, is_certain: true });
@@ -258,7 +258,8 @@ mod tests {
 
     #[tokio::test]
     async fn files_appear_in_folders_that_are_made_with_the_time_of_their_value() {
-        let dir = directory("folder");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let folder = Arc::new(Folder::open(&dir.join("new/one")).unwrap());
         write(&folder, "2026/12/a.jpg", b"image").await.unwrap();
         let path = dir.join("new/one/2026/12/a.jpg");
@@ -271,23 +272,23 @@ mod tests {
         assert_eq!(folder.look(Path::new("2026")).unwrap(), Found::Folder);
         assert_eq!(folder.hash(Path::new("2026/12/a.jpg")).unwrap(), *blake3::hash(b"image").as_bytes());
         folder.sync().unwrap();
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 
     #[tokio::test]
     async fn an_existing_file_keeps_its_mode() {
-        let dir = directory("folder-mode");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         std::fs::write(dir.join("a"), "old").unwrap();
         std::fs::set_permissions(dir.join("a"), Permissions::from_mode(0o640)).unwrap();
-        write(&Arc::new(Folder::open(&dir).unwrap()), "a", b"new").await.unwrap();
+        write(&Arc::new(Folder::open(dir).unwrap()), "a", b"new").await.unwrap();
         assert_eq!(std::fs::read(dir.join("a")).unwrap(), b"new");
         assert_eq!(std::fs::metadata(dir.join("a")).unwrap().permissions().mode() & PERMISSIONS, 0o640);
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 
     #[tokio::test]
     async fn nothing_leads_out_of_the_folder() {
-        let dir = directory("folder-links");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         for name in ["in", "out"] {
             std::fs::create_dir(dir.join(name)).unwrap();
         }
@@ -302,17 +303,16 @@ mod tests {
         assert_eq!(names(&dir.join("out")), ["file"]);
         assert!(dir.join("in/file").is_symlink());
         assert_eq!(folder.look(Path::new("file")).unwrap(), Found::Other);
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 
     #[tokio::test]
     async fn a_full_disk_is_noticed() {
-        let dir = directory("folder-full");
-        let folder = Folder::open(&dir).unwrap();
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
+        let folder = Folder::open(dir).unwrap();
         folder.note(&ErrorKind::PermissionDenied.into());
         assert!(!folder.is_full());
         folder.note(&Errno::NOSPC.into());
         assert!(folder.is_full());
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{FlockOperation, OFlags, flock};
 use rustix::io::Errno;
 
-use crate::connection::backoff::random;
+use crate::random::random;
 
 /// Most simultaneous downloads of one file whose remains are found again.
-const PLACES: u32 = 8;
+const SLOTS: u32 = 8;
 /// How much of the file's name is used in the name of its part file. The whole name may be too long to
 /// extend.
 const NAME_CHARS: usize = 32;
@@ -34,9 +34,9 @@ impl Part {
     pub fn beside(destination: &Path, is_private: bool) -> io::Result<Part> {
         let mode = if is_private { PRIVATE_MODE } else { MODE };
         let mut made = None;
-        for place in 0..PLACES {
-            let path = path_of(destination, place)?;
-            remove_remains(&path);
+        for slot in 0..SLOTS {
+            let path = path_of(destination, slot)?;
+            remove_leftover(&path);
             if made.is_none() {
                 made = create(path, mode)?;
             }
@@ -78,10 +78,10 @@ impl Drop for Part {
     }
 }
 
-fn path_of(destination: &Path, place: u32) -> io::Result<PathBuf> {
+fn path_of(destination: &Path, slot: u32) -> io::Result<PathBuf> {
     let name = destination.file_name().ok_or(ErrorKind::InvalidInput)?;
     let mut hasher = blake3::Hasher::new();
-    hasher.update(name.as_encoded_bytes()).update(&place.to_le_bytes());
+    hasher.update(name.as_encoded_bytes()).update(&slot.to_le_bytes());
     let mark = &hasher.finalize().to_hex()[..8];
     let name: String = name.to_string_lossy().chars().take(NAME_CHARS).collect();
     Ok(destination.with_file_name(format!(".{mark}-{name}.part")))
@@ -100,7 +100,7 @@ fn create(path: PathBuf, mode: u32) -> io::Result<Option<Part>> {
 }
 
 /// Removes what a killed download has left at this path.
-fn remove_remains(path: &Path) {
+fn remove_leftover(path: &Path) {
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits() as i32;
     let Ok(file) = OpenOptions::new().read(true).write(true).custom_flags(flags).open(path) else { return };
     if flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok() && is_at(&file, path) {
@@ -118,11 +118,12 @@ fn is_at(file: &File, path: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transfer::sink::tests::{directory, names};
+    use crate::transfer::sink::tests::names;
 
     #[test]
     fn what_a_killed_download_left_is_removed_and_what_runs_is_not() {
-        let dir = directory("remains");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let photo = dir.join("photo");
         let running = Part::beside(&photo, false).unwrap();
         let killed = Part::beside(&photo, false).unwrap();
@@ -130,31 +131,31 @@ mod tests {
         let left = killed.path.clone().unwrap();
         drop(killed);
         std::fs::write(&left, "half").unwrap();
-        assert_eq!(names(&dir).len(), 2);
+        assert_eq!(names(dir).len(), 2);
 
         let next = Part::beside(&photo, false).unwrap();
         assert_eq!(next.file.metadata().unwrap().len(), 0);
         assert!(is_at(&running.file, running.path.as_ref().unwrap()), "it still runs");
-        assert_eq!(names(&dir).len(), 2);
+        assert_eq!(names(dir).len(), 2);
         drop((running, next));
-        assert!(names(&dir).is_empty());
-        std::fs::remove_dir(&dir).unwrap();
+        assert!(names(dir).is_empty());
     }
 
     #[test]
     fn more_downloads_of_a_file_than_there_are_places_all_have_a_part() {
-        let dir = directory("places");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let photo = dir.join("photo");
-        let parts: Vec<Part> = (0..PLACES + 2).map(|_| Part::beside(&photo, true).unwrap()).collect();
-        assert_eq!(names(&dir).len(), parts.len());
+        let parts: Vec<Part> = (0..SLOTS + 2).map(|_| Part::beside(&photo, true).unwrap()).collect();
+        assert_eq!(names(dir).len(), parts.len());
         assert!(parts.iter().all(|part| part.file.metadata().unwrap().mode() & 0o777 == PRIVATE_MODE));
         drop(parts);
-        std::fs::remove_dir(&dir).unwrap();
     }
 
     #[test]
     fn a_link_that_lies_in_the_place_of_a_part_is_not_followed() {
-        let dir = directory("planted");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let (photo, other) = (dir.join("photo"), dir.join("other"));
         std::fs::write(&other, "precious").unwrap();
         std::os::unix::fs::symlink(&other, path_of(&photo, 0).unwrap()).unwrap();
@@ -162,6 +163,5 @@ mod tests {
         std::io::Write::write_all(&mut &part.file, b"new").unwrap();
         assert_eq!(std::fs::read(&other).unwrap(), b"precious");
         drop(part);
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -12,7 +12,7 @@ use tokio::fs::File;
 use tokio::io::{AsyncSeekExt, AsyncWrite, AsyncWriteExt};
 
 use crate::error::{Error, Kind};
-use crate::transfer::folder::Placed;
+use crate::transfer::folder::FolderFile;
 use crate::transfer::part::Part;
 use crate::transfer::standard;
 use crate::transfer::target::Target;
@@ -27,7 +27,7 @@ pub struct Sink<'a> {
 
 enum Output<'a> {
     File(Box<Waiting>),
-    Placed(Box<Placed>),
+    FolderFile(Box<FolderFile>),
     Direct(Direct),
     Stream(Box<dyn AsyncWrite + Send + Unpin + 'a>),
 }
@@ -80,8 +80,8 @@ impl<'a> Sink<'a> {
     }
 
     /// Writes to a file of a [`Folder`](crate::Folder).
-    pub(crate) fn placed(name: String, placed: Placed) -> Sink<'static> {
-        Sink { name, output: Output::Placed(Box::new(placed)), written: false, failure: None }
+    pub(crate) fn folder_file(name: String, folder_file: FolderFile) -> Sink<'static> {
+        Sink { name, output: Output::FolderFile(Box::new(folder_file)), written: false, failure: None }
     }
 
     /// Why the last write failed, if one did: a full disk needs another remedy than a file that is too large.
@@ -94,7 +94,7 @@ impl<'a> Sink<'a> {
         self.written |= !bytes.is_empty();
         let result = match &mut self.output {
             Output::File(waiting) => waiting.writer.write_all(bytes).await,
-            Output::Placed(placed) => placed.write(bytes).await,
+            Output::FolderFile(folder_file) => folder_file.write(bytes).await,
             Output::Direct(direct) => direct.write(bytes, is_first).await,
             Output::Stream(stream) => stream.write_all(bytes).await,
         };
@@ -105,7 +105,7 @@ impl<'a> Sink<'a> {
     pub(crate) async fn rewind(&mut self) -> Result<bool, Error> {
         let file = match &mut self.output {
             Output::File(waiting) => &mut waiting.writer,
-            Output::Placed(placed) => &mut placed.writer,
+            Output::FolderFile(folder_file) => &mut folder_file.writer,
             Output::Direct(direct) if direct.is_regular => &mut direct.file,
             Output::Direct(_) | Output::Stream(_) => return Ok(!self.written),
         };
@@ -120,7 +120,7 @@ impl<'a> Sink<'a> {
     pub(crate) async fn commit(&mut self) -> Result<(), Error> {
         let result = match &mut self.output {
             Output::File(waiting) => waiting.commit().await,
-            Output::Placed(placed) => placed.commit().await,
+            Output::FolderFile(folder_file) => folder_file.commit().await,
             Output::Direct(direct) => direct.commit(!self.written).await,
             Output::Stream(stream) => stream.flush().await,
         };
@@ -191,16 +191,7 @@ impl Direct {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use std::path::PathBuf;
-
     use super::*;
-
-    pub fn directory(name: &str) -> PathBuf {
-        let dir = std::env::temp_dir().join(format!("rusty-kv-sink-{name}-{}", std::process::id()));
-        let _absent = std::fs::remove_dir_all(&dir);
-        std::fs::create_dir(&dir).unwrap();
-        dir
-    }
 
     pub fn names(dir: &Path) -> Vec<String> {
         let entries = std::fs::read_dir(dir).unwrap();
@@ -209,7 +200,8 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn a_file_appears_only_when_it_is_whole() {
-        let dir = directory("whole");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let path = dir.join("photo");
         let mut sink = Sink::file(&path).await.unwrap();
         sink.write(b"wrong start").await.unwrap();
@@ -218,26 +210,26 @@ pub(crate) mod tests {
         sink.write(b"image").await.unwrap();
         sink.commit().await.unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"image");
-        assert_eq!(names(&dir), ["photo"]);
-        std::fs::remove_dir_all(&dir).unwrap();
+        assert_eq!(names(dir), ["photo"]);
     }
 
     #[tokio::test]
     async fn what_was_there_stays_until_then_and_nothing_is_left_behind() {
-        let dir = directory("stays");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let path = dir.join("photo");
         std::fs::write(&path, "old").unwrap();
         let mut sink = Sink::file(&path).await.unwrap();
         sink.write(b"new").await.unwrap();
         drop(sink);
         assert_eq!(std::fs::read(&path).unwrap(), b"old");
-        assert_eq!(names(&dir), ["photo"]);
-        std::fs::remove_dir_all(&dir).unwrap();
+        assert_eq!(names(dir), ["photo"]);
     }
 
     #[tokio::test]
     async fn a_link_stays_a_link_and_a_name_of_full_length_works() {
-        let dir = directory("links");
+        let temp = tempfile::tempdir().unwrap();
+        let dir = temp.path();
         let (long, link) = (dir.join("n".repeat(255)), dir.join("link"));
         std::fs::write(&long, "old").unwrap();
         std::os::unix::fs::symlink(&long, &link).unwrap();
@@ -246,7 +238,6 @@ pub(crate) mod tests {
         sink.commit().await.unwrap();
         assert!(link.is_symlink());
         assert_eq!(std::fs::read(&long).unwrap(), b"new");
-        std::fs::remove_dir_all(&dir).unwrap();
     }
 
     #[tokio::test]

@@ -14,12 +14,12 @@ use tokio::task::spawn_blocking;
 
 use crate::error::{Error, Kind};
 use crate::transfer::standard;
-use crate::transfer::watched::{Watched, read_whole};
+use crate::transfer::watched::{Watched, read_stable};
 use crate::{CHUNK_BYTES, INLINE_VALUE_BYTES};
 
 const REPLAY_BYTES: usize = 4 * 1024 * 1024;
 /// Files up to this size, as most pictures are, are read in one go and sent from memory.
-const WHOLE_BYTES: u64 = 512 * 1024;
+const BUFFERED_MAX_BYTES: u64 = 512 * 1024;
 
 /// A value to store.
 pub enum Source {
@@ -51,7 +51,7 @@ enum Input {
     Bytes(Bytes),
     File(Box<Watched>),
     /// A file whose content the system generates as it is read.
-    Report(Box<Watched>),
+    Generated(Box<Watched>),
     Pipe(Pipe),
 }
 
@@ -96,7 +96,7 @@ impl Reader {
                 Ok(rest.slice(..rest.len().min(CHUNK_BYTES)))
             }
             Input::File(watched) => fill(&mut watched.file, CHUNK_BYTES).await,
-            Input::Report(watched) => fill(&mut watched.file, CHUNK_BYTES).await,
+            Input::Generated(watched) => fill(&mut watched.file, CHUNK_BYTES).await,
             Input::Pipe(pipe) => pipe.next().await,
         };
         let chunk = read.map_err(|error| Error::file(format!("cannot read {}", self.name), error))?;
@@ -110,7 +110,7 @@ impl Reader {
         self.position = 0;
         match &mut self.input {
             Input::Bytes(_) => Ok(true),
-            Input::File(watched) | Input::Report(watched) => {
+            Input::File(watched) | Input::Generated(watched) => {
                 let sought = watched.file.rewind().await;
                 sought
                     .map(|_| true)
@@ -126,9 +126,9 @@ impl Reader {
     /// Fails if the bytes read, of which this is the hash, were never the whole content at one moment.
     pub async fn confirm(&mut self, hash: &blake3::Hash) -> Result<(), Error> {
         let is_sound = match &mut self.input {
-            Input::File(watched) => watched.is_whole(hash).await,
+            Input::File(watched) => watched.is_consistent(hash).await,
             // A file that was empty at first and now has a size is being written.
-            Input::Report(watched) => watched.is_report(self.position).await,
+            Input::Generated(watched) => watched.is_generated(self.position).await,
             Input::Bytes(_) | Input::Pipe(_) => Ok(true),
         };
         match is_sound {
@@ -173,37 +173,37 @@ impl Pipe {
 }
 
 /// A file that was opened.
-enum Looked {
-    Whole(Bytes, blake3::Hash),
+enum Probed {
+    Buffered(Bytes, blake3::Hash),
     /// It is large, or no regular file, or it changes, or the system generates its content.
     Other(std::fs::File, Metadata),
 }
 
 /// This is one visit to a thread that may wait for the disk, because small files come by the thousands.
-fn look_at(path: &Path) -> std::io::Result<Looked> {
+fn probe(path: &Path) -> std::io::Result<Probed> {
     let mut file = std::fs::File::open(path)?;
     let meta = file.metadata()?;
-    if meta.is_file() && (1..=WHOLE_BYTES).contains(&meta.len()) {
-        if let Some((bytes, hash)) = read_whole(&mut file)? {
-            return Ok(Looked::Whole(bytes, hash));
+    if meta.is_file() && (1..=BUFFERED_MAX_BYTES).contains(&meta.len()) {
+        if let Some((bytes, hash)) = read_stable(&mut file)? {
+            return Ok(Probed::Buffered(bytes, hash));
         }
         file.rewind()?;
     }
-    Ok(Looked::Other(file, meta))
+    Ok(Probed::Other(file, meta))
 }
 
 async fn open_file(path: &Path) -> Result<Opened, Error> {
     let name = path.display().to_string();
     let failed = |error| Error::file(format!("cannot read {name}"), error);
     let own_path = path.to_path_buf();
-    let looked = spawn_blocking(move || look_at(&own_path)).await.expect("reading a file does not panic");
-    let (file, meta) = match looked.map_err(failed)? {
-        Looked::Whole(bytes, _) if bytes.len() <= INLINE_VALUE_BYTES => return Ok(Opened::Inline(bytes)),
-        Looked::Whole(bytes, hash) => {
+    let probed = spawn_blocking(move || probe(&own_path)).await.expect("reading a file does not panic");
+    let (file, meta) = match probed.map_err(failed)? {
+        Probed::Buffered(bytes, _) if bytes.len() <= INLINE_VALUE_BYTES => return Ok(Opened::Inline(bytes)),
+        Probed::Buffered(bytes, hash) => {
             let reader = Reader::new(name, Some(bytes.len() as u64), Input::Bytes(bytes));
             return Ok(Opened::Large(Reader { hash: Some(hash), ..reader }));
         }
-        Looked::Other(file, meta) => (File::from_std(file), meta),
+        Probed::Other(file, meta) => (File::from_std(file), meta),
     };
     if meta.is_dir() {
         return Err(Error::new(Kind::File, format!("cannot read {name}: it is a directory"), "name a file"));
@@ -218,13 +218,13 @@ async fn open_file(path: &Path) -> Result<Opened, Error> {
     let mut watched = Watched::new(file).await.map_err(failed)?;
     let start = fill(&mut watched.file, INLINE_VALUE_BYTES + 1).await.map_err(failed)?;
     if start.len() <= INLINE_VALUE_BYTES {
-        let is_report = watched.is_report(start.len() as u64).await.map_err(failed)?;
-        let is_sound = is_report || watched.is_whole(&blake3::hash(&start)).await.map_err(failed)?;
+        let is_generated = watched.is_generated(start.len() as u64).await.map_err(failed)?;
+        let is_sound = is_generated || watched.is_consistent(&blake3::hash(&start)).await.map_err(failed)?;
         return if is_sound { Ok(Opened::Inline(start)) } else { Err(changed(&name)) };
     }
     watched.file.rewind().await.map_err(failed)?;
     if watched.size() == 0 {
-        return Ok(Opened::Large(Reader::new(name, None, Input::Report(Box::new(watched)))));
+        return Ok(Opened::Large(Reader::new(name, None, Input::Generated(Box::new(watched)))));
     }
     match watched.settle().await.map_err(failed)? {
         true => Ok(Opened::Large(Reader::new(name, Some(watched.size()), Input::File(Box::new(watched))))),
@@ -339,7 +339,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_picture_is_sent_from_memory_as_it_was_when_it_was_read() {
-        let path = std::env::temp_dir().join(format!("rusty-kv-picture-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
         std::fs::write(&path, vec![1; 200_000]).unwrap();
         let mut reader = large(Source::File(path.clone())).await;
         std::fs::write(&path, vec![2; 300_000]).unwrap();
@@ -347,12 +348,12 @@ mod tests {
         assert_eq!(drain(&mut reader).await, 200_000);
         assert!(reader.rewind().await.unwrap());
         assert_eq!(drain(&mut reader).await, 200_000);
-        std::fs::remove_file(&path).unwrap();
     }
 
     #[tokio::test]
     async fn a_file_that_grows_meanwhile_is_refused() {
-        let path = std::env::temp_dir().join(format!("rusty-kv-grows-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
         std::fs::write(&path, vec![1; 1_000_000]).unwrap();
         let mut reader = large(Source::File(path.clone())).await;
         assert_eq!(drain(&mut reader).await, 1_000_000);
@@ -365,18 +366,14 @@ mod tests {
             }
         };
         assert_eq!(error.kind, Kind::File);
-        std::fs::remove_file(&path).unwrap();
     }
 
     /// Reads a file that was written an hour ago or just now, while `meanwhile` happens to it. Returns
     /// whether the bytes read are accepted.
-    async fn is_taken(
-        name: &str,
-        is_old: bool,
-        meanwhile: impl FnOnce(&Path, std::time::SystemTime),
-    ) -> bool {
+    async fn is_taken(is_old: bool, meanwhile: impl FnOnce(&Path, std::time::SystemTime)) -> bool {
         const HOUR: std::time::Duration = std::time::Duration::from_secs(3_600);
-        let path = std::env::temp_dir().join(format!("rusty-kv-{name}-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
         std::fs::write(&path, vec![1; 1_000_000]).unwrap();
         let time = std::time::SystemTime::now() - if is_old { HOUR } else { std::time::Duration::ZERO };
         std::fs::File::options().write(true).open(&path).unwrap().set_modified(time).unwrap();
@@ -388,7 +385,6 @@ mod tests {
             hasher.update(&chunk);
         }
         let taken = reader.confirm(&hasher.finalize()).await;
-        std::fs::remove_file(&path).unwrap();
         taken.map_err(|error| assert_eq!(error.kind, Kind::File)).is_ok()
     }
 
@@ -397,15 +393,15 @@ mod tests {
         let writable = |path: &Path| std::fs::File::options().write(true).open(path).unwrap();
         let rewrite = |path: &Path| writable(path).write_all_at(&[2; 1_000_000], 0).unwrap();
         for is_old in [true, false] {
-            assert!(is_taken("same", is_old, |_, _| {}).await);
-            assert!(!is_taken("rewritten", is_old, |path, _| rewrite(path)).await);
+            assert!(is_taken(is_old, |_, _| {}).await);
+            assert!(!is_taken(is_old, |path, _| rewrite(path)).await);
             // This is what a program does that copies times. It also looks like this if both changes fall
             // into one clock tick.
             let keep_time = |path: &Path, time| {
                 rewrite(path);
                 writable(path).set_modified(time).unwrap();
             };
-            assert!(!is_taken("same-time", is_old, keep_time).await);
+            assert!(!is_taken(is_old, keep_time).await);
         }
     }
 
@@ -417,12 +413,9 @@ mod tests {
                 std::fs::write(&new, vec![2; 1_000_000]).unwrap();
                 std::fs::rename(new, path).unwrap();
             };
-            assert!(is_taken("replaced", is_old, replace).await);
+            assert!(is_taken(is_old, replace).await);
             let readable = std::os::unix::fs::PermissionsExt::from_mode(0o444);
-            assert!(
-                is_taken("guarded", is_old, |path, _| std::fs::set_permissions(path, readable).unwrap())
-                    .await
-            );
+            assert!(is_taken(is_old, |path, _| std::fs::set_permissions(path, readable).unwrap()).await);
         }
     }
 
@@ -441,15 +434,15 @@ mod tests {
     /// A camera creates the file first and fills it afterwards.
     #[tokio::test]
     async fn a_file_that_is_filled_while_it_is_read_is_refused() {
-        let path = std::env::temp_dir().join(format!("rusty-kv-filled-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
         std::fs::write(&path, "").unwrap();
         let watched = Watched::new(File::open(&path).await.unwrap()).await.unwrap();
         std::fs::write(&path, vec![1; 200_000]).unwrap();
-        let mut reader = Reader::new("photo", None, Input::Report(Box::new(watched)));
+        let mut reader = Reader::new("photo", None, Input::Generated(Box::new(watched)));
         assert_eq!(drain(&mut reader).await, 200_000);
         let hash = blake3::hash(&[1; 200_000]);
         assert_eq!(reader.confirm(&hash).await.unwrap_err().kind, Kind::File);
-        std::fs::remove_file(&path).unwrap();
     }
 
     #[tokio::test]

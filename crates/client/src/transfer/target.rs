@@ -35,7 +35,7 @@ pub struct Target {
 impl Target {
     /// Fails if the file exists and must not be written.
     pub fn find(path: &Path) -> io::Result<Target> {
-        let path = behind_links(path)?;
+        let path = resolve_links(path)?;
         let existing = match metadata(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             existing => Some(existing?),
@@ -108,7 +108,7 @@ impl Target {
         let size = part.metadata()?.len();
         // A disk that is too full is detected while the old bytes are still there.
         let old = file.metadata()?;
-        let has_room = match fallocate(&file, FallocateFlags::KEEP_SIZE, 0, size) {
+        let has_space = match fallocate(&file, FallocateFlags::KEEP_SIZE, 0, size) {
             _ if size == 0 => true,
             Ok(()) => true,
             Err(Errno::NOSPC) => {
@@ -120,7 +120,7 @@ impl Target {
             Err(_) => fstatvfs(&file)
                 .is_ok_and(|disk| disk.f_bavail * disk.f_frsize + old.blocks() * BLOCK_BYTES >= size),
         };
-        if !has_room {
+        if !has_space {
             return Err(Errno::NOSPC.into());
         }
         part.rewind()?;
@@ -131,7 +131,7 @@ impl Target {
 }
 
 /// Follows symbolic links, even if the last one leads to a file that does not exist yet.
-fn behind_links(path: &Path) -> io::Result<PathBuf> {
+fn resolve_links(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_path_buf();
     for _ in 0..LINKS {
         match canonicalize(&path) {

@@ -19,10 +19,10 @@ use tokio::time::sleep_until;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::client::{Client, Written, check_key, written};
-use crate::connection::fault::{Effect, Fault};
 use crate::connection::pool::Node;
-use crate::connection::tries::Tries;
+use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
+use crate::fault::{Effect, Fault};
 use crate::meta::Condition;
 use crate::transfer::source::{Opened, Reader, Source};
 use crate::{CHUNK_BYTES, Progress};
@@ -35,7 +35,7 @@ const TRANSFER_BYTES: u64 = 8 * 1024 * 1024;
 const RESTARTS: u32 = 3;
 
 /// The progress of an upload over all attempts.
-struct Course<'a> {
+struct TransferState<'a> {
     /// Most bytes that any attempt since the last restart has sent. Only more than that is progress.
     high_water: u64,
     restarts: u32,
@@ -105,16 +105,16 @@ impl Client {
             size: reader.size,
             session: None,
         };
-        let mut course = Course { high_water: 0, restarts: 0, progress };
-        let mut tries = Tries::of_write(&self.pool, self.options.stall);
+        let mut state = TransferState { high_water: 0, restarts: 0, progress };
+        let mut retry = Retry::of_write(&self.pool, self.options.stall);
         let mut opened = None;
         loop {
-            let node = tries.next_leader().await?;
+            let node = retry.next_leader().await?;
             let session = opened.take().map_or_else(|| self.pool.sessions.take(), Ok)?;
             header.session = Some(session.stamp());
             let mut sent = 0;
             let ready = match self
-                .transfer(&node, header.clone(), &mut reader, &mut sent, &mut tries, &mut course)
+                .transfer(&node, header.clone(), &mut reader, &mut sent, &mut retry, &mut state)
                 .await
             {
                 Ok(written) => {
@@ -124,13 +124,13 @@ impl Client {
                 Err(Ended::Local(error)) => Err(error),
                 Err(Ended::Fault(fault)) => {
                     let (last, expired) = (fault.message.clone(), fault.expired);
-                    tries.failed(&node, fault).await?;
+                    retry.failed(&node, fault).await?;
                     opened = Some(self.pool.sessions.after(session, expired)?);
-                    again(&mut course, &mut reader, sent, &last).await
+                    again(&mut state, &mut reader, sent, &last).await
                 }
             };
             if let Err(error) = ready {
-                return Err(tries.in_truth(error).await);
+                return Err(retry.final_error(error).await);
             }
         }
     }
@@ -142,8 +142,8 @@ impl Client {
         header: Header,
         reader: &mut Reader,
         sent: &mut u64,
-        tries: &mut Tries,
-        course: &mut Course<'_>,
+        retry: &mut Retry,
+        state: &mut TransferState<'_>,
     ) -> Result<Written, Ended> {
         let (parts, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
         let mut kv = node.kv();
@@ -154,7 +154,7 @@ impl Client {
         let known = reader.hash;
         let mut hasher = blake3::Hasher::new();
         loop {
-            let deadline = tries.bound();
+            let deadline = retry.bound();
             let feed = feed(&mut parts, &mut next, reader);
             tokio::select! {
                 biased;
@@ -172,8 +172,8 @@ impl Client {
                         }
                         *sent += chunk.len() as u64;
                         next = Some(Part::Chunk(chunk));
-                        if course.moved(*sent, reader.size) {
-                            tries.extend(self.options.stall);
+                        if state.moved(*sent, reader.size) {
+                            retry.extend(self.options.stall);
                         }
                     }
                     Fed::End => {
@@ -220,7 +220,7 @@ async fn feed(
     Ok(reader.next().await?.map_or(Fed::End, Fed::Chunk))
 }
 
-impl Course<'_> {
+impl TransferState<'_> {
     /// Records that this attempt has sent `sent` bytes so far. Returns whether that is progress.
     fn moved(&mut self, sent: u64, size: Option<u64>) -> bool {
         let further = sent > self.high_water;
@@ -252,8 +252,13 @@ impl Course<'_> {
 }
 
 /// Prepares the next attempt.
-async fn again(course: &mut Course<'_>, reader: &mut Reader, sent: u64, last: &str) -> Result<(), Error> {
-    course.restart(sent, last)?;
+async fn again(
+    state: &mut TransferState<'_>,
+    reader: &mut Reader,
+    sent: u64,
+    last: &str,
+) -> Result<(), Error> {
+    state.restart(sent, last)?;
     if reader.rewind().await? { Ok(()) } else { Err(cannot_repeat(last)) }
 }
 

@@ -66,7 +66,7 @@ impl Watched {
     }
 
     /// Whether bytes with this hash are the whole file as it was at one moment.
-    pub async fn is_whole(&mut self, hash: &blake3::Hash) -> io::Result<bool> {
+    pub async fn is_consistent(&mut self, hash: &blake3::Hash) -> io::Result<bool> {
         let now = self.stamp().await?;
         if !self.before.has_content_of(&now) {
             return Ok(false);
@@ -79,7 +79,7 @@ impl Watched {
 
     /// Whether the system generates the content when it is read, so that the size says nothing about it, as
     /// in /proc and /sys.
-    pub async fn is_report(&self, bytes: u64) -> io::Result<bool> {
+    pub async fn is_generated(&self, bytes: u64) -> io::Result<bool> {
         let now = self.stamp().await?;
         let is_untouched = now == self.before || now.size == 0 && self.before.size == 0;
         Ok(bytes != self.before.size && is_untouched)
@@ -106,19 +106,19 @@ impl Watched {
 
 /// Reads a whole file at once, with the hash of its bytes. Returns `None` if it has changed meanwhile, or has
 /// another size than it says.
-pub fn read_whole(file: &mut std::fs::File) -> io::Result<Option<(Bytes, blake3::Hash)>> {
+pub fn read_stable(file: &mut std::fs::File) -> io::Result<Option<(Bytes, blake3::Hash)>> {
     let meta = file.metadata()?;
     let (before, is_settled) = (Stamp::of(&meta), is_settled(&*file, &meta)?);
     let bytes = read_at_most(file, before.size)?;
     let hash = blake3::hash(&bytes);
     let now = Stamp::of(&file.metadata()?);
-    let mut is_whole = bytes.len() as u64 == before.size && before.has_content_of(&now);
-    if is_whole && (!is_settled || now.touched != before.touched) {
+    let mut is_consistent = bytes.len() as u64 == before.size && before.has_content_of(&now);
+    if is_consistent && (!is_settled || now.touched != before.touched) {
         file.rewind()?;
         let is_same = read_at_most(file, before.size)? == bytes;
-        is_whole = is_same && before.has_content_of(&Stamp::of(&file.metadata()?));
+        is_consistent = is_same && before.has_content_of(&Stamp::of(&file.metadata()?));
     }
-    Ok(is_whole.then(|| (bytes.into(), hash)))
+    Ok(is_consistent.then(|| (bytes.into(), hash)))
 }
 
 /// All bytes of a file, or one more than `size` if it has more.

@@ -20,13 +20,13 @@ const END: [u8; 2] = [0xFF, 0xD9];
 
 pub fn draw(picture: &[u8]) -> Drawn {
     let mut decoder = Decoder::new(picture.chain(&END[..]));
-    decoder.read_info().map_err(judge)?;
+    decoder.read_info().map_err(classify)?;
     let info = decoder.info().ok_or(Error::Damaged)?;
     let is_progressive = info.coding_process == CodingProcess::DctProgressive;
     let pixels_max = if is_progressive { PROGRESSIVE_PIXELS_MAX } else { PIXELS_MAX };
     admit(info.width.into(), info.height.into(), pixels_max)?;
-    let (width, height) = decoder.scale(SIDE_MAX as u16, SIDE_MAX as u16).map_err(judge)?;
-    let pixels = decoder.decode().map_err(judge)?;
+    let (width, height) = decoder.scale(SIDE_MAX as u16, SIDE_MAX as u16).map_err(classify)?;
+    let pixels = decoder.decode().map_err(classify)?;
     let exif = decoder.exif_data().unwrap_or_default().to_vec();
     let mut canvas = Canvas::new(width.into(), height.into());
     let samples = info.pixel_format.pixel_bytes();
@@ -46,7 +46,7 @@ pub fn draw(picture: &[u8]) -> Drawn {
     Ok((canvas.finish(), exif))
 }
 
-fn judge(error: JpegError) -> Error {
+fn classify(error: JpegError) -> Error {
     match error {
         JpegError::Unsupported(_) => Error::NoPicture,
         JpegError::Io(error) if error.kind() != ErrorKind::UnexpectedEof => Error::TooLarge,

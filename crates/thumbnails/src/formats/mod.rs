@@ -5,10 +5,10 @@ mod jpeg;
 mod png;
 mod webp;
 
-use crate::{Error, canvas::Small};
+use crate::{Error, canvas::Bitmap};
 
 /// The thumbnail of a picture, not turned yet, and the picture's EXIF data; empty if there is none.
-type Drawn = Result<(Small, Vec<u8>), Error>;
+type Drawn = Result<(Bitmap, Vec<u8>), Error>;
 
 /// The decoder for a picture that begins with these bytes.
 pub fn decoder(beginning: &[u8]) -> Option<fn(&[u8]) -> Drawn> {

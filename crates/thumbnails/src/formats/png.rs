@@ -24,9 +24,9 @@ pub fn draw(picture: &[u8]) -> Drawn {
     decoder.set_transformations(Transformations::normalize_to_color8());
     decoder.set_ignore_text_chunk(true);
     decoder.set_ignore_iccp_chunk(true);
-    let (width, height) = decoder.read_header_info().map_err(judge)?.size();
+    let (width, height) = decoder.read_header_info().map_err(classify)?.size();
     admit(width, height, PIXELS_MAX)?;
-    let mut reader = decoder.read_info().map_err(judge)?;
+    let mut reader = decoder.read_info().map_err(classify)?;
     let pixel = match reader.output_color_type().0 {
         ColorType::Grayscale => |bytes: &[u8]| [bytes[0], bytes[0], bytes[0], 255],
         ColorType::GrayscaleAlpha => |bytes: &[u8]| [bytes[0], bytes[0], bytes[0], bytes[1]],
@@ -44,7 +44,7 @@ pub fn draw(picture: &[u8]) -> Drawn {
         match reader.next_row() {
             Ok(Some(row)) => canvas.add_part(y, column, step, row.data().chunks_exact(samples).map(pixel)),
             Ok(None) => break,
-            Err(error) if drawn == 0 => return Err(judge(error)),
+            Err(error) if drawn == 0 => return Err(classify(error)),
             Err(_) => break,
         }
     }
@@ -52,7 +52,7 @@ pub fn draw(picture: &[u8]) -> Drawn {
     Ok((canvas.finish(), exif))
 }
 
-fn judge(error: DecodingError) -> Error {
+fn classify(error: DecodingError) -> Error {
     match error {
         DecodingError::LimitsExceeded => Error::TooLarge,
         _ => Error::Damaged,

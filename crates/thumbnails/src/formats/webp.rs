@@ -13,12 +13,12 @@ const PIXELS_MAX: u64 = 13_000_000;
 const ANIMATED_PIXELS_MAX: u64 = 6_000_000;
 
 pub fn draw(picture: &[u8]) -> Drawn {
-    let mut decoder = WebPDecoder::new(Cursor::new(picture)).map_err(judge)?;
+    let mut decoder = WebPDecoder::new(Cursor::new(picture)).map_err(classify)?;
     decoder.set_memory_limit(picture.len());
     let (width, height) = decoder.dimensions();
     admit(width, height, if decoder.is_animated() { ANIMATED_PIXELS_MAX } else { PIXELS_MAX })?;
     let mut pixels = vec![0; decoder.output_buffer_size().ok_or(Error::TooLarge)?];
-    decoder.read_image(&mut pixels).map_err(judge)?;
+    decoder.read_image(&mut pixels).map_err(classify)?;
     let exif = decoder.exif_metadata().ok().flatten().unwrap_or_default();
     let mut canvas = Canvas::new(width, height);
     let samples = if decoder.has_alpha() { 4 } else { 3 };
@@ -29,7 +29,7 @@ pub fn draw(picture: &[u8]) -> Drawn {
     Ok((canvas.finish(), exif))
 }
 
-fn judge(error: DecodingError) -> Error {
+fn classify(error: DecodingError) -> Error {
     match error {
         DecodingError::ImageTooLarge | DecodingError::MemoryLimitExceeded => Error::TooLarge,
         _ => Error::Damaged,

@@ -84,8 +84,8 @@ fn changed_and_random_bytes_do_no_harm() {
         for _ in 0..1_000 {
             let mut changed = file.clone();
             for _ in 0..=noise.next() % 8 {
-                let place = 12 + noise.next() as usize % (changed.len() - 12);
-                changed[place] = noise.next() as u8;
+                let position = 12 + noise.next() as usize % (changed.len() - 12);
+                changed[position] = noise.next() as u8;
             }
             errors += u32::from(thumbnail(&changed).is_err());
             let mut random = file[..12].to_vec();

@@ -5,7 +5,7 @@ use image_webp::EncoderParams;
 use thumbnails::{Error, SIDE_MAX, is_picture, thumbnail};
 
 /// What transparent parts show.
-const GROUND: Rgb = [144, 144, 144];
+const BACKGROUND: Rgb = [144, 144, 144];
 
 fn assert_shows(name: &str, file: &[u8], (width, height): (usize, usize), corners: [Rgb; 4]) {
     assert!(is_picture(&file[..12]), "{name} is known by its beginning");
@@ -134,8 +134,9 @@ fn interlaced_pictures_are_put_together_exactly() {
 
 #[test]
 fn transparent_parts_are_grey() {
-    let pixels: Vec<u8> =
-        (0..100 * 100).flat_map(|place| [200, 30, 30, if place % 100 < 50 { 255 } else { 0 }]).collect();
+    let pixels: Vec<u8> = (0..100 * 100)
+        .flat_map(|position| [200, 30, 30, if position % 100 < 50 { 255 } else { 0 }])
+        .collect();
     let mut png = Vec::new();
     let mut encoder = png::Encoder::new(&mut png, 100, 100);
     encoder.set_color(png::ColorType::Rgba);
@@ -145,12 +146,12 @@ fn transparent_parts_are_grey() {
     let mut webp = Vec::new();
     image_webp::WebPEncoder::new(&mut webp).encode(&pixels, 100, 100, image_webp::ColorType::Rgba8).unwrap();
     let mut gif = Vec::new();
-    let indexed: Vec<u8> = (0..100 * 100).map(|place| u8::from(place % 100 >= 50)).collect();
+    let indexed: Vec<u8> = (0..100 * 100).map(|position| u8::from(position % 100 >= 50)).collect();
     let mut encoder = gif::Encoder::new(&mut gif, 100, 100, RED.as_slice()).unwrap();
     encoder.write_frame(&gif::Frame::from_indexed_pixels(100, 100, indexed, Some(1))).unwrap();
     drop(encoder);
     for (name, file) in [("PNG", png), ("WebP", webp), ("GIF", gif)] {
-        assert_shows(name, &file, (100, 100), [RED, GROUND, RED, GROUND]);
+        assert_shows(name, &file, (100, 100), [RED, BACKGROUND, RED, BACKGROUND]);
     }
 }
 

@@ -1,0 +1,183 @@
+//! Addresses of clusters used before, for networks that lose multicast.
+//!
+//! Each cluster has one small file, named by its id, in the user's state directory. The file is a hint: an
+//! address counts only if the node there proves the same cluster id. A file that cannot be written or read is
+//! not an error, because the next browse finds the nodes anyway.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use discovery::Peer;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster_id::ClusterId;
+use crate::home;
+use crate::random::random;
+
+/// Most clusters remembered. The one whose file was not written for the longest time is dropped first.
+const CLUSTERS: usize = 8;
+/// Most addresses kept of a cluster.
+const ADDRESSES: usize = 32;
+/// A larger file is not ours.
+const FILE_BYTES: u64 = 16 * 1024;
+
+/// The directory with the files.
+#[derive(Clone, Debug)]
+pub struct AddressCache {
+    dir: PathBuf,
+}
+
+/// A cluster used before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KnownCluster {
+    pub id: ClusterId,
+    pub name: String,
+    pub peers: Vec<Peer>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct OnDisk {
+    cluster_id: String,
+    cluster_name: String,
+    addresses: Vec<String>,
+}
+
+impl KnownCluster {
+    pub fn new(id: ClusterId, name: &str, addresses: impl IntoIterator<Item = String>) -> KnownCluster {
+        let peers: BTreeSet<Peer> =
+            addresses.into_iter().filter_map(|address| address.parse().ok()).collect();
+        KnownCluster { id, name: name.into(), peers: peers.into_iter().take(ADDRESSES).collect() }
+    }
+}
+
+impl AddressCache {
+    /// The user's own directory; `None` without a home directory.
+    pub fn of_user() -> Option<AddressCache> {
+        Some(AddressCache::at(home::state()?.join("client")))
+    }
+
+    pub fn at(dir: PathBuf) -> AddressCache {
+        AddressCache { dir }
+    }
+
+    /// All clusters, sorted by id. Files that are not ours are skipped.
+    pub fn load(&self) -> Vec<KnownCluster> {
+        let mut clusters: Vec<KnownCluster> = self.files().iter().filter_map(|path| read(path)).collect();
+        clusters.sort_by_key(|cluster| cluster.id);
+        clusters
+    }
+
+    /// Writes a cluster's file if it would change.
+    pub fn store(&self, cluster: &KnownCluster) {
+        let path = self.path(cluster.id);
+        if read(&path).as_ref() == Some(cluster) {
+            return;
+        }
+        if let Err(error) = self.replace(&path, cluster) {
+            log::debug!(error:% = error; "addresses are not remembered");
+        }
+    }
+
+    /// The same, but leaves what is remembered of the cluster already.
+    pub fn store_if_new(&self, cluster: &KnownCluster) {
+        if read(&self.path(cluster.id)).is_none() {
+            self.store(cluster);
+        }
+    }
+
+    fn path(&self, id: ClusterId) -> PathBuf {
+        self.dir.join(format!("{id}.json"))
+    }
+
+    fn replace(&self, path: &Path, cluster: &KnownCluster) -> io::Result<()> {
+        home::make(&self.dir)?;
+        self.evict_oldest(path)?;
+        let addresses = cluster.peers.iter().map(Peer::to_string).collect();
+        let disk =
+            OnDisk { cluster_id: cluster.id.to_string(), cluster_name: cluster.name.clone(), addresses };
+        let temp = self.dir.join(format!(".{:08x}.tmp", random()));
+        let written = fs::write(&temp, serde_json::to_vec_pretty(&disk)?);
+        let written =
+            written.and_then(|()| home::hand_over(&temp, &self.dir)).and_then(|()| fs::rename(&temp, path));
+        if written.is_err() {
+            let _best_effort = fs::remove_file(&temp);
+        }
+        written
+    }
+
+    fn evict_oldest(&self, for_path: &Path) -> io::Result<()> {
+        let mut others: Vec<PathBuf> = self.files().into_iter().filter(|path| path != for_path).collect();
+        others.sort_by_key(|path| fs::metadata(path).and_then(|meta| meta.modified()).ok());
+        let too_many = (others.len() + 1).saturating_sub(CLUSTERS);
+        others.iter().take(too_many).try_for_each(fs::remove_file)
+    }
+
+    fn files(&self) -> Vec<PathBuf> {
+        let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        entries
+            .map(|entry| entry.path())
+            .filter(|path| path.extension().is_some_and(|extension| extension == "json"))
+            .collect()
+    }
+}
+
+fn read(path: &Path) -> Option<KnownCluster> {
+    if fs::metadata(path).ok()?.len() > FILE_BYTES {
+        return None;
+    }
+    let disk: OnDisk = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
+    let id = ClusterId::from_hex(&disk.cluster_id)?;
+    let ours = path.file_stem()?.to_str()? == id.to_string();
+    ours.then(|| KnownCluster::new(id, &disk.cluster_name, disk.addresses))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cluster(n: u8, addresses: &[&str]) -> KnownCluster {
+        KnownCluster::new(ClusterId([n; 16]), "home", addresses.iter().map(ToString::to_string))
+    }
+
+    #[test]
+    fn a_cluster_is_remembered_under_its_id_and_the_newest_addresses_win() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = AddressCache::at(dir.path().join("client"));
+        assert_eq!(cache.load(), []);
+        cache.store(&cluster(1, &["pi1:50051"]));
+        cache.store(&cluster(2, &["pi9:50051"]));
+        cache.store(&cluster(1, &["pi1:50051", "10.0.0.7:50051", "nonsense here"]));
+        assert_eq!(cache.load(), [cluster(1, &["10.0.0.7:50051", "pi1:50051"]), cluster(2, &["pi9:50051"])]);
+    }
+
+    #[test]
+    fn damage_and_strangers_files_are_passed_over() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = AddressCache::at(dir.path().join("client"));
+        cache.store(&cluster(1, &["pi1:50051"]));
+        let good = cache.dir.join(format!("{}.json", ClusterId([1; 16])));
+        fs::copy(&good, cache.dir.join(format!("{}.json", ClusterId([3; 16])))).unwrap();
+        fs::write(cache.dir.join("x.json"), "{").unwrap();
+        assert_eq!(cache.load(), [cluster(1, &["pi1:50051"])]);
+    }
+
+    #[test]
+    fn the_number_of_clusters_is_bounded() {
+        let dir = tempfile::tempdir().unwrap();
+        let cache = AddressCache::at(dir.path().join("client"));
+        for n in 0..20 {
+            cache.store(&cluster(n, &["pi1:50051"]));
+        }
+        let left = cache.load();
+        assert_eq!(left.len(), CLUSTERS);
+        assert!(left.contains(&cluster(19, &["pi1:50051"])));
+    }
+
+    #[test]
+    fn a_directory_that_cannot_be_made_is_no_error() {
+        let cache = AddressCache::at("/proc/nothing/here".into());
+        cache.store(&cluster(1, &["pi1:50051"]));
+        assert_eq!(cache.load(), []);
+    }
+}

@@ -1,0 +1,172 @@
+//! Requests of an operator: changing the members, transferring leadership, compacting a log.
+//!
+//! - Changes are sent to the leader, wherever it is. Like a write, a change that is known not to have been
+//!   executed is sent again.
+//! - An accepted change may take some time: a learner becomes a voter only once it has caught up.
+//!   [`Changed::next`] says what is still to come, and [`crate::ClusterView`] shows the progress.
+//! - Requesting a state that already holds changes nothing and is not an error.
+
+use std::sync::Arc;
+
+use discovery::Peer;
+use proto::v1::change_member_request::Change as WireChange;
+use proto::v1::{self, ChangeStage};
+use tokio::time::{Instant, timeout};
+
+use crate::client::Client;
+use crate::connection::pool::Node;
+use crate::connection::retry::{Retry, attempt};
+use crate::error::{Error, Kind};
+use crate::explain;
+use crate::fault::{Effect, Fault};
+
+/// One change of the membership; nodes are named by their ids.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// The node becomes a learner, and with `as_voter` a voter once it has caught up. `address` is a hint
+    /// where the node is.
+    Add {
+        node_id: u64,
+        as_voter: bool,
+        address: Option<String>,
+    },
+    /// A learner becomes a voter once it has caught up.
+    Promote {
+        node_id: u64,
+    },
+    /// The new node takes the old one's place once it has caught up; the old one need not be up.
+    Replace {
+        old_id: u64,
+        new_id: u64,
+        address: Option<String>,
+    },
+    Remove {
+        node_id: u64,
+    },
+}
+
+/// The result of a change so far.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Changed {
+    pub stage: Stage,
+    /// What will still happen by itself, as text for the user; empty if nothing will.
+    pub next: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    Done,
+    /// The requested state already held.
+    Unchanged,
+    /// The node is a learner that is catching up.
+    CatchingUp,
+    /// The old and the new voters each need a quorum of their own.
+    Joint,
+}
+
+/// What a node removed from its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Compacted {
+    /// The log now begins after this index.
+    pub mark_index: u64,
+    pub freed_entries: u64,
+}
+
+impl Client {
+    /// Changes the membership. Returns once the change is committed, which may be before it is complete.
+    pub async fn change_member(&self, change: &Change) -> Result<Changed, Error> {
+        let request = v1::ChangeMemberRequest { change: Some(to_wire(change)) };
+        let mut retry = Retry::of_operator(&self.pool, self.options.timeout);
+        loop {
+            let node = retry.next().await?;
+            let call = async { node.admin().change_member(request.clone()).await };
+            match attempt(retry.bound(), Effect::Possible, call).await.and_then(changed) {
+                Ok(changed) => return Ok(self.led(&node.peer, changed)),
+                Err(fault) => retry.failed(&node, fault).await?,
+            }
+        }
+    }
+
+    /// Asks the leader to transfer leadership to a voter (`None`: the most suitable one). Returns the id of
+    /// the voter that was told to stand for election, possibly before it leads.
+    pub async fn transfer_leader(&self, to: Option<u64>) -> Result<u64, Error> {
+        let request = v1::TransferLeaderRequest { node_id: to.unwrap_or(0) };
+        let mut retry = Retry::of_operator(&self.pool, self.options.timeout);
+        loop {
+            let node = retry.next().await?;
+            let call = async { node.admin().transfer_leader(request).await };
+            match attempt(retry.bound(), Effect::Possible, call).await {
+                Ok(response) => return Ok(response.node_id),
+                Err(fault) => retry.failed(&node, fault).await?,
+            }
+        }
+    }
+
+    /// Asks the node at one of these addresses, and no other node, to compact its log.
+    pub async fn compact(&self, addresses: &[String]) -> Result<Compacted, Error> {
+        let bound = Instant::now() + self.options.timeout;
+        let node = self.node_at(addresses, bound).await?;
+        let call = async { node.admin().compact(v1::CompactRequest {}).await };
+        // Compacting twice has the same effect as compacting once.
+        match attempt(bound, Effect::None, call).await {
+            Ok(response) => {
+                Ok(Compacted { mark_index: response.mark_index, freed_entries: response.freed_entries })
+            }
+            Err(fault) => {
+                self.pool.forget(&node).await;
+                Err(explain::refusal(&node.peer, &fault))
+            }
+        }
+    }
+
+    /// A connection to the node at one of these addresses.
+    pub(crate) async fn node_at(&self, addresses: &[String], bound: Instant) -> Result<Arc<Node>, Error> {
+        let mut last = Error::new(Kind::NotExecuted, "no address of it is known", "name it with --addr HOST");
+        for peer in addresses.iter().filter_map(|address| address.parse::<Peer>().ok()) {
+            let left = bound.saturating_duration_since(Instant::now());
+            match timeout(left, self.pool.dial(&peer, 0)).await {
+                Ok(Ok(node)) => return Ok(node),
+                failed => {
+                    let why = failed.map_or("no answer".into(), |dialled| {
+                        dialled.err().map(|failure| failure.to_string()).unwrap_or_default()
+                    });
+                    last = Error::new(
+                        Kind::NotExecuted,
+                        format!("{peer}: {why}"),
+                        "check power and network of that node",
+                    );
+                }
+            }
+        }
+        Err(last)
+    }
+}
+
+fn to_wire(change: &Change) -> WireChange {
+    let address = |address: &Option<String>| address.clone().unwrap_or_default();
+    match change {
+        Change::Add { node_id, as_voter, address: hint } => {
+            WireChange::Add(v1::AddMember { node_id: *node_id, as_voter: *as_voter, address: address(hint) })
+        }
+        Change::Promote { node_id } => WireChange::Promote(v1::PromoteMember { node_id: *node_id }),
+        Change::Replace { old_id, new_id, address: hint } => WireChange::Replace(v1::ReplaceMember {
+            old_id: *old_id,
+            new_id: *new_id,
+            address: address(hint),
+        }),
+        Change::Remove { node_id } => WireChange::Remove(v1::RemoveMember { node_id: *node_id }),
+    }
+}
+
+/// Reads the answer to a change. An answer that cannot be read may mean "done", so the outcome is then
+/// unknown.
+fn changed(response: v1::ChangeMemberResponse) -> Result<Changed, Fault> {
+    let stage = match response.stage() {
+        ChangeStage::Done => Stage::Done,
+        ChangeStage::Unchanged => Stage::Unchanged,
+        ChangeStage::CatchingUp => Stage::CatchingUp,
+        ChangeStage::Joint => Stage::Joint,
+        ChangeStage::Unspecified => return Err(Fault::not_understood("no stage of the change").of_write()),
+    };
+    Ok(Changed { stage, next: response.next })
+}

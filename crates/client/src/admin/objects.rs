@@ -1,0 +1,125 @@
+//! What HTTP clients need: buckets, access keys, and the authority for https.
+//!
+//! Any node answers these requests. All but [`Client::new_access_key`] can be repeated safely, so they are
+//! also sent again if an answer was lost. The answer then tells how the repeated request found the cluster.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use proto::v1::{self, Reason};
+use tonic::{Response, Status};
+
+use crate::client::Client;
+use crate::connection::pool::Node;
+use crate::error::{Error, Kind};
+use crate::fault::Effect;
+
+/// An access key with its secret, which no later answer tells.
+#[derive(Clone)]
+pub struct NewAccessKey {
+    pub key: v1::AccessKey,
+    pub secret: String,
+    /// Where the nodes serve HTTP, `host:port`; empty if the node that answered does not.
+    pub addresses: Vec<String>,
+}
+
+impl Client {
+    /// Creates a bucket. Returns false if it was there before.
+    pub async fn create_bucket(&self, name: &str) -> Result<bool, Error> {
+        let request = v1::CreateBucketRequest { name: name.into() };
+        let done = self
+            .manage(Effect::None, request, async |node, request| node.objects().create_bucket(request).await);
+        done.await.map(|done| done.created)
+    }
+
+    /// The buckets with keys that this user may read.
+    pub async fn list_buckets(&self) -> Result<Vec<v1::Bucket>, Error> {
+        let found = self.manage(Effect::None, v1::ListBucketsRequest {}, async |node, request| {
+            node.objects().list_buckets(request).await
+        });
+        found.await.map(|found| found.buckets)
+    }
+
+    /// Sets all rules of a bucket. Returns whether they were others before.
+    pub async fn set_bucket(&self, name: &str, rules: v1::BucketRules) -> Result<bool, Error> {
+        let request = v1::SetBucketRequest { name: name.into(), rules: Some(rules) };
+        let done = self
+            .manage(Effect::None, request, async |node, request| node.objects().set_bucket(request).await);
+        done.await.map(|done| done.changed)
+    }
+
+    /// Makes a link that logs a browser in. `key_id`: the access key whose rights it gives, or nothing.
+    pub async fn new_link(&self, key_id: &str) -> Result<v1::NewLinkResponse, Error> {
+        let request = v1::NewLinkRequest { key_id: key_id.into() };
+        self.manage(Effect::None, request, async |node, request| node.page().new_link(request).await).await
+    }
+
+    /// Deletes a bucket, which must have no keys. Returns whether there was one.
+    pub async fn delete_bucket(&self, name: &str) -> Result<bool, Error> {
+        let request = v1::DeleteBucketRequest { name: name.into() };
+        let done = self
+            .manage(Effect::None, request, async |node, request| node.objects().delete_bucket(request).await);
+        done.await.map(|done| done.deleted)
+    }
+
+    /// Makes an access key. If the answer is lost, so is the secret, because this request is not repeated.
+    pub async fn new_access_key(&self, request: v1::NewAccessKeyRequest) -> Result<NewAccessKey, Error> {
+        let made = self.manage(Effect::Possible, request, async |node, request| {
+            node.objects().new_access_key(request).await
+        });
+        match made.await? {
+            v1::NewAccessKeyResponse { key: Some(key), secret, addresses } => {
+                Ok(NewAccessKey { key, secret, addresses })
+            }
+            _ => Err(advise(Error::new(Kind::Unknown, "the answer has no access key", ""))),
+        }
+    }
+
+    pub async fn list_access_keys(&self) -> Result<Vec<v1::AccessKey>, Error> {
+        let found = self.manage(Effect::None, v1::ListAccessKeysRequest {}, async |node, request| {
+            node.objects().list_access_keys(request).await
+        });
+        found.await.map(|found| found.keys)
+    }
+
+    /// Revokes the access key with this id. Returns whether there was one.
+    pub async fn revoke_access_key(&self, id: &str) -> Result<bool, Error> {
+        let request = v1::RevokeAccessKeyRequest { id: id.into() };
+        let done = self.manage(Effect::None, request, async |node, request| {
+            node.objects().revoke_access_key(request).await
+        });
+        done.await.map(|done| done.revoked)
+    }
+
+    /// The certificate that signs the nodes' certificates for https: X.509, DER.
+    pub async fn http_authority(&self) -> Result<Bytes, Error> {
+        let found = self.manage(Effect::None, v1::GetHttpAuthorityRequest {}, async |node, request| {
+            node.objects().get_http_authority(request).await
+        });
+        found.await.map(|found| found.certificate)
+    }
+
+    async fn manage<Q: Clone, A>(
+        &self,
+        effect: Effect,
+        request: Q,
+        call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
+    ) -> Result<A, Error> {
+        self.administer(effect, request, call).await.map_err(advise)
+    }
+}
+
+/// The advice for other requests of an operator is about the membership.
+fn advise(error: Error) -> Error {
+    let next = match (error.kind, error.reason) {
+        (Kind::Unknown, _) => {
+            "`rusty-kv key list` shows whether there is a new access key. Nobody has its secret: revoke it, \
+             and make another"
+        }
+        (Kind::NotExecuted, Reason::Busy) => {
+            "try again when all members are up and have the same version as this one"
+        }
+        _ => return error,
+    };
+    Error { next: next.into(), ..error }
+}

@@ -1,0 +1,51 @@
+//! Asks a node to verify its images now.
+
+use proto::v1::{Outcome, Reason, ScrubNowRequest, ScrubNowResponse};
+use tokio::time::Instant;
+
+use crate::client::Client;
+use crate::connection::retry::{attempt, next_message};
+use crate::error::{Error, Kind};
+use crate::explain;
+use crate::fault::{Effect, Fault};
+
+impl Client {
+    /// Asks the node at one of these addresses to read all its images and to replace damaged ones. Calls `seen`
+    /// as it gets on, and returns the last answer. It may take hours; [`Options::stall`](crate::Options::stall)
+    /// limits the time between two answers.
+    pub async fn scrub(
+        &self,
+        addresses: &[String],
+        mut seen: impl FnMut(&ScrubNowResponse),
+    ) -> Result<ScrubNowResponse, Error> {
+        let bound = Instant::now() + self.options.timeout;
+        let node = self.node_at(addresses, bound).await?;
+        let failed = |fault: Fault| match (fault.outcome, fault.reason) {
+            (Outcome::Rejected, Reason::ProtocolVersion) => {
+                let message = format!("{}: its version cannot verify images when it is asked", node.peer);
+                Error::new(Kind::NotExecuted, message, "install the newest version on that board")
+                    .because(fault.reason)
+            }
+            _ => explain::refusal(&node.peer, &fault),
+        };
+        let mut scrub = node.scrub();
+        let asked = attempt(bound, Effect::None, scrub.scrub_now(ScrubNowRequest {})).await;
+        let mut answers = match asked {
+            Ok(answers) => answers,
+            Err(fault) => {
+                self.pool.forget(&node).await;
+                return Err(failed(fault));
+            }
+        };
+        loop {
+            let bound = Instant::now() + self.options.stall;
+            let Some(answer) = next_message(bound, &mut answers).await.map_err(failed)? else {
+                return Err(failed(Fault::silent(Effect::None, "it stopped before it was done")));
+            };
+            seen(&answer);
+            if answer.done {
+                return Ok(answer);
+            }
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Access to a closed cluster: requests made by an administrator.
+//!
+//! The requests go to the leader, wherever it is. A request that was not executed is sent again. One that can
+//! be repeated safely is also sent again if its answer was lost.
+
+use std::sync::Arc;
+
+use proto::v1;
+use tonic::{Response, Status};
+
+use crate::client::Client;
+use crate::connection::pool::Node;
+use crate::connection::retry::Retry;
+use crate::error::Error;
+use crate::fault::Effect;
+
+impl Client {
+    /// Makes a token. If the answer is lost, so is the token, because this request is not repeated.
+    pub async fn new_token(&self, request: v1::NewTokenRequest) -> Result<v1::NewTokenResponse, Error> {
+        self.administer(Effect::Possible, request, async |node, request| {
+            node.trust().new_token(request).await
+        })
+        .await
+    }
+
+    pub async fn list_tokens(&self) -> Result<v1::ListTokensResponse, Error> {
+        self.administer(Effect::None, v1::ListTokensRequest {}, async |node, request| {
+            node.trust().list_tokens(request).await
+        })
+        .await
+    }
+
+    /// Revokes the token with this id. Returns whether there was one.
+    pub async fn revoke_token(&self, id: u64) -> Result<bool, Error> {
+        let request = v1::RevokeTokenRequest { id: id.to_be_bytes().to_vec().into() };
+        let done = self.administer(Effect::None, request, async |node, request| {
+            node.trust().revoke_token(request).await
+        });
+        done.await.map(|done| done.revoked)
+    }
+
+    /// Takes one step in replacing the cluster's certificate authority. Each step can be repeated.
+    pub async fn rotate_authority(
+        &self,
+        step: v1::RotationStep,
+    ) -> Result<v1::RotateAuthorityResponse, Error> {
+        let request = v1::RotateAuthorityRequest { step: step.into() };
+        self.administer(Effect::None, request, async |node, request| {
+            node.trust().rotate_authority(request).await
+        })
+        .await
+    }
+
+    /// Sends a request until there is an answer, or until `effect` forbids another attempt.
+    pub(crate) async fn administer<Q: Clone, A>(
+        &self,
+        effect: Effect,
+        request: Q,
+        call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
+    ) -> Result<A, Error> {
+        let bound = match effect {
+            Effect::None => Retry::attempt_bound,
+            Effect::Possible => Retry::bound,
+        };
+        Retry::of_operator(&self.pool, self.options.timeout).send(effect, bound, request, call).await
+    }
+}

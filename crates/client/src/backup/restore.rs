@@ -1,0 +1,125 @@
+//! Writes back what a backup has.
+
+use std::{io, path::Path};
+
+use proto::v1::{
+    self, RestoreResult,
+    restore_value_request::{Header, Part},
+};
+use tokio::{
+    fs::File,
+    sync::{mpsc, watch},
+    time::sleep_until,
+};
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::client::Client;
+use crate::connection::retry::Retry;
+use crate::error::Error;
+use crate::fault::{Effect, Fault};
+use crate::transfer::source::fill;
+use crate::{CHUNK_BYTES, Progress};
+
+/// Chunks buffered between the file and the connection.
+const CHUNKS_IN_FLIGHT: usize = 4;
+
+impl Client {
+    /// Writes keys as they were, at most 64. The results have the order of the records.
+    pub async fn restore_keys(&self, request: v1::RestoreKeysRequest) -> Result<Vec<RestoreResult>, Error> {
+        let answer =
+            self.repeat(request, async |node, request| node.backup().restore_keys(request).await).await?;
+        Ok(answer.results().collect())
+    }
+
+    /// Brings access keys back, with their secrets.
+    pub async fn restore_access_keys(
+        &self,
+        keys: Vec<v1::SecretAccessKey>,
+    ) -> Result<Vec<RestoreResult>, Error> {
+        let request = v1::RestoreAccessKeysRequest { keys };
+        let answer = self
+            .repeat(request, async |node, request| node.backup().restore_access_keys(request).await)
+            .await?;
+        Ok(answer.results().collect())
+    }
+
+    /// Makes the fences of all locks that are taken from now on larger than `floor`. Needs feature level 5.
+    pub async fn raise_fence(&self, floor: u64) -> Result<(), Error> {
+        let request = v1::RaiseFenceRequest { floor };
+        self.repeat(request, async |node, request| node.backup().raise_fence(request).await).await.map(drop)
+    }
+
+    /// Writes a key whose large value is in a file.
+    pub async fn restore_value(
+        &self,
+        header: Header,
+        file: &Path,
+        progress: Progress<'_>,
+    ) -> Result<RestoreResult, Error> {
+        let mut retry = Retry::new(&self.pool, self.options.stall);
+        let mut furthest = 0;
+        loop {
+            let node = retry.next().await?;
+            let opened = File::open(file).await.map_err(|error| unreadable(file, error))?;
+            let (parts, queue) = mpsc::channel(CHUNKS_IN_FLIGHT);
+            let (moved, mut moves) = watch::channel(0);
+            let feeding = tokio::spawn(feed(opened, header.clone(), parts, moved));
+            let mut backup = node.backup();
+            let mut call = std::pin::pin!(backup.restore_value(ReceiverStream::new(queue)));
+            let answer = loop {
+                tokio::select! {
+                    answer = &mut call => {
+                        break answer.map_err(|status| Fault::of(&status, Effect::None));
+                    }
+                    () = sleep_until(retry.bound()) => break Err(Fault::timed_out(Effect::None)),
+                    Ok(()) = moves.changed() => {
+                        let moved = *moves.borrow_and_update();
+                        // Only what no attempt has sent before is progress.
+                        if moved > furthest {
+                            furthest = moved;
+                            retry.extend(self.options.stall);
+                        }
+                        progress(moved, None);
+                    }
+                }
+            };
+            match answer {
+                Ok(answer) => return Ok(answer.into_inner().result()),
+                Err(fault) => {
+                    // If the file could not be read, the node got too few bytes and says so.
+                    if feeding.is_finished()
+                        && let Ok(Err(error)) = feeding.await
+                    {
+                        return Err(unreadable(file, error));
+                    }
+                    retry.failed(&node, fault).await?;
+                }
+            }
+        }
+    }
+}
+
+/// Hands all parts of a value to the connection. Ends early if that takes no more.
+async fn feed(
+    mut file: File,
+    header: Header,
+    parts: mpsc::Sender<v1::RestoreValueRequest>,
+    moved: watch::Sender<u64>,
+) -> io::Result<()> {
+    let part = |part| v1::RestoreValueRequest { part: Some(part) };
+    if parts.send(part(Part::Header(header))).await.is_err() {
+        return Ok(());
+    }
+    loop {
+        let chunk = fill(&mut file, CHUNK_BYTES).await?;
+        let bytes = chunk.len() as u64;
+        if chunk.is_empty() || parts.send(part(Part::Chunk(chunk))).await.is_err() {
+            return Ok(());
+        }
+        moved.send_modify(|moved| *moved += bytes);
+    }
+}
+
+fn unreadable(file: &Path, error: io::Error) -> Error {
+    Error::file(format!("cannot read {}", file.display()), error)
+}

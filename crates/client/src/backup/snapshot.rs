@@ -1,0 +1,212 @@
+//! A frozen moment of the cluster.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use proto::v1::{self, Reason};
+use tokio::time::{Instant, sleep};
+use tonic::Streaming;
+
+use crate::client::Client;
+use crate::cluster_id::ClusterId;
+use crate::connection::pool::Node;
+use crate::connection::retry::{Retry, attempt, next_message};
+use crate::error::{Error, Kind};
+use crate::fault::{Effect, Fault};
+use crate::transfer::sink::Sink;
+use crate::{Progress, explain};
+
+/// A page of keys with long values and headers.
+const PAGE_MAX_BYTES: usize = 16 << 20;
+/// How often the transfer of one value goes on after an interruption that has nothing to do with the moment.
+const INTERRUPTIONS_MAX: u32 = 20;
+const PAUSE_MS: u64 = 500;
+
+/// Everything as it was at one moment. The node keeps it until this is dropped.
+pub struct Snapshot {
+    client: Client,
+    node: Arc<Node>,
+    /// What the moment has besides keys.
+    pub head: v1::FreezeResponse,
+    /// The moment lasts as long as this stream.
+    _stream: Streaming<v1::FreezeResponse>,
+}
+
+/// Why something of a moment could not be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SnapshotError {
+    /// The moment is over, or its node does not answer. A newer one can be begun.
+    Over(Error),
+    /// No node that answers has the bytes of this value.
+    Missing(Error),
+    /// A newer moment would not help.
+    Final(Error),
+}
+
+/// Why a transfer ended early.
+enum Ended {
+    Fault(Fault),
+    Local(Error),
+}
+
+/// A large value on its way.
+struct TransferState {
+    offset: u64,
+    hasher: blake3::Hasher,
+}
+
+impl Client {
+    /// Freezes everything as it is now.
+    pub async fn freeze(&self) -> Result<Snapshot, Error> {
+        let mut retry = Retry::new(&self.pool, self.options.stall);
+        loop {
+            let node = retry.next().await?;
+            match begin(&node, retry.bound()).await {
+                Ok((head, _stream)) => return Ok(Snapshot { client: self.clone(), node, head, _stream }),
+                Err(fault) => retry.failed(&node, fault).await?,
+            }
+        }
+    }
+
+    /// As [`Client::freeze`], but on a node that is not one of `avoided`, if such a node answers.
+    pub async fn freeze_avoiding(&self, avoided: &[u64]) -> Result<Snapshot, Error> {
+        let candidates = if avoided.is_empty() { Vec::new() } else { self.pool.candidates() };
+        for peer in candidates {
+            if let Ok(node) = self.pool.dial(&peer, self.pool.lane()).await
+                && !avoided.contains(&node.identity.node_id)
+            {
+                match begin(&node, Instant::now() + self.options.stall).await {
+                    Ok((head, _stream)) => return Ok(Snapshot { client: self.clone(), node, head, _stream }),
+                    Err(fault) if fault.broken => self.pool.forget(&node).await,
+                    Err(_) => {}
+                }
+            }
+        }
+        self.freeze().await
+    }
+
+    /// Tells the cluster that a backup of all keys is complete.
+    pub async fn complete_backup(&self, request: v1::CompleteBackupRequest) -> Result<(), Error> {
+        self.repeat(request, async |node, request| node.backup().complete_backup(request).await)
+            .await
+            .map(drop)
+    }
+}
+
+async fn begin(
+    node: &Node,
+    bound: Instant,
+) -> Result<(v1::FreezeResponse, Streaming<v1::FreezeResponse>), Fault> {
+    let mut backup = node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
+    let mut stream = attempt(bound, Effect::None, backup.freeze(v1::FreezeRequest {})).await?;
+    match next_message(bound, &mut stream).await? {
+        Some(head) => Ok((head, stream)),
+        None => Err(Fault::silent(Effect::None, "the moment was over before it began")),
+    }
+}
+
+impl Snapshot {
+    /// The cluster that the moment is of.
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.node.cluster()
+    }
+
+    /// The node that holds the snapshot.
+    pub fn node_id(&self) -> u64 {
+        self.node.identity.node_id
+    }
+
+    /// The next keys behind `after`, in byte order; none at the end.
+    pub async fn keys(&self, prefix: &[u8], after: &Bytes) -> Result<Vec<v1::BackupRecord>, SnapshotError> {
+        let request = v1::ReadKeysRequest {
+            moment: self.head.moment,
+            prefix: Bytes::copy_from_slice(prefix),
+            after: after.clone(),
+        };
+        let mut backup = self.node.backup().max_decoding_message_size(PAGE_MAX_BYTES);
+        match attempt(self.bound(), Effect::None, backup.read_keys(request)).await {
+            Ok(page) if page.records.first().is_none_or(|first| first.key > *after) => Ok(page.records),
+            Ok(_) => Err(self.classify(Fault::not_understood("keys out of order")).await),
+            Err(fault) => Err(self.classify(fault).await),
+        }
+    }
+
+    /// Writes a large value to `sink`, and verifies it.
+    pub async fn download(
+        &self,
+        record: &v1::BackupRecord,
+        sink: &mut Sink<'_>,
+        progress: Progress<'_>,
+    ) -> Result<(), SnapshotError> {
+        let mut state = TransferState { offset: 0, hasher: blake3::Hasher::new() };
+        let mut interruptions = 0;
+        loop {
+            let fault = match self.stream(record, &mut state, sink, progress).await {
+                Ok(()) if state.hasher.finalize().as_bytes()[..] == record.hash => {
+                    return sink.commit().await.map_err(SnapshotError::Final);
+                }
+                Ok(()) => Fault {
+                    reason: Reason::HashMismatch,
+                    ..Fault::silent(Effect::None, "the bytes received do not have their hash")
+                },
+                Err(Ended::Local(error)) => return Err(SnapshotError::Final(error)),
+                Err(Ended::Fault(fault)) => fault,
+            };
+            interruptions += 1;
+            let is_transient =
+                matches!(fault.reason, Reason::TooSlow | Reason::Overloaded | Reason::HashMismatch);
+            if !is_transient || interruptions > INTERRUPTIONS_MAX {
+                return Err(self.classify(fault).await);
+            }
+            // By now the node has noticed the damage, and sends another node's copy.
+            if fault.reason == Reason::HashMismatch {
+                state = TransferState { offset: 0, hasher: blake3::Hasher::new() };
+                sink.rewind().await.map_err(SnapshotError::Final)?;
+            }
+            sleep(Duration::from_millis(PAUSE_MS)).await;
+        }
+    }
+
+    async fn stream(
+        &self,
+        record: &v1::BackupRecord,
+        state: &mut TransferState,
+        sink: &mut Sink<'_>,
+        progress: Progress<'_>,
+    ) -> Result<(), Ended> {
+        let request =
+            v1::ReadValueRequest { moment: self.head.moment, key: record.key.clone(), offset: state.offset };
+        let answer = attempt(self.bound(), Effect::None, self.node.backup().read_value(request)).await;
+        let mut stream = answer.map_err(Ended::Fault)?;
+        while state.offset < record.size {
+            let part = next_message(self.bound(), &mut stream).await.map_err(Ended::Fault)?;
+            let Some(v1::ReadValueResponse { chunk }) = part else {
+                return Err(Ended::Fault(Fault::silent(Effect::None, "the stream ended early")));
+            };
+            state.offset += chunk.len() as u64;
+            if state.offset > record.size {
+                return Err(Ended::Fault(Fault::not_understood("more bytes than the value has")));
+            }
+            sink.write(&chunk).await.map_err(Ended::Local)?;
+            state.hasher.update(&chunk);
+            progress(state.offset, Some(record.size));
+        }
+        Ok(())
+    }
+
+    fn bound(&self) -> Instant {
+        Instant::now() + self.client.options.stall
+    }
+
+    async fn classify(&self, fault: Fault) -> SnapshotError {
+        if fault.broken {
+            self.client.pool.forget(&self.node).await;
+        }
+        let error = explain::refusal(&self.node.peer, &fault);
+        match fault.reason {
+            Reason::BlobMissing | Reason::HashMismatch => SnapshotError::Missing(error),
+            _ if error.kind == Kind::Rejected => SnapshotError::Final(error),
+            _ => SnapshotError::Over(error),
+        }
+    }
+}

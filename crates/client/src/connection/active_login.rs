@@ -1,0 +1,54 @@
+//! The login of a pool. It is renewed in passing when a node's status shows that it is time.
+//!
+//! Invariants:
+//! - Only one renewal runs at a time. Other connections continue with the old login, which stays valid long
+//!   enough.
+//! - A node that cannot renew the login costs only a moment: the next connection tries again.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use dial::Channel;
+use proto::v1::trust_client::TrustClient;
+use proto::v1::{RenewRequest, StatusResponse};
+use tokio::time::timeout;
+use trust::KeyPair;
+
+use crate::login::file::Login;
+
+const RENEWAL_TIMEOUT_MS: u64 = 1_000;
+
+pub struct ActiveLogin {
+    login: Mutex<Login>,
+    renewing: tokio::sync::Mutex<()>,
+}
+
+impl ActiveLogin {
+    pub fn new(login: Login) -> ActiveLogin {
+        ActiveLogin { login: Mutex::new(login), renewing: tokio::sync::Mutex::default() }
+    }
+
+    pub fn current(&self) -> Login {
+        self.login.lock().unwrap().clone()
+    }
+
+    /// Renews the login at this node if the node's status shows that it is due.
+    pub async fn renew_if_due(&self, channel: &Channel, status: &StatusResponse) {
+        let Ok(_alone) = self.renewing.try_lock() else { return };
+        let old = self.current();
+        if !old.needs_renewal(status) {
+            return;
+        }
+        let Ok(key) = KeyPair::make() else { return };
+        let Ok(csr) = key.csr() else { return };
+        let mut node = TrustClient::new(channel.clone());
+        let answer =
+            timeout(Duration::from_millis(RENEWAL_TIMEOUT_MS), node.renew(RenewRequest { csr: csr.into() }))
+                .await;
+        if let Ok(Ok(answer)) = answer
+            && let Ok(new) = old.renewed(answer.into_inner(), &key)
+        {
+            *self.login.lock().unwrap() = new;
+        }
+    }
+}

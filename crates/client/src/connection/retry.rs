@@ -1,0 +1,335 @@
+//! Tries one node after another until one executes the request or time runs out.
+//!
+//! A round tries every known address once. A node that is named as the leader is tried next. Between rounds
+//! there is a short random pause.
+//!
+//! A request that may have been executed is sent again only if it can be repeated: a read, or a write that
+//! carries a session. Once the outcome of an attempt is unknown, only an answer settles it. If a later
+//! attempt is refused, or finds the session forgotten, this says nothing about the earlier one, which may
+//! still wait in some node's log.
+//!
+//! The last part of the time is reserved for finding out what is wrong with the cluster, because "timed out"
+//! does not help the user.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use discovery::Peer;
+use proto::v1::{Outcome, Reason};
+use tokio::time::{Instant, sleep, timeout_at};
+use tonic::{Response, Status, Streaming};
+
+use crate::connection::backoff::Backoff;
+use crate::connection::pool::{Node, Pool};
+use crate::error::Error;
+use crate::explain::{self, RequestKind};
+use crate::fault::NodeError;
+use crate::fault::{Effect, Fault};
+use crate::random::random;
+use crate::survey::Survey;
+
+/// A repeatable request that one node leaves unanswered this long is sent to another node. A leader that is
+/// cut off from the other nodes does not know it yet.
+const ATTEMPT_MS: u64 = 3_000;
+/// Time reserved for the diagnosis; at most a quarter of the whole time.
+const DIAGNOSIS_MS: u64 = 1_000;
+/// How long to retry when a node refuses for lack of free space or because it is busy. A newly elected leader
+/// refuses writes until a quorum has reported its free space. A refusal that lasts longer is real: the
+/// cluster is full, or its membership is being changed.
+const REFUSED_TIMEOUT_MS: u64 = 2_000;
+
+pub struct Retry {
+    pool: Arc<Pool>,
+    /// Which of the connections to each node this request uses.
+    lane: usize,
+    started: Instant,
+    retry_until: Instant,
+    deadline: Instant,
+    backoff: Backoff,
+    /// Addresses not yet tried in this round. `None` as long as nothing has failed, because most calls need
+    /// only the first node.
+    queue: Option<VecDeque<Peer>>,
+    tried: Vec<Peer>,
+    /// The last failure of each address.
+    failures: BTreeMap<Peer, NodeError>,
+    refused_since: Option<Instant>,
+    request_kind: RequestKind,
+    /// Whether the request carries a session.
+    repeatable: bool,
+    /// The last attempt whose outcome is unknown.
+    in_doubt: Option<(Peer, Fault)>,
+    /// Whether the cluster has already forgotten a session of this request.
+    reopened: bool,
+    /// A node that knows the call has said which others do not know it.
+    explained: Option<Error>,
+}
+
+impl Retry {
+    pub fn new(pool: &Arc<Pool>, time: Duration) -> Retry {
+        let now = Instant::now();
+        let mut retry = Retry {
+            pool: pool.clone(),
+            lane: pool.lane(),
+            started: now,
+            retry_until: now,
+            deadline: now,
+            backoff: Backoff::new(),
+            queue: None,
+            tried: Vec::new(),
+            failures: BTreeMap::new(),
+            refused_since: None,
+            request_kind: RequestKind::Data,
+            repeatable: false,
+            in_doubt: None,
+            reopened: false,
+            explained: None,
+        };
+        retry.extend(time);
+        retry
+    }
+
+    /// For a write that carries a session.
+    pub fn of_write(pool: &Arc<Pool>, time: Duration) -> Retry {
+        Retry { repeatable: true, ..Retry::new(pool, time) }
+    }
+
+    /// For an operator's request to the cluster itself.
+    pub fn of_operator(pool: &Arc<Pool>, time: Duration) -> Retry {
+        Retry { request_kind: RequestKind::Operation, ..Retry::new(pool, time) }
+    }
+
+    /// Progress was made, so the time starts again.
+    pub fn extend(&mut self, time: Duration) {
+        self.started = Instant::now();
+        self.deadline = self.started + time;
+        self.retry_until = self.deadline - Duration::from_millis(DIAGNOSIS_MS).min(time / 4);
+        self.backoff = Backoff::new();
+    }
+
+    /// The deadline of all attempts.
+    pub fn bound(&self) -> Instant {
+        self.retry_until
+    }
+
+    /// The deadline of an attempt that another node can take over.
+    pub fn attempt_bound(&self) -> Instant {
+        self.retry_until.min(Instant::now() + Duration::from_millis(ATTEMPT_MS))
+    }
+
+    /// The next node of a formed cluster that answers; waits as needed.
+    pub async fn next(&mut self) -> Result<Arc<Node>, Error> {
+        loop {
+            if Instant::now() >= self.retry_until {
+                return Err(self.give_up().await);
+            }
+            if self.queue.is_none()
+                && let Some(node) = self.pool.preferred_connection(self.lane)
+            {
+                return Ok(node);
+            }
+            let Some(peer) = self.queue.get_or_insert_with(|| self.pool.candidates().into()).pop_front()
+            else {
+                self.end_round().await?;
+                continue;
+            };
+            self.tried.push(peer.clone());
+            match timeout_at(self.retry_until, self.pool.dial(&peer, self.lane)).await {
+                Ok(Ok(node)) if node.cluster().is_some() => return Ok(node),
+                Ok(Ok(node)) => self.skip(peer, unformed(&node)),
+                Ok(Err(failure)) => self.skip(peer, failure),
+                Err(_) => self.skip(peer, NodeError::Unreachable("no answer".into())),
+            }
+        }
+    }
+
+    /// The next node; the leader, if any node knows it. For streams, which are expensive to send twice.
+    pub async fn next_leader(&mut self) -> Result<Arc<Node>, Error> {
+        let node = self.next().await?;
+        self.begin(&node.peer);
+        let identity = &node.identity;
+        let leader = identity
+            .members
+            .iter()
+            .find(|member| member.node_id == identity.leader_id && member.node_id != identity.node_id);
+        let Some(leader) = leader
+            .and_then(|leader| leader.addresses.first())
+            .and_then(|address| address.parse::<Peer>().ok())
+        else {
+            return Ok(node);
+        };
+        if self.tried.contains(&leader) {
+            return Ok(node);
+        }
+        match timeout_at(self.retry_until, self.pool.dial(&leader, self.lane)).await {
+            Ok(Ok(named)) if named.cluster().is_some() => {
+                self.put_first(node.peer.clone());
+                self.tried.push(leader.clone());
+                self.queue.iter_mut().for_each(|queue| queue.retain(|peer| *peer != leader));
+                Ok(named)
+            }
+            _ => Ok(node),
+        }
+    }
+
+    /// Sends a request until a node carries it out, or until `effect` forbids another attempt. `bound` tells the
+    /// deadline of each attempt.
+    pub async fn send<Q: Clone, A>(
+        mut self,
+        effect: Effect,
+        bound: fn(&Retry) -> Instant,
+        request: Q,
+        call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
+    ) -> Result<A, Error> {
+        loop {
+            let node = self.next().await?;
+            match attempt(bound(&self), effect, call(node.clone(), request.clone())).await {
+                Ok(answer) => return Ok(answer),
+                Err(fault) => self.failed(&node, fault).await?,
+            }
+        }
+    }
+
+    /// Records a failed attempt. `Err` if the request must not be sent again.
+    pub async fn failed(&mut self, node: &Arc<Node>, fault: Fault) -> Result<(), Error> {
+        if fault.broken {
+            self.pool.forget(node).await;
+        }
+        match fault.outcome {
+            // This attempt was not executed. The earlier one may have been, and the session that could tell
+            // is forgotten.
+            Outcome::NotExecuted if fault.expired.is_some() && self.in_doubt.is_some() => {
+                return Err(self.final_error(explain::refusal(&node.peer, &fault)).await);
+            }
+            Outcome::NotExecuted if fault.reason == Reason::ProtocolVersion => {
+                self.explained = Some(explain::refusal(&node.peer, &fault));
+            }
+            Outcome::NotExecuted => {}
+            // An old node does not know the call. A newer one can say which nodes are to be upgraded.
+            Outcome::Rejected if fault.reason == Reason::ProtocolVersion && fault.broken => {
+                self.begin(&node.peer);
+                if self.explained.is_some() || self.queue.as_ref().is_none_or(VecDeque::is_empty) {
+                    let error = self.explained.take().unwrap_or_else(|| explain::refusal(&node.peer, &fault));
+                    return Err(self.final_error(error).await);
+                }
+            }
+            Outcome::Rejected => return Err(self.final_error(explain::refusal(&node.peer, &fault)).await),
+            Outcome::Unknown | Outcome::Unspecified => {
+                self.in_doubt = Some((node.peer.clone(), fault.clone()));
+                // Another attempt would get the same unreadable answer.
+                if !self.repeatable || fault.reason == Reason::ProtocolVersion {
+                    return Err(self.final_error(explain::refusal(&node.peer, &fault)).await);
+                }
+            }
+        }
+        let may_last = matches!(fault.reason, Reason::NoRoom | Reason::Busy | Reason::ProtocolVersion);
+        if may_last && self.in_doubt.is_none() {
+            let since = *self.refused_since.get_or_insert_with(Instant::now);
+            if since.elapsed() >= Duration::from_millis(REFUSED_TIMEOUT_MS) {
+                return Err(explain::refusal(&node.peer, &fault));
+            }
+        }
+        self.begin(&node.peer);
+        // A new session can be used at this node at once. If even that one is unknown, there is no hurry.
+        if fault.expired.is_some() && !std::mem::replace(&mut self.reopened, true) {
+            self.put_first(node.peer.clone());
+        }
+        self.skip(node.peer.clone(), NodeError::Refused(fault.reason, fault.message));
+        if let Some(leader) = fault.leader.and_then(|address| address.parse::<Peer>().ok()) {
+            self.pool.prefer(&leader);
+            // An address that was already tried waits for the next round, because two nodes may each take the
+            // other for the leader.
+            if !self.tried.contains(&leader) {
+                self.put_first(leader);
+            }
+        }
+        Ok(())
+    }
+
+    /// The error of the request. If the outcome of an attempt is unknown, the error says only that.
+    pub async fn final_error(&self, error: Error) -> Error {
+        match &self.in_doubt {
+            Some((peer, fault)) => explain::unknown(self.request_kind, peer, fault, &self.diagnose().await),
+            None => error,
+        }
+    }
+
+    /// Queues the other candidates, because the first node was not enough.
+    fn begin(&mut self, first: &Peer) {
+        if self.queue.is_none() {
+            self.queue = Some(self.pool.candidates().into_iter().filter(|peer| peer != first).collect());
+            self.tried.push(first.clone());
+        }
+    }
+
+    fn put_first(&mut self, peer: Peer) {
+        if let Some(queue) = &mut self.queue {
+            queue.retain(|other| *other != peer);
+            queue.push_front(peer);
+        }
+    }
+
+    fn skip(&mut self, peer: Peer, failure: NodeError) {
+        log::debug!(peer:% = peer, miss:? = failure; "next node");
+        self.failures.insert(peer, failure);
+    }
+
+    async fn end_round(&mut self) -> Result<(), Error> {
+        if self.in_doubt.is_none()
+            && let Some(error) = explain::permanent_failure(&self.failures)
+        {
+            return Err(error);
+        }
+        let pause = self.backoff.pause(random());
+        sleep(pause.min(self.retry_until.saturating_duration_since(Instant::now()))).await;
+        self.queue = Some(self.pool.candidates().into());
+        self.tried.clear();
+        Ok(())
+    }
+
+    async fn give_up(&self) -> Error {
+        let survey = self.diagnose().await;
+        match &self.in_doubt {
+            Some((peer, fault)) => explain::unknown(self.request_kind, peer, fault, &survey),
+            None => explain::gave_up(&self.failures, &survey, self.started.elapsed()),
+        }
+    }
+
+    async fn diagnose(&self) -> Survey {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        Survey::take(&self.pool, left.min(Duration::from_millis(DIAGNOSIS_MS))).await
+    }
+}
+
+/// Makes one attempt and returns the answer or a fault.
+pub async fn attempt<T>(
+    bound: Instant,
+    effect: Effect,
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Result<T, Fault> {
+    match timeout_at(bound, call).await {
+        Ok(Ok(response)) => Ok(response.into_inner()),
+        Ok(Err(status)) => Err(Fault::of(&status, effect)),
+        Err(_) => Err(Fault::timed_out(effect)),
+    }
+}
+
+/// The next message of a stream without effect; `None` at its end.
+pub async fn next_message<T>(bound: Instant, stream: &mut Streaming<T>) -> Result<Option<T>, Fault> {
+    match timeout_at(bound, stream.message()).await {
+        Ok(Ok(message)) => Ok(message),
+        Ok(Err(status)) => Err(Fault::of(&status, Effect::None)),
+        Err(_) => Err(Fault::timed_out(Effect::None)),
+    }
+}
+
+fn unformed(node: &Node) -> NodeError {
+    let waits = &node.identity.waits_for;
+    let text = if waits.is_empty() {
+        "belongs to no cluster yet".into()
+    } else {
+        format!("belongs to no cluster yet: {waits}")
+    };
+    NodeError::Refused(Reason::Unformed, text)
+}

@@ -1,0 +1,256 @@
+//! What a failed attempt means.
+//!
+//! The question is always whether the node may have executed the request. A status that carries an
+//! [`ErrorDetail`] comes from a rusty-kv node and says so itself. Everything else comes from a broken
+//! connection, another kind of server or a proxy, and is judged by what was sent:
+//! - If nothing left this machine (the connection could not be opened), the request was not executed.
+//! - If the request has no effect (a read, an upload without its end), it was not executed.
+//! - If a write was sent, the outcome is unknown, unless the code can only mean that no handler took it.
+
+use std::error::Error as _;
+use std::fmt;
+
+use proto::details;
+use proto::v1::{ErrorDetail, Outcome, Reason};
+use tonic::{Code, Status};
+
+/// One failed attempt at one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fault {
+    pub outcome: Outcome,
+    pub reason: Reason,
+    pub message: String,
+    /// "host:port" of the leader, as far as the node that was asked knows it.
+    pub leader: Option<String>,
+    /// Set if the request was not executed because its session is unknown or forgotten. A new session can be
+    /// opened at this index.
+    pub expired: Option<u64>,
+    /// The connection can no longer be used.
+    pub broken: bool,
+}
+
+/// Whether the node may have started to execute what was sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    None,
+    Possible,
+}
+
+/// Why a node cannot be used now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NodeError {
+    /// Nothing answers there.
+    Unreachable(String),
+    /// What answers there is not a rusty-kv node, or is a node of another cluster.
+    Foreign(Reason, String),
+    /// It belongs to a closed cluster that does not admit this user.
+    LockedOut(String),
+    /// It answered, but did not execute the request.
+    Refused(Reason, String),
+}
+
+impl fmt::Display for NodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (NodeError::Unreachable(text)
+        | NodeError::Foreign(_, text)
+        | NodeError::LockedOut(text)
+        | NodeError::Refused(_, text)) = self;
+        f.write_str(text)
+    }
+}
+
+impl Fault {
+    /// The attempt failed without an answer: it timed out, or the connection broke.
+    pub fn silent(effect: Effect, message: impl Into<String>) -> Fault {
+        let outcome = match effect {
+            Effect::None => Outcome::NotExecuted,
+            Effect::Possible => Outcome::Unknown,
+        };
+        Fault {
+            outcome,
+            reason: Reason::Unspecified,
+            message: message.into(),
+            leader: None,
+            expired: None,
+            broken: true,
+        }
+    }
+
+    pub fn timed_out(effect: Effect) -> Fault {
+        Fault { reason: Reason::TimedOut, ..Fault::silent(effect, "no answer in time") }
+    }
+
+    /// The node answered with something that this version cannot read.
+    pub fn not_understood(what: &str) -> Fault {
+        Fault {
+            outcome: Outcome::Rejected,
+            reason: Reason::ProtocolVersion,
+            message: format!("its answer has {what}"),
+            leader: None,
+            expired: None,
+            broken: false,
+        }
+    }
+
+    /// The same fault as the answer to a write: an answer that cannot be read may have been "done".
+    pub fn of_write(self) -> Fault {
+        Fault { outcome: Outcome::Unknown, ..self }
+    }
+
+    /// The node itself reports what became of the request.
+    pub fn from_detail(detail: ErrorDetail, effect: Effect) -> Fault {
+        let outcome = match (detail.outcome(), effect) {
+            (Outcome::NotExecuted, _) => Outcome::NotExecuted,
+            (Outcome::Rejected, _) => Outcome::Rejected,
+            (_, Effect::Possible) => Outcome::Unknown,
+            (_, Effect::None) => Outcome::NotExecuted,
+        };
+        let expired = outcome == Outcome::NotExecuted && detail.reason() == Reason::SessionExpired;
+        Fault {
+            outcome,
+            reason: detail.reason(),
+            expired: expired.then_some(detail.session_index),
+            leader: Some(detail.leader_address.clone()).filter(|leader| !leader.is_empty()),
+            message: if detail.message.is_empty() {
+                format!("{:?}", detail.reason())
+            } else {
+                detail.message
+            },
+            broken: false,
+        }
+    }
+
+    pub fn of(status: &Status, effect: Effect) -> Fault {
+        match details::read(status.details()) {
+            Some(detail) => Fault::from_detail(detail, effect),
+            None => from_code(status, effect),
+        }
+    }
+}
+
+fn from_code(status: &Status, effect: Effect) -> Fault {
+    let message = innermost(status);
+    let (outcome, reason) = match status.code() {
+        _ if never_connected(status) => (Outcome::NotExecuted, Reason::Unspecified),
+        // No rusty-kv node answers like this, and a server that does has not executed anything: it lacks the
+        // method, or does not allow it to this client.
+        Code::Unimplemented => (Outcome::Rejected, Reason::ProtocolVersion),
+        Code::InvalidArgument | Code::PermissionDenied | Code::Unauthenticated => {
+            (Outcome::Rejected, Reason::Unspecified)
+        }
+        // The answer is too large to decode. The answer to a write may have been "done".
+        Code::OutOfRange if effect == Effect::None => (Outcome::Rejected, Reason::ProtocolVersion),
+        _ => (Fault::silent(effect, "").outcome, Reason::Unspecified),
+    };
+    Fault { outcome, reason, message, leader: None, expired: None, broken: true }
+}
+
+fn never_connected(status: &Status) -> bool {
+    causes(status).any(|error| error.is::<tonic::ConnectError>())
+}
+
+/// The last cause in the chain is the most specific one: "Connection refused", not "transport error". The
+/// words for a code are the least specific ones, so they stand only where nothing else was said.
+pub fn innermost(status: &Status) -> String {
+    match causes(status).last() {
+        Some(cause) => cause.to_string(),
+        None if status.message().is_empty() => status.code().to_string(),
+        None => status.message().into(),
+    }
+}
+
+fn causes(status: &Status) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
+    std::iter::successors(status.source(), |error: &&(dyn std::error::Error + 'static)| (*error).source())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn detailed(outcome: Outcome, reason: Reason) -> Status {
+        let detail = ErrorDetail {
+            outcome: outcome.into(),
+            reason: reason.into(),
+            leader_address: "pi2:50051".into(),
+            ..Default::default()
+        };
+        Status::with_details(Code::Unavailable, "m", details::bare(&detail).into())
+    }
+
+    #[test]
+    fn a_node_is_believed_whichever_form_its_details_have() {
+        for outcome in [Outcome::NotExecuted, Outcome::Rejected, Outcome::Unknown] {
+            let of_first_release = detailed(outcome, Reason::NotLeader);
+            let detail = details::read(of_first_release.details()).unwrap();
+            let code = Code::Unavailable;
+            let status = Status::with_details(code, "m", details::standard(code as i32, "m", &detail).into());
+            for status in [of_first_release, status] {
+                let fault = Fault::of(&status, Effect::Possible);
+                assert_eq!((fault.outcome, fault.reason), (outcome, Reason::NotLeader));
+                assert_eq!(fault.leader.as_deref(), Some("pi2:50051"));
+            }
+        }
+    }
+
+    #[test]
+    fn an_outcome_from_a_later_version_is_unknown_for_a_write_and_harmless_for_a_read() {
+        let mut detail = ErrorDetail { message: "new".into(), ..Default::default() };
+        (detail.outcome, detail.reason) = (99, 99);
+        let status = Status::with_details(Code::Unavailable, "m", details::bare(&detail).into());
+        assert_eq!(Fault::of(&status, Effect::Possible).outcome, Outcome::Unknown);
+        assert_eq!(Fault::of(&status, Effect::None).outcome, Outcome::NotExecuted);
+    }
+
+    #[test]
+    fn a_read_is_never_unknown() {
+        assert_eq!(
+            Fault::of(&detailed(Outcome::Unknown, Reason::TimedOut), Effect::None).outcome,
+            Outcome::NotExecuted
+        );
+        for code in (0..17).map(Code::from_i32) {
+            assert_ne!(
+                Fault::of(&Status::new(code, "m"), Effect::None).outcome,
+                Outcome::Unknown,
+                "{code:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn without_a_word_of_the_node_a_write_is_unknown() {
+        for code in [
+            Code::Cancelled,
+            Code::Unknown,
+            Code::DeadlineExceeded,
+            Code::ResourceExhausted,
+            Code::OutOfRange,
+            Code::Aborted,
+            Code::Internal,
+            Code::Unavailable,
+            Code::DataLoss,
+        ] {
+            assert_eq!(
+                Fault::of(&Status::new(code, "m"), Effect::Possible).outcome,
+                Outcome::Unknown,
+                "{code:?}"
+            );
+        }
+        let garbage = Status::with_details(Code::Unavailable, "m", vec![0xff; 3].into());
+        assert_eq!(Fault::of(&garbage, Effect::Possible).outcome, Outcome::Unknown);
+    }
+
+    #[test]
+    fn a_stranger_that_knows_no_such_method_has_executed_nothing() {
+        let fault = Fault::of(&Status::unimplemented("?"), Effect::Possible);
+        assert_eq!((fault.outcome, fault.reason), (Outcome::Rejected, Reason::ProtocolVersion));
+    }
+
+    #[test]
+    fn a_connection_that_never_opened_carried_nothing() {
+        let refused =
+            tonic::ConnectError(Box::new(std::io::Error::from(std::io::ErrorKind::ConnectionRefused)));
+        let fault = Fault::of(&Status::from_error(Box::new(refused)), Effect::Possible);
+        assert_eq!(fault.outcome, Outcome::NotExecuted);
+        assert_eq!(fault.message, "connection refused");
+    }
+}

@@ -1,0 +1,519 @@
+//! Finds out which cluster is meant and where its nodes are.
+//!
+//! mDNS and remembered addresses are hints that complement each other: multicast gets lost on Wi-Fi, and
+//! addresses change. Both are tried at once. A remembered address counts only if the node there proves the
+//! same cluster id. One cluster in sight is used; two are refused and listed, because asking is better than
+//! writing to the wrong one. Naming a cluster that was used before saves the browse.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use discovery::{Discovery, Event, Peer, Scope, Sighting, State};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+
+use crate::address_cache::{AddressCache, KnownCluster};
+use crate::cluster_id::{ClusterId, matches_cluster};
+use crate::connection::pool::Pool;
+use crate::error::{Error, Kind};
+use crate::explain;
+use crate::fault::NodeError;
+use crate::login::file::Login;
+
+/// Longest time to browse. A node that is up answers within 1.2 s, so two looks fit into this time.
+const BROWSE_MS: u64 = 3_000;
+/// Duration of one look, which is one start of an mDNS engine. For a second after an announcement a node may
+/// not repeat the same records (RFC 6762, section 6) and answers with the rest only: a name without its text,
+/// or an IPv6 address alone. An engine does not ask again for what it received in part, so after that second
+/// a new engine asks.
+const QUERY_MS: u64 = 1_250;
+/// A look that begins with less time left would find no node.
+const QUERY_MIN_MS: u64 = 250;
+/// How long to wait for other nodes after the first one, so that a second cluster is not overlooked.
+const SETTLE_MS: u64 = 500;
+/// The same if the first node belongs to a cluster that was never used before. Another cluster may have
+/// formed within this second, and only the second look would find it. Losing a second once is better than
+/// writing to the wrong cluster.
+const SETTLE_UNKNOWN_CLUSTER_MS: u64 = QUERY_MS + SETTLE_MS;
+
+/// Possible causes when mDNS shows no node.
+const NO_NODE_HINT: &str = "check that rusty-kvd runs (with --interface lo only its own machine sees it, with \
+                           --peers nobody), or name a node with --addr HOST";
+
+/// A node in sight, as it describes itself, unproven.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seen {
+    pub node_id: u64,
+    pub name: String,
+    pub cluster_name: String,
+    /// `None` while it belongs to no cluster.
+    pub cluster_id: Option<ClusterId>,
+    pub state: String,
+    pub addresses: Vec<Peer>,
+}
+
+pub struct Found {
+    pub peers: Vec<Peer>,
+    /// `None` if only nodes without a cluster are in sight.
+    pub cluster: Option<ClusterId>,
+}
+
+/// Browses for `time` and returns every matching node seen, sorted by cluster and name.
+pub async fn discover(wanted: Option<&str>, time: Duration) -> Result<Vec<Seen>, Error> {
+    let mut seen = matching(wanted, browse(time, |_| time).await?)?;
+    seen.sort_by(|a, b| {
+        (&a.cluster_name, a.cluster_id, &a.name, a.node_id).cmp(&(
+            &b.cluster_name,
+            b.cluster_id,
+            &b.name,
+            b.node_id,
+        ))
+    });
+    Ok(seen)
+}
+
+/// The addresses of all matching nodes, for a caller that can recognise the right cluster by its proof. Other
+/// clusters in sight do not matter to such a caller.
+pub async fn all_addresses(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>, Error> {
+    let time = Duration::from_millis(BROWSE_MS).min(time);
+    let seen = browse(time, |_| Duration::from_millis(SETTLE_UNKNOWN_CLUSTER_MS)).await?;
+    Ok(matching(wanted, seen)?.into_iter().flat_map(|node| node.addresses).collect())
+}
+
+fn matching(wanted: Option<&str>, seen: Vec<Seen>) -> Result<Vec<Seen>, Error> {
+    let (matching, others): (Vec<Seen>, Vec<Seen>) =
+        seen.into_iter().partition(|node| matches_cluster(wanted, &node.cluster_name, node.cluster_id));
+    match matching.is_empty() {
+        true => Err(not_in_sight(wanted, others.into_iter().map(|node| node.cluster_name).collect())),
+        false => Ok(matching),
+    }
+}
+
+/// Finds the one cluster that is meant, within `time`.
+pub async fn find(
+    wanted: Option<&str>,
+    cache: Option<&AddressCache>,
+    login: Option<&Login>,
+    time: Duration,
+) -> Result<Found, Error> {
+    let until = Instant::now() + time;
+    let mut known = cache.map(AddressCache::load).unwrap_or_default();
+    if let Some(login) = login {
+        known = with_own(known, login.cluster_id, &login.cluster_name, &login.peers);
+    }
+    let known: Vec<KnownCluster> = known
+        .into_iter()
+        .filter(|cluster| matches_cluster(wanted, &cluster.name, Some(cluster.id)))
+        .collect();
+    let browse_time = Duration::from_millis(BROWSE_MS).min(time);
+    // If several clusters are remembered under one name, those that no longer exist prove nothing. With a
+    // login, multicast is not used as long as nodes prove themselves at their known addresses, because
+    // anybody can answer a multicast query.
+    if (wanted.is_some() || login.is_some())
+        && let [cluster] = &prove_all(known.clone(), login, browse_time).await.0[..]
+    {
+        return Ok(Found { peers: cluster.peers.clone(), cluster: Some(cluster.id) });
+    }
+    let browse_time = browse_time
+        .min(until.saturating_duration_since(Instant::now()))
+        .max(Duration::from_millis(SETTLE_MS));
+    let used: Vec<ClusterId> = known.iter().map(|cluster| cluster.id).collect();
+    let settle = |node: &Seen| match node.cluster_id {
+        Some(id) if used.contains(&id) => Duration::from_millis(SETTLE_MS),
+        _ => Duration::from_millis(SETTLE_UNKNOWN_CLUSTER_MS),
+    };
+    let ((proven, failures), seen) =
+        tokio::join!(prove_all(known, login, browse_time), browse(browse_time, settle));
+    // A node at a known address that refuses this user says more than the fact that no node announces itself,
+    // so the refusal is reported.
+    let why = |error: Error| match error.kind {
+        Kind::NotExecuted => explain::locked_out(&failures).unwrap_or(error),
+        _ => error,
+    };
+    let seen = match seen {
+        Err(_) if !proven.is_empty() => Vec::new(),
+        seen => seen.map_err(why)?,
+    };
+    let (proven, seen) = match login {
+        Some(login) => only_own(login.cluster_id, proven, seen),
+        None => (proven, seen),
+    };
+    // Another cluster would refuse this login. While the login's own cluster is out of reach, the error has
+    // to say so, because a user who is told to log in gives up.
+    choose(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen).map_err(why)
+}
+
+/// Selects the login whose cluster is in reach: at the given addresses, or else where the cluster was before,
+/// or else where mDNS finds it. `None` if no such cluster is in reach, for example because it was wiped and
+/// formed anew, which makes it another cluster.
+pub async fn reachable_login(
+    logins: Vec<Login>,
+    given: Option<&[Peer]>,
+    cache: Option<&AddressCache>,
+    time: Duration,
+) -> Result<Option<Login>, Error> {
+    let time = Duration::from_millis(BROWSE_MS).min(time);
+    let known = cache.map(AddressCache::load).unwrap_or_default();
+    let mut proving = JoinSet::new();
+    for login in logins.iter().cloned() {
+        let known = known.iter().filter(|cluster| cluster.id == login.cluster_id).cloned().collect();
+        let mut cluster = with_own(known, login.cluster_id, &login.cluster_name, &login.peers).remove(0);
+        if let Some(given) = given {
+            cluster.peers = given.to_vec();
+        }
+        proving.spawn(async move { prove(cluster, Some(login), time).await.ok().map(|cluster| cluster.id) });
+    }
+    let (mut ids, mut until) = (Vec::new(), Instant::now() + time);
+    while let Ok(Some(proven)) = timeout_at(until, proving.join_next()).await {
+        if let Some(id) = proven.expect("asking a node does not panic") {
+            ids.push(id);
+            // Waiting for clusters that are gone would use up all the time.
+            until = until.min(Instant::now() + Duration::from_millis(SETTLE_MS));
+        }
+    }
+    if ids.is_empty() && given.is_none() {
+        let seen = browse(time, |_| Duration::from_millis(SETTLE_MS)).await.unwrap_or_default();
+        ids = seen.iter().filter_map(|node| node.cluster_id).collect();
+    }
+    let mut in_reach: Vec<Login> =
+        logins.into_iter().filter(|login| ids.contains(&login.cluster_id)).collect();
+    if in_reach.len() > 1 {
+        let cluster = |login: Login| KnownCluster {
+            id: login.cluster_id,
+            name: login.cluster_name,
+            peers: login.peers,
+        };
+        return Err(ambiguous_cluster(&in_reach.into_iter().map(cluster).collect::<Vec<_>>()));
+    }
+    Ok(in_reach.pop())
+}
+
+/// The addresses that the user's own cluster had at login count as remembered, too.
+fn with_own(mut known: Vec<KnownCluster>, id: ClusterId, name: &str, peers: &[Peer]) -> Vec<KnownCluster> {
+    match known.iter_mut().find(|cluster| cluster.id == id) {
+        Some(own) => {
+            let missing: Vec<Peer> = peers.iter().filter(|peer| !own.peers.contains(peer)).cloned().collect();
+            own.peers.extend(missing);
+        }
+        None => known.push(KnownCluster { id, name: name.to_owned(), peers: peers.to_vec() }),
+    }
+    known
+}
+
+/// A user who has logged in means that cluster, if it is in sight: the login works for no other, and anybody
+/// can announce another cluster just to have the user refused. After a recovery the cluster has an id that no
+/// login knows; then all clusters in sight are considered.
+fn only_own(
+    id: ClusterId,
+    mut proven: Vec<KnownCluster>,
+    mut seen: Vec<Seen>,
+) -> (Vec<KnownCluster>, Vec<Seen>) {
+    if proven.iter().any(|cluster| cluster.id == id) || seen.iter().any(|node| node.cluster_id == Some(id)) {
+        proven.retain(|cluster| cluster.id == id);
+        seen.retain(|node| node.cluster_id == Some(id));
+    }
+    (proven, seen)
+}
+
+/// Combines the hints. Pure.
+fn choose(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<Seen>) -> Result<Found, Error> {
+    let mut clusters: BTreeMap<ClusterId, KnownCluster> =
+        proven.into_iter().map(|cluster| (cluster.id, cluster)).collect();
+    let mut unformed: Vec<Peer> = Vec::new();
+    let mut others: Vec<String> = Vec::new();
+    for node in seen {
+        if !matches_cluster(wanted, &node.cluster_name, node.cluster_id) {
+            others.push(node.cluster_name);
+            continue;
+        }
+        match node.cluster_id {
+            None => unformed.extend(node.addresses),
+            Some(id) => {
+                let cluster = clusters.entry(id).or_insert_with(|| KnownCluster {
+                    id,
+                    name: node.cluster_name,
+                    peers: Vec::new(),
+                });
+                let fresh: Vec<Peer> =
+                    node.addresses.into_iter().filter(|peer| !cluster.peers.contains(peer)).collect();
+                // Addresses that were just seen are better than remembered ones.
+                cluster.peers.splice(0..0, fresh);
+            }
+        }
+    }
+    let mut clusters: Vec<KnownCluster> = clusters.into_values().collect();
+    match (clusters.len(), unformed.is_empty()) {
+        (0, true) => Err(not_in_sight(wanted, others)),
+        (0, false) => Ok(Found { peers: unformed, cluster: None }),
+        (1, _) => Ok(clusters
+            .pop()
+            .map(|cluster| Found { peers: cluster.peers, cluster: Some(cluster.id) })
+            .expect("there is one")),
+        _ => Err(ambiguous_cluster(&clusters)),
+    }
+}
+
+/// The error if it is not clear which of these clusters is meant.
+pub fn ambiguous_cluster(clusters: &[KnownCluster]) -> Error {
+    let shown: Vec<String> = clusters
+        .iter()
+        .map(|cluster| {
+            format!(
+                "\"{}\" ({}) at {}",
+                cluster.name,
+                cluster.id.short(),
+                cluster.peers.first().map(Peer::to_string).unwrap_or_default()
+            )
+        })
+        .collect();
+    let message = format!("{} clusters are in sight: {}", clusters.len(), shown.join(", "));
+    Error::new(
+        Kind::Usage,
+        message,
+        "say which one with --cluster NAME (or the beginning of its id), or with --addr",
+    )
+}
+
+/// The error if no node in sight belongs to the wanted cluster, only to `others`.
+fn not_in_sight(wanted: Option<&str>, mut others: Vec<String>) -> Error {
+    others.sort();
+    others.dedup();
+    let wanted = wanted.unwrap_or_default();
+    let seen = if others.is_empty() { "nothing".into() } else { format!("\"{}\"", others.join("\", \"")) };
+    let message = format!("cluster \"{wanted}\" is not in sight, only {seen}");
+    Error::new(
+        Kind::NotExecuted,
+        message,
+        "check the name with `rusty-kv discover`, or name a node with --addr HOST",
+    )
+}
+
+/// `settle` tells how long to wait for other nodes after this first one.
+async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<Vec<Seen>, Error> {
+    let failed = |error: discovery::Error| Error::new(Kind::NotExecuted, error.to_string(), NO_NODE_HINT);
+    let mut nodes: BTreeMap<u64, Seen> = BTreeMap::new();
+    let mut until = Instant::now() + limit;
+    let end = until;
+    loop {
+        let discovery = Discovery::start(Scope::Everywhere).map_err(failed)?;
+        let mut browser = discovery.browse();
+        let query_end = Instant::now() + Duration::from_millis(QUERY_MS);
+        while let Ok(Some(event)) = timeout_at(until.min(query_end), browser.next()).await {
+            match event {
+                Event::Gone(node_id) => drop(nodes.remove(&node_id)),
+                Event::Seen(sighting) => {
+                    let node = seen(sighting);
+                    if node.addresses.is_empty() && nodes.contains_key(&node.node_id) {
+                        continue;
+                    }
+                    if until == end && !node.addresses.is_empty() {
+                        until = end.min(Instant::now() + settle(&node));
+                    }
+                    nodes.insert(node.node_id, node);
+                }
+            }
+        }
+        // The browser ends before this time only if its engine failed.
+        sleep_until(until.min(query_end)).await;
+        if until < Instant::now() + Duration::from_millis(QUERY_MIN_MS) {
+            break;
+        }
+    }
+    if nodes.is_empty() {
+        return Err(failed(discovery::Error::Silence {
+            interfaces: Scope::Everywhere.interfaces(),
+            waited: limit,
+        }));
+    }
+    Ok(nodes.into_values().collect())
+}
+
+fn seen(sighting: Sighting) -> Seen {
+    let record = sighting.record;
+    let cluster_id = record.cluster_id.filter(|_| record.state == State::Formed).map(ClusterId);
+    let peer = |address: &SocketAddr| Peer { host: address.ip().to_string(), port: address.port() };
+    Seen {
+        node_id: record.node_id,
+        name: record.node_name.to_string(),
+        cluster_name: record.cluster_name.to_string(),
+        cluster_id,
+        state: record.state.to_string(),
+        addresses: sighting.addresses.iter().filter(|address| !needs_zone(address)).map(peer).collect(),
+    }
+}
+
+/// A link-local IPv6 address is useless without its interface, which a URL cannot contain.
+fn needs_zone(address: &SocketAddr) -> bool {
+    matches!(address, SocketAddr::V6(v6) if v6.ip().is_unicast_link_local())
+}
+
+/// The clusters that still answer at their known addresses, and why the nodes of the others cannot be used.
+async fn prove_all(
+    known: Vec<KnownCluster>,
+    login: Option<&Login>,
+    time: Duration,
+) -> (Vec<KnownCluster>, BTreeMap<Peer, NodeError>) {
+    let mut proving: JoinSet<_> =
+        known.into_iter().map(|cluster| prove(cluster, login.cloned(), time)).collect();
+    let (mut proven, mut failures) = (Vec::new(), BTreeMap::new());
+    while let Some(joined) = proving.join_next().await {
+        match joined.expect("asking a node does not panic") {
+            Ok(cluster) => proven.push(cluster),
+            Err(why) => failures.extend(why),
+        }
+    }
+    (proven, failures)
+}
+
+/// Asks all remembered addresses of a cluster at once. The first that answers for the cluster is put first.
+async fn prove(
+    cluster: KnownCluster,
+    login: Option<Login>,
+    time: Duration,
+) -> Result<KnownCluster, BTreeMap<Peer, NodeError>> {
+    let is_its_own = login.as_ref().is_none_or(|login| login.cluster_id == cluster.id);
+    let pool = Arc::new(Pool::new(Vec::new(), None, Some(cluster.id), None, 1).with_login(login));
+    let mut dialling = JoinSet::new();
+    for peer in &cluster.peers {
+        let (pool, peer) = (pool.clone(), peer.clone());
+        dialling.spawn(async move {
+            let node = pool.dial(&peer, 0).await;
+            (peer, node)
+        });
+    }
+    let mut failures = BTreeMap::new();
+    let first = async {
+        while let Some(joined) = dialling.join_next().await {
+            match joined {
+                Ok((peer, Ok(node))) if node.cluster().is_some() => return Some(peer),
+                Ok((peer, Err(failure))) => drop(failures.insert(peer, failure)),
+                _ => {}
+            }
+        }
+        None
+    };
+    let Some(first) = timeout(time, first).await.ok().flatten() else {
+        // The login is valid for no other cluster, so a refusal there says nothing.
+        failures.retain(|_, _| is_its_own);
+        return Err(failures);
+    };
+    let mut peers = vec![first.clone()];
+    peers.extend(cluster.peers.iter().filter(|peer| **peer != first).cloned());
+    Ok(KnownCluster { peers, ..cluster })
+}
+
+#[deprecated(note = "renamed to `all_addresses`")]
+pub async fn everybody(wanted: Option<&str>, time: Duration) -> Result<Vec<Peer>, Error> {
+    all_addresses(wanted, time).await
+}
+
+#[deprecated(note = "renamed to `reachable_login`")]
+pub async fn in_reach(
+    logins: Vec<Login>,
+    given: Option<&[Peer]>,
+    cache: Option<&AddressCache>,
+    time: Duration,
+) -> Result<Option<Login>, Error> {
+    reachable_login(logins, given, cache, time).await
+}
+
+#[deprecated(note = "renamed to `ambiguous_cluster`")]
+pub fn several(clusters: &[KnownCluster]) -> Error {
+    ambiguous_cluster(clusters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seen_node(n: u64, cluster: &str, id: Option<u8>) -> Seen {
+        Seen {
+            node_id: n,
+            name: format!("pi{n}"),
+            cluster_name: cluster.into(),
+            cluster_id: id.map(|id| ClusterId([id; 16])),
+            state: "formed".into(),
+            addresses: vec![format!("10.0.0.{n}").parse().unwrap()],
+        }
+    }
+
+    fn remembered(id: u8, name: &str, peer: &str) -> KnownCluster {
+        KnownCluster { id: ClusterId([id; 16]), name: name.into(), peers: vec![peer.parse().unwrap()] }
+    }
+
+    fn shown(found: &Found) -> Vec<String> {
+        found.peers.iter().map(Peer::to_string).collect()
+    }
+
+    #[test]
+    fn one_cluster_in_sight_is_taken_with_what_is_remembered_of_it() {
+        let found = choose(
+            None,
+            vec![remembered(1, "home", "pi7")],
+            vec![seen_node(1, "home", Some(1)), seen_node(2, "home", None)],
+        )
+        .unwrap();
+        assert_eq!(found.cluster, Some(ClusterId([1; 16])));
+        assert_eq!(shown(&found), ["10.0.0.1:50051", "pi7:50051"]);
+    }
+
+    #[test]
+    fn two_clusters_are_refused_and_listed_remembered_or_seen() {
+        for (proven, seen) in [
+            (vec![], vec![seen_node(1, "home", Some(1)), seen_node(2, "shed", Some(2))]),
+            (vec![remembered(2, "shed", "pi7")], vec![seen_node(1, "home", Some(1))]),
+        ] {
+            let Err(error) = choose(None, proven, seen) else { panic!("one was taken") };
+            assert_eq!(error.kind, Kind::Usage);
+            assert!(
+                error.message.contains("\"home\" (01010101)")
+                    && error.message.contains("\"shed\" (02020202)"),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_named_cluster_is_taken_and_two_of_one_name_need_an_id() {
+        let seen =
+            vec![seen_node(1, "home", Some(1)), seen_node(2, "shed", Some(2)), seen_node(3, "shed", Some(3))];
+        assert_eq!(shown(&choose(Some("home"), vec![], seen.clone()).unwrap()), ["10.0.0.1:50051"]);
+        assert_eq!(
+            choose(Some("shed"), vec![], seen.clone()).err().map(|error| error.kind),
+            Some(Kind::Usage)
+        );
+        assert_eq!(shown(&choose(Some("0303"), vec![], seen.clone()).unwrap()), ["10.0.0.3:50051"]);
+        let Err(error) = choose(Some("barn"), vec![], seen) else { panic!("one was taken") };
+        assert_eq!(error.message, "cluster \"barn\" is not in sight, only \"home\", \"shed\"");
+    }
+
+    #[test]
+    fn whoever_has_logged_in_is_not_held_up_by_what_others_announce() {
+        let own = ClusterId([1; 16]);
+        let others =
+            || vec![seen_node(2, "home", Some(2)), seen_node(3, "home", None), seen_node(4, "home", Some(1))];
+        let (proven, seen) =
+            only_own(own, vec![remembered(1, "home", "pi7"), remembered(3, "home", "pi8")], others());
+        assert_eq!(shown(&choose(None, proven, seen).unwrap()), ["10.0.0.4:50051", "pi7:50051"]);
+        let (proven, seen) = only_own(ClusterId([9; 16]), vec![], others());
+        assert!(choose(None, proven, seen).is_err(), "none of them is its own: which is meant must be said");
+    }
+
+    #[test]
+    fn addresses_of_the_login_complete_those_remembered() {
+        let (own, peers) = (ClusterId([1; 16]), ["pi7", "pi9"].map(|peer| peer.parse().unwrap()));
+        let known =
+            with_own(vec![remembered(1, "home", "pi7"), remembered(2, "shed", "pi8")], own, "home", &peers);
+        assert_eq!(known.iter().map(|cluster| cluster.peers.len()).collect::<Vec<_>>(), [2, 1]);
+        assert_eq!(with_own(vec![], own, "home", &peers)[0].peers, peers);
+    }
+
+    #[test]
+    fn nodes_without_a_cluster_are_better_than_nothing() {
+        let found =
+            choose(None, vec![], vec![seen_node(1, "home", None), seen_node(2, "home", None)]).unwrap();
+        assert_eq!((found.cluster, shown(&found).len()), (None, 2));
+    }
+}

@@ -1,0 +1,77 @@
+//! Where this user's files are.
+//!
+//! Without HOME, as in services, the home directory that the system has on record for the user is used. Root
+//! may use the home directory of another user, as `sudo` can leave it set. Files made there are given to that
+//! user, who could not use them otherwise.
+
+use std::fs::{DirBuilder, metadata};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, lchown};
+use std::path::{Path, PathBuf};
+
+const PROGRAM: &str = "rusty-kv";
+const DIRECTORY_MODE: u32 = 0o700;
+
+/// The directory for the user's settings and credentials; `None` without a home directory.
+pub fn config() -> Option<PathBuf> {
+    below("XDG_CONFIG_HOME", ".config")
+}
+
+/// The directory for what programs remember.
+pub fn state() -> Option<PathBuf> {
+    below("XDG_STATE_HOME", ".local/state")
+}
+
+fn below(variable: &str, usual: &str) -> Option<PathBuf> {
+    let absolute = |path: PathBuf| Some(path).filter(|path| path.is_absolute());
+    let named = std::env::var_os(variable).map(PathBuf::from).and_then(absolute);
+    let dir = named.or_else(|| std::env::home_dir().and_then(absolute).map(|home| home.join(usual)))?;
+    Some(dir.join(PROGRAM))
+}
+
+/// Makes a directory and its missing parents.
+pub fn make(dir: &Path) -> io::Result<()> {
+    if dir.is_dir() {
+        return Ok(());
+    }
+    let parent = dir.parent().ok_or(ErrorKind::NotFound)?;
+    make(parent)?;
+    match DirBuilder::new().mode(DIRECTORY_MODE).create(dir) {
+        // Another process has just made it.
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        made => made.and_then(|()| hand_over(dir, parent)),
+    }
+}
+
+/// If root has made `path`, gives it to the owner of `dir`.
+pub fn hand_over(path: &Path, dir: &Path) -> io::Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    let owner = metadata(dir)?;
+    if owner.uid() == 0 { Ok(()) } else { lchown(path, Some(owner.uid()), Some(owner.gid())) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_root_makes_in_the_home_of_somebody_is_theirs() {
+        let temp = tempfile::tempdir().unwrap();
+        let home = temp.path();
+        let is_root = rustix::process::geteuid().is_root();
+        if is_root {
+            lchown(home, Some(1234), Some(1235)).unwrap();
+        }
+        let dir = home.join(".local/state/rusty-kv");
+        make(&dir).unwrap();
+        make(&dir).unwrap();
+        let owner = metadata(home).unwrap();
+        for dir in dir.ancestors().take(3) {
+            let meta = metadata(dir).unwrap();
+            assert_eq!((meta.uid(), meta.gid()), (owner.uid(), owner.gid()), "{dir:?}");
+            assert_eq!(meta.mode() & 0o777, DIRECTORY_MODE, "{dir:?}");
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Whom new features wait for. The nodes begin to use a feature only once all members understand it.
+
+use proto::v1::{Member, StatusResponse};
+
+use crate::view::MemberView;
+
+/// The feature level in force. It never decreases, and some nodes hear of a new one a moment later.
+pub fn active_level(members: &[MemberView]) -> u32 {
+    let statuses = members.iter().filter_map(|member| member.status.as_ref());
+    statuses.map(|status| status.feature_level).max().unwrap_or(0)
+}
+
+/// The highest feature level that a member understands: as it says itself, or else as `listed`, which is what
+/// another node says of it.
+pub fn understood(listed: &Member, own: Option<&StatusResponse>) -> Option<u32> {
+    let itself = own.and_then(|status| status.members.iter().find(|member| member.node_id == listed.node_id));
+    match itself {
+        // A node of the first release tells no level.
+        Some(itself) => Some(itself.feature_level.unwrap_or(0)),
+        None => listed.feature_level,
+    }
+}
+
+/// A warning that names the members for which new features wait; `None` if they wait for nobody, or only for
+/// the nodes to notice that all understand them.
+pub fn waiting(members: &[MemberView]) -> Option<String> {
+    let answering = members.iter().filter(|member| member.status.is_some());
+    let newest = answering.filter_map(|member| member.feature_level).max()?;
+    if newest <= active_level(members) {
+        return None;
+    }
+    let is_older = |member: &MemberView| member.feature_level.is_some_and(|level| level < newest);
+    let is_off = |member: &MemberView| member.is_silent() && !is_older(member);
+    let named = |what: &str, includes: &dyn Fn(&MemberView) -> bool| {
+        let labels: Vec<&str> =
+            members.iter().filter(|member| includes(member)).map(|member| member.label.as_str()).collect();
+        (!labels.is_empty()).then(|| format!("{what} {}", labels.join(", ")))
+    };
+    let steps: Vec<String> =
+        [named("upgrade", &is_older), named("start or remove", &is_off)].into_iter().flatten().collect();
+    (!steps.is_empty())
+        .then(|| format!("new features wait until all members have the new version: {}", steps.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::Role;
+
+    use super::*;
+    use crate::Survey;
+    use crate::view::ClusterView;
+
+    const JUST_NOW: Option<u64> = Some(40);
+
+    /// Three members as pi1 sees them, which leads. For each, the level that it understands if that is known,
+    /// and the time since it was heard. `active_level`: the level in force.
+    fn leader(active_level: u32, members: [(Option<u32>, Option<u64>); 3]) -> StatusResponse {
+        let member = |(id, (feature_level, last_contact_ms))| Member {
+            node_id: id,
+            name: format!("pi{id}"),
+            voter: true,
+            last_contact_ms,
+            feature_level,
+            ..Member::default()
+        };
+        StatusResponse {
+            node_id: 1,
+            cluster_id: vec![7; 16].into(),
+            role: Role::Leader.into(),
+            leader_id: 1,
+            members: (1..).zip(members).map(member).collect(),
+            feature_level: active_level,
+            ..StatusResponse::default()
+        }
+    }
+
+    fn view(statuses: Vec<StatusResponse>) -> ClusterView {
+        let answers = statuses
+            .into_iter()
+            .map(|status| (format!("pi{}", status.node_id).parse().unwrap(), status))
+            .collect();
+        ClusterView::of(&Survey { answers, silent: Vec::new() })
+    }
+
+    /// What the leader alone tells of new features.
+    fn observe(active_level: u32, members: [(Option<u32>, Option<u64>); 3]) -> Option<String> {
+        let warnings = view(vec![leader(active_level, members)]).warnings;
+        warnings.into_iter().find(|warning| warning.starts_with("new features"))
+    }
+
+    #[test]
+    fn members_of_an_earlier_version_are_named_and_so_are_those_that_are_off() {
+        let own = (Some(1), Some(0));
+        let expected = "new features wait until all members have the new version: ";
+        assert_eq!(
+            warning(0, [own, (Some(0), JUST_NOW), (Some(0), None)]),
+            Some(format!("{expected}upgrade pi2, pi3"))
+        );
+        assert_eq!(
+            warning(0, [own, (Some(0), JUST_NOW), (None, None)]),
+            Some(format!("{expected}upgrade pi2; start or remove pi3"))
+        );
+        assert_eq!(
+            warning(0, [own, (Some(1), JUST_NOW), (Some(1), Some(60_000))]),
+            Some(format!("{expected}start or remove pi3"))
+        );
+    }
+
+    #[test]
+    fn a_new_cluster_of_one_version_needs_nothing() {
+        let own = (Some(1), Some(0));
+        assert_eq!(warning(0, [own, (Some(1), JUST_NOW), (None, JUST_NOW)]), None);
+    }
+
+    #[test]
+    fn features_that_are_in_force_wait_for_nobody() {
+        let own = (Some(1), Some(0));
+        assert_eq!(warning(1, [own, (Some(1), Some(60_000)), (None, None)]), None);
+        let old = (None, JUST_NOW);
+        assert_eq!(warning(0, [old, old, (None, None)]), None, "no node that answers knows of any");
+    }
+
+    #[test]
+    fn a_member_that_answers_knows_its_level_best() {
+        let own = (Some(1), Some(0));
+        let members = [own, (Some(0), JUST_NOW), (Some(1), JUST_NOW)];
+        let upgraded = StatusResponse {
+            node_id: 2,
+            role: Role::Follower.into(),
+            ..leader(0, [(Some(1), JUST_NOW), own, (None, JUST_NOW)])
+        };
+        let released = StatusResponse {
+            node_id: 3,
+            role: Role::Follower.into(),
+            ..leader(0, [(None, JUST_NOW), (None, JUST_NOW), (None, Some(0))])
+        };
+        let view = view(vec![leader(0, members), upgraded, released]);
+        let levels: Vec<Option<u32>> = view.members.iter().map(|member| member.feature_level).collect();
+        assert_eq!(levels, [Some(1), Some(1), Some(0)]);
+        assert!(
+            view.warnings.iter().any(|warning| warning.ends_with(": upgrade pi3")),
+            "{:?}",
+            view.warnings
+        );
+    }
+}

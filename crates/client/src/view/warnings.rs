@@ -1,0 +1,46 @@
+//! What an operator should know but does not change the verdict.
+
+use proto::v1::StatusResponse;
+
+use crate::view::{CERTIFICATE_WARNING_S, DAY_S, MemberView, Standing, features, quorum};
+
+/// Each warning is a sentence.
+pub fn warnings(members: &[MemberView]) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let voters = members.iter().filter(|member| member.standing == Standing::Voter).count();
+    if voters > 0 && voters % 2 == 0 {
+        let spare = voters - quorum(voters);
+        warnings.push(format!(
+            "{voters} voters survive the loss of {spare}, as {} do; an odd number is better",
+            voters - 1
+        ));
+    }
+    let answers: Vec<(&str, &StatusResponse)> = members
+        .iter()
+        .filter_map(|member| member.status.as_ref().map(|status| (member.label.as_str(), status)))
+        .collect();
+    if answers.iter().any(|(_, status)| status.insecure) {
+        warnings.push("--insecure: traffic is neither encrypted nor authenticated".into());
+    }
+    if answers.iter().any(|(_, status)| status.authorities.len() > 1) {
+        warnings.push(
+            "two authorities are trusted: `rusty-kv ca rotate --finish` when every login in use \
+                       has heard of the new one"
+                .into(),
+        );
+    }
+    let ends_soon = |left: Option<u64>| left.is_some_and(|left| left < CERTIFICATE_WARNING_S);
+    for (label, status) in answers.iter().filter(|(_, status)| ends_soon(status.certificate_left_s)) {
+        let days = status.certificate_left_s.unwrap_or_default() / DAY_S;
+        warnings.push(format!(
+            "the certificate of {label} ends in {days} days and was not renewed; its log says why"
+        ));
+    }
+    for (label, status) in answers.iter().filter(|(_, status)| status.blobs_missing > 0) {
+        let missing = status.blobs_missing;
+        let images = if missing == 1 { "image" } else { "images" };
+        warnings.push(format!("{label} has still to fetch {missing} {images}"));
+    }
+    warnings.extend(features::waiting(members));
+    warnings
+}

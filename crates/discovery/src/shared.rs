@@ -1,0 +1,28 @@
+//! The state that a `Discovery` and its `Browser` share.
+
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
+
+use mdns_sd::ServiceDaemon;
+
+use crate::interfaces::Scope;
+
+pub(crate) struct Shared {
+    pub engine: ServiceDaemon,
+    pub scope: Scope,
+    pub browsing: AtomicBool,
+    pub announced: Mutex<Option<Announced>>,
+}
+
+pub(crate) struct Announced {
+    pub node_id: u64,
+    pub listen: SocketAddr,
+}
+
+impl Shared {
+    /// The id of the node announced here, which browsing must not report.
+    pub fn own_id(&self) -> Option<u64> {
+        self.announced.lock().unwrap().as_ref().map(|announced| announced.node_id)
+    }
+}
