@@ -112,7 +112,7 @@ fn boards_that_cannot_verify_their_images_are_named() {
     // The simulated nodes are as old as the first release.
     let (stdout, stderr) = expect(user.run(&["--addr", &leader.addr, "scrub"]), 3);
     assert!(stdout.is_empty(), "stdout is for data");
-    for part in ["pi1: ", "pi2: ", "its version cannot verify images", "pi3: not asked: "] {
+    for part in ["pi1: ", "pi2: ", "its version cannot verify files", "pi3: not asked: "] {
         assert!(stderr.contains(part), "{part}: {stderr}");
     }
 }

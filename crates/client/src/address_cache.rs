@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_and_strangers_files_are_passed_over() {
+    fn damaged_and_foreign_files_are_skipped() {
         let dir = tempfile::tempdir().unwrap();
         let cache = AddressCache::at(dir.path().join("client"));
         cache.store(&cluster(1, &["pi1:50051"]));

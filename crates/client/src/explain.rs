@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_outcome_tells_why_and_to_read_first() {
+    fn unknown_outcome_advises_a_read() {
         let survey = Survey { answers: vec![answer(1, 0)], silent: vec![] };
         let error = unknown(
             RequestKind::Data,
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_told_at_once_only_if_nobody_else_may_come() {
+    fn fails_fast_only_if_all_nodes_are_foreign() {
         let other = || NodeError::Foreign(Reason::OtherCluster, "belongs to cluster \"b\"".into());
         assert_eq!(permanent_failure(&failures(&[("pi2", other())])).unwrap().kind, Kind::Rejected);
         assert_eq!(permanent_failure(&failures(&[("pi2", other()), ("pi3", refused())])), None);
@@ -364,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_locked_out_is_told_at_once_also_if_a_board_is_down() {
+    fn lockout_fails_fast_with_a_node_down() {
         let out = || NodeError::LockedOut("it does not accept this login".into());
         let error =
             permanent_failure(&failures(&[("pi1", refused()), ("pi2", out()), ("pi4", out())])).unwrap();

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_word_of_the_node_a_write_is_unknown() {
+    fn write_without_error_details_is_unknown() {
         for code in [
             Code::Cancelled,
             Code::Unknown,
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_that_knows_no_such_method_has_executed_nothing() {
+    fn unimplemented_means_rejected() {
         let fault = Fault::of(&Status::unimplemented("?"), Effect::Possible);
         assert_eq!((fault.outcome, fault.reason), (Outcome::Rejected, Reason::ProtocolVersion));
     }

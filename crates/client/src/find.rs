@@ -22,19 +22,19 @@ use crate::explain;
 use crate::fault::NodeError;
 use crate::login::file::Login;
 
-/// Longest time to browse. A node that is up answers within 1.2 s, so two looks fit into this time.
+/// Longest time to browse. A node that is up answers within 1.2 s, so two queries fit into this time.
 const BROWSE_MS: u64 = 3_000;
-/// Duration of one look, which is one start of an mDNS engine. For a second after an announcement a node may
+/// Duration of one query, which is one start of an mDNS engine. For a second after an announcement a node may
 /// not repeat the same records (RFC 6762, section 6) and answers with the rest only: a name without its text,
 /// or an IPv6 address alone. An engine does not ask again for what it received in part, so after that second
 /// a new engine asks.
 const QUERY_MS: u64 = 1_250;
-/// A look that begins with less time left would find no node.
+/// A query that begins with less time left would find no node.
 const QUERY_MIN_MS: u64 = 250;
 /// How long to wait for other nodes after the first one, so that a second cluster is not overlooked.
 const SETTLE_MS: u64 = 500;
 /// The same if the first node belongs to a cluster that was never used before. Another cluster may have
-/// formed within this second, and only the second look would find it. Losing a second once is better than
+/// formed within this second, and only the second query would find it. Losing a second once is better than
 /// writing to the wrong cluster.
 const SETTLE_UNKNOWN_CLUSTER_MS: u64 = QUERY_MS + SETTLE_MS;
 
@@ -141,13 +141,13 @@ pub async fn find(
         None => (proven, seen),
     };
     // Another cluster would refuse this login. While the login's own cluster is out of reach, the error has
-    // to say so, because a user who is told to log in gives up.
+    // to say so, because advice to log in would mislead the user.
     choose(wanted.or(login.map(|login| login.cluster_name.as_str())), proven, seen).map_err(why)
 }
 
 /// Selects the login whose cluster is in reach: at the given addresses, or else where the cluster was before,
 /// or else where mDNS finds it. `None` if no such cluster is in reach, for example because it was wiped and
-/// formed anew, which makes it another cluster.
+/// formed again, which makes it another cluster.
 pub async fn reachable_login(
     logins: Vec<Login>,
     given: Option<&[Peer]>,
@@ -290,7 +290,7 @@ fn not_in_sight(wanted: Option<&str>, mut others: Vec<String>) -> Error {
     )
 }
 
-/// `settle` tells how long to wait for other nodes after this first one.
+/// `settle` returns how long to wait for other nodes after this first one.
 async fn browse(limit: Duration, settle: impl Fn(&Seen) -> Duration) -> Result<Vec<Seen>, Error> {
     let failed = |error: discovery::Error| Error::new(Kind::NotExecuted, error.to_string(), NO_NODE_HINT);
     let mut nodes: BTreeMap<u64, Seen> = BTreeMap::new();
@@ -448,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn one_cluster_in_sight_is_taken_with_what_is_remembered_of_it() {
+    fn seen_and_cached_addresses_are_merged() {
         let found = choose(
             None,
             vec![remembered(1, "home", "pi7")],
@@ -460,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn two_clusters_are_refused_and_listed_remembered_or_seen() {
+    fn two_clusters_are_ambiguous() {
         for (proven, seen) in [
             (vec![], vec![seen_node(1, "home", Some(1)), seen_node(2, "shed", Some(2))]),
             (vec![remembered(2, "shed", "pi7")], vec![seen_node(1, "home", Some(1))]),
@@ -490,7 +490,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_has_logged_in_is_not_held_up_by_what_others_announce() {
+    fn login_selects_its_own_cluster() {
         let own = ClusterId([1; 16]);
         let others =
             || vec![seen_node(2, "home", Some(2)), seen_node(3, "home", None), seen_node(4, "home", Some(1))];
@@ -502,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_of_the_login_complete_those_remembered() {
+    fn login_addresses_extend_cached_ones() {
         let (own, peers) = (ClusterId([1; 16]), ["pi7", "pi9"].map(|peer| peer.parse().unwrap()));
         let known =
             with_own(vec![remembered(1, "home", "pi7"), remembered(2, "shed", "pi8")], own, "home", &peers);
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_without_a_cluster_are_better_than_nothing() {
+    fn falls_back_to_unformed_nodes() {
         let found =
             choose(None, vec![], vec![seen_node(1, "home", None), seen_node(2, "home", None)]).unwrap();
         assert_eq!((found.cluster, shown(&found).len()), (None, 2));

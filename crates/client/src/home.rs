@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_root_makes_in_the_home_of_somebody_is_theirs() {
+    fn new_directories_belong_to_the_home_owner() {
         let temp = tempfile::tempdir().unwrap();
         let home = temp.path();
         let is_root = rustix::process::geteuid().is_root();

@@ -64,7 +64,7 @@ impl Listing {
         Listing { has_hashes: true, ..self }
     }
 
-    /// The time by the clock of the node that sent the last page, to tell how old its values are.
+    /// The time by the clock of the node that sent the last page, for computing the age of its values.
     pub fn now(&self) -> Option<WallTime> {
         self.now
     }

@@ -1,15 +1,15 @@
 //! Locks that one holder in the cluster has at a time.
 //!
 //! Invariants:
-//! - A [`Lock`] renews itself. Its lease counts from the moment when its last successful renewal was sent. The
-//!   cluster counts from a later one, so nobody else gets the lock before the lease is over.
-//! - [`Lock::expiring`] returns before the end of the lease, and [`Lock::expired`] a little before it, so that
-//!   whatever the lock protects can be ended in time.
+//! - A [`Lock`] renews itself. Its lease counts from the time when its last successful renewal was sent. The
+//!   cluster counts from a later time, so nobody else gets the lock before the lease is over.
+//! - [`Lock::expiring`] returns before the end of the lease, and [`Lock::expired`] a little before it, so
+//!   that whatever the lock protects can be ended in time.
 //! - Time is counted also while this machine sleeps.
 //!
-//! A program that was stopped by the system for a while may go on after the end of its lease for a moment. The
-//! lock's number protects against that: whatever the program writes to refuses a number smaller than one that
-//! it has seen.
+//! A program that was stopped by the system for a while may go on after the end of its lease for a moment.
+//! The fencing token protects against that: whatever the program writes to refuses a number smaller than one
+//! that it has seen.
 
 use std::time::Duration;
 
@@ -31,27 +31,27 @@ use crate::meta::WallTime;
 const ANSWER_MS: u64 = 3_000;
 /// Longest time for which a node is asked to wait.
 const WAIT_MAX_S: u64 = 50;
-/// Longest time between two looks at the clock, because timers stand still while the machine sleeps.
+/// Longest time between two readings of the clock, because timers stand still while the machine sleeps.
 const CLOCK_POLL_MS: u64 = 1_000;
 /// A lock is renewed after this part of its lease.
 const RENEWED_AFTER: u32 = 6;
 /// A node that does not answer for this part of the lease is given up for another one.
 const ATTEMPT: u32 = 8;
 
-/// Someone who wants a lock, with a place in the queue.
+/// A waiter for a lock. It keeps its position in the queue between calls.
 pub struct LockQueue {
     client: Client,
     request: TakeLockRequest,
 }
 
-/// The answer to someone who wants a lock.
+/// The result of an attempt to acquire a lock.
 pub enum Answer {
     Taken(Box<Lock>),
     /// Somebody else holds it. `None`: it was free, but others had waited for longer.
     Held(Option<LockHolder>),
 }
 
-/// Who holds a lock, for people.
+/// Who holds a lock, for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockHolder {
     pub who: String,
@@ -112,8 +112,8 @@ impl Held {
 }
 
 impl Client {
-    /// Begins to want a lock. `who` tells others who holds it; `lease` is 5 s to 1 h, in whole seconds. Nothing
-    /// is sent yet.
+    /// Creates a waiter for a lock. `who` describes the holder to others; `lease` is 5 s to 1 h, in whole
+    /// seconds. Nothing is sent yet.
     pub fn queue_for_lock(&self, name: &str, who: &str, lease: Duration) -> Result<LockQueue, Error> {
         let mut holder = [0; 16];
         getrandom::fill(&mut holder).map_err(|error| {
@@ -132,8 +132,8 @@ impl Client {
 }
 
 impl LockQueue {
-    /// Waits for the lock, at most for about `timeout`, and not longer than a minute. Call it again to wait
-    /// on; the place in the queue is kept for some seconds.
+    /// Waits for the lock, at most for about `timeout`, and not longer than a minute. Call it again to keep
+    /// waiting; the position in the queue is kept for some seconds.
     pub async fn acquire(&mut self, timeout: Duration) -> Result<Answer, Error> {
         let (client, started) = (&self.client, Instant::now());
         let mut retry = Retry::new(&client.pool, timeout + client.options.timeout);
@@ -178,7 +178,7 @@ impl Lock {
         Lock { client, name, fence, times, held, renewing }
     }
 
-    /// A number that grows with every holder of the lock.
+    /// The fencing token: a number that grows with every holder of the lock.
     pub fn fence(&self) -> u64 {
         self.fence
     }
@@ -207,7 +207,7 @@ impl Lock {
         }
     }
 
-    /// Gives the lock back. After an error it stays until the end of its lease.
+    /// Releases the lock. After an error it stays until the end of its lease.
     pub async fn release(self) -> Result<(), Error> {
         self.renewing.abort();
         let request = FreeLockRequest { name: self.name.clone(), fence: self.fence };

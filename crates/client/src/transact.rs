@@ -25,7 +25,8 @@ use crate::fault::{Effect, Fault};
 use crate::meta::Condition;
 use crate::transfer::source::{Opened, Source};
 
-/// Conditions and writes, of which a cluster takes up to 128 each. Keys and values have at most 1 MiB together.
+/// Conditions and writes, of which a cluster takes up to 128 each. Keys and values have at most 1 MiB
+/// together.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Transaction(v1::TransactRequest);
 

@@ -1,11 +1,11 @@
 //! Watches keys: every change in order, once, whichever nodes fail meanwhile.
 //!
-//! The changes of one revision happened at once, and are told at once. After a broken connection, a watch
+//! The changes of one revision are atomic, and are delivered together. After a broken connection, a watch
 //! goes on at any node after the last revision that it knows completely. A node keeps only the latest
 //! changes. If none of them still knows all that are missing, the watch says so instead of leaving any out.
 //!
-//! A watch that begins with the keys as they are tells each of them once, then that this is all, then the
-//! changes that came meanwhile.
+//! A watch that begins with the keys as they are delivers each of them once, then [`Watched::Current`], then
+//! the changes that came meanwhile.
 
 use std::sync::Arc;
 
@@ -57,13 +57,13 @@ pub enum Cause {
     Retention,
 }
 
-/// What a watch tells.
+/// An event of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Watched {
     /// These changes, in order; all changes of a revision or none. There may be none at all: then the watch
     /// has only learnt how far it is.
     Changes(Vec<KeyChanged>),
-    /// All keys have been told as they were. From here on there are changes.
+    /// All existing keys have been delivered. From here on there are changes.
     Current,
     /// Changes are missing that no node knows any more. A new watch can begin after this revision; 0: with
     /// the keys as they are.
@@ -81,7 +81,7 @@ pub struct Watch {
     /// Changes of listed keys, until all keys are listed.
     later: Vec<KeyChanged>,
     later_bytes: usize,
-    /// All keys are listed, and the changes that waited for that are to be told next.
+    /// All keys are listed, and the changes that waited for that are delivered next.
     is_current: bool,
 }
 
@@ -120,10 +120,11 @@ impl Client {
 }
 
 impl Watch {
-    /// Everything up to this revision has been told; `None` before that is known, or while keys are listed.
+    /// Everything up to this revision has been delivered; `None` before that is known, or while keys are
+    /// listed.
     pub fn revision(&self) -> Option<u64> {
         let Position::After(revision) = self.position else { return None };
-        // After `Current`, the changes that came during the listing are still to be told.
+        // After `Current`, the changes that came during the listing are still to be delivered.
         Some(self.later.first().map_or(revision, |next| next.revision - 1))
     }
 
@@ -216,7 +217,7 @@ impl Watch {
         WatchRequest { prefix: self.prefix.clone(), after, listed }
     }
 
-    /// Takes a message, and returns what can be told with it.
+    /// Takes a message, and returns the event that it completes, if any.
     fn take(&mut self, response: WatchResponse) -> Result<Option<Watched>, Fault> {
         let WatchResponse { changes, complete, current, listed } = response;
         for change in changes {
@@ -345,7 +346,7 @@ mod tests {
         WatchResponse { changes, listed: Some(Listed { key: key.into(), revision }), ..Default::default() }
     }
 
-    fn observe(event: Option<Watched>) -> Vec<(String, u64)> {
+    fn changes_of(event: Option<Watched>) -> Vec<(String, u64)> {
         let Some(Watched::Changes(changes)) = event else { panic!("no changes: {event:?}") };
         changes.iter().map(|change| (String::from_utf8_lossy(&change.key).into(), change.revision)).collect()
     }
@@ -355,11 +356,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_revision_is_told_when_it_is_complete_and_half_of_it_is_forgotten_with_its_stream() {
+    async fn only_complete_revisions_are_delivered() {
         let mut watch = watch(Some(4)).await;
         let half = WatchResponse { changes: vec![put("a", 5)], ..Default::default() };
         assert_eq!(watch.take(half.clone()).unwrap(), None);
-        // The stream breaks here, and `open` begins anew.
+        // The stream breaks here, and `open` starts again.
         watch.part = Part::default();
         assert_eq!(watch.request().after, Some(4));
         assert_eq!(watch.take(half).unwrap(), None);
@@ -385,7 +386,7 @@ mod tests {
             listed: None,
         };
         assert_eq!(watch.take(last).unwrap(), Some(Watched::Current));
-        assert_eq!(watch.revision(), Some(4), "a watch from there tells all that is still to come");
+        assert_eq!(watch.revision(), Some(4), "a watch from there delivers all remaining changes");
         let meanwhile = these(&[("a", 5), ("b", 7), ("b", 8), ("e", 9)]);
         assert_eq!(changes_of(Some(watch.next().await.unwrap())), meanwhile);
         assert_eq!(watch.revision(), Some(9));

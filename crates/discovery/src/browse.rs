@@ -79,7 +79,7 @@ impl Browser {
     pub async fn next(&mut self) -> Option<Event> {
         loop {
             let Some(channel) = &self.channel else {
-                // A point in time, not a duration: a caller that cancels often would start a duration anew
+                // A point in time, not a duration: a caller that cancels often would restart a duration
                 // each time.
                 tokio::time::sleep_until(self.reopen_at).await;
                 self.open()?;
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_is_cut_and_those_known_stay() {
+    fn known_nodes_are_bounded() {
         let mut known = Known::default();
         let seen = (0..10_000)
             .filter(|id| known.heard(&instance_name(*id), Ok(sighting(*id, State::Blank))).is_some())
@@ -239,12 +239,12 @@ mod tests {
         assert!(known.left(&instance_name(0)).is_some());
         assert!(
             known.heard(&instance_name(9_999), Ok(sighting(9_999, State::Blank))).is_some(),
-            "a place is free again"
+            "a slot is free again"
         );
     }
 
     #[test]
-    fn whoever_lies_in_ever_new_ways_fills_no_log() {
+    fn logged_refusals_are_bounded() {
         let mut known = Known::default();
         for lie in 0..10_000 {
             let name = instance_name(lie % 500);

@@ -58,7 +58,7 @@ impl FromStr for Peer {
         let address = match trimmed.split_once("://") {
             None => trimmed,
             Some(("http", rest)) => rest.strip_suffix('/').unwrap_or(rest),
-            Some(("https", _)) => return Err(refuse("https is not spoken")),
+            Some(("https", _)) => return Err(refuse("https is not supported")),
             Some(_) => return Err(refuse("the scheme is not http")),
         };
         let (host, port) = split(address).map_err(refuse)?;
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bad_piece_is_named() {
+    fn error_names_the_bad_item() {
         let long = "x".repeat(254);
         for (list, item, why) in [
             ("", "", "missing"),

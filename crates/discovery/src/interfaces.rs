@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tunnel_is_told_where_somebody_names_it() {
+    fn named_tunnels_are_reported() {
         let interface = |name: &str, is_p2p| {
             let (ip, netmask) = ([10, 1, 2, 3].into(), [255, 255, 255, 0].into());
             let addr =

@@ -47,8 +47,8 @@ impl Sighting {
         service: &ResolvedService,
     ) -> Result<Sighting, Refusal> {
         let record = Record::parse(|key| service.get_property_val(key).flatten())?;
-        // The instance name must be the node id, because a goodbye carries only the name and has to tell
-        // which node left.
+        // The instance name must be the node id, because a goodbye carries only the name and has to identify
+        // the node that left.
         if hex(instance, 16) != Some(record.node_id.into()) {
             return Err(Refusal::Name);
         }
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_cannot_send_us_to_ourselves() {
+    fn spoofed_local_addresses_are_dropped() {
         let heard = [
             ("eth0", 2, "127.0.0.1"),
             ("eth0", 2, "::1"),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_cannot_fill_memory_with_addresses() {
+    fn addresses_per_node_are_bounded() {
         let ips: Vec<String> = (1..=200).map(|n| format!("192.168.1.{n}")).collect();
         let heard: Vec<(&str, u32, &str)> = ips.iter().map(|ip| ("eth0", 2, ip.as_str())).collect();
         assert_eq!(addresses(Scope::Lan, &heard).len(), ADDRESSES_LIMIT);

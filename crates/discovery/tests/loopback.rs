@@ -130,7 +130,7 @@ async fn silence_names_the_interfaces_tried() {
     assert!(text.contains("absent0 (not up)") && text.contains("0.2 s"), "{text}");
 }
 
-/// A node that is killed says no goodbye. A node started in its place with the same id is the same node at
+/// A node that is killed says no goodbye. A node restarted with the same id is the same node at
 /// another port.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_comes_back_elsewhere_is_seen_there() {

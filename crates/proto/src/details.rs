@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_strangers_write_is_no_detail_of_ours() {
+    fn foreign_details_are_ignored() {
         let foreign =
             Any { type_url: "type.googleapis.com/google.rpc.ErrorInfo".into(), value: b"\x0a\x01x".to_vec() };
         for message in ["", "cancelled"] {

@@ -1,7 +1,7 @@
 //! Makes a picture smaller while its rows arrive, in any order.
 //!
 //! Each pixel of the thumbnail is the mean of the area that it covers. What never arrives, because the
-//! picture is transparent, cut short or smaller than its frame, shows the ground.
+//! picture is transparent, cut short or smaller than its frame, shows the background.
 
 /// The longer side of a thumbnail in pixels, at most.
 pub const SIDE_MAX: u32 = 320;
@@ -24,8 +24,8 @@ pub struct Canvas {
     height: usize,
     columns: Vec<Share>,
     rows_per_row: f64,
-    /// Sums of colours, each times its opacity, and of opacities. One row and one column more than needed, for
-    /// rests that are zero.
+    /// Sums of colours, each times its opacity, and of opacities. One row and one column more than needed,
+    /// for rests that are zero.
     sums: Vec<[f32; 4]>,
     line: Vec<[f32; 4]>,
 }

@@ -1,10 +1,8 @@
-//! Writes JPEGs: sequential ones with the codes that the standard proposes, and half as many dots for the colours
-//! as for the brightness.
+//! A baseline JPEG encoder with the standard's Huffman tables and 4:2:0 chroma subsampling.
 
 use std::f32::consts::{FRAC_1_SQRT_2, PI};
 
-/// How exactly each of the 64 waves of a block is stored, by rows: the proposals of the standard, halved, which
-/// programs call a quality of 75.
+/// Quantization tables in row order: those of the standard, halved, which is libjpeg's quality 75.
 const LUMA_QUANTIZATION: [u8; 64] = [
     8, 6, 5, 8, 12, 20, 26, 31, 6, 6, 7, 10, 13, 29, 30, 28, 7, 7, 8, 12, 20, 29, 35, 28, 7, 9, 11, 15, 26,
     44, 40, 31, 9, 11, 19, 28, 34, 55, 52, 39, 12, 18, 28, 32, 41, 52, 57, 46, 25, 32, 39, 44, 52, 61, 60,
@@ -16,18 +14,18 @@ const CHROMA_QUANTIZATION: [u8; 64] = [
     50, 50, 50, 50, 50, 50, 50, 50, 50, 50, 50,
 ];
 
-/// The order in which the waves of a block are stored, the slowest first.
+/// The order in which the coefficients of a block are stored, lowest frequency first.
 const ZIGZAG: [u8; 64] = [
     0, 1, 8, 16, 9, 2, 3, 10, 17, 24, 32, 25, 18, 11, 4, 5, 12, 19, 26, 33, 40, 48, 41, 34, 27, 20, 13, 6, 7,
     14, 21, 28, 35, 42, 49, 56, 57, 50, 43, 36, 29, 22, 15, 23, 30, 37, 44, 51, 58, 59, 52, 45, 38, 31, 39,
     46, 53, 60, 61, 54, 47, 55, 62, 63,
 ];
 
-/// The number of codes of each length, for the differences of the slowest waves and for all others.
+/// The number of Huffman codes of each length.
 const DC_LENGTHS: [u8; 16] = [0, 1, 5, 1, 1, 1, 1, 1, 1, 0, 0, 0, 0, 0, 0, 0];
 const AC_LENGTHS: [u8; 16] = [0, 2, 1, 3, 3, 2, 4, 3, 5, 5, 4, 4, 0, 0, 1, 125];
-/// The symbols with the shortest codes: how many zeros come before a wave, and its number of bits. All others
-/// follow in the order of their numbers.
+/// The AC symbols with the shortest codes, each a run of zeros and a size in bits. All others follow in
+/// numerical order.
 const FREQUENT: [u8; 37] = [
     0x01, 0x02, 0x03, 0x00, 0x04, 0x11, 0x05, 0x12, 0x21, 0x31, 0x41, 0x06, 0x13, 0x51, 0x61, 0x07, 0x22,
     0x71, 0x14, 0x32, 0x81, 0x91, 0xA1, 0x08, 0x23, 0x42, 0xB1, 0xC1, 0x15, 0x52, 0xD1, 0xF0, 0x24, 0x33,
@@ -67,7 +65,7 @@ pub fn encode(width: usize, pixels: &[[u8; 3]]) -> Vec<u8> {
         bits: 0,
         count: 0,
     };
-    // Beyond the edges, the picture goes on as it is there.
+    // Edge pixels are repeated to fill the last blocks.
     let pixel = |x: usize, y: usize| pixels[y.min(height - 1) * width + x.min(width - 1)].map(f32::from);
     let mean = |x: usize, y: usize| {
         let four = [(0, 0), (1, 0), (0, 1), (1, 1)].map(|(right, down)| pixel(2 * x + right, 2 * y + down));
@@ -121,7 +119,7 @@ fn codes(lengths: &[u8; 16], symbols: &[u8]) -> [(u32, u32); 256] {
     codes
 }
 
-/// The height of each wave at each of the eight dots of a row or column.
+/// The basis of the 8-point DCT, by frequency and sample.
 fn dct_basis() -> [[f32; 8]; 8] {
     let cosine = |frequency: usize, sample: usize| {
         let angle = (2 * sample + 1) as f32 * frequency as f32 * PI / 16.0;
@@ -130,7 +128,7 @@ fn dct_basis() -> [[f32; 8]; 8] {
     std::array::from_fn(|frequency| std::array::from_fn(|sample| cosine(frequency, sample)))
 }
 
-/// The compressed blocks behind the headers.
+/// The entropy-coded data after the headers.
 struct Scan {
     dc_codes: [(u32, u32); 256],
     ac_codes: [(u32, u32); 256],
@@ -142,8 +140,8 @@ struct Scan {
 }
 
 impl Scan {
-    /// Writes a block whose dots, from -128 to 127, are given by column and row. The slowest wave is told by its
-    /// difference from the one before.
+    /// Writes a block whose samples, from -128 to 127, are given by column and row. The DC coefficient is
+    /// coded as the difference from the previous one.
     fn write(&mut self, sample: impl Fn(usize, usize) -> f32, steps: &[u8; 64], previous_dc: &mut i32) {
         let rows: [[f32; 8]; 8] = std::array::from_fn(|row| {
             let samples: [f32; 8] = std::array::from_fn(|column| sample(column, row));

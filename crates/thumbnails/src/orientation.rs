@@ -1,5 +1,5 @@
-//! How a camera was held. It stores its pictures as the sensor sees them, and tells by a number from 1 to 8 how
-//! they are to be turned.
+//! EXIF orientation. A camera stores its pictures as the sensor sees them, with a number from 1 to 8 that
+//! says how to rotate and mirror them.
 
 use crate::canvas::Bitmap;
 
@@ -27,7 +27,7 @@ impl Orientation {
     }
 }
 
-/// The orientation that EXIF data, which begins with a TIFF header, tells. Whatever cannot be read changes
+/// The orientation in EXIF data, which begins with a TIFF header. Whatever cannot be read changes
 /// nothing.
 pub fn of(exif: &[u8]) -> Orientation {
     Orientation::numbered(number(exif).unwrap_or(1))

@@ -1,7 +1,7 @@
-//! How long certificates are valid, and how their contents are read. Nothing is verified here; `verifier` does
-//! that.
+//! How long certificates are valid, and how their contents are read. Nothing is verified here; `verifier`
+//! does that.
 //!
-//! All certificates are valid from 1970 on, so this date does not tell when one was signed. The holder needs
+//! All certificates are valid from 1970 on, so this date does not show when one was signed. The holder needs
 //! that time to know when to renew, so the serial number contains it: 8 bytes with the time in seconds,
 //! followed by 8 random bytes.
 

@@ -32,8 +32,8 @@ pub(crate) fn hardened(mut config: ClientConfig) -> ClientConfig {
     config.alpn_protocols = tls::protocols();
     // A resumed session would not be checked again.
     config.resumption = Resumption::disabled();
-    // A node has only one certificate, so it does not need the name to choose one. Sending it would only tell
-    // eavesdroppers which cluster this is.
+    // A node has only one certificate, so it does not need the name to choose one. Sending it would only
+    // reveal the cluster to eavesdroppers.
     config.enable_sni = false;
     config
 }

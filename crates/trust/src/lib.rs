@@ -15,8 +15,8 @@
 //!   replayed nor relayed.
 //! - All bytes from outside are limited in size and parsed once, into types, or refused with an [`Error`].
 //!   None of them causes a panic.
-//! - Only TLS 1.3 with ECDSA P-256 is used. No session is resumed, so that every connection is checked anew.
-//!   The only exception is https, for devices that others made: see [`WebAuthority`].
+//! - Only TLS 1.3 with ECDSA P-256 is used. No session is resumed, so that every connection is verified in
+//!   full. The only exception is https, for devices that others made: see [`WebAuthority`].
 //! - `Debug` never shows a private key or secret.
 //!
 //! This crate does no IO. It does not decide where keys are stored, who is a member, which ids are removed,

@@ -22,8 +22,8 @@ use crate::clock::{BEGINNING, GivenTime};
 use crate::verifier::{Verifier, only_our_signatures, refused};
 use crate::{Error, authority, tls};
 
-/// The configuration for calls that use [`joining_name`](crate::joining_name). The server's certificate tells
-/// which cluster answered: see [`subject_of`](crate::subject_of).
+/// The configuration for calls that use [`joining_name`](crate::joining_name). The server's certificate
+/// identifies the cluster that answered: see [`subject_of`](crate::subject_of).
 pub fn pinned_config(ca_hash: [u8; 32]) -> Arc<ClientConfig> {
     let config =
         ClientConfig::builder_with_details(tls::provider(), Arc::new(GivenTime(Arc::new(|| BEGINNING))))

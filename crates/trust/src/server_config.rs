@@ -47,7 +47,7 @@ impl ClientCertVerifier for Callers {
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         // A caller has at most one certificate, so it needs no hint to choose one. A hint would only reveal
-        // the cluster's name to strangers.
+        // the cluster's name to unauthenticated callers.
         &[]
     }
 

@@ -5,7 +5,7 @@
 //!   not used to build a chain.
 //! - It was signed for the role that its holder plays: serving for a server, calling for a caller. A
 //!   certificate that names no purpose allows nothing.
-//! - It names a node or client of the cluster that this judge is for, and a server's certificate names a
+//! - It names a node or client of the cluster that this verifier is for, and a server's certificate names a
 //!   node.
 //! - It has not expired at the given time.
 
@@ -136,7 +136,7 @@ fn anchor(cert: &[u8]) -> Result<TrustAnchor<'static>, Error> {
 }
 
 /// Converts the error into a specific TLS error where there is one, so that, for example, the alert alone
-/// tells a peer that its certificate has expired.
+/// informs a peer that its certificate has expired.
 pub fn to_tls_error(why: webpki::Error) -> rustls::Error {
     match why {
         webpki::Error::CertExpired { time, not_after } => {

@@ -66,8 +66,8 @@ impl WebAuthority {
         Error::unless_within("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
         let key = KeyPair::make()?;
         let serial = certificate::new_serial(now)?;
-        // Tells it from that of another cluster of the same name, also for people who look at the list of
-        // authorities on their phone.
+        // Distinguishes it from that of another cluster with the same name, also for people who look at the
+        // list of authorities on their phone.
         let mark = hex::encode(&serial[serial.len() - 4..]);
         let mut params = blank(&format!("rusty-kv https {mark}"), &serial, AUTHORITY_BEGINS, AUTHORITY_ENDS);
         params.distinguished_name.push(DnType::OrganizationName, cluster_name);

@@ -34,7 +34,7 @@ pub enum Change {
     Promote {
         node_id: u64,
     },
-    /// The new node takes the old one's place once it has caught up; the old one need not be up.
+    /// The new node replaces the old one once it has caught up; the old one need not be up.
     Replace {
         old_id: u64,
         new_id: u64,
@@ -88,7 +88,7 @@ impl Client {
     }
 
     /// Asks the leader to transfer leadership to a voter (`None`: the most suitable one). Returns the id of
-    /// the voter that was told to stand for election, possibly before it leads.
+    /// the voter that was asked to stand for election, possibly before it leads.
     pub async fn transfer_leader(&self, to: Option<u64>) -> Result<u64, Error> {
         let request = v1::TransferLeaderRequest { node_id: to.unwrap_or(0) };
         let mut retry = Retry::of_operator(&self.pool, self.options.timeout);

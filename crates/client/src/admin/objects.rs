@@ -1,7 +1,8 @@
 //! What HTTP clients need: buckets, access keys, and the authority for https.
 //!
 //! Any node answers these requests. All but [`Client::new_access_key`] can be repeated safely, so they are
-//! also sent again if an answer was lost. The answer then tells how the repeated request found the cluster.
+//! also sent again if an answer was lost. The answer then describes the state that the repeated request
+//! found.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::connection::pool::Node;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
-/// An access key with its secret, which no later answer tells.
+/// An access key with its secret, which is never returned again.
 #[derive(Clone)]
 pub struct NewAccessKey {
     pub key: v1::AccessKey,
@@ -40,7 +41,7 @@ impl Client {
         found.await.map(|found| found.buckets)
     }
 
-    /// Sets all rules of a bucket. Returns whether they were others before.
+    /// Sets all rules of a bucket. Returns whether they changed.
     pub async fn set_bucket(&self, name: &str, rules: v1::BucketRules) -> Result<bool, Error> {
         let request = v1::SetBucketRequest { name: name.into(), rules: Some(rules) };
         let done = self

@@ -1,4 +1,4 @@
-//! Asks a node to verify its images now.
+//! Asks a node to verify its blobs now.
 
 use proto::v1::{Outcome, Reason, ScrubNowRequest, ScrubNowResponse};
 use tokio::time::Instant;
@@ -10,9 +10,9 @@ use crate::explain;
 use crate::fault::{Effect, Fault};
 
 impl Client {
-    /// Asks the node at one of these addresses to read all its images and to replace damaged ones. Calls `seen`
-    /// as it gets on, and returns the last answer. It may take hours; [`Options::stall`](crate::Options::stall)
-    /// limits the time between two answers.
+    /// Asks the node at one of these addresses to read all its blobs and to replace damaged ones. Calls
+    /// `seen` with each progress report, and returns the last answer. It may take hours;
+    /// [`Options::stall`](crate::Options::stall) limits the time between two answers.
     pub async fn scrub(
         &self,
         addresses: &[String],
@@ -22,7 +22,7 @@ impl Client {
         let node = self.node_at(addresses, bound).await?;
         let failed = |fault: Fault| match (fault.outcome, fault.reason) {
             (Outcome::Rejected, Reason::ProtocolVersion) => {
-                let message = format!("{}: its version cannot verify images when it is asked", node.peer);
+                let message = format!("{}: its version cannot verify files on request", node.peer);
                 Error::new(Kind::NotExecuted, message, "install the newest version on that board")
                     .because(fault.reason)
             }

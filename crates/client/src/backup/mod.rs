@@ -1,7 +1,7 @@
-//! Reads frozen moments of the cluster, and writes back what a backup has.
+//! Reads snapshots of the cluster, and restores backups.
 //!
-//! - A [`Snapshot`] belongs to the node that froze it, and is over when that node stops or needs the room. The
-//!   caller then begins a newer one, and keeps what it has.
+//! - A [`Snapshot`] lives on the node that took it, and ends when that node stops or needs the disk space.
+//!   The caller then takes a newer one, and keeps what it has already read.
 //! - Everything that restores can be repeated: a key that has the same bytes already is left alone. So these
 //!   requests are sent again after any failure, and carry no session.
 

@@ -1,4 +1,4 @@
-//! Writes back what a backup has.
+//! Restores keys, values and access keys from a backup.
 
 use std::{io, path::Path};
 

@@ -1,4 +1,4 @@
-//! A frozen moment of the cluster.
+//! A point-in-time snapshot of the cluster.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,28 +18,28 @@ use crate::{Progress, explain};
 
 /// A page of keys with long values and headers.
 const PAGE_MAX_BYTES: usize = 16 << 20;
-/// How often the transfer of one value goes on after an interruption that has nothing to do with the moment.
+/// Maximum number of times that the transfer of one value is resumed after a transient failure.
 const INTERRUPTIONS_MAX: u32 = 20;
 const PAUSE_MS: u64 = 500;
 
-/// Everything as it was at one moment. The node keeps it until this is dropped.
+/// A consistent view of the whole state. The node keeps it until this is dropped.
 pub struct Snapshot {
     client: Client,
     node: Arc<Node>,
-    /// What the moment has besides keys.
+    /// The snapshot's contents other than keys.
     pub head: v1::FreezeResponse,
-    /// The moment lasts as long as this stream.
+    /// The snapshot lasts as long as this stream.
     _stream: Streaming<v1::FreezeResponse>,
 }
 
-/// Why something of a moment could not be read.
+/// Why a read from a snapshot failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotError {
-    /// The moment is over, or its node does not answer. A newer one can be begun.
+    /// The snapshot has ended, or its node does not answer. A newer one can be taken.
     Over(Error),
     /// No node that answers has the bytes of this value.
     Missing(Error),
-    /// A newer moment would not help.
+    /// A newer snapshot would not help.
     Final(Error),
 }
 
@@ -49,14 +49,14 @@ enum Ended {
     Local(Error),
 }
 
-/// A large value on its way.
+/// The progress of a large value's download.
 struct TransferState {
     offset: u64,
     hasher: blake3::Hasher,
 }
 
 impl Client {
-    /// Freezes everything as it is now.
+    /// Takes a snapshot of the current state.
     pub async fn freeze(&self) -> Result<Snapshot, Error> {
         let mut retry = Retry::new(&self.pool, self.options.stall);
         loop {
@@ -85,7 +85,7 @@ impl Client {
         self.freeze().await
     }
 
-    /// Tells the cluster that a backup of all keys is complete.
+    /// Records in the cluster that a backup of all keys is complete.
     pub async fn complete_backup(&self, request: v1::CompleteBackupRequest) -> Result<(), Error> {
         self.repeat(request, async |node, request| node.backup().complete_backup(request).await)
             .await
@@ -101,12 +101,12 @@ async fn begin(
     let mut stream = attempt(bound, Effect::None, backup.freeze(v1::FreezeRequest {})).await?;
     match next_message(bound, &mut stream).await? {
         Some(head) => Ok((head, stream)),
-        None => Err(Fault::silent(Effect::None, "the moment was over before it began")),
+        None => Err(Fault::silent(Effect::None, "the snapshot stream ended before its first message")),
     }
 }
 
 impl Snapshot {
-    /// The cluster that the moment is of.
+    /// The cluster that the snapshot belongs to.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.node.cluster()
     }
@@ -116,7 +116,7 @@ impl Snapshot {
         self.node.identity.node_id
     }
 
-    /// The next keys behind `after`, in byte order; none at the end.
+    /// The next keys that follow `after`, in byte order; none at the end.
     pub async fn keys(&self, prefix: &[u8], after: &Bytes) -> Result<Vec<v1::BackupRecord>, SnapshotError> {
         let request = v1::ReadKeysRequest {
             moment: self.head.moment,

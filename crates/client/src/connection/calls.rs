@@ -185,7 +185,7 @@ impl Shared {
             let never_sent =
                 tag >= state.next_tag || state.queue.front().is_some_and(|first| first.tag <= tag);
             let (false, Some(answer)) = (never_sent, answer) else {
-                return Err(End::Broken("the node answered what nobody had asked".into()));
+                return Err(End::Broken("the node answered a call that was never sent".into()));
             };
             if let Some(waiting) = state.waiting.remove(&tag) {
                 // A caller that has given up needs no answer.
@@ -256,8 +256,8 @@ impl Drop for EndGuard {
 
 /// The requests that the connection takes and sends.
 ///
-/// Several callers often get their answers together, and each then makes its next call. The connection is woken
-/// by the first of these, and lets the others come before it takes any, so that all leave together.
+/// Several callers often get their answers together, and each then makes its next call. The connection is
+/// woken by the first of these, and lets the others come before it takes any, so that all leave together.
 struct Requests {
     shared: Arc<Shared>,
     /// Whether other callers have had their turn since the connection was woken.
@@ -270,7 +270,7 @@ impl Stream for Requests {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<CallRequest>> {
         let Requests { shared, has_gathered } = self.get_mut();
         let mut state = shared.state.lock().unwrap();
-        // By now the waiting callers have been told that the remaining requests were not sent.
+        // By now the waiting callers have been notified that the remaining requests were not sent.
         if state.end.is_some() {
             return Poll::Ready(None);
         }

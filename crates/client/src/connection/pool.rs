@@ -40,7 +40,7 @@ use crate::connection::active_login::ActiveLogin;
 use crate::connection::calls::{Calls, Lost};
 use crate::connection::retry::attempt;
 use crate::connection::sessions::Sessions;
-use crate::fault::{Effect, Fault};
+use crate::fault::{Effect, Fault, NodeError};
 use crate::login::file::Login;
 
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
@@ -460,7 +460,7 @@ fn unreachable(cause: &Cause, why: String) -> NodeError {
         // login was last used.
         Cause::Untrusted(_) => {
             let text = "it does not prove to be a node of the cluster of this login, or that cluster has \
-                        exchanged its authority since";
+                        rotated its authority since";
             NodeError::LockedOut(text.into())
         }
         Cause::Refused(_) => {

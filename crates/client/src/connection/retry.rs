@@ -173,8 +173,8 @@ impl Retry {
         }
     }
 
-    /// Sends a request until a node carries it out, or until `effect` forbids another attempt. `bound` tells the
-    /// deadline of each attempt.
+    /// Sends a request until a node carries it out, or until `effect` forbids another attempt. `bound`
+    /// returns the deadline of each attempt.
     pub async fn send<Q: Clone, A>(
         mut self,
         effect: Effect,
@@ -197,7 +197,7 @@ impl Retry {
             self.pool.forget(node).await;
         }
         match fault.outcome {
-            // This attempt was not executed. The earlier one may have been, and the session that could tell
+            // This attempt was not executed. The earlier one may have been, and the session that recorded it
             // is forgotten.
             Outcome::NotExecuted if fault.expired.is_some() && self.in_doubt.is_some() => {
                 return Err(self.final_error(explain::refusal(&node.peer, &fault)).await);

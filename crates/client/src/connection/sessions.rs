@@ -31,7 +31,7 @@ const IDLE_MAX: usize = 4_096;
 pub struct Session {
     id: u64,
     opened: u64,
-    /// The serial number of the write under way, or of the last one.
+    /// The serial number of the write in flight, or of the last one.
     serial: u64,
     /// The newest index known when the result of its last write arrived.
     used: u64,
@@ -84,8 +84,8 @@ impl Sessions {
         Ok(Session { id, opened, serial: 1, used: 0 })
     }
 
-    /// Takes back a session whose write has a known result. `applied` is an index applied by then, or 0 if none
-    /// was reported.
+    /// Takes back a session whose write has a known result. `applied` is an index applied by then, or 0 if
+    /// none was reported.
     pub fn give_back(&self, session: Session, applied: u64) {
         let mut state = self.state.lock().unwrap();
         state.applied = state.applied.max(applied);
@@ -135,11 +135,11 @@ mod tests {
         assert_eq!((again.id, again.opened, again.serial), (second, 7, 2));
         let other = sessions.take().unwrap();
         assert_eq!((other.id, other.opened, other.serial), (first, 7, 2));
-        assert_eq!(sessions.take().unwrap().opened, 9, "a new one is opened at the newest index told");
+        assert_eq!(sessions.take().unwrap().opened, 9, "a new one is opened at the newest index observed");
     }
 
     #[test]
-    fn an_older_index_told_later_changes_nothing() {
+    fn applied_index_never_decreases() {
         let sessions = Sessions::default();
         sessions.observe(9);
         sessions.observe(3);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn with_an_expired_session_those_used_before_it_are_forgotten_and_no_others() {
+    fn expiry_drops_only_older_sessions() {
         let sessions = Sessions::default();
         let [before, expiring, after] = [(); 3].map(|()| sessions.take().unwrap());
         let survivor = after.id;

@@ -17,8 +17,8 @@ use crate::survey::Survey;
 const FURTHER_ROUNDS: usize = 2;
 
 impl Survey {
-    /// Asks all known addresses at once, then those that the answers name, and so on. A round takes at most half
-    /// of `time`, and all of them end within it.
+    /// Asks all known addresses at once, then those that the answers name, and so on. A round takes at most
+    /// half of `time`, and all of them end within it.
     pub async fn take(pool: &Arc<Pool>, time: Duration) -> Survey {
         let deadline = Instant::now() + time;
         let mut survey = Survey::default();

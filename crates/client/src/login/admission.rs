@@ -178,7 +178,7 @@ fn unreachable(peer: &Peer, why: &str) -> Error {
 
 fn not_of(peer: &Peer) -> Error {
     let message = format!(
-        "{peer}: it is of another cluster than this token, or that cluster has exchanged its authority since"
+        "{peer}: it is of another cluster than this token, or that cluster has rotated its authority since"
     );
     Error::new(Kind::Rejected, message, "`rusty-kv token new --client` on one of its boards makes another")
         .because(Reason::OtherCluster)
@@ -234,7 +234,7 @@ async fn in_time<T>(
     let time = time.min(Duration::from_millis(LOCAL_TIMEOUT_MS));
     timeout(time, answer).await.unwrap_or_else(|_| {
         let message = format!(
-            "the node behind {} does not answer (waited for {:.1} s)",
+            "the node at {} does not answer (waited for {:.1} s)",
             socket.display(),
             time.as_secs_f32()
         );

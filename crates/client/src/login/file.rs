@@ -110,7 +110,7 @@ impl Login {
         };
         match login.check() {
             Ok(()) => Ok(login),
-            Err(why) => Err(wrong(&format!("a certificate that is of no use: {why}"))),
+            Err(why) => Err(wrong(&format!("an unusable certificate: {why}"))),
         }
     }
 
@@ -231,7 +231,7 @@ impl Logins {
         self.read_all().into_values().filter_map(Result::ok).collect()
     }
 
-    /// The logins for the wanted cluster; several if nothing tells them apart. The error names a file that
+    /// The logins for the wanted cluster; several if `wanted` is ambiguous. The error names a file that
     /// may be the right one but cannot be used.
     pub fn matching(&self, wanted: Option<&str>) -> Result<Vec<Login>, Error> {
         let (mut matching, mut unusable) = (Vec::new(), Vec::new());
@@ -293,11 +293,11 @@ impl Logins {
 fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     let shown = path.display();
     let unreadable = |error: io::Error| {
-        let next = "make it yours again, or delete it and log in anew: `rusty-kv login TOKEN`";
+        let next = "make it yours again, or delete it and log in again: `rusty-kv login TOKEN`";
         Error::new(Kind::File, format!("cannot read the login {shown}: {error}"), next)
     };
     let damaged = |why: &str| {
-        let next = "delete it and log in anew: `rusty-kv login TOKEN`; `rusty-kv token new --client` on one \
+        let next = "delete it and log in again: `rusty-kv login TOKEN`; `rusty-kv token new --client` on one \
                     of the cluster's boards makes a token";
         Error::new(Kind::File, format!("the login {shown} is damaged: {why}"), next)
     };
@@ -305,7 +305,7 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     let mode = meta.permissions().mode() & 0o777;
     if mode & OTHERS != 0 {
         let next = format!(
-            "if nobody has read it: chmod 600 {shown}. If somebody may have: delete it, log in anew, and \
+            "if nobody has read it: chmod 600 {shown}. If somebody may have: delete it, log in again, and \
              lock the old one out: `rusty-kv ca rotate`, its --finish at once"
         );
         return Err(Error::new(

@@ -128,7 +128,8 @@ impl Folder {
     /// Makes all files durable.
     pub fn sync(&self) -> io::Result<()> {
         syncfs(&self.root)?;
-        // `syncfs` does nothing on ntfs-3g and sends no flush on FAT. Some network file systems reject this call.
+        // `syncfs` does nothing on ntfs-3g and sends no flush on FAT. Some network file systems reject this
+        // call.
         match fsync(&self.root) {
             Ok(()) | Err(Errno::INVAL | Errno::NOTSUP) => Ok(()),
             Err(error) => Err(error.into()),

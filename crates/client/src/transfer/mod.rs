@@ -1,4 +1,4 @@
-//! Large values on their way between files and the cluster.
+//! Transfers of large values between files and the cluster.
 
 pub mod copy;
 pub mod download;

@@ -14,7 +14,7 @@ use rustix::io::Errno;
 
 use crate::random::random;
 
-/// Most simultaneous downloads of one file whose remains are found again.
+/// Most simultaneous downloads of one file whose leftover part files are found again.
 const SLOTS: u32 = 8;
 /// How much of the file's name is used in the name of its part file. The whole name may be too long to
 /// extend.
@@ -93,8 +93,8 @@ fn create(path: PathBuf, mode: u32) -> io::Result<Option<Part>> {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(None),
         file => file?,
     };
-    // Another download that looks for remains may have taken this file for one before it was locked. On a
-    // file system without locks, remains look like a download that runs, so nothing is removed there.
+    // Another download that looks for leftovers may have taken this file for one before it was locked. On a
+    // file system without locks, a leftover looks like a running download, so nothing is removed there.
     let is_taken = flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK);
     Ok((!is_taken && is_at(&file, &path)).then_some(Part { file, path: Some(path) }))
 }
@@ -121,7 +121,7 @@ mod tests {
     use crate::transfer::sink::tests::names;
 
     #[test]
-    fn what_a_killed_download_left_is_removed_and_what_runs_is_not() {
+    fn only_stale_parts_are_removed() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let photo = dir.join("photo");
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn more_downloads_of_a_file_than_there_are_places_all_have_a_part() {
+    fn works_when_all_slots_are_taken() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let photo = dir.join("photo");
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_lies_in_the_place_of_a_part_is_not_followed() {
+    fn symlink_at_part_path_is_not_followed() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let (photo, other) = (dir.join("photo"), dir.join("other"));

@@ -1,9 +1,9 @@
 //! Where downloaded bytes are written.
 //!
-//! The bytes for a file wait in a separate file until they are verified. Only then does that file take the
-//! destination's place, or is copied into it. Anything that is not a regular file (`/dev/null`, a named pipe,
-//! a card) is written to as the bytes arrive. Bytes written to a stream cannot be taken back: it may end
-//! early or with a wrong hash, and the caller reports that.
+//! The bytes for a file wait in a separate file until they are verified. Only then does that file replace the
+//! destination, or is it copied into it. Anything that is not a regular file (`/dev/null`, a named pipe, a
+//! card) is written to as the bytes arrive. Bytes written to a stream cannot be taken back: it may end early
+//! or with a wrong hash, and the caller reports that.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -199,7 +199,7 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_appears_only_when_it_is_whole() {
+    async fn file_appears_only_on_commit() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let path = dir.join("photo");
@@ -214,7 +214,7 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_there_stays_until_then_and_nothing_is_left_behind() {
+    async fn dropped_sink_keeps_the_old_file() {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         let path = dir.join("photo");

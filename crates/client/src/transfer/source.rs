@@ -65,7 +65,7 @@ struct Pipe {
     /// Whether some bytes passed by without being kept.
     overflown: bool,
     /// Bytes read that are not a whole chunk yet. They are kept here and not in the future that reads them,
-    /// because an answer of the node may cancel that future at any moment.
+    /// because an answer of the node may cancel that future at any time.
     partial: BytesMut,
 }
 
@@ -123,7 +123,7 @@ impl Reader {
         }
     }
 
-    /// Fails if the bytes read, of which this is the hash, were never the whole content at one moment.
+    /// Fails if the bytes read, of which this is the hash, were never the file's content at any single time.
     pub async fn confirm(&mut self, hash: &blake3::Hash) -> Result<(), Error> {
         let is_sound = match &mut self.input {
             Input::File(watched) => watched.is_consistent(hash).await,
@@ -179,7 +179,7 @@ enum Probed {
     Other(std::fs::File, Metadata),
 }
 
-/// This is one visit to a thread that may wait for the disk, because small files come by the thousands.
+/// Does everything in one blocking task, because small files come by the thousands.
 fn probe(path: &Path) -> std::io::Result<Probed> {
     let mut file = std::fs::File::open(path)?;
     let meta = file.metadata()?;
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reports_of_the_system_have_no_size() {
+    async fn proc_and_sys_files_are_read() {
         for path in ["/proc/self/status", "/sys/kernel/mm/transparent_hugepage/enabled", "/proc/uptime"] {
             if !Path::new(path).exists() {
                 continue;

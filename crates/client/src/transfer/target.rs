@@ -1,8 +1,8 @@
 //! The file that a download replaces or creates.
 //!
-//! Only the content of an existing file should change. It keeps its mode, its owner, its other names, and its
-//! place if something is mounted there. If a new file can have all of that, it takes the old one's place in
-//! one step. Otherwise the bytes are copied into the old file once they are verified.
+//! Only the content of an existing file should change. It keeps its mode, its owner, its other names, and any
+//! mount on it. If a new file can have all of that, it replaces the old one atomically. Otherwise the bytes
+//! are copied into the old file once they are verified.
 
 use std::fs::{File, Metadata, OpenOptions, Permissions, canonicalize, metadata, read_link};
 use std::io::{self, ErrorKind, Seek as _};
@@ -60,7 +60,7 @@ impl Target {
         OpenOptions::new().write(true).create(true).truncate(false).open(&self.path)
     }
 
-    /// Whether `part` can take the place of the target. If so, it has the same owner and mode from here on.
+    /// Whether `part` can replace the target. If so, it has the same owner and mode from here on.
     pub fn is_replaceable_by(&self, part: &Part) -> bool {
         let Some(old) = self.existing.as_ref().filter(|_| part.has_name()) else { return part.has_name() };
         let Ok(new) = part.file.metadata() else { return false };
@@ -89,7 +89,7 @@ impl Target {
         old == new && old.split(|byte| *byte == 0).filter(|name| !name.is_empty()).all(&mut has_value_of)
     }
 
-    /// Puts the finished bytes in their place. This waits for the disk, and only the end of the process can
+    /// Moves the finished bytes into the target. This waits for the disk, and only the end of the process can
     /// interrupt it, so that a copy is not left half done.
     pub fn take(&self, mut part: Part, is_replaceable: bool) -> io::Result<()> {
         if !is_replaceable {

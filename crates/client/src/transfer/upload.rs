@@ -65,7 +65,7 @@ impl Ready {
 }
 
 impl Client {
-    /// Stores a value of any size. For a large value, `progress` is told how many bytes were sent.
+    /// Stores a value of any size. For a large value, `progress` is called with the number of bytes sent.
     pub async fn put(
         &self,
         key: &[u8],

@@ -65,7 +65,7 @@ impl Watched {
         Ok(self.before.has_content_of(&self.stamp().await?))
     }
 
-    /// Whether bytes with this hash are the whole file as it was at one moment.
+    /// Whether bytes with this hash were the file's complete content at some point.
     pub async fn is_consistent(&mut self, hash: &blake3::Hash) -> io::Result<bool> {
         let now = self.stamp().await?;
         if !self.before.has_content_of(&now) {

@@ -1,10 +1,10 @@
-//! Whom new features wait for. The nodes begin to use a feature only once all members understand it.
+//! Which members block new features. The nodes begin to use a feature only once all members understand it.
 
 use proto::v1::{Member, StatusResponse};
 
 use crate::view::MemberView;
 
-/// The feature level in force. It never decreases, and some nodes hear of a new one a moment later.
+/// The active feature level. It never decreases, and some nodes hear of a new one a moment later.
 pub fn active_level(members: &[MemberView]) -> u32 {
     let statuses = members.iter().filter_map(|member| member.status.as_ref());
     statuses.map(|status| status.feature_level).max().unwrap_or(0)
@@ -15,7 +15,7 @@ pub fn active_level(members: &[MemberView]) -> u32 {
 pub fn understood(listed: &Member, own: Option<&StatusResponse>) -> Option<u32> {
     let itself = own.and_then(|status| status.members.iter().find(|member| member.node_id == listed.node_id));
     match itself {
-        // A node of the first release tells no level.
+        // A node of the first release reports no level.
         Some(itself) => Some(itself.feature_level.unwrap_or(0)),
         None => listed.feature_level,
     }
@@ -53,7 +53,7 @@ mod tests {
     const JUST_NOW: Option<u64> = Some(40);
 
     /// Three members as pi1 sees them, which leads. For each, the level that it understands if that is known,
-    /// and the time since it was heard. `active_level`: the level in force.
+    /// and the time since it was heard. `active_level` is the cluster's level.
     fn leader(active_level: u32, members: [(Option<u32>, Option<u64>); 3]) -> StatusResponse {
         let member = |(id, (feature_level, last_contact_ms))| Member {
             node_id: id,
@@ -82,14 +82,14 @@ mod tests {
         ClusterView::of(&Survey { answers, silent: Vec::new() })
     }
 
-    /// What the leader alone tells of new features.
-    fn observe(active_level: u32, members: [(Option<u32>, Option<u64>); 3]) -> Option<String> {
+    /// The warning about new features if only the leader answers.
+    fn warning(active_level: u32, members: [(Option<u32>, Option<u64>); 3]) -> Option<String> {
         let warnings = view(vec![leader(active_level, members)]).warnings;
         warnings.into_iter().find(|warning| warning.starts_with("new features"))
     }
 
     #[test]
-    fn members_of_an_earlier_version_are_named_and_so_are_those_that_are_off() {
+    fn warning_names_old_and_offline_members() {
         let own = (Some(1), Some(0));
         let expected = "new features wait until all members have the new version: ";
         assert_eq!(
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn features_that_are_in_force_wait_for_nobody() {
+    fn active_features_cause_no_warning() {
         let own = (Some(1), Some(0));
         assert_eq!(warning(1, [own, (Some(1), Some(60_000)), (None, None)]), None);
         let old = (None, JUST_NOW);

@@ -7,8 +7,8 @@
 //!   report proves that its followers are present. Nodes whose disks hang are present but do not count
 //!   towards a quorum, because they can write nothing.
 //! - *Healthy* requires more: every voter also answers here, none is suspect or lags far behind, no states
-//!   differ or are damaged, and no voter is short of free space. A voter that lags far behind counts as up, because it
-//!   catches up, but it cannot be relied on when another voter is lost.
+//!   differ or are damaged, and no voter is short of free space. A voter that lags far behind counts as up,
+//!   because it catches up, but it cannot be relied on when another voter is lost.
 //! - While the voters are being changed there are two halves, the old and the new voters, and everything that
 //!   needs a quorum needs one in each half.
 
@@ -49,7 +49,7 @@ pub struct ClusterView {
     pub leader_id: Option<u64>,
     /// New nodes and users need a token.
     pub closed: bool,
-    /// The feature level in force; 0 as in the first release.
+    /// The active feature level; 0 as in the first release.
     pub feature_level: u32,
     /// By node id.
     pub members: Vec<MemberView>,
@@ -59,7 +59,7 @@ pub struct ClusterView {
     /// Text for the user, each item a sentence.
     pub warnings: Vec<String>,
     pub waits: Vec<Wait>,
-    /// The membership change under way, as text for the user.
+    /// The membership change in progress, as text for the user.
     pub change: Option<String>,
     pub lost: Vec<LostView>,
 }
@@ -69,7 +69,7 @@ pub struct ClusterView {
 pub enum Standing {
     Voter,
     Learner(Intent),
-    /// A voter until the membership change under way is done.
+    /// A voter until the membership change in progress is done.
     Outgoing,
 }
 
@@ -78,7 +78,7 @@ pub enum Standing {
 pub enum Intent {
     Stay,
     Promote,
-    /// It takes the place of the node with this id.
+    /// It replaces the node with this id.
     Replace(u64),
 }
 
@@ -132,7 +132,7 @@ pub struct MemberView {
     pub outgoing_voter: bool,
     /// Its own report; `None` if it does not answer.
     pub status: Option<StatusResponse>,
-    /// Why it does not answer, if an attempt told the reason.
+    /// Why it does not answer, if an attempt revealed the reason.
     pub why_silent: Option<String>,
     /// Entries that it has yet to apply or to make durable, whichever number is larger; `None` if unknown.
     pub lag: Option<u64>,
@@ -341,8 +341,8 @@ fn view(
         }
     });
     let own = status.as_ref().map(|status| best.commit_index.saturating_sub(status.durable_index));
-    // The two answers were given moments apart, and a busy cluster writes much in between. The smaller number
-    // is therefore closer to the truth.
+    // The two answers were given at slightly different times, and a busy cluster writes much in between. The
+    // smaller number is therefore closer to the truth.
     let behind = match (own, member.lag) {
         (Some(own), Some(reported)) => Some(own.min(reported)),
         (own, reported) => own.or(reported),
@@ -480,7 +480,7 @@ pub fn predecessor<'a>(name: &str, members: &'a [MemberView]) -> Option<&'a Memb
     members.iter().find(|member| member.voter && member.name == name && member.is_silent())
 }
 
-/// The voter whose place a pending node should take, judging by its name. The user is shown the command for
+/// The voter that a pending node should replace, judging by its name. The user is shown the command for
 /// it, so there must be no doubt: no other member has the name, and the voter is not leaving already.
 fn replaced_voter(name: &str, members: &[MemberView]) -> Option<u64> {
     let old = predecessor(name, members).filter(|old| old.standing == Standing::Voter)?;
@@ -588,7 +588,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_one_name_are_told_apart_by_their_ids() {
+    fn duplicate_names_get_id_suffixes() {
         let mut alone = node(1, 3, 0);
         for member in &mut alone.members[1..] {
             member.name = "pi".into();
@@ -656,7 +656,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_hangs_is_not_relied_on_and_two_of_three_keep_everybody_from_writing() {
+    fn hung_disks_do_not_count_towards_quorum() {
         let hanging = |ids: &[usize], ms: u64| {
             let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();
             ids.iter().for_each(|index| nodes[*index].disk_waits_ms = ms);
@@ -688,13 +688,17 @@ mod tests {
         nodes[3].authorities = vec![vec![1; 32].into(), vec![2; 32].into()];
         let view = ClusterView::of(&survey(nodes));
         assert_eq!(view.verdict, Verdict::Healthy { can_lose: 1 });
-        assert!(!view.warnings.iter().any(|warning| warning.contains("of pi4 ends")), "{:?}", view.warnings);
+        assert!(
+            !view.warnings.iter().any(|warning| warning.contains("of pi4 expires")),
+            "{:?}",
+            view.warnings
+        );
         for part in [
-            "of pi2 ends in 9 days",
+            "of pi2 expires in 9 days",
             "two authorities",
             "4 voters survive the loss of 1, as 3 do",
             "--insecure",
-            "pi2 has still to fetch 2",
+            "pi2 has yet to fetch 2",
         ] {
             assert!(
                 view.warnings.iter().any(|warning| warning.contains(part)),
@@ -728,7 +732,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suspect_voter_counts_as_lost_however_lively_it_is() {
+    fn suspect_voter_counts_as_lost() {
         let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();
         nodes[2].suspect = "its log ends at 4".into();
         let why = vec!["pi3 is suspect: its log ends at 4".into()];
@@ -738,7 +742,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_is_far_behind_is_not_one_to_rely_on_and_keeps_nobody_from_being_served() {
+    fn lagging_voter_only_degrades() {
         let behind = |entries: u64, ids: &[usize]| {
             let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();
             for status in &mut nodes {
@@ -767,7 +771,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_without_a_name_is_called_as_somebody_else_knows_it_or_by_its_id() {
+    fn label_falls_back_to_reported_name_or_id() {
         let mut nodes: Vec<StatusResponse> = (1..=2).map(|n| node(n, 3, 2)).collect();
         nodes[1].members[2].name.clear();
         assert_eq!(ClusterView::of(&survey(nodes.clone())).members[2].label, "pi3");
@@ -778,7 +782,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_lost_by_all_is_told_once_with_the_keys_that_are_known() {
+    fn lost_value_is_reported_once() {
         let blob = |keys: &[&'static [u8]]| proto::v1::LostBlob {
             hash: vec![9; 32].into(),
             keys: keys.iter().map(|key| (*key).into()).collect(),

@@ -6,10 +6,10 @@
 //! - A leader answers. Every other voter answers, has been heard by the leader recently, is not suspect,
 //!   raises no alarm, has free disk space, has a disk that finishes its writes, and holds nearly all
 //!   committed entries.
-//! - All of them know the same membership, and no membership change is under way or waits for a learner.
+//! - All of them know the same membership, and no membership change is in progress or waits for a learner.
 //! - In each half the other voters form a quorum.
 //!
-//! A node that does not vote may be stopped whenever no membership change is under way or waits for a
+//! A node that does not vote may be stopped whenever no membership change is in progress or waits for a
 //! learner.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -200,14 +200,14 @@ mod tests {
     }
 
     #[test]
-    fn a_thousand_entries_behind_is_up_to_date_on_a_busy_day() {
+    fn small_lag_allows_a_stop() {
         let mut survey = all_well(3);
         of(&mut survey, 3).durable_index = 4_000;
         assert_eq!(objections(&survey, 2), [""; 0]);
     }
 
     #[test]
-    fn what_is_wrong_with_the_node_itself_speaks_for_stopping_it() {
+    fn faulty_node_may_be_stopped() {
         let mut survey = all_well(3);
         of(&mut survey, 2).suspect = "forgot".into();
         assert_eq!(objections(&survey, 2), [""; 0]);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn five_voters_of_which_one_is_down_have_none_to_spare_on_purpose() {
+    fn no_stop_while_one_of_five_is_down() {
         let mut survey = all_well(5);
         survey.answers.pop();
         assert_eq!(objections(&survey, 2), ["pi5 does not answer"]);

@@ -56,7 +56,7 @@ pub fn verdict(members: &[MemberView], leader: Option<&MemberView>) -> Verdict {
         return Verdict::Unavailable { why };
     }
     if short_of_quorum(&halves, |voter| present(voter) && voter.disk_hangs().is_none()).is_some() {
-        why.insert(0, "nothing can be written: the disks that work are of fewer voters than a quorum".into());
+        why.insert(0, "nothing can be written: fewer than a quorum of voters have a working disk".into());
         return Verdict::Unavailable { why };
     }
     let unheard =

@@ -33,13 +33,13 @@ pub fn warnings(members: &[MemberView]) -> Vec<String> {
     for (label, status) in answers.iter().filter(|(_, status)| ends_soon(status.certificate_left_s)) {
         let days = status.certificate_left_s.unwrap_or_default() / DAY_S;
         warnings.push(format!(
-            "the certificate of {label} ends in {days} days and was not renewed; its log says why"
+            "the certificate of {label} expires in {days} days and was not renewed; its log says why"
         ));
     }
     for (label, status) in answers.iter().filter(|(_, status)| status.blobs_missing > 0) {
         let missing = status.blobs_missing;
-        let images = if missing == 1 { "image" } else { "images" };
-        warnings.push(format!("{label} has still to fetch {missing} {images}"));
+        let files = if missing == 1 { "file" } else { "files" };
+        warnings.push(format!("{label} has yet to fetch {missing} {files}"));
     }
     warnings.extend(features::waiting(members));
     warnings

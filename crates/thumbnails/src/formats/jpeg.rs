@@ -32,7 +32,7 @@ pub fn draw(picture: &[u8]) -> Drawn {
     let samples = info.pixel_format.pixel_bytes();
     let pixel = |dots: &[u8]| match (info.pixel_format, dots) {
         (PixelFormat::RGB24, &[red, green, blue]) => [red, green, blue, 255],
-        // Inks, of which black darkens the others.
+        // CMYK: black darkens the other channels.
         (PixelFormat::CMYK32, &[cyan, magenta, yellow, black]) => {
             let light = |ink: u8| (u16::from(255 - ink) * u16::from(255 - black) / 255) as u8;
             [light(cyan), light(magenta), light(yellow), 255]

@@ -100,7 +100,7 @@ fn changed_and_random_bytes_do_no_harm() {
 fn exif_data_that_makes_no_sense_turns_nothing() {
     let mut noise = Noise(0x1234_5678_9ABC_DEF1);
     let upright = orientation::of(b"");
-    assert_eq!(orientation::of(b"II*\0\xFF\xFF\xFF\xFF"), upright, "a directory behind the end");
+    assert_eq!(orientation::of(b"II*\0\xFF\xFF\xFF\xFF"), upright, "a directory past the end");
     assert_eq!(orientation::of(b"II*\0\x08\0\0\0\xFF\xFF"), upright, "more entries than there are");
     assert_eq!(
         orientation::of(b"II*\0\x08\0\0\0\x01\0\x12\x01\x03\0\x01\0\0\0\x09\0\0\0"),

@@ -164,7 +164,7 @@ pub fn look_at(jpeg: &[u8]) -> Seen {
 }
 
 impl Seen {
-    /// The colour at a place, given in hundredths of the width and the height.
+    /// The colour at a position, given in hundredths of the width and the height.
     pub fn at(&self, across: usize, down: usize) -> Rgb {
         self.pixels[self.height * down / 100 * self.width + self.width * across / 100]
     }

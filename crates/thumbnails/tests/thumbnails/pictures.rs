@@ -28,7 +28,7 @@ fn every_way_to_write_a_format_is_read() {
     let files = [
         ("interlaced PNG", picture.interlaced_png()),
         ("interlaced GIF", picture.interlaced_gif()),
-        ("WebP with losses", picture.webp_with(lossy())),
+        ("lossy WebP", picture.webp_with(lossy())),
         ("animated GIF", picture.gif(2)),
     ];
     for (name, file) in files {
@@ -44,7 +44,7 @@ fn jpegs_of_other_programs_are_read() {
         ("progressive", &include_bytes!("samples/progressive.jpg")[..], colours),
         ("with restarts", include_bytes!("samples/restarts.jpg"), colours),
         ("grey", include_bytes!("samples/grey.jpg"), [81, 118, 49, 230].map(|grey| [grey; 3])),
-        ("four inks", include_bytes!("samples/inks.jpg"), colours),
+        ("CMYK", include_bytes!("samples/inks.jpg"), colours),
     ] {
         assert_shows(name, file, (64, 32), corners);
     }
@@ -76,7 +76,7 @@ fn jpegs_of_all_sizes_are_decoded_at_the_scale_that_fits() {
     }
 }
 
-/// TIFF data that holds the orientation behind another tag, as cameras write it.
+/// TIFF data that holds the orientation after another tag, as cameras write it.
 fn exif(orientation: u8, is_little: bool) -> Vec<u8> {
     let short = |value: u16| if is_little { value.to_le_bytes() } else { value.to_be_bytes() };
     let long = |value: u32| if is_little { value.to_le_bytes() } else { value.to_be_bytes() };
@@ -94,8 +94,8 @@ fn exif(orientation: u8, is_little: bool) -> Vec<u8> {
 
 #[test]
 fn pictures_stand_upright_however_the_camera_was_held() {
-    // EXIF says where the first row and the first column of the stored picture belong. From this follows what its
-    // corners must be, so that red is at the top left in the end.
+    // EXIF says where the first row and the first column of the stored picture belong. From this follows what
+    // its corners must be, so that red is at the top left in the end.
     let stored = [
         [RED, GREEN, BLUE, WHITE],
         [GREEN, RED, WHITE, BLUE],
@@ -119,7 +119,8 @@ fn pictures_stand_upright_however_the_camera_was_held() {
     }
 }
 
-/// Interlaced pictures arrive in parts. A pixel in a wrong place would show in a picture that is not made smaller.
+/// Interlaced pictures arrive in parts. A pixel at a wrong position would show in a picture that is not made
+/// smaller.
 #[test]
 fn interlaced_pictures_are_put_together_exactly() {
     for (width, height) in [(1, 1), (3, 2), (5, 9), (64, 48)] {

@@ -34,7 +34,7 @@ fn a_proof_is_good_for_its_session_its_request_and_its_secret_alone() {
 }
 
 #[test]
-fn a_changed_cut_or_lengthened_proof_is_none() {
+fn altered_proof_is_refused() {
     let (secret, exporter, csr) = ([1; 32], [2; 32], [3; 100]);
     let proof = prove(&secret, &exporter, &csr);
     for bit in 0..256 {
@@ -130,7 +130,7 @@ fn debug_shows_no_secret_of_a_token() {
     let text = token.to_string();
     assert!(shown.contains(&hex::encode(token.id)));
     assert!(!shown.contains(&text[text.len() - 16..]));
-    assert!(shown.len() < 120, "there is no room for a secret in whatever form: {shown}");
+    assert!(shown.len() < 120, "it is too short to contain a secret: {shown}");
 }
 
 #[test]

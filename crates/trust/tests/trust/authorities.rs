@@ -9,7 +9,7 @@ use trust::{joining_name, pinned_config, subject_of};
 use crate::support::*;
 
 #[test]
-fn an_authority_that_was_kept_signs_what_the_first_one_did() {
+fn reloaded_authority_signs_valid_certificates() {
     let garden = Cluster::new(1);
     let kept = Authority::from_der(garden.authority.cert_der(), garden.authority.key_der()).unwrap();
     assert_eq!((kept.cluster_id(), kept.hash()), (garden.id, garden.authority.hash()));
@@ -19,7 +19,7 @@ fn an_authority_that_was_kept_signs_what_the_first_one_did() {
 }
 
 #[test]
-fn an_authority_is_not_read_with_anothers_key_nor_from_a_bearers_certificate() {
+fn authority_needs_its_own_key_and_certificate() {
     let (garden, barn) = (Cluster::new(1), Cluster::new(2));
     let mismatched = Authority::from_der(garden.authority.cert_der(), barn.authority.key_der());
     assert_eq!(mismatched.unwrap_err(), Error::KeyMismatch);
@@ -52,9 +52,9 @@ fn a_request_decides_nothing_but_its_own_key() {
     wish.custom_extensions.push(CustomExtension::from_oid_content(&[1, 2, 3, 4], b"wish".to_vec()));
     let csr = wish.serialize_request(&key).unwrap().der().to_vec();
 
-    let told = garden.client(5).subject().unwrap();
-    let leaf = garden.authority.sign(&csr, &told, NOW, LIFE_S).unwrap();
-    assert_eq!(subject_of(&leaf), Ok(told));
+    let subject = garden.client(5).subject().unwrap();
+    let leaf = garden.authority.sign(&csr, &subject, NOW, LIFE_S).unwrap();
+    assert_eq!(subject_of(&leaf), Ok(subject));
     assert!(!leaf.windows(4).any(|bytes| bytes == b"wish"));
     let wished = rogue_server(&[&leaf, garden.authority.cert_der()], &key.serialize_der());
     assert_says(&caller_refuses(&wished, &call(&garden.node(1)), garden.name()), "InvalidPurpose");
@@ -70,13 +70,13 @@ fn a_request_for_a_key_that_its_sender_does_not_hold_is_refused() {
     let mut csr = CertificateParams::default().serialize_request(&mine).unwrap().der().to_vec();
     garden.authority.sign(&csr, &subject, NOW, LIFE_S).unwrap();
     let point = mine.public_key_raw();
-    let place = csr.windows(point.len()).position(|bytes| bytes == point).unwrap();
-    csr[place..place + point.len()].copy_from_slice(theirs.public_key_raw());
+    let offset = csr.windows(point.len()).position(|bytes| bytes == point).unwrap();
+    csr[offset..offset + point.len()].copy_from_slice(theirs.public_key_raw());
     assert_eq!(garden.authority.sign(&csr, &subject, NOW, LIFE_S), Err(Error::UnprovenRequest));
 }
 
 #[test]
-fn a_request_for_a_key_of_another_kind_or_with_something_behind_it_is_refused() {
+fn csr_with_wrong_key_type_or_trailing_bytes_is_refused() {
     let garden = Cluster::new(1);
     let subject = garden.client(5).subject().unwrap();
     for kind in [&rcgen::PKCS_ECDSA_P384_SHA384, &rcgen::PKCS_ED25519] {

@@ -166,7 +166,7 @@ fn a_certificate_with_two_names_or_none_counts_for_nothing() {
 }
 
 #[test]
-fn a_bearer_cannot_sign_for_others_nor_an_authority_bear_its_own_certificate() {
+fn leaf_and_authority_cannot_swap_roles() {
     let garden = Cluster::new(1);
     let (ours, node) = (garden.node(1), garden.node(2));
     // This certificate names the authority as its issuer, but the node signed it. The node's own certificate
@@ -224,7 +224,7 @@ fn a_certificate_ends_with_its_last_second_by_the_clock_given() {
 }
 
 #[test]
-fn the_clock_is_asked_in_each_handshake_and_none_is_left_out() {
+fn every_handshake_checks_the_clock() {
     let garden = Cluster::new(1);
     let (manual_clock, clock) = manual_clock();
     let server = trust::server_config(&garden.node(1), clock).unwrap();
@@ -301,7 +301,7 @@ fn while_two_authorities_overlap_old_and_new_certificates_are_good_on_both_sides
 }
 
 #[test]
-fn a_token_of_another_authority_finds_nothing_to_believe() {
+fn wrong_pin_is_refused() {
     let garden = Cluster::new(1);
     for hash in [Cluster::new(1).authority.hash(), [0; 32]] {
         assert_says(
@@ -351,7 +351,7 @@ fn a_pinned_authority_must_be_sent_and_within_the_first_few_certificates() {
 }
 
 #[test]
-fn older_protocols_and_others_than_ours_are_not_spoken() {
+fn old_tls_and_other_alpn_are_refused() {
     let garden = Cluster::new(1);
     let node = garden.node(1);
     let server = ServerConnection::new(serve(&node)).unwrap();

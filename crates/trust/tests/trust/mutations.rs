@@ -32,7 +32,7 @@ fn mutated(good: &[u8], seed: u64, rounds: usize) -> impl Iterator<Item = Vec<u8
 const ROUNDS: usize = 4_000;
 
 #[test]
-fn bent_certificates_are_read_or_refused() {
+fn mutated_certificates_never_panic() {
     let garden = Cluster::new(1);
     let (node, mut read) = (garden.client(5), 0);
     for leaf in mutated(&node.leaf, 3, ROUNDS) {
@@ -44,7 +44,7 @@ fn bent_certificates_are_read_or_refused() {
 }
 
 #[test]
-fn no_bent_certificate_is_believed() {
+fn mutated_certificates_are_not_trusted() {
     let garden = Cluster::new(1);
     let (ours, theirs) = (garden.node(1), garden.node(2));
     let (server, caller, pinned) = (serve(&ours), call(&ours), pinned_config(garden.authority.hash()));
@@ -58,7 +58,7 @@ fn no_bent_certificate_is_believed() {
 }
 
 #[test]
-fn bent_authorities_are_read_or_refused_and_never_pinned() {
+fn mutated_authorities_never_match_the_pin() {
     let garden = Cluster::new(1);
     let node = garden.node(1);
     let pinned = pinned_config(garden.authority.hash());
@@ -78,7 +78,7 @@ fn bent_authorities_are_read_or_refused_and_never_pinned() {
 }
 
 #[test]
-fn bent_requests_are_refused_or_sign_the_key_that_was_there() {
+fn mutated_csr_never_signs_another_key() {
     let garden = Cluster::new(1);
     let subject = garden.client(5).subject().unwrap();
     let key = KeyPair::make().unwrap();
@@ -96,7 +96,7 @@ fn bent_requests_are_refused_or_sign_the_key_that_was_there() {
 }
 
 #[test]
-fn bent_keys_are_read_or_refused() {
+fn mutated_keys_never_panic() {
     let garden = Cluster::new(1);
     let node = garden.node(1);
     for key in mutated(&node.key, 7, ROUNDS).filter(|key| *key != node.key) {
@@ -109,7 +109,7 @@ fn bent_keys_are_read_or_refused() {
 }
 
 #[test]
-fn bent_tokens_are_refused_or_are_what_they_say() {
+fn mutated_tokens_fail_or_round_trip() {
     let good = Token::make([9; 32]).unwrap().to_string();
     let mut accepted = 0;
     for text in mutated(good.as_bytes(), 8, ROUNDS * 10) {

@@ -18,7 +18,7 @@ use rustls::{
 };
 use trust::{Authority, Clock, Credentials, Grant, KeyPair, Role, Subject, UnixSecs, Who};
 
-/// The time at which most of these tests take place, and the lifetime of the certificates signed then.
+/// The time at which most of these tests run, and the lifetime of the certificates signed then.
 pub const NOW: UnixSecs = UnixSecs(1_800_000_000);
 pub const LIFE_S: u64 = 90 * 24 * 3600;
 
