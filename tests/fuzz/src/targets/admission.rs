@@ -84,7 +84,7 @@ fn answer(answer: wire::AdmitResponse) {
         let shelf = Shelf::new();
         let logins = Logins::at(shelf.path().to_owned());
         logins.store(&login).expect("memory can be written");
-        let again = logins.meant(None).expect("in order").pop().expect("just written");
+        let again = logins.matching(None).expect("in order").pop().expect("just written");
         assert_eq!(
             (again.grant(), again.tls().is_ok(), again.peers),
             (login.grant(), works, login.peers),

@@ -19,7 +19,7 @@ pub fn login_file(bytes: &[u8]) {
             let _ = (login.grant(), login.tls(), login.trusts(&trust::hash_of(circle::AUTHORITY)));
             let logins = Logins::at(kept.path().to_owned());
             logins.store(&login).expect("memory can be written");
-            let again = logins.meant(None).expect("in order").pop().expect("just written");
+            let again = logins.matching(None).expect("in order").pop().expect("just written");
             assert_eq!(
                 (again.cluster_id, &again.cluster_name),
                 (login.cluster_id, &login.cluster_name),
