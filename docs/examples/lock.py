@@ -4,7 +4,7 @@
     python3 lock.py HOST:PORT,HOST:PORT,... NAME COMMAND...
 
 The nodes describe their services themselves, so this needs no generated code.
-Unlike `rusty-kv lock`, this guards only the command itself, not what it starts: a
+Unlike `rusty-kv lock`, this covers only the command itself, not what it starts: a
 script should end with `exec`.
 """
 
@@ -28,8 +28,8 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import (
 
 SERVICE = "rustykv.v1.Locks"
 LEASE_S = 30
-RENEWED_EACH_S = 5
-ANSWER_S = 2
+RENEW_INTERVAL_S = 5
+TIMEOUT_S = 2
 
 
 class Locks:
@@ -57,7 +57,7 @@ class Locks:
                 response_deserializer=response.FromString,
             )
             try:
-                return send(request, timeout=fields.get("wait_s", 0) + ANSWER_S)
+                return send(request, timeout=fields.get("wait_s", 0) + TIMEOUT_S)
             except grpc.RpcError:
                 if time.monotonic() > until:
                     raise
@@ -67,7 +67,7 @@ class Locks:
     def free(self, name: str, fence: int) -> None:
         """Gives the lock back. If no node answers, it ends with its lease."""
         with contextlib.suppress(grpc.RpcError):
-            self.call("FreeLock", time.monotonic() + ANSWER_S, name=name, fence=fence)
+            self.call("FreeLock", time.monotonic() + TIMEOUT_S, name=name, fence=fence)
 
 
 def main() -> int:
@@ -81,10 +81,10 @@ def main() -> int:
         "holder": secrets.token_bytes(16),
         "who": socket.gethostname(),
         "lease_s": LEASE_S,
-        "wait_s": RENEWED_EACH_S,
+        "wait_s": RENEW_INTERVAL_S,
     }
     while True:
-        # The lease counts from before the question.
+        # The lease counts from before the request.
         renewed = time.monotonic()
         answer = locks.call("TakeLock", renewed + LEASE_S / 3, **wanted)
         if answer.taken:
@@ -99,7 +99,7 @@ def main() -> int:
         return 125
     while True:
         try:
-            code = program.wait(RENEWED_EACH_S)
+            code = program.wait(RENEW_INTERVAL_S)
             break
         except subprocess.TimeoutExpired:
             sent = time.monotonic()

@@ -66,5 +66,5 @@ if __name__ == "__main__":
         print("usage: watch.py PREFIX HOST:PORT...", file=sys.stderr)
         sys.exit(2)
     for change in watch(sys.argv[1].encode(), sys.argv[2:]):
-        deed = "put" if change.HasField("meta") else "delete"
-        print(change.revision, deed, change.key.decode(errors="replace"), flush=True)
+        kind = "put" if change.HasField("meta") else "delete"
+        print(change.revision, kind, change.key.decode(errors="replace"), flush=True)
