@@ -15,7 +15,7 @@ use crate::{
     engine::{Engine, OfferedSnapshot, active_state::ActiveState},
     fatal::Fatal,
     shared::{
-        backup_snapshots::Moments, board_hint, damage::Damage, disk::Disk, feature_level::Features,
+        backup_snapshots::BackupSnapshots, board_hint, damage::Damage, disk::Disk, feature_level::Features,
         guesses::Guesses, holdings::Holdings, last_backup::LastBackup, locks::Locks, relay::Relay,
         removal::Removal, scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns, unformed::Unformed,
     },
@@ -42,7 +42,7 @@ pub struct Node {
     /// The frozen copy of the state that peers may fetch.
     pub(crate) offered: Arc<OfferedSnapshot>,
     /// What backups read.
-    pub(crate) moments: Arc<Moments>,
+    pub(crate) moments: Arc<BackupSnapshots>,
     pub(crate) last_backup: LastBackup,
     pub(crate) fatal: Fatal,
     pub(crate) disk: Disk,
@@ -82,7 +82,7 @@ pub struct Parts {
     pub blobs: Blobs,
     pub state: ActiveState,
     pub fatal: Fatal,
-    pub room: SpaceReport,
+    pub space: SpaceReport,
     pub tls: Tls,
 }
 
@@ -101,7 +101,7 @@ impl Node {
             moments: Arc::default(),
             last_backup: LastBackup::default(),
             fatal: parts.fatal,
-            disk: Disk::new(parts.room),
+            disk: Disk::new(parts.space),
             counts: Arc::default(),
             tls: parts.tls,
             guesses: Guesses::default(),

@@ -25,13 +25,13 @@ use crate::{
     convert::PROTOCOL_VERSION,
     error::{not_executed, rejected, stopping},
     membership::features::is_active,
-    recovery::give_anew,
+    recovery::serve_state,
     repair::serve_copy,
     requests::{blocking, write},
     retention::disk_of,
     shared::unformed::Hello,
     snapshots,
-    stream::{Outflow, outflow},
+    stream::{ResponseStream, response_stream},
 };
 
 const HELLO_TIMEOUT_MS: u64 = 5_000;
@@ -136,9 +136,9 @@ impl RaftService {
 #[tonic::async_trait]
 impl raft_server::Raft for RaftService {
     type ConverseStream = ReceiverStream<Result<wire::PeerWelcome, Status>>;
-    type PullSnapshotStream = Outflow<wire::PullSnapshotResponse>;
-    type PullBlobStream = Outflow<wire::PullBlobResponse>;
-    type RenewStateStream = Outflow<wire::RenewStateResponse>;
+    type PullSnapshotStream = ResponseStream<wire::PullSnapshotResponse>;
+    type PullBlobStream = ResponseStream<wire::PullBlobResponse>;
+    type RenewStateStream = ResponseStream<wire::RenewStateResponse>;
 
     async fn identify(
         &self,
@@ -282,7 +282,7 @@ impl raft_server::Raft for RaftService {
         let left = size.saturating_sub(request.offset);
         let length = if request.length == 0 { left } else { request.length.min(left) };
         let chunks = serve(self.node.blobs.clone(), hash, request.offset, length);
-        let (parts, stream) = outflow();
+        let (parts, stream) = response_stream();
         tokio::spawn(async move {
             let part = |chunk: Result<_, storage::Error>| match chunk {
                 Ok(chunk) => Ok(wire::PullBlobResponse { chunk, size }),
@@ -361,7 +361,7 @@ impl raft_server::Raft for RaftService {
         })?;
         let (pages, read) = mpsc::channel(PAGES_QUEUED);
         tokio::spawn(snapshots::give(copy, request.after.to_vec(), pages));
-        let (parts, stream) = outflow();
+        let (parts, stream) = response_stream();
         tokio::spawn(async move { parts.give_all(read, |page| page).await });
         Ok(Response::new(stream))
     }
@@ -374,7 +374,7 @@ impl raft_server::Raft for RaftService {
         let request = request.into_inner();
         let from = NodeId(request.from);
         self.member_of(&caller, &request.cluster_id, from).await?;
-        Ok(Response::new(give_anew(&self.node, from, request.asks_only).await?))
+        Ok(Response::new(serve_state(&self.node, from, request.asks_only).await?))
     }
 }
 

@@ -41,7 +41,7 @@ pub fn member(node: &Node) -> Result<&Member, Error> {
 }
 
 /// Takes one of a limited number of permits; dropping it releases it.
-pub fn place(places: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Error> {
+pub fn try_permit(places: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Error> {
     let taken = places.clone().try_acquire_owned();
     taken.map_err(|_| {
         not_executed(Reason::Overloaded, format!("as many {what} as allowed are under way; try again"))

@@ -74,7 +74,7 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
 
 /// What is known without reading the disk.
 fn snapshot(node: &Node) -> wire::StatusResponse {
-    let room = *node.disk.room.borrow();
+    let room = *node.disk.space.borrow();
     let secured = node.tls.current();
     let credentials = secured.as_ref().map(|secured| &secured.credentials.tls);
     let mut response = wire::StatusResponse {

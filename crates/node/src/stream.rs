@@ -25,7 +25,7 @@ const UNREAD_TIMEOUT_MS: u64 = 30_000;
 const MESSAGES_QUEUED: usize = 2;
 
 /// The end that the client reads.
-pub struct Outflow<T> {
+pub struct ResponseStream<T> {
     messages: mpsc::Receiver<Result<T, Error>>,
     given_up: Arc<AtomicBool>,
     _held: Option<Box<dyn Send>>,
@@ -42,23 +42,23 @@ pub struct Source<T> {
 #[derive(Debug)]
 pub struct Unread;
 
-pub fn outflow<T>() -> (Source<T>, Outflow<T>) {
+pub fn response_stream<T>() -> (Source<T>, ResponseStream<T>) {
     within(Duration::from_millis(UNREAD_TIMEOUT_MS))
 }
 
-fn within<T>(patience: Duration) -> (Source<T>, Outflow<T>) {
+fn within<T>(patience: Duration) -> (Source<T>, ResponseStream<T>) {
     let (sender, receiver) = mpsc::channel(MESSAGES_QUEUED);
     let given_up = Arc::new(AtomicBool::new(false));
     (
         Source { messages: sender, given_up: given_up.clone(), patience },
-        Outflow { messages: receiver, given_up, _held: None },
+        ResponseStream { messages: receiver, given_up, _held: None },
     )
 }
 
-impl<T> Outflow<T> {
+impl<T> ResponseStream<T> {
     /// Keeps `held` until the client has read everything, or has gone.
-    pub fn holding(self, held: impl Send + 'static) -> Outflow<T> {
-        Outflow { _held: Some(Box::new(held)), ..self }
+    pub fn holding(self, held: impl Send + 'static) -> ResponseStream<T> {
+        ResponseStream { _held: Some(Box::new(held)), ..self }
     }
 }
 
@@ -86,7 +86,7 @@ impl<T> Source<T> {
     }
 }
 
-impl<T> Stream for Outflow<T> {
+impl<T> Stream for ResponseStream<T> {
     type Item = Result<T, tonic::Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -144,7 +144,7 @@ mod tests {
     #[tokio::test]
     async fn what_it_was_given_to_hold_lasts_as_long_as_it() {
         let held = Arc::new(());
-        let (source, answer) = outflow::<usize>();
+        let (source, answer) = response_stream::<usize>();
         let answer = answer.holding(held.clone());
         drop(source);
         assert_eq!(Arc::strong_count(&held), 2);

@@ -23,10 +23,10 @@ struct Streams {
 
 /// One open stream. Clones stand for the same stream, which ends when the last of them is dropped.
 #[derive(Clone, Debug)]
-pub struct UnderWay(#[allow(dead_code, reason = "held for its drop")] Arc<Tls>);
+pub struct UnderWay(#[allow(dead_code, reason = "held for its drop")] Arc<Decrement>);
 
 #[derive(Debug)]
-struct Tls(Activity);
+struct Decrement(Activity);
 
 impl Default for Activity {
     fn default() -> Activity {
@@ -42,7 +42,7 @@ impl Activity {
             return None;
         }
         streams.open += 1;
-        Some(UnderWay(Arc::new(Tls(self.clone()))))
+        Some(UnderWay(Arc::new(Decrement(self.clone()))))
     }
 
     /// When the connection will have been idle for `patience`, if no stream begins or ends until then.
@@ -52,7 +52,7 @@ impl Activity {
     }
 }
 
-impl Drop for Tls {
+impl Drop for Decrement {
     fn drop(&mut self) {
         let mut streams = self.0.0.lock().unwrap();
         streams.open -= 1;

@@ -11,7 +11,7 @@ mod connection;
 mod deadline;
 mod details;
 mod gate;
-mod greetings;
+mod handshakes;
 mod inflow;
 
 use std::{
@@ -42,7 +42,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_stream::wrappers::ReceiverStream;
 use trust::Who;
 
-use self::greetings::{Greeting, Greetings};
+use self::handshakes::{Handshake, Handshakes};
 
 pub use activity::{Activity, UnderWay};
 pub use connection::{Connection, Met, Wire};
@@ -81,7 +81,7 @@ pub async fn bind(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
 /// Like [`bind`], but waits while only a connection holds the port. The default port is in the range from
 /// which the system takes ports for outgoing connections of any program, so a connection that was opened
 /// while the node was down may have it.
-pub async fn bind_patiently(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
+pub async fn bind_with_retry(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
     let begun = Instant::now();
     let mut told = false;
     loop {
@@ -147,13 +147,13 @@ async fn keep_doors(
         let closed = credentials.borrow_and_update().is_some();
         let mut doors = JoinSet::new();
         let open = watch::Sender::new(true);
-        let greetings = Arc::new(Doorstep::default());
+        let handshakes = Arc::new(Doorstep::default());
         for listener in listeners {
             doors.spawn(hear(
                 node.clone(),
                 listener,
                 places.clone(),
-                greetings.clone(),
+                handshakes.clone(),
                 open.subscribe(),
                 accepted.clone(),
             ));
@@ -167,7 +167,7 @@ async fn keep_doors(
         doors.shutdown().await;
         open.send_replace(false);
         listeners = loop {
-            match bind_patiently(node.listen(), node.config().port).await {
+            match bind_with_retry(node.listen(), node.config().port).await {
                 Ok(bound) => break bound,
                 Err(error) => {
                     log::error!(port = node.config().port, error:%; "cannot listen with TLS; trying again")
@@ -183,7 +183,7 @@ async fn hear(
     node: Arc<Node>,
     listener: TcpListener,
     places: Arc<ConnectionLimits>,
-    greetings: Arc<Doorstep>,
+    handshakes: Arc<Doorstep>,
     open: watch::Receiver<bool>,
     accepted: Accepted,
 ) {
@@ -204,9 +204,9 @@ async fn hear(
                 // A caller from an address that already holds too many connections must not displace another
                 // handshake.
                 if let Some(at) = at {
-                    let greetings = if from_node { &greetings.nodes } else { &greetings.others };
+                    let handshakes = if from_node { &handshakes.nodes } else { &handshakes.others };
                     let greeted =
-                        Greeted { socket, remote, handshake: greetings.begin(remote.ip()), at, standing };
+                        Greeted { socket, remote, handshake: handshakes.begin(remote.ip()), at, standing };
                     tokio::spawn(greet(node.clone(), secured, greeted, places.clone(), accepted.clone()));
                 }
                 None
@@ -224,8 +224,8 @@ async fn hear(
 /// limited too, because such an address may belong to another machine while its node is off.
 #[derive(Default)]
 struct Doorstep {
-    nodes: Greetings,
-    others: Greetings,
+    nodes: Handshakes,
+    others: Handshakes,
 }
 
 /// A connection whose caller still has to prove its identity.
@@ -233,7 +233,7 @@ struct Greeted {
     socket: TcpStream,
     remote: SocketAddr,
     /// Its slot among the handshakes, released when the handshake is over.
-    handshake: Greeting,
+    handshake: Handshake,
     /// Its slot among the connections from its address; none if the address is a known node's.
     at: Vec<Permit>,
     standing: watch::Receiver<bool>,

@@ -11,9 +11,9 @@ use node::{
     error::{rejected, stopping},
     membership::features::understood,
     objects::{self, Intake},
-    requests::{fate_unknown, place},
+    requests::{fate_unknown, try_permit},
     retention,
-    stream::{Outflow, outflow},
+    stream::{ResponseStream, response_stream},
 };
 use proto::v1::{self as wire, Reason, RestoreResult, backup_server};
 use replica::{
@@ -50,8 +50,8 @@ impl BackupService {
 
 #[tonic::async_trait]
 impl backup_server::Backup for BackupService {
-    type FreezeStream = Outflow<wire::FreezeResponse>;
-    type ReadValueStream = Outflow<wire::ReadValueResponse>;
+    type FreezeStream = ResponseStream<wire::FreezeResponse>;
+    type ReadValueStream = ResponseStream<wire::ReadValueResponse>;
 
     async fn freeze(
         &self,
@@ -78,12 +78,12 @@ impl backup_server::Backup for BackupService {
         self.admit(&request).await?;
         let wire::ReadValueRequest { moment, key, offset } = request.into_inner();
         let key = messages::key(&key)?;
-        let place = place(&self.values, "downloads for backups")?;
+        let permit = try_permit(&self.values, "downloads for backups")?;
         let chunks = backup::read_value(&self.node, moment, key, offset).await?;
-        let (parts, stream) = outflow();
+        let (parts, stream) = response_stream();
         tokio::spawn(async move {
             parts.give_all(chunks, |chunk| Ok(wire::ReadValueResponse { chunk: chunk? })).await;
-            drop(place);
+            drop(permit);
         });
         Ok(Response::new(stream))
     }
@@ -112,14 +112,14 @@ impl backup_server::Backup for BackupService {
         let records = records.collect::<Result<Vec<Restored>, Error>>()?;
         ask_for_time(&self.node, &records).await?;
         let mut results = vec![RestoreResult::Unspecified.into(); records.len()];
-        let mut under_way = JoinSet::new();
-        for (place, record) in records.into_iter().enumerate() {
+        let mut writes = JoinSet::new();
+        for (index, record) in records.into_iter().enumerate() {
             let node = self.node.clone();
-            under_way.spawn(async move { (place, restore(&node, record, overwrite, None).await) });
+            writes.spawn(async move { (index, restore(&node, record, overwrite, None).await) });
         }
-        while let Some(ended) = under_way.join_next().await {
-            let (place, result) = ended.map_err(|_| stopping())?;
-            results[place] = result?.into();
+        while let Some(ended) = writes.join_next().await {
+            let (index, result) = ended.map_err(|_| stopping())?;
+            results[index] = result?.into();
         }
         Ok(Response::new(wire::RestoreKeysResponse { results }))
     }

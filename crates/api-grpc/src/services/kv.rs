@@ -11,10 +11,10 @@ use node::{
     blobs::{CHUNK_BYTES, Upload, upload_failed},
     caller::Caller,
     error::{not_executed, rejected},
-    objects::{Unnamed, outgoing},
-    requests::{blocking, member, not_leader, place, read_barrier, write},
+    objects::{Unreferenced, outgoing},
+    requests::{blocking, member, not_leader, read_barrier, try_permit, write},
     retention::Limit,
-    stream::{Outflow, Source, Unread, outflow},
+    stream::{ResponseStream, Source, Unread, response_stream},
 };
 use proto::v1::{self as wire, Reason, kv_server};
 use replica::{
@@ -55,8 +55,8 @@ impl KvService {
 #[tonic::async_trait]
 impl kv_server::Kv for KvService {
     type CallsStream = Calls;
-    type ListStream = Outflow<wire::ListResponse>;
-    type DownloadStream = Outflow<wire::DownloadResponse>;
+    type ListStream = ResponseStream<wire::ListResponse>;
+    type DownloadStream = ResponseStream<wire::DownloadResponse>;
 
     async fn set(&self, request: Request<wire::SetRequest>) -> Result<Response<wire::SetResponse>, Status> {
         Caller::of(&request).may(Role::Write, Some(&request.get_ref().key))?;
@@ -89,12 +89,12 @@ impl kv_server::Kv for KvService {
         Caller::of(&request).may(Role::Read, Some(&request.get_ref().prefix))?;
         let request = request.into_inner();
         member(&self.node)?;
-        let place = place(&self.lists, "lists")?;
-        let (pages, stream) = outflow();
+        let permit = try_permit(&self.lists, "lists")?;
+        let (pages, stream) = response_stream();
         let node = self.node.clone();
         tokio::spawn(async move {
             listing::list(node, request, pages).await;
-            drop(place);
+            drop(permit);
         });
         Ok(Response::new(stream))
     }
@@ -106,7 +106,7 @@ impl kv_server::Kv for KvService {
         let caller = Caller::of(&request);
         // A caller that may not write at all must not take a permit from callers that may.
         caller.may_somewhere(Role::Write)?;
-        let _place = place(&self.node.blobs().uploads, "uploads")?;
+        let _permit = try_permit(&self.node.blobs().uploads, "uploads")?;
         let begun = Instant::now();
         let outcome = receive(&self.node, &caller, Parts { stream: request.into_inner() }).await?;
         let outcome = messages::accepted(outcome)?;
@@ -130,12 +130,12 @@ impl kv_server::Kv for KvService {
             .into());
         }
         let large = record.as_ref().is_some_and(|record| !matches!(record.value, Value::Inline(_)));
-        let place = large.then(|| place(&self.downloads, "downloads")).transpose()?;
-        let (parts, stream) = outflow();
+        let permit = large.then(|| try_permit(&self.downloads, "downloads")).transpose()?;
+        let (parts, stream) = response_stream();
         let node = self.node.clone();
         tokio::spawn(async move {
             send_value(node, record, request.offset, request.length, parts).await;
-            drop(place);
+            drop(permit);
         });
         Ok(Response::new(stream))
     }
@@ -186,7 +186,7 @@ async fn receive(node: &Arc<Node>, caller: &Caller, mut parts: Parts) -> Result<
     if status.leader != Some(node.id()) {
         return Err(not_leader(node, status.leader).into());
     }
-    if status.refusing && !node.disk().is_room_coming.load(Ordering::Relaxed) {
+    if status.refusing && !node.disk().is_reclaiming.load(Ordering::Relaxed) {
         return Err(node::requests::refused(node, replica::Failure::NoSpace).into());
     }
     let limit = Limit::of(node, &header.key, header.size).await?;
@@ -239,7 +239,7 @@ async fn receive(node: &Arc<Node>, caller: &Caller, mut parts: Parts) -> Result<
         }
         None => Ok(write(node, put.of(Value::Inline(small), node.features().time_of_write()), None).await?),
         Some(upload) => {
-            let mut unnamed = Unnamed::new(node);
+            let mut unnamed = Unreferenced::new(node);
             let (size, acks) =
                 upload.finish(BlobHash(promised)).await.map_err(|error| upload_failed(node, error))?;
             let outcome = write(

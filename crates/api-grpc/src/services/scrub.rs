@@ -9,7 +9,7 @@ use node::{
     requests::member,
     scrub::verify_now,
     shared::{lost_blob::Named, scrub::Progress},
-    stream::{Outflow, outflow},
+    stream::{ResponseStream, response_stream},
 };
 use proto::v1::{self as wire, Reason, scrub_server};
 use tonic::{Request, Response, Status};
@@ -28,7 +28,7 @@ impl ScrubService {
 
 #[tonic::async_trait]
 impl scrub_server::Scrub for ScrubService {
-    type ScrubNowStream = Outflow<wire::ScrubNowResponse>;
+    type ScrubNowStream = ResponseStream<wire::ScrubNowResponse>;
 
     async fn scrub_now(
         &self,
@@ -37,7 +37,7 @@ impl scrub_server::Scrub for ScrubService {
         Caller::of(&request).may(Role::Admin, None)?;
         member(&self.node)?;
         let mut seen = verify_now(&self.node);
-        let (source, answer) = outflow();
+        let (source, answer) = response_stream();
         let node = self.node.clone();
         tokio::spawn(async move {
             loop {

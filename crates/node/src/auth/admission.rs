@@ -25,7 +25,7 @@ use crate::{
     error::{not_admitted, not_executed, rejected, unreadable},
     membership::changes::add_learner,
     requests::{member, not_leader, read_barrier},
-    shared::{paid::Paid, tls::Secured},
+    shared::{charged::Charged, tls::Secured},
 };
 
 /// Requests for certificates are small.
@@ -140,7 +140,7 @@ pub async fn admit(
 
 async fn admit_node(
     node: &Arc<Node>,
-    paid: &mut Paid,
+    paid: &mut Charged,
     token: &[u8; 8],
     applicant: wire::NodeApplicant,
     csr: &[u8],
@@ -281,7 +281,7 @@ fn trust_of(node: &Node) -> Result<state::Trust, Error> {
         .ok_or_else(|| tokens::no_authority(node))
 }
 
-async fn use_token(node: &Arc<Node>, paid: &mut Paid, id: &[u8; 8], csr: &[u8]) -> Result<(), Error> {
+async fn use_token(node: &Arc<Node>, paid: &mut Charged, id: &[u8; 8], csr: &[u8]) -> Result<(), Error> {
     if paid.has(id, csr) {
         return Ok(());
     }

@@ -6,10 +6,10 @@
 
 mod last;
 mod records;
-mod restoring;
+mod restore;
 mod snapshot;
 
 pub use last::{complete, follow_backups};
 pub use records::Restored;
-pub use restoring::{restore, restore_access_key};
+pub use restore::{restore, restore_access_key};
 pub use snapshot::{freeze, read_keys, read_value};

@@ -23,7 +23,7 @@ use crate::{
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, read_barrier},
     shared::backup_snapshots::Moment,
-    stream::{Outflow, Unread, outflow},
+    stream::{ResponseStream, Unread, response_stream},
 };
 
 const PERIOD_MS: u64 = 1_000;
@@ -36,7 +36,7 @@ async fn until_in_the_way(node: &Node, id: u64) -> bool {
     loop {
         sleep(Duration::from_millis(PERIOD_MS)).await;
         let Some(moment) = node.moments.get(id) else { return false };
-        let room = *node.disk.room.borrow();
+        let room = *node.disk.space.borrow();
         let is_short = room.free_bytes < SHORT_MARKS.saturating_mul(room.low_mark_bytes);
         // Deleted small values lie in tables of the state. Once those are merged, only the copy has them.
         let has_old_tables = node.disk.merged() > moment.revision;
@@ -62,8 +62,8 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
 }
 
 /// Takes a snapshot. The first message describes it; a second one is the error that ends it.
-pub async fn freeze(node: &Arc<Node>) -> Result<Outflow<wire::FreezeResponse>, Error> {
-    if node.disk.room.borrow().state == SpaceState::Floor {
+pub async fn freeze(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeResponse>, Error> {
+    if node.disk.space.borrow().state == SpaceState::Floor {
         let message = "the disk of this node is too full for a backup; delete data or free space there";
         return Err(not_executed(Reason::NoRoom, message));
     }
@@ -82,7 +82,7 @@ pub async fn freeze(node: &Arc<Node>) -> Result<Outflow<wire::FreezeResponse>, E
     .await?;
     let id = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
     place.open(id, frozen, head.revision);
-    let (messages, stream) = outflow();
+    let (messages, stream) = response_stream();
     // The moment ends with the stream, because that owns its place.
     let stream = stream.holding(place);
     let node = Arc::clone(node);

@@ -113,7 +113,7 @@ pub async fn pull_from_any(node: &Arc<Node>, blob: BlobRef) -> bool {
 /// Whether the blob fits and leaves the disk above its low mark. If not, its partly fetched file is removed,
 /// as that may be what fills the disk.
 async fn has_room_for(node: &Arc<Node>, blob: BlobRef) -> bool {
-    let (room, blobs, hash) = (*node.disk.room.borrow(), node.blobs.files.clone(), BlobHash(blob.hash));
+    let (room, blobs, hash) = (*node.disk.space.borrow(), node.blobs.files.clone(), BlobHash(blob.hash));
     let fits = move || {
         if room.free_bytes + blobs.pulled_bytes(&hash)? >= room.low_mark_bytes + blob.size {
             return Ok(true);
@@ -156,7 +156,7 @@ async fn pull(node: &Arc<Node>, member: &Member, blob: BlobRef) -> Result<(), St
                 .await
                 .map_err(|_| "the peer went silent")?;
             let Some(part) = next.map_err(|status| status.message().to_owned())? else { break };
-            if node.disk.room.borrow().state != SpaceState::Enough {
+            if node.disk.space.borrow().state != SpaceState::Enough {
                 return Err("this disk is short of room".into());
             }
             let chunk: Bytes = part.chunk;

@@ -29,7 +29,7 @@ use super::{
     fetch::{is_held, is_here, is_unwanted, pull_from_any, reads_again},
     missing::Missing,
 };
-use crate::{Node, engine::News, requests::read_barrier, shared::backup_snapshots::Moments};
+use crate::{Node, engine::News, requests::read_barrier, shared::backup_snapshots::BackupSnapshots};
 
 /// How long to wait before fetching a missing blob: usually the leader's own transfer delivers it.
 const GRACE_MS: u64 = 2_000;
@@ -322,7 +322,7 @@ fn has_garbage(state: &dyn storage::StateStore, blobs: &Blobs) -> Result<bool, r
 fn sweep(
     state: &dyn storage::StateStore,
     blobs: &Blobs,
-    moments: &Moments,
+    moments: &BackupSnapshots,
     agreed: Index,
 ) -> Result<(u64, u64, u64), replica::Error> {
     let mut idle = Vec::new();

@@ -21,7 +21,7 @@ use raft::Envelope;
 use replica::{BlobAcks, Command, Failure, Input, Reply};
 use tokio::sync::{mpsc::UnboundedSender, oneshot};
 
-use super::{Pulse, run::Run};
+use super::{Watchdog, run::Run};
 
 /// Limit on the waiting messages of all peers together. The leader's window per peer keeps
 /// their size within a few MiB.
@@ -202,7 +202,7 @@ impl Inbox {
     }
 
     /// Runs the engine until it is told to end.
-    pub(super) fn run(&self, engine: Run, pulse: &Pulse) {
+    pub(super) fn run(&self, engine: Run, pulse: &Watchdog) {
         let mut next_tick = engine.next_tick();
         *self.engine.lock().unwrap() = Some(engine);
         loop {

@@ -13,18 +13,18 @@ mod apply;
 mod apply_pace;
 mod inbox;
 mod log_reads;
+mod maintenance;
 mod news;
 mod offered;
 mod outbound;
 mod persist;
-mod pulse;
 mod run;
 mod snapshot_requests;
 #[cfg(test)]
 mod stall_test;
 mod status;
-mod upkeep;
 mod waiting;
+mod watchdog;
 
 use std::{
     collections::BTreeMap,
@@ -58,9 +58,9 @@ pub use outbound::{NewPeer, Outbound};
 pub use snapshot_requests::{SnapshotRequests, Wanted};
 
 pub use inbox::{Full, Inbox, ReplyTo, Request};
-pub use pulse::Pulse;
 pub use status::{EngineStatus, PeerStatus};
 pub use waiting::PATIENCE as ROOM_PATIENCE;
+pub use watchdog::Watchdog;
 
 /// Length of the core's tick.
 pub const TICK_MS: u64 = 10;
@@ -79,8 +79,8 @@ pub struct Stores {
 pub struct Engine {
     inbox: Arc<Inbox>,
     status: watch::Receiver<Arc<EngineStatus>>,
-    pulse: Arc<Pulse>,
-    sync_pulse: Arc<Pulse>,
+    pulse: Arc<Watchdog>,
+    sync_pulse: Arc<Watchdog>,
     /// The queue of the apply thread. It is dropped to let that thread end.
     repairs: Mutex<Option<mpsc::Sender<apply::Job>>>,
     thread: Mutex<Option<thread::JoinHandle<()>>>,
@@ -106,7 +106,7 @@ pub struct Surroundings {
     pub fatal: Fatal,
     pub requests_max: usize,
     /// Whether full disks will have room again without anybody's help, so that writes wait for it.
-    pub is_room_coming: Arc<AtomicBool>,
+    pub is_reclaiming: Arc<AtomicBool>,
 }
 
 impl Engine {
@@ -126,7 +126,7 @@ impl Engine {
             blobs: around.blobs.clone(),
             changes: around.changes,
         };
-        let (pulse, sync_pulse) = (Arc::new(Pulse::default()), Arc::new(Pulse::default()));
+        let (pulse, sync_pulse) = (Arc::new(Watchdog::default()), Arc::new(Watchdog::default()));
         let settled = Arc::new(Mutex::new(replica.settled()));
         let jobs = Jobs {
             persist: persist::start(
@@ -139,7 +139,13 @@ impl Engine {
             ),
             apply: apply::start(apply, fatal.clone()),
             log_reads: log_reads::start(log, inbox.clone(), fatal.clone()),
-            upkeep: upkeep::start(home, state, around.offered.clone(), inbox.clone(), fatal.clone()),
+            maintenance: maintenance::start(
+                home,
+                state,
+                around.offered.clone(),
+                inbox.clone(),
+                fatal.clone(),
+            ),
         };
         let repairs = Mutex::new(Some(jobs.apply.jobs.clone()));
         let run = Run {
@@ -152,7 +158,7 @@ impl Engine {
             publish,
             tickets: BTreeMap::new(),
             next_ticket: 1,
-            waiting: Waiting::new(around.is_room_coming),
+            waiting: Waiting::new(around.is_reclaiming),
             generation,
             blobs: around.blobs,
             offered: around.offered,
@@ -187,12 +193,12 @@ impl Engine {
 
     /// Progress of the engine's own thread, which is never idle. It gets on only while the engine is not held up
     /// on another thread either.
-    pub fn pulse(&self) -> &Pulse {
+    pub fn pulse(&self) -> &Watchdog {
         &self.pulse
     }
 
     /// Progress of the thread that syncs the log.
-    pub fn sync_pulse(&self) -> &Pulse {
+    pub fn sync_pulse(&self) -> &Watchdog {
         &self.sync_pulse
     }
 

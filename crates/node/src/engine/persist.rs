@@ -17,7 +17,7 @@ use raft::{Batch, HardState, Index, LogId, Seq};
 use replica::Input;
 use storage::{Anchor, LogStore};
 
-use super::{Inbox, Pulse, Worker};
+use super::{Inbox, Watchdog, Worker};
 use crate::{counters::Counts, fatal::Fatal};
 
 pub struct Job {
@@ -35,7 +35,7 @@ pub fn start(
     log: Arc<dyn LogStore>,
     (anchor, settled): (Anchor, Arc<Mutex<LogId>>),
     inbox: Arc<Inbox>,
-    pulse: Arc<Pulse>,
+    pulse: Arc<Watchdog>,
     counts: Arc<Counts>,
     fatal: Fatal,
 ) -> Worker<Job> {
@@ -59,7 +59,7 @@ struct Persist {
     log: Arc<dyn LogStore>,
     anchor: Telltale,
     inbox: Arc<Inbox>,
-    pulse: Arc<Pulse>,
+    pulse: Arc<Watchdog>,
     counts: Arc<Counts>,
     jobs: Receiver<Job>,
 }

@@ -13,7 +13,7 @@ use tokio::sync::{mpsc::UnboundedSender, watch};
 
 use super::{
     Condemn, EngineStatus, News, OfferedSnapshot, Outbound, ReplyTo, Request, TICK, Wanted, Worker, apply,
-    apply_pace::ApplyPace, inbox::Mail, persist, upkeep, waiting::Waiting,
+    apply_pace::ApplyPace, inbox::Mail, maintenance, persist, waiting::Waiting,
 };
 use crate::{events, fatal::Fatal};
 
@@ -29,7 +29,7 @@ pub(super) struct Jobs {
     pub persist: Worker<persist::Job>,
     pub apply: Worker<apply::Job>,
     pub log_reads: Worker<raft::NeedEntries>,
-    pub upkeep: Worker<upkeep::Job>,
+    pub maintenance: Worker<maintenance::Job>,
 }
 
 /// The replica, and everything that its effects go to.
@@ -101,7 +101,7 @@ impl Run {
         self.jobs.persist.join();
         self.jobs.apply.join();
         self.jobs.log_reads.join();
-        self.jobs.upkeep.join();
+        self.jobs.maintenance.join();
     }
 
     fn pass_time(&mut self) -> bool {
@@ -167,15 +167,15 @@ impl Run {
             self.jobs.apply.give(apply::Job::Replica(job));
         }
         if let Some(index) = effects.flush {
-            self.jobs.upkeep.give(upkeep::Job::Flush(index));
+            self.jobs.maintenance.give(maintenance::Job::Flush(index));
         }
         if effects.checkpoint {
-            self.jobs.upkeep.give(upkeep::Job::Checkpoint { generation: self.generation });
+            self.jobs.maintenance.give(maintenance::Job::Checkpoint { generation: self.generation });
         }
         if effects.release_checkpoint
             && let Some(copy) = self.offered.take()
         {
-            self.jobs.upkeep.give(upkeep::Job::Remove(copy));
+            self.jobs.maintenance.give(maintenance::Job::Remove(copy));
         }
         if let Some(fetch) = effects.fetch {
             let _ = self.wanted.try_send(Wanted {

@@ -209,7 +209,7 @@ fn engine(
             counts: Arc::default(),
             fatal,
             requests_max: 16,
-            is_room_coming: Arc::default(),
+            is_reclaiming: Arc::default(),
         },
     );
     engine.set_disk_space(DiskSpace::Enough);

@@ -27,13 +27,13 @@ const WRITES_MAX: usize = 512;
 #[derive(Debug, Default)]
 pub struct Waiting {
     /// Whether room will come back without anybody's help.
-    is_room_coming: Arc<AtomicBool>,
+    is_reclaiming: Arc<AtomicBool>,
     writes: VecDeque<(Instant, Request)>,
 }
 
 impl Waiting {
-    pub fn new(is_room_coming: Arc<AtomicBool>) -> Waiting {
-        Waiting { is_room_coming, writes: VecDeque::new() }
+    pub fn new(is_reclaiming: Arc<AtomicBool>) -> Waiting {
+        Waiting { is_reclaiming, writes: VecDeque::new() }
     }
 
     /// Keeps a write that would be refused for want of room, and returns all other requests. `is_refusing` is
@@ -44,7 +44,7 @@ impl Waiting {
         is_refusing: impl FnOnce() -> bool,
         now: Instant,
     ) -> Option<Request> {
-        if self.is_room_coming.load(Ordering::Relaxed)
+        if self.is_reclaiming.load(Ordering::Relaxed)
             && self.writes.len() < WRITES_MAX
             && matches!(&request, Request::Write { command, .. } if command.needs_space())
             && is_refusing()

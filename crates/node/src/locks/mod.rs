@@ -31,7 +31,7 @@ use crate::{
     Error, Node,
     engine::EngineStatus,
     requests::{blocking, write},
-    shared::locks::hearing::Silent,
+    shared::locks::leases::Silent,
 };
 
 pub use holding::{Asked, free, list, renew, take};

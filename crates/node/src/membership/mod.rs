@@ -5,4 +5,4 @@ pub mod changes;
 pub mod features;
 pub mod newcomers;
 pub mod pending;
-pub mod replacing;
+pub mod replacement;

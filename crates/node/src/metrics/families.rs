@@ -223,14 +223,14 @@ pub static FAMILIES: [Family; 39] = [
         kind: Kind::Gauge,
         labels: &[],
         help: "Free space around the data directory.",
-        read: |look| one(look.node.disk.room.borrow().free_bytes),
+        read: |look| one(look.node.disk.space.borrow().free_bytes),
     },
     Family {
         name: "rusty_kv_disk_low_mark_bytes",
         kind: Kind::Gauge,
         labels: &[],
         help: "Free space below which the node takes no new data.",
-        read: |look| one(look.node.disk.room.borrow().low_mark_bytes),
+        read: |look| one(look.node.disk.space.borrow().low_mark_bytes),
     },
     Family {
         name: "rusty_kv_disk_full_seconds",

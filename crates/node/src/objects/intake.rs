@@ -63,7 +63,7 @@ pub struct Confirmed {
     /// `None` if they are void, because the leader changed meanwhile.
     pub acks: Option<BlobAcks>,
     _hold: Hold,
-    pub unnamed: Unnamed,
+    pub unnamed: Unreferenced,
 }
 
 impl Confirmed {
@@ -72,17 +72,23 @@ impl Confirmed {
         let hash = BlobHash(blob.hash);
         let _hold = node.blobs.files.hold(&hash);
         let is_here = is_here(node, blob).await;
-        is_here.then(|| Confirmed { hash, size: blob.size, acks: None, _hold, unnamed: Unnamed::new(node) })
+        is_here.then(|| Confirmed {
+            hash,
+            size: blob.size,
+            acks: None,
+            _hold,
+            unnamed: Unreferenced::new(node),
+        })
     }
 }
 
 /// A large value on its way to the disks that no key refers to yet. If the write is refused or the client
 /// disconnects, no key ever will, and dropping this starts a search for such values.
-pub struct Unnamed(Option<Arc<Node>>);
+pub struct Unreferenced(Option<Arc<Node>>);
 
-impl Unnamed {
-    pub fn new(node: &Arc<Node>) -> Unnamed {
-        Unnamed(Some(node.clone()))
+impl Unreferenced {
+    pub fn new(node: &Arc<Node>) -> Unreferenced {
+        Unreferenced(Some(node.clone()))
     }
 
     pub fn is_named(&mut self) {
@@ -90,7 +96,7 @@ impl Unnamed {
     }
 }
 
-impl Drop for Unnamed {
+impl Drop for Unreferenced {
     fn drop(&mut self) {
         if let Some(node) = &self.0 {
             node.blobs.unnamed.notify_one();
@@ -160,7 +166,7 @@ impl Intake {
             return Ok(Received { value: Value::Inline(value), size, md5, blob: None });
         };
         let (hash, size) = (upload.hash(), upload.size());
-        let (hold, unnamed) = (self.node.blobs.files.hold(&hash), Unnamed::new(&self.node));
+        let (hold, unnamed) = (self.node.blobs.files.hold(&hash), Unreferenced::new(&self.node));
         let acks = match upload.finish(hash).await {
             Ok((_, acks)) => Some(acks),
             // It is durable here, and is offered to the others again when it is written.

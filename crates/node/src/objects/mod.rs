@@ -10,7 +10,7 @@ mod outgoing;
 mod relay;
 
 pub use expiry::expire_uploads;
-pub use intake::{Confirmed, Intake, Received, Unnamed};
+pub use intake::{Confirmed, Intake, Received, Unreferenced};
 pub use outgoing::{Outgoing, outgoing, outgoing_blobs};
 pub use relay::write;
 

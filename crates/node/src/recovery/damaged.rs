@@ -13,20 +13,20 @@ use tokio::{
 use tonic::Streaming;
 
 use super::{
-    asking::{Asker, ask},
-    installing::{Offer, batch},
+    install::{Offer, batch},
     repairs,
+    request::{Asker, ask},
 };
 use crate::{
     address_book::{Address, Book, Memory, Origin},
     events,
     shared::tls::Tls,
-    snapshots::{Arriving, Untaken},
-    supervision::{Phase, patiently},
+    snapshots::{SnapshotReceiver, Untaken},
+    supervision::{Phase, with_extended_timeout},
 };
 
 /// Pause between two rounds of questions. It is long enough for the service manager to be told what the node
-/// waits for, see [`patiently`].
+/// waits for, see [`with_extended_timeout`].
 const PAUSE_MS: u64 = 5_000;
 /// How long other nodes are looked for by mDNS in each pause.
 const LOOK_MS: u64 = 2_000;
@@ -56,7 +56,7 @@ pub struct Damaged {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Healed {
+pub enum Recovered {
     /// Another state is in force.
     Anew,
     /// Nobody could give the state. The node is to start with what it has, if it can.
@@ -82,7 +82,7 @@ struct Reach {
 
 impl Damaged {
     /// Returns when the state is replaced, or when it is time to try the old one again.
-    pub async fn heal(self, config: &Config) -> Result<Healed, String> {
+    pub async fn recover(self, config: &Config) -> Result<Recovered, String> {
         log::error!(
             message_id = events::STATE_DAMAGED, reason = self.detail.as_str();
             "the database on this disk is damaged, and the log is sound: fetching the state anew from the \
@@ -94,24 +94,25 @@ impl Damaged {
                 log::warn!(
                     "this disk damages the database again and again: replace it; starting without a repair"
                 );
-                return Ok(Healed::NotNow);
+                return Ok(Recovered::NotNow);
             }
             let waiting = "this disk damages the database again and again: replace it; waiting for an hour";
             log::warn!("{waiting}");
-            patiently(Phase::Waiting(waiting.into()), sleep(Duration::from_secs(WORN_PAUSE_S))).await;
+            with_extended_timeout(Phase::Waiting(waiting.into()), sleep(Duration::from_secs(WORN_PAUSE_S)))
+                .await;
         }
         let begun = Instant::now();
         let mut told = String::new();
         loop {
             let fetching =
                 Phase::Waiting("the database is damaged: fetching the state from the leader".into());
-            let (reason, pause) = match patiently(fetching, self.attempt(&reach, config)).await {
+            let (reason, pause) = match with_extended_timeout(fetching, self.attempt(&reach, config)).await {
                 Ok(mark) => {
                     log::info!(mark:% = mark, seconds = begun.elapsed().as_secs(); "fetched the state anew");
                     if let Some(repairs) = repairs::note(self.dir.path()) {
                         log::warn!(repairs; "this disk damages the database every few days; replace it");
                     }
-                    return Ok(Healed::Anew);
+                    return Ok(Recovered::Anew);
                 }
                 Err(Obstacle::Disk(reason)) => return Err(reason),
                 Err(Obstacle::Full) => (
@@ -122,7 +123,7 @@ impl Damaged {
             };
             if self.opens && begun.elapsed() + pause > Duration::from_secs(PATIENCE_S) {
                 log::warn!(reason = reason.as_str(); "nobody gives the state; starting with the damaged one");
-                return Ok(Healed::NotNow);
+                return Ok(Recovered::NotNow);
             }
             if reason != told {
                 log::warn!(
@@ -135,10 +136,10 @@ impl Damaged {
             let waiting =
                 format!("the database is damaged; waiting for a leader that gives the state: {reason}");
             told = reason;
-            patiently(Phase::Waiting(waiting), reach.look_around(config, pause)).await;
+            with_extended_timeout(Phase::Waiting(waiting), reach.look_around(config, pause)).await;
             if !self.opens && begun.elapsed() > Duration::from_secs(PATIENCE_S) {
                 log::info!("nobody gives the state; trying to open the damaged one again");
-                return Ok(Healed::NotNow);
+                return Ok(Recovered::NotNow);
             }
         }
     }
@@ -186,7 +187,7 @@ impl Damaged {
         let home = self.home.clone();
         let staged = on_disk(move || home.stage(generation)).await?;
         let disk = SpaceMonitor::new(self.dir.path(), config.storage.low_mark_bytes);
-        let mut arriving = Arriving::new(staged, disk);
+        let mut arriving = SnapshotReceiver::new(staged, disk);
         let position = loop {
             let part = timeout(Duration::from_millis(PAGE_TIMEOUT_MS), parts.message()).await;
             let part = part

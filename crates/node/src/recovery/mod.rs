@@ -26,13 +26,13 @@
 //! - a record that this program cannot decode is not damage, but may be a fault of ours that all boards
 //!   share. It never leads here.
 
-mod asking;
 mod damaged;
-mod giving;
-mod installing;
-mod noticing;
+mod detect;
+mod install;
 mod repairs;
+mod request;
+mod serve;
 
-pub use damaged::{Damaged, Healed};
-pub use giving::give_anew;
-pub use noticing::keep_state_whole;
+pub use damaged::{Damaged, Recovered};
+pub use detect::watch_for_damage;
+pub use serve::serve_state;

@@ -97,7 +97,7 @@ impl Limit {
 
 /// Fails if buckets would delete pictures for a value that does not fit on this disk even then.
 async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
-    let spare_bytes = node.disk.room.borrow().spare_bytes();
+    let spare_bytes = node.disk.space.borrow().spare_bytes();
     if spare_bytes.saturating_sub_unsigned(size) >= 0 {
         return Ok(());
     }

@@ -10,7 +10,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::room::Disk;
+use super::space::Disk;
 use crate::{Member, Node, peers::dial_known};
 
 const ANSWER_TIMEOUT_MS: u64 = 1_000;
@@ -29,7 +29,7 @@ pub struct Members {
 pub fn disk_of(node: &Node) -> Disk {
     // Read first: the room that is read then includes what these entries have freed.
     let reclaimed = node.disk.reclaimed();
-    let room = *node.disk.room.borrow();
+    let room = *node.disk.space.borrow();
     Disk { spare_bytes: room.spare_bytes(), used_bytes: room.used_bytes, reclaimed }
 }
 

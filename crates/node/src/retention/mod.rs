@@ -12,6 +12,8 @@
 //! - `limit`: values that can never fit.
 
 mod choice;
+#[cfg(test)]
+mod key_scenarios;
 mod limit;
 mod members;
 mod peak;
@@ -19,11 +21,9 @@ mod planted;
 #[cfg(test)]
 mod properties;
 mod rate;
-mod room;
 #[cfg(test)]
-mod stories;
-#[cfg(test)]
-mod stories_of_keys;
+mod scenarios;
+mod space;
 mod timekeeper;
 
 use std::{
@@ -46,7 +46,7 @@ use self::{
     members::Members,
     peak::Peak,
     rate::Rate,
-    room::{Load, Making, Need},
+    space::{Load, Making, Need},
 };
 use crate::{
     Error, Member, Node,
@@ -168,7 +168,7 @@ impl Keeper {
         self.seen = blocking(move || Seen::read(&*state)).await?;
         node.counts.set_buckets(&self.seen.buckets);
         node.timekeeper.set_pause(self.seen.pause_s());
-        node.disk.is_room_coming.store(held_by_giving(&self.seen.buckets) > 0, Ordering::Relaxed);
+        node.disk.is_reclaiming.store(held_by_giving(&self.seen.buckets) > 0, Ordering::Relaxed);
         let unsaved = self.peak.observe(&self.seen.buckets);
         node.disk.protected_bytes.store(self.peak.protected_bytes(), Ordering::Relaxed);
         let data_dir = node.config.data_dir.clone();
@@ -188,7 +188,7 @@ impl Keeper {
         }
         let disks = self.leading.members.disks(node, member).await;
         let rate = self.rates.iter().map(Rate::per_s).max().unwrap_or(0);
-        let low_mark_bytes = node.disk.room.borrow().low_mark_bytes;
+        let low_mark_bytes = node.disk.space.borrow().low_mark_bytes;
         let status = member.engine.status();
         let (protected_bytes, quorum) = (self.peak.protected_bytes(), status.membership.voters.len() / 2 + 1);
         let load = Load { held_bytes, protected_bytes, quorum, rate, low_mark_bytes };

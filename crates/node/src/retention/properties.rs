@@ -15,7 +15,7 @@ use super::{
     choice::{Lists, held_by_giving},
     peak::Peak,
     planted::{Bug, PLANTED},
-    room::{Disk, Load, Making},
+    space::{Disk, Load, Making},
 };
 use crate::shared::expiry_clock::Clock;
 

@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 const MOMENTS_MAX: usize = 2;
 
 #[derive(Default)]
-pub struct Moments {
+pub struct BackupSnapshots {
     lasting: Mutex<Lasting>,
     /// Notified when a moment has ended: blobs that had to stay for it can go.
     pub ended: Notify,
@@ -44,14 +44,14 @@ pub struct Moment {
 
 /// The right to one moment. The moment ends when this is dropped.
 pub struct Place {
-    moments: Arc<Moments>,
+    moments: Arc<BackupSnapshots>,
     /// `None` until the moment has begun.
     id: Option<u64>,
 }
 
-impl Moments {
+impl BackupSnapshots {
     /// Must be called before the state is copied. `None`: as many moments as allowed last already.
-    pub fn begin(self: &Arc<Moments>) -> Option<Place> {
+    pub fn begin(self: &Arc<BackupSnapshots>) -> Option<Place> {
         let mut lasting = self.lasting();
         if lasting.beginning + lasting.moments.len() >= MOMENTS_MAX {
             return None;
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn an_image_stays_from_before_the_copy_is_made_until_the_moment_ends() {
-        let moments = Arc::new(Moments::default());
+        let moments = Arc::new(BackupSnapshots::default());
         assert!(!moments.need(&HASH).unwrap());
         let mut place = moments.begin().unwrap();
         assert!(moments.need(&HASH).unwrap(), "the copy may refer to it");
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn a_moment_needs_only_what_it_refers_to_and_there_are_few_of_them() {
-        let moments = Arc::new(Moments::default());
+        let moments = Arc::new(BackupSnapshots::default());
         let mut place = moments.begin().unwrap();
         place.open(4, state_at(2), 2);
         assert!(!moments.need(&HASH).unwrap(), "the image was deleted before");

@@ -20,11 +20,11 @@ use super::forecast::Forecast;
 use crate::engine::ROOM_PATIENCE;
 
 pub struct Disk {
-    pub room: watch::Sender<SpaceReport>,
+    pub space: watch::Sender<SpaceReport>,
     /// A snapshot did not fit, and is not fetched again before more space is free.
     pub is_short_for_snapshot: AtomicBool,
     /// Buckets lose their oldest values when disks are nearly full, so new data waits for the room.
-    pub is_room_coming: Arc<AtomicBool>,
+    pub is_reclaiming: Arc<AtomicBool>,
     /// What those buckets keep, however full the disks are.
     pub protected_bytes: AtomicU64,
     log_bytes: AtomicU64,
@@ -36,11 +36,11 @@ pub struct Disk {
 }
 
 impl Disk {
-    pub fn new(room: SpaceReport) -> Disk {
+    pub fn new(space: SpaceReport) -> Disk {
         Disk {
-            room: watch::Sender::new(room),
+            space: watch::Sender::new(space),
             is_short_for_snapshot: AtomicBool::new(false),
-            is_room_coming: Arc::default(),
+            is_reclaiming: Arc::default(),
             protected_bytes: AtomicU64::new(0),
             log_bytes: AtomicU64::new(0),
             waits_ms: AtomicU64::new(0),
@@ -53,18 +53,18 @@ impl Disk {
 
     /// Whether new data may come. Waits a while if room is coming.
     pub async fn takes_data(&self) -> bool {
-        let has_room = |room: &SpaceReport| room.state == SpaceState::Enough;
-        if has_room(&self.room.borrow()) || !self.is_room_coming.load(Ordering::Relaxed) {
-            return has_room(&self.room.borrow());
+        let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;
+        if has_space(&self.space.borrow()) || !self.is_reclaiming.load(Ordering::Relaxed) {
+            return has_space(&self.space.borrow());
         }
-        let mut readings = self.room.subscribe();
-        timeout(ROOM_PATIENCE, readings.wait_for(has_room)).await.is_ok()
+        let mut readings = self.space.subscribe();
+        timeout(ROOM_PATIENCE, readings.wait_for(has_space)).await.is_ok()
     }
 
     /// Takes a new reading. `reclaimed`: what was deleted up to this entry took no room any more before it.
-    pub fn note_room(&self, room: SpaceReport, reclaimed: Index) {
-        self.forecast.lock().unwrap().note(room.free_bytes, Instant::now());
-        self.room.send_replace(room);
+    pub fn note_space(&self, space: SpaceReport, reclaimed: Index) {
+        self.forecast.lock().unwrap().note(space.free_bytes, Instant::now());
+        self.space.send_replace(space);
         self.reclaimed.store(reclaimed, Ordering::Release);
     }
 
@@ -78,19 +78,19 @@ impl Disk {
         self.merged.load(Ordering::Relaxed)
     }
 
-    pub fn set_merged(&self, through: Index) {
+    pub fn set_compacted(&self, through: Index) {
         self.merged.store(through, Ordering::Relaxed);
     }
 
     /// Time until the free space reaches the low mark, if it goes on as in the last hours; `None` if that is
     /// unknown or far away.
     pub fn full_in_s(&self) -> Option<u64> {
-        self.forecast.lock().unwrap().reaches_in_s(self.room.borrow().low_mark_bytes)
+        self.forecast.lock().unwrap().reaches_in_s(self.space.borrow().low_mark_bytes)
     }
 
     /// What fills the disk; `None` unless it is short of space.
     pub fn usage(&self) -> Option<DiskUsage> {
-        let is_short = self.room.borrow().state != SpaceState::Enough;
+        let is_short = self.space.borrow().state != SpaceState::Enough;
         self.usage.lock().unwrap().filter(|_| is_short)
     }
 

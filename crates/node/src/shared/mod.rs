@@ -4,6 +4,7 @@
 
 pub mod backup_snapshots;
 pub mod board_hint;
+pub mod charged;
 pub mod damage;
 pub mod disk;
 pub mod expiry_clock;
@@ -14,7 +15,6 @@ pub mod holdings;
 pub mod last_backup;
 pub mod locks;
 pub mod lost_blob;
-pub mod paid;
 pub mod push_links;
 pub mod relay;
 pub mod removal;

@@ -19,7 +19,7 @@ use raft::NodeId;
 use tokio::{sync::watch, time::Instant};
 use trust::{Clock, Credentials, UnixSecs, Who};
 
-use super::paid::Paid;
+use super::charged::Charged;
 use crate::{
     address_book::Address,
     credentials::{CredentialsError, NodeCredentials},
@@ -43,7 +43,7 @@ pub struct Tls {
     pub(crate) entering: tokio::sync::Mutex<()>,
     /// Held during an admission, so that callers with the same token are handled one after another: a board
     /// becomes a member before its use of the token is counted.
-    pub(crate) admitting: tokio::sync::Mutex<Paid>,
+    pub(crate) admitting: tokio::sync::Mutex<Charged>,
     refused: AtomicU64,
     logged: Mutex<BTreeSet<IpAddr>>,
 }

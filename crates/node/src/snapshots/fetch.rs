@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{Arriving, Untaken, arriving::LEFT_FREE_BYTES};
+use super::{SnapshotReceiver, Untaken, receiver::LEFT_FREE_BYTES};
 use crate::{
     Node,
     engine::{Inbox, SnapshotRequests, Wanted},
@@ -41,7 +41,7 @@ pub struct Fetcher {
 /// A partly fetched snapshot.
 struct Staging {
     wanted: Wanted,
-    arriving: Arriving,
+    arriving: SnapshotReceiver,
     /// Free space before the transfer began.
     free_bytes: u64,
 }
@@ -51,7 +51,7 @@ impl Fetcher {
     pub async fn run(self, mut requests: SnapshotRequests) {
         let mut staging: Option<Staging> = None;
         while let Some(wanted) = requests.next().await {
-            if self.node.disk.room.borrow().state == SpaceState::Floor {
+            if self.node.disk.space.borrow().state == SpaceState::Floor {
                 sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
                 continue;
             }
@@ -80,7 +80,7 @@ impl Fetcher {
                             from:% = wanted.fetch.from, reason = reason.as_str();
                             "a snapshot could not be fetched yet"
                         );
-                        if self.node.disk.room.borrow().state != SpaceState::Floor {
+                        if self.node.disk.space.borrow().state != SpaceState::Floor {
                             staging = Some(held);
                         } else if let Err(error) = self.give_up(held).await {
                             return self.node.fatal.report("a snapshot", &error);
@@ -96,7 +96,7 @@ impl Fetcher {
                         let more_bytes =
                             (held.free_bytes.saturating_sub(left_bytes) / 4).max(*LEFT_FREE_BYTES.start());
                         let needed_bytes = held.free_bytes + more_bytes;
-                        let low_mark_bytes = self.node.disk.room.borrow().low_mark_bytes;
+                        let low_mark_bytes = self.node.disk.space.borrow().low_mark_bytes;
                         log::warn!(
                             message_id = events::DISK_SHORT, free_bytes = left_bytes, low_mark_bytes, needed_bytes;
                             "what the cluster holds does not fit beside what this node held before; it lags \
@@ -120,9 +120,9 @@ impl Fetcher {
         let home = self.home.clone();
         let state = on_disk(move || Ok(home.stage(wanted.generation)?)).await?;
         log::info!(from:% = wanted.fetch.from, mark:% = wanted.fetch.mark; "fetching a snapshot");
-        let free_bytes = self.node.disk.room.borrow().free_bytes;
+        let free_bytes = self.node.disk.space.borrow().free_bytes;
         let disk = SpaceMonitor::new(&self.node.config.data_dir, self.node.config.storage.low_mark_bytes);
-        Ok(Staging { wanted, arriving: Arriving::new(state, disk), free_bytes })
+        Ok(Staging { wanted, arriving: SnapshotReceiver::new(state, disk), free_bytes })
     }
 
     /// Removes a partly fetched snapshot, to free its space.
@@ -138,7 +138,7 @@ impl Fetcher {
 
     /// Returns once this much space is free, or after a day.
     async fn until_free(&self, bytes: u64) {
-        let mut room = self.node.disk.room.subscribe();
+        let mut room = self.node.disk.space.subscribe();
         self.node.disk.is_short_for_snapshot.store(true, Ordering::Relaxed);
         let _ =
             timeout(Duration::from_secs(FULL_PAUSE_S), room.wait_for(|room| room.free_bytes >= bytes)).await;

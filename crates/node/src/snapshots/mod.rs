@@ -9,11 +9,11 @@
 //!   membership are read from the copy itself.
 //! - A staged snapshot is durable before the core learns of it.
 
-mod arriving;
 mod fetch;
-mod give;
+mod receiver;
+mod serve;
 
 pub use crate::convert::page::{Digest, crc_of};
-pub use arriving::{Arriving, Untaken};
 pub use fetch::Fetcher;
-pub use give::give;
+pub use receiver::{SnapshotReceiver, Untaken};
+pub use serve::give;

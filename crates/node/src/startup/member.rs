@@ -15,16 +15,16 @@ use crate::{
     events,
     fatal::Fatal,
     locks::keep_locks,
-    membership::{features::keep_level, replacing::fill_places},
+    membership::{features::keep_level, replacement::replace_failed_voters},
     objects::expire_uploads,
     peers::Link,
-    recovery::keep_state_whole,
+    recovery::watch_for_damage,
     repair::{PeerFallback, keep_repaired},
     retention::{keep_buckets, keep_expiry_time},
     scrub::keep_verified,
     shared::disk::disk_space_of,
     snapshots::Fetcher,
-    supervision::{keep_usage_measured, merge_tables, upkeep},
+    supervision::{compact_tables, keep_usage_measured, maintenance},
 };
 
 /// Everything that is needed to become a member; used once.
@@ -109,10 +109,10 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
         counts: node.counts.clone(),
         fatal,
         requests_max: node.config.limits.requests_queued,
-        is_room_coming: node.disk.is_room_coming.clone(),
+        is_reclaiming: node.disk.is_reclaiming.clone(),
     };
     let engine = Engine::start(replica, stores, around);
-    let room = node.disk.room.borrow().state;
+    let room = node.disk.space.borrow().state;
     engine.set_disk_space(disk_space_of(room));
     let inbox = engine.inbox().clone();
     node.join(Member { cluster_id, engine });
@@ -120,16 +120,16 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     tokio::spawn(link(node.clone(), cluster_id, new_peers));
     tokio::spawn(Fetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
     tokio::spawn(Keeper::new(node.clone(), applied).run(news));
-    tokio::spawn(fill_places(node.clone()));
+    tokio::spawn(replace_failed_voters(node.clone()));
     tokio::spawn(keep_level(node.clone()));
     tokio::spawn(expire_uploads(node.clone()));
     tokio::spawn(keep_buckets(node.clone()));
     tokio::spawn(keep_expiry_time(node.clone()));
     tokio::spawn(keep_locks(node.clone()));
-    tokio::spawn(merge_tables(node.clone()));
+    tokio::spawn(compact_tables(node.clone()));
     tokio::spawn(follow_backups(node.clone()));
     tokio::spawn(keep_verified(node.clone()));
-    tokio::spawn(keep_state_whole(node.clone()));
+    tokio::spawn(watch_for_damage(node.clone()));
     tokio::spawn(keep_repaired(node.clone()));
     tokio::spawn(keep_usage_measured(node.clone()));
     if node.tls.current().is_some() {
@@ -137,7 +137,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
         tokio::spawn(auth::found(node.clone()));
         tokio::spawn(auth::keep_renewed(node.clone()));
     }
-    tokio::spawn(upkeep::watch_role(node));
+    tokio::spawn(maintenance::watch_role(node));
 }
 
 /// Opens a stream to each peer that the engine starts to send to.
@@ -162,7 +162,7 @@ fn condemn(node: &Arc<Node>, fatal: Fatal) -> Condemn {
 
 fn limits(node: &Node) -> Limits {
     let storage = &node.config.storage;
-    let room = *node.disk.room.borrow();
+    let room = *node.disk.space.borrow();
     let log_max_bytes = (room.free_bytes + room.used_bytes) / LOG_DISK_DIVISOR;
     let keep = Keep { bytes: storage.log_keep_bytes.min(log_max_bytes), entries: storage.log_keep_entries };
     Limits { keep, collect_ticks: ticks(node.config.limits.collect.max(COLLECT_MIN)) }

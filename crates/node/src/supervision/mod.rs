@@ -15,16 +15,16 @@
 //! The threads that apply, read or flush are not watched. They may take long, and no vote or
 //! acknowledgement waits for them.
 
-mod merging;
+mod compaction;
+pub mod maintenance;
 mod opening;
 mod phase;
 mod stall;
-pub mod upkeep;
 mod usage;
 mod watch;
 
-pub use merging::merge_tables;
-pub use opening::patiently;
+pub use compaction::compact_tables;
+pub use opening::with_extended_timeout;
 pub use phase::Phase;
 pub use usage::keep_usage_measured;
 pub use watch::watch;
@@ -33,7 +33,7 @@ use sd_notify::NotifyState;
 
 /// Reports the phase, together with the state if that changes. Errors are ignored: a service manager that
 /// cannot be reached finds out by itself.
-pub fn tell(phase: &Phase, state: Option<NotifyState<'_>>) {
+pub fn notify(phase: &Phase, state: Option<NotifyState<'_>>) {
     let status = phase.to_string();
     let told: Vec<_> = state.into_iter().chain([NotifyState::Status(&status)]).collect();
     let _ = sd_notify::notify(&told);

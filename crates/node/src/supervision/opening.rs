@@ -5,7 +5,7 @@ use std::time::Duration;
 use sd_notify::NotifyState;
 use tokio::time::{Instant, timeout};
 
-use super::{Phase, tell};
+use super::{Phase, notify};
 
 const LOOK_MS: u64 = 2_000;
 /// The extension is requested again at each check, so it only has to outlast a pause of this process.
@@ -16,7 +16,7 @@ const STEP_MAX_S: u64 = 3 * 60 * 60;
 
 /// Runs `step` and returns its result. If it takes long, the service manager is told the phase
 /// and asked for more time.
-pub async fn patiently<F: Future>(phase: Phase, step: F) -> F::Output {
+pub async fn with_extended_timeout<F: Future>(phase: Phase, step: F) -> F::Output {
     let mut step = std::pin::pin!(step);
     let begun = Instant::now();
     loop {
@@ -24,7 +24,7 @@ pub async fn patiently<F: Future>(phase: Phase, step: F) -> F::Output {
             return done;
         }
         if begun.elapsed() < Duration::from_secs(STEP_MAX_S) {
-            tell(&phase, Some(NotifyState::ExtendTimeoutUsec(EXTENSION_S * 1_000_000)));
+            notify(&phase, Some(NotifyState::ExtendTimeoutUsec(EXTENSION_S * 1_000_000)));
         }
     }
 }

@@ -9,7 +9,7 @@ use replica::state::is_removed;
 use sd_notify::NotifyState;
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::{Phase, stall::Stall, tell};
+use super::{Phase, notify, stall::Stall};
 use crate::{Node, engine::Engine, events};
 
 /// Longest time for one step of a thread, unless a watchdog sets another.
@@ -42,7 +42,7 @@ pub async fn watch(node: Arc<Node>) {
         let phase = Phase::of(&node);
         let text = phase.to_string();
         if text != told {
-            tell(&phase, None);
+            notify(&phase, None);
             told = text;
         }
         let stalled = node.member().and_then(|member| {

@@ -7,7 +7,7 @@
 
 use std::{io::IsTerminal as _, process::ExitCode, sync::Arc, time::Duration};
 
-use api_grpc::server;
+use api_grpc::listener;
 use config::{Config, Formation, Listen, Request};
 use node::{
     Node, Parts,
@@ -17,9 +17,10 @@ use node::{
     fatal::{Fatal, abort_on_panic},
     metrics,
     peers::{lan, locate},
-    recovery::{Damaged, Healed},
+    recovery::{Damaged, Recovered},
+    shared::tls::Tls,
     startup::{forming::form, member::Entrance},
-    supervision::{self, Phase, upkeep},
+    supervision::{self, Phase, maintenance},
 };
 use raft::{NodeId, RoleName};
 use sd_notify::NotifyState;
@@ -167,7 +168,7 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
                                                       change everything; no encryption, no authentication");
     }
     let bound = tokio::select! {
-        bound = supervision::patiently(Phase::Port(port), listening::bind_patiently(node.listen(), port)) => bound,
+        bound = supervision::with_extended_timeout(Phase::Port(port), listener::bind_with_retry(node.listen(), port)) => bound,
         _ = interrupt.recv() => return Ok(()),
         _ = terminate.recv() => return Ok(()),
     };
@@ -180,14 +181,14 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
 
     let fatal = entrance.fatal.clone();
     let socket = &node.config().socket;
-    let local = listening::bind_local(socket)
+    let local = listener::bind_local(socket)
         .inspect_err(
             |error| log::warn!(path:% = socket.display(), error:%; "cannot listen to this board itself"),
         )
         .ok();
-    let server = tokio::spawn(serving::serve(node.clone(), listening::open(node.clone(), listeners, local)));
-    tokio::spawn(upkeep::watch_disk(node.clone(), room, reserve, log, fatal));
-    tokio::spawn(upkeep::remember_addresses(node.clone(), memory));
+    let server = tokio::spawn(api_grpc::serve(node.clone(), listener::open(node.clone(), listeners, local)));
+    tokio::spawn(maintenance::watch_disk(node.clone(), room, reserve, log, fatal));
+    tokio::spawn(maintenance::remember_addresses(node.clone(), memory));
     tokio::spawn(locate(node.clone()));
     tokio::spawn(metrics::serve(node.clone()));
     let http = tokio::spawn(api_http::serve(node.clone()));
@@ -195,7 +196,7 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
     tokio::spawn(form(node.clone(), formation, entrance));
     let lan = tokio::spawn(lan::announce(node.clone(), listen));
     log::info!(listen:% = listen, node:% = node.id(), name:% = node.config().node_name; "listening");
-    supervision::tell(&Phase::of(&node), Some(NotifyState::Ready));
+    supervision::notify(&Phase::of(&node), Some(NotifyState::Ready));
     let watch = tokio::spawn(supervision::watch(node.clone()));
 
     loop {
@@ -214,9 +215,9 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
         }
     }
     watch.abort();
-    supervision::tell(&Phase::HandingOver, Some(NotifyState::Stopping));
+    supervision::notify(&Phase::HandingOver, Some(NotifyState::Stopping));
     hand_over(&node).await;
-    supervision::tell(&Phase::Finishing, None);
+    supervision::notify(&Phase::Finishing, None);
     node.stop();
     let ended = async {
         let _ = server.await;
@@ -225,7 +226,7 @@ async fn live(config: Config, request: Request) -> Result<(), String> {
         let _ = lan.await;
     };
     let _ = timeout(Duration::from_millis(DRAIN_TIMEOUT_MS), ended).await;
-    supervision::tell(&Phase::Flushing, None);
+    supervision::notify(&Phase::Flushing, None);
     let flushed = spawn_blocking(move || {
         if let Some(member) = node.member() {
             member.engine.stop();
@@ -267,10 +268,13 @@ async fn open_healed(config: Config) -> Result<Start, String> {
     loop {
         let opening = config.clone();
         let opened = spawn_blocking(move || open(opening, takes_damage));
-        match supervision::patiently(Phase::Opening, opened).await.map_err(|error| error.to_string())? {
+        match supervision::with_extended_timeout(Phase::Opening, opened)
+            .await
+            .map_err(|error| error.to_string())?
+        {
             Ok(start) => return Ok(start),
             Err(Unopened::Damaged(damaged)) => {
-                takes_damage = damaged.heal(&config).await? == Healed::NotNow;
+                takes_damage = damaged.recover(&config).await? == Recovered::NotNow;
             }
             Err(Unopened::Failed(reason)) => return Err(reason),
         }
@@ -444,10 +448,9 @@ fn open(config: Config, takes_damage: bool) -> Result<Start, Unopened> {
         }
     }
     let memory = Memory::recall(dir.path(), &book);
-    let guard = Guard::open(dir.path(), formation.node).map_err(|error| error.to_string())?;
+    let tls = Tls::open(dir.path(), formation.node).map_err(|error| error.to_string())?;
     // Without its credentials the node would admit everybody, and no other node would admit it.
-    if guard.current().is_none()
-        && replica::state::trust(&*state).map_err(|error| error.to_string())?.is_some()
+    if tls.current().is_none() && replica::state::trust(&*state).map_err(|error| error.to_string())?.is_some()
     {
         return Err(format!(
             "{} is gone, and this node belongs to a closed cluster; put it back, or wipe the data directory \
@@ -467,8 +470,8 @@ fn open(config: Config, takes_damage: bool) -> Result<Start, Unopened> {
         blobs,
         state,
         fatal: fatal.clone(),
-        room: first_reading,
-        guard,
+        space: first_reading,
+        tls,
     };
     let entrance = Entrance { log: log.clone(), image, home: Arc::new(home), anchor, fatal };
     Ok(Start {

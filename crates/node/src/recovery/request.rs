@@ -7,7 +7,7 @@ use raft::{NodeId, Term};
 use tokio::time::timeout;
 use tonic::{Code, Streaming};
 
-use super::installing::Offer;
+use super::install::Offer;
 use crate::{
     address_book::Address,
     peers::{Dialed, dial},

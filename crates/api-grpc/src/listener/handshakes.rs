@@ -24,13 +24,13 @@ pub const HANDSHAKES_MAX: usize = 64;
 pub const HANDSHAKES_PER_ADDRESS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
-pub struct Greetings {
+pub struct Handshakes {
     table: Arc<Mutex<Table>>,
 }
 
 /// A handshake under way; dropping it releases its slot.
 #[derive(Debug)]
-pub struct Greeting {
+pub struct Handshake {
     number: u64,
     displaced: Arc<Notify>,
     table: Arc<Mutex<Table>>,
@@ -43,8 +43,8 @@ struct Table {
     under_way: BTreeMap<u64, (IpAddr, Arc<Notify>)>,
 }
 
-impl Greetings {
-    pub fn begin(&self, address: IpAddr) -> Greeting {
+impl Handshakes {
+    pub fn begin(&self, address: IpAddr) -> Handshake {
         let address = address.to_canonical();
         let displaced = Arc::new(Notify::new());
         let mut table = self.table.lock().unwrap();
@@ -58,18 +58,18 @@ impl Greetings {
         table.next += 1;
         let number = table.next;
         table.under_way.insert(number, (address, displaced.clone()));
-        Greeting { number, displaced, table: self.table.clone() }
+        Handshake { number, displaced, table: self.table.clone() }
     }
 }
 
-impl Greeting {
+impl Handshake {
     /// Returns when a new handshake has displaced this one.
     pub async fn displaced(&self) {
         self.displaced.notified().await;
     }
 }
 
-impl Drop for Greeting {
+impl Drop for Handshake {
     fn drop(&mut self) {
         self.table.lock().unwrap().under_way.remove(&self.number);
     }
@@ -108,45 +108,45 @@ mod tests {
         IpAddr::from([10, 0, 0, number])
     }
 
-    async fn is_displaced(greeting: &Greeting) -> bool {
+    async fn is_displaced(greeting: &Handshake) -> bool {
         timeout(Duration::ZERO, greeting.displaced()).await.is_ok()
     }
 
-    fn under_way(greetings: &Greetings) -> usize {
-        greetings.table.lock().unwrap().under_way.len()
+    fn under_way(handshakes: &Handshakes) -> usize {
+        handshakes.table.lock().unwrap().under_way.len()
     }
 
     #[tokio::test]
     async fn one_address_holds_so_many_and_displaces_its_own_oldest() {
-        let greetings = Greetings::default();
-        let camera = greetings.begin(from(2));
-        let flood: Vec<Greeting> =
-            (0..HANDSHAKES_PER_ADDRESS_MAX).map(|_| greetings.begin(from(1))).collect();
+        let handshakes = Handshakes::default();
+        let camera = handshakes.begin(from(2));
+        let flood: Vec<Handshake> =
+            (0..HANDSHAKES_PER_ADDRESS_MAX).map(|_| handshakes.begin(from(1))).collect();
         for greeting in &flood {
             assert!(!is_displaced(greeting).await, "exactly so many");
         }
-        let _mapped = greetings.begin("::ffff:10.0.0.1".parse().unwrap());
+        let _mapped = handshakes.begin("::ffff:10.0.0.1".parse().unwrap());
         assert!(
             is_displaced(&flood[0]).await && !is_displaced(&flood[1]).await && !is_displaced(&camera).await
         );
-        assert_eq!(under_way(&greetings), 1 + HANDSHAKES_PER_ADDRESS_MAX);
+        assert_eq!(under_way(&handshakes), 1 + HANDSHAKES_PER_ADDRESS_MAX);
         drop(flood);
-        assert_eq!(under_way(&greetings), 2);
+        assert_eq!(under_way(&handshakes), 2);
     }
 
     #[tokio::test]
     async fn a_crowd_from_many_addresses_displaces_itself() {
-        let greetings = Greetings::default();
-        let camera = greetings.begin(from(200));
-        let mut crowd: Vec<Greeting> =
-            (1..HANDSHAKES_MAX).map(|number| greetings.begin(from((number % 32) as u8))).collect();
-        assert_eq!(under_way(&greetings), HANDSHAKES_MAX);
+        let handshakes = Handshakes::default();
+        let camera = handshakes.begin(from(200));
+        let mut crowd: Vec<Handshake> =
+            (1..HANDSHAKES_MAX).map(|number| handshakes.begin(from((number % 32) as u8))).collect();
+        assert_eq!(under_way(&handshakes), HANDSHAKES_MAX);
         for _ in 0..10 {
-            crowd.extend((0..32).map(|number| greetings.begin(from(number))));
+            crowd.extend((0..32).map(|number| handshakes.begin(from(number))));
         }
         assert!(!is_displaced(&camera).await, "who came alone, and first, is let be");
-        assert_eq!(under_way(&greetings), HANDSHAKES_MAX);
-        let phone = greetings.begin(from(201));
+        assert_eq!(under_way(&handshakes), HANDSHAKES_MAX);
+        let phone = handshakes.begin(from(201));
         assert!(!is_displaced(&phone).await && !is_displaced(&camera).await);
         let mut displaced = 0;
         for greeting in &crowd {
@@ -157,11 +157,11 @@ mod tests {
 
     #[tokio::test]
     async fn this_board_itself_is_not_counted_by_address() {
-        let greetings = Greetings::default();
-        let local: Vec<Greeting> =
-            (0..HANDSHAKES_MAX).map(|_| greetings.begin([127, 0, 0, 1].into())).collect();
+        let handshakes = Handshakes::default();
+        let local: Vec<Handshake> =
+            (0..HANDSHAKES_MAX).map(|_| handshakes.begin([127, 0, 0, 1].into())).collect();
         assert!(!is_displaced(&local[0]).await);
-        let _one_more = greetings.begin([127, 0, 0, 1].into());
+        let _one_more = handshakes.begin([127, 0, 0, 1].into());
         assert!(is_displaced(&local[0]).await, "but there are only so many");
     }
 }

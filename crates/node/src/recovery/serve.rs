@@ -15,7 +15,7 @@ use crate::{
     error::not_executed,
     requests::{blocking, member, not_leader, read_barrier},
     snapshots,
-    stream::{Outflow, outflow},
+    stream::{ResponseStream, response_stream},
 };
 
 /// A board that may stop is back by then, and asks for the state.
@@ -31,11 +31,11 @@ const PAGES_QUEUED: usize = 1;
 
 /// Offers the state to the member `to`, and sends it unless the member `asks_only` whether it may stop for
 /// it.
-pub async fn give_anew(
+pub async fn serve_state(
     node: &Arc<Node>,
     to: NodeId,
     asks_only: bool,
-) -> Result<Outflow<wire::RenewStateResponse>, Error> {
+) -> Result<ResponseStream<wire::RenewStateResponse>, Error> {
     leading(node)?;
     read_barrier(node).await?;
     // What `to` has acknowledged in this term is in the log by now.
@@ -60,7 +60,7 @@ pub async fn give_anew(
     };
     if asks_only {
         turn.reserve();
-        let (parts, stream) = outflow();
+        let (parts, stream) = response_stream();
         let _ = parts.give(Ok(offer(asked.last))).await;
         return Ok(stream);
     }
@@ -82,7 +82,7 @@ pub async fn give_anew(
     log::info!(to:% = to, mark:% = mark; "giving the state to a board whose own is damaged");
     let (pages, read) = mpsc::channel(PAGES_QUEUED);
     tokio::spawn(snapshots::give(copy, Vec::new(), pages));
-    let (parts, stream) = outflow();
+    let (parts, stream) = response_stream();
     let first = offer(mark);
     tokio::spawn(async move {
         let giving = async {

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 /// What one leader has heard in one term.
 #[derive(Debug, Default)]
-pub struct Hearing {
+pub struct Leases {
     term: u64,
     /// By the number of the lock, which no other lock ever has.
     holders: HashMap<Index, Holder>,
@@ -30,15 +30,15 @@ pub struct Silent {
     pub term: u64,
 }
 
-impl Hearing {
+impl Leases {
     /// Notes which locks are held, as this leader of `term` has read it. The time of a lock that is new here
     /// begins now.
     ///
-    /// `now` is called here, because it must not be earlier than any call of [`Hearing::hear`] that did not
+    /// `now` is called here, because it must not be earlier than any call of [`Leases::hear`] that did not
     /// find the lock.
     pub fn see(&mut self, term: u64, held: Vec<Lock>, now: impl FnOnce() -> Instant) {
         if term != self.term {
-            *self = Hearing { term, holders: HashMap::new() };
+            *self = Leases { term, holders: HashMap::new() };
         }
         let now = now();
         let new = |lock: Lock| Holder {
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn only_the_locks_of_silent_holders_are_given_up_and_then_for_good() {
         let (start, at) = (Instant::now(), |s| Duration::from_secs(s));
-        let mut hearing = Hearing::default();
+        let mut hearing = Leases::default();
         hearing.see(1, vec![lock(5), lock(6)], || start);
         assert!(hearing.hear(1, 6, start + at(4)));
         assert_eq!(hearing.give_up(start + at(10)), [], "the last moment still belongs to the holder");
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn a_new_leader_begins_all_times_anew_even_if_it_led_before() {
         let (start, at) = (Instant::now(), |s| Duration::from_secs(s));
-        let mut hearing = Hearing::default();
+        let mut hearing = Leases::default();
         hearing.see(1, vec![lock(5)], || start);
         assert_eq!(fences(&hearing.give_up(start + at(60))), [5]);
         // Another node has led meanwhile, and renewed the lock.

@@ -46,7 +46,7 @@ const ALIVE_MS: u64 = 30_000;
 const QUIET_MS: u64 = 2_000;
 
 /// Runs until the node stops.
-pub async fn fill_places(node: Arc<Node>) {
+pub async fn replace_failed_voters(node: Arc<Node>) {
     let Some(patience) = node.config.replace_after else { return };
     let mut leads_since = None;
     while !node.is_stopping() {

@@ -7,7 +7,7 @@ use raft::RoleName;
 use storage::Error;
 use tokio::{task::spawn_blocking, time::sleep};
 
-use super::asking::{Asker, ask};
+use super::request::{Asker, ask};
 use crate::{Node, events};
 
 const LOOK_MS: u64 = 5_000;
@@ -18,7 +18,7 @@ const IN_VAIN_PAUSE_S: u64 = 3_600;
 const HAND_OVER_TIMEOUT_MS: u64 = 2_000;
 
 /// Runs until the node stops.
-pub async fn keep_state_whole(node: Arc<Node>) {
+pub async fn watch_for_damage(node: Arc<Node>) {
     if damage(&node).await.is_some() {
         sleep(Duration::from_secs(IN_VAIN_PAUSE_S)).await;
     }

@@ -13,9 +13,9 @@ use replica::state::TokenId;
 const REQUESTS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
-pub struct Paid(VecDeque<(TokenId, blake3::Hash)>);
+pub struct Charged(VecDeque<(TokenId, blake3::Hash)>);
 
-impl Paid {
+impl Charged {
     pub fn has(&self, token: &TokenId, csr: &[u8]) -> bool {
         self.0.contains(&(*token, blake3::hash(csr)))
     }
@@ -34,7 +34,7 @@ mod tests {
 
     #[test]
     fn a_request_is_paid_for_with_its_own_token_until_many_others_came() {
-        let mut paid = Paid::default();
+        let mut paid = Charged::default();
         paid.note(&[1; 8], b"request");
         assert!(paid.has(&[1; 8], b"request"));
         assert!(!paid.has(&[2; 8], b"request") && !paid.has(&[1; 8], b"another"));

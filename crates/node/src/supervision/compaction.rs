@@ -17,11 +17,11 @@ const QUIET_S: u64 = 3;
 const WAIT_MAX_S: u64 = 60;
 
 /// Merges tables of the state when that is worth the writing. Runs as long as the node.
-pub async fn merge_tables(node: Arc<Node>) {
+pub async fn compact_tables(node: Arc<Node>) {
     let mut timing = Timing::default();
     while !node.is_stopping() {
         sleep(Duration::from_secs(PERIOD_S)).await;
-        let (state, room) = (node.state.get(), *node.disk.room.borrow());
+        let (state, room) = (node.state.get(), *node.disk.space.borrow());
         let merged = spawn_blocking(move || {
             if !timing.is_time(state.has_reclaimable_space(&room), state.deferrable_bytes(&room)) {
                 return Ok((timing, None));
@@ -37,7 +37,7 @@ pub async fn merge_tables(node: Arc<Node>) {
             Err(_) => return,
         };
         if let Some(through) = through {
-            node.disk.set_merged(through);
+            node.disk.set_compacted(through);
             log::info!(applied = through; "the room of deleted small values is free again");
         }
     }

@@ -15,7 +15,7 @@ use super::{Digest, crc_of};
 pub const LEFT_FREE_BYTES: RangeInclusive<u64> = 64 << 20..=256 << 20;
 
 /// The state that the pages are written to, and what has arrived so far.
-pub struct Arriving {
+pub struct SnapshotReceiver {
     state: Arc<dyn StateStore>,
     disk: SpaceMonitor,
     digest: Digest,
@@ -39,10 +39,10 @@ impl<E: Into<replica::Error>> From<E> for Untaken {
     }
 }
 
-impl Arriving {
+impl SnapshotReceiver {
     /// `state` must be empty. `disk`: the one that it lies on.
-    pub fn new(state: Arc<dyn StateStore>, disk: SpaceMonitor) -> Arriving {
-        Arriving { state, disk, digest: Digest::default(), last: Vec::new() }
+    pub fn new(state: Arc<dyn StateStore>, disk: SpaceMonitor) -> SnapshotReceiver {
+        SnapshotReceiver { state, disk, digest: Digest::default(), last: Vec::new() }
     }
 
     /// The last key that has arrived; empty if there is none.

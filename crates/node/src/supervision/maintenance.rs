@@ -40,7 +40,7 @@ pub async fn watch_disk(
         });
         match looked.await {
             Ok(Ok((report, reclaimed))) => {
-                node.disk.note_room(report, reclaimed);
+                node.disk.note_space(report, reclaimed);
                 node.disk.set_log_bytes(shared.2.size_bytes());
                 if before != Some(report.state) {
                     match report.state {

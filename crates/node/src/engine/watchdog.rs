@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Updated by one thread, which never waits for it.
 #[derive(Debug, Default)]
-pub struct Pulse {
+pub struct Watchdog {
     steps: AtomicU64,
     at_work: AtomicBool,
 }
 
-impl Pulse {
+impl Watchdog {
     /// The thread begins a step that it should finish soon.
     pub fn steps(&self) {
         self.steps.fetch_add(1, Ordering::Relaxed);
