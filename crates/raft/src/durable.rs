@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_lowers_the_prefix_at_once_and_keeps_what_is_in_flight_before_it() {
+    fn truncation_lowers_the_durable_index() {
         let mut durable = Durable::new(20);
         durable.truncate(15);
         assert_eq!(durable.index(), 14);

@@ -7,7 +7,7 @@
 //!   durable. Otherwise the sync on a slow SD card would use up the timeout, and every election would be
 //!   overtaken by the next;
 //! - a learner also stands for election, but only when no leader has been heard for long: see
-//!   [`Node::patience`];
+//!   [`Node::campaign_delay`];
 //! - a vote counts as long as the candidate is in the term of the vote, even after its timer has run out. On
 //!   slow cards the sync of the vote takes longer than the timer, and another candidacy would cost every card
 //!   another sync;
@@ -27,7 +27,7 @@ use crate::{
 /// The limit on the number of doublings. The limit in ticks is reached long before.
 const BACKOFF_MAX_DOUBLINGS: u32 = 16;
 
-const LEARNER_PATIENCE_ELECTION_TIMEOUTS: u64 = 4;
+const LEARNER_DELAY_ELECTION_TIMEOUTS: u64 = 4;
 
 impl Node {
     pub(crate) fn restart_election_timer(&mut self) {
@@ -40,8 +40,8 @@ impl Node {
     }
 
     pub(crate) fn campaign_if_due(&mut self) {
-        let Some(patience) = self.patience() else { return };
-        if self.now < self.election_due + patience || !self.hard_is_durable() || self.stalled_on.is_some() {
+        let Some(delay) = self.campaign_delay() else { return };
+        if self.now < self.election_due + delay || !self.hard_is_durable() || self.stalled_on.is_some() {
             return;
         }
         let votes = match &mut self.role {
@@ -67,13 +67,13 @@ impl Node {
     /// configuration that makes the learner a voter, while the learner's own log is newer and does not
     /// contain that configuration. The other member then needs the learner's vote and does not get it. The
     /// learner, elected by the voters that it knows, commits the existing entries and transfers leadership.
-    fn patience(&self) -> Option<u64> {
+    fn campaign_delay(&self) -> Option<u64> {
         if self.may_stand() {
             return Some(0);
         }
         self.membership()
             .contains(self.config.id)
-            .then_some(LEARNER_PATIENCE_ELECTION_TIMEOUTS * self.config.election_max_ticks)
+            .then_some(LEARNER_DELAY_ELECTION_TIMEOUTS * self.config.election_max_ticks)
     }
 
     pub(crate) fn on_pre_vote(&mut self, from: NodeId, term: Term, last: LogId) {

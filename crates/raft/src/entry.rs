@@ -19,7 +19,7 @@ pub enum Payload {
     Noop,
     /// Opaque to Raft.
     Command(Arc<[u8]>),
-    /// A configuration. It is in force as soon as it is in the log.
+    /// A configuration. It takes effect as soon as it is in the log.
     Membership(Membership),
 }
 
@@ -50,7 +50,7 @@ pub struct Batch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Install {
     pub mark: LogId,
-    /// The generation of the state that is in force from now on.
+    /// The generation of the state that is active from now on.
     pub generation: u64,
 }
 

@@ -33,7 +33,7 @@ impl Node {
         self.follow(from);
         self.consider_offer(from, append.offer);
         self.out.agreed = append.agreed.or(self.out.agreed);
-        let (prev, entries) = self.behind_mark(append.prev, append.entries);
+        let (prev, entries) = self.after_mark(append.prev, append.entries);
         if !self.log.holds(prev) {
             let hint = self.log.last_agreeing(prev.index.saturating_sub(1), prev.term);
             self.note_round(append.round);
@@ -45,12 +45,12 @@ impl Node {
         }
         // Below the floor, entries are accepted only from a leader that refuses new data: what it still sends
         // fits into the reserve.
-        let lacks_room = self.disk_space == DiskSpace::Floor && !append.refusing;
+        let lacks_space = self.disk_space == DiskSpace::Floor && !append.refusing;
         let mut matched = prev.index;
         let had_entries = !entries.is_empty();
         for entry in entries {
             if !self.log.holds(entry.id) {
-                if lacks_room {
+                if lacks_space {
                     break;
                 }
                 if matches!(&self.role, Role::Follower(follower) if entry.id.index <= follower.matched) {
@@ -92,7 +92,7 @@ impl Node {
         }
     }
 
-    /// Tells the leader how far this log agrees with its own, and how much of that is on the disk.
+    /// Reports to the leader how far this log agrees with its own, and how much of that is on the disk.
     pub(crate) fn acknowledge(&mut self) {
         let durable = self.acknowledged();
         if let Role::Follower(follower) = &self.role
@@ -155,7 +155,7 @@ impl Node {
 
     /// Treats an append that begins before this log as if it began at the mark: everything up to the mark is
     /// committed, so the leader has it too.
-    fn behind_mark(&self, prev: LogId, mut entries: Vec<Entry>) -> (LogId, Vec<Entry>) {
+    fn after_mark(&self, prev: LogId, mut entries: Vec<Entry>) -> (LogId, Vec<Entry>) {
         let mark = self.log.mark();
         if prev.index >= mark.index {
             return (prev, entries);

@@ -26,7 +26,7 @@ use crate::{
 const HANGS_DISK_STALLS: u64 = 5;
 
 /// How long a silent peer's free-space report stays valid, in election timeouts.
-const ROOM_COUNTS_ELECTION_TIMEOUTS: u64 = 4;
+const SPACE_REPORT_ELECTION_TIMEOUTS: u64 = 4;
 
 impl Node {
     /// Takes the entries that [`crate::Output::need_entries`] asked for. They are dropped if the term or the
@@ -79,7 +79,7 @@ impl Node {
             transfer: None,
             goes_at: None,
             sought_successor: false,
-            seeks_heir_at: self.now,
+            seeks_successor_at: self.now,
             offer: None,
             agreed: None,
             pace: Pace { older: last + 1, newer: last + 1, at: self.now },
@@ -109,7 +109,7 @@ impl Node {
         if has_to_go && self.makes_way() {
             return;
         }
-        self.seek_heir_with_room();
+        self.seek_successor_with_space();
         self.say_farewell();
         let (now, commit, window) = (self.now, self.commit, self.catch_up_window());
         let Role::Leader(leader) = &mut self.role else { return };
@@ -129,7 +129,7 @@ impl Node {
         leader.quick.tick(self.log.last().index, leader.rounds.latest());
         if now >= leader.heartbeat_due || lacks_answers {
             self.heartbeat();
-            self.tell_heir();
+            self.prompt_successor();
         }
     }
 
@@ -153,7 +153,7 @@ impl Node {
             }
             self.advance_commit();
             self.confirm_round();
-            self.tell_heir();
+            self.prompt_successor();
         }
     }
 
@@ -224,7 +224,7 @@ impl Node {
     pub(crate) fn refusing(&self) -> bool {
         let me = self.config.id;
         let Role::Leader(leader) = &self.role else { return false };
-        let window = ROOM_COUNTS_ELECTION_TIMEOUTS * self.config.election_max_ticks;
+        let window = SPACE_REPORT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
         let of_peer = |peer: &Progress| {
             if peer.is_in_touch(self.now, window) { peer.disk_space() } else { DiskSpace::Unknown }
         };
@@ -321,7 +321,7 @@ impl Node {
     /// their floor are no quorum.
     fn is_needed(&self, id: NodeId) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        let window = ROOM_COUNTS_ELECTION_TIMEOUTS * self.config.election_max_ticks;
+        let window = SPACE_REPORT_ELECTION_TIMEOUTS * self.config.election_max_ticks;
         let takes_all =
             |peer: &Progress| peer.is_in_touch(self.now, window) && peer.disk_space() > DiskSpace::Floor;
         let do_without = |other: NodeId| {
@@ -370,7 +370,7 @@ impl Node {
     fn append_after(&self, prev: Index, entries: Vec<Entry>) -> Append {
         let Role::Leader(leader) = &self.role else { unreachable!("only a leader appends") };
         let term =
-            self.log.term_at(prev).expect("a peer's next index is never before the mark or behind the end");
+            self.log.term_at(prev).expect("a peer's next index is never before the mark or past the end");
         Append {
             prev: LogId::new(term, prev),
             entries,
@@ -446,7 +446,7 @@ impl Node {
 
     /// Whether this disk has still not written what the others have had for long.
     ///
-    /// The time counts from the moment at which the others committed an entry without this disk. Before that,
+    /// The time counts from when the others committed an entry without this disk. Before that,
     /// no other node would lead better: if all SD cards need a second for a sync, a write that waits for the
     /// previous sync takes two. If the others needed long themselves, this disk is given the same time in
     /// addition.
@@ -455,21 +455,21 @@ impl Node {
     /// reaches more of them could. So a sync that hangs for much longer also makes the leader step down, as
     /// soon as one other voter has the entry.
     fn disk_stalls(&mut self) -> bool {
-        let (now, commit, patience) = (self.now, self.commit, self.config.disk_stall_ticks);
+        let (now, commit, stall_ticks) = (self.now, self.commit, self.config.disk_stall_ticks);
         let Role::Leader(leader) = &mut self.role else { return false };
         let noted = leader.syncs.partition_point(|sync| sync.overtaken.is_some());
         let committed = leader.syncs.partition_point(|sync| sync.first <= commit);
         leader.syncs.range_mut(noted..committed.max(noted)).for_each(|sync| sync.overtaken = Some(now));
         let Some(oldest) = leader.syncs.front().copied() else { return false };
         let others_needed = oldest.overtaken.map(|at| at - oldest.since);
-        let lags = others_needed.is_some_and(|needed| now - oldest.since > patience + 2 * needed);
+        let lags = others_needed.is_some_and(|needed| now - oldest.since > stall_ticks + 2 * needed);
         let hangs_for = now - oldest.since;
         let Role::Leader(leader) = &self.role else { return false };
         let mut voters = leader.peers.iter().filter(|(id, _)| self.membership().is_voter(**id));
         let overtaken = voters.any(|(_, peer)| peer.standing() >= oldest.first);
         let hangs =
-            hangs_for > HANGS_DISK_STALLS * patience && overtaken && !is_planted(Bug::HungLeaderStays);
-        let too_soon = is_planted(Bug::StallCountsWaiting) && hangs_for > patience && overtaken;
+            hangs_for > HANGS_DISK_STALLS * stall_ticks && overtaken && !is_planted(Bug::HungLeaderStays);
+        let too_soon = is_planted(Bug::StallCountsWaiting) && hangs_for > stall_ticks && overtaken;
         let stalls = lags || hangs || too_soon;
         if stalls {
             self.stalled_on = Some(oldest.seq);

@@ -22,7 +22,7 @@ pub struct Log {
 impl Log {
     /// A log found at start. `tail` holds the newest entries without gaps.
     pub fn new(terms: Terms, tail: Vec<Entry>) -> Log {
-        assert!(terms.is_whole(), "the terms must cover the log");
+        assert!(terms.is_complete(), "the terms must cover the log");
         let tail_bytes = tail.iter().map(Entry::size_bytes).sum();
         let log = Log { terms, tail: tail.into(), tail_bytes };
         let ends = log.tail.back().is_none_or(|entry| entry.id == log.last());
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_leave_memory_only_up_to_a_bound_and_their_terms_stay() {
+    fn eviction_is_bounded_and_keeps_terms() {
         let mut log = log(&[1, 1, 1, 1]);
         log.evict(2, 0);
         assert_eq!(log.entries(2, 4, usize::MAX), None);

@@ -2,7 +2,7 @@
 //! (4.2.1).
 //!
 //! Invariants:
-//! - a configuration is in force from the moment its entry is in the log; truncation restores the previous
+//! - a configuration takes effect as soon as its entry is in the log; truncation restores the previous
 //!   one;
 //! - there is one change at a time. None begins while the newest configuration is joint or not committed, or
 //!   before the leader's own no-op is committed (otherwise an earlier leader's change could still be
@@ -23,7 +23,7 @@ use crate::{
     role::Role,
 };
 
-/// For this many election timeouts the leader tells a removed member of its removal. Then it gives up.
+/// For this many election timeouts the leader notifies a removed member of its removal. Then it gives up.
 const FAREWELL_ELECTION_TIMEOUTS: u64 = 10;
 
 /// The most that a learner may lag, in election timeouts, and still count as caught up, even if
@@ -42,7 +42,7 @@ impl Node {
         Ok(self.append_own(Payload::Membership(next)))
     }
 
-    /// The configuration in force: the newest in the log, committed or not.
+    /// The active configuration: the newest in the log, committed or not.
     pub fn membership(&self) -> &Membership {
         if is_planted(Bug::ConfigOnCommit) {
             return &self.committed_membership().1;
@@ -109,7 +109,7 @@ impl Node {
             return;
         }
         let next = match membership.is_joint() {
-            true => self.new_voters_are_whole(*at).then(|| membership.settled()),
+            true => self.new_voters_have_all_blobs(*at).then(|| membership.settled()),
             false => self.next_promotion(),
         };
         let Some(next) = next.filter(|_| self.may_propose().is_ok()) else { return };
@@ -140,13 +140,13 @@ impl Node {
 
     /// Drops removed peers that know of their removal, or that have had enough time to learn of it.
     pub(crate) fn say_farewell(&mut self) {
-        let patience = FAREWELL_ELECTION_TIMEOUTS * self.config.election_max_ticks;
+        let timeout = FAREWELL_ELECTION_TIMEOUTS * self.config.election_max_ticks;
         let (now, commit) = (self.now, self.commit);
         let Role::Leader(leader) = &mut self.role else { return };
-        // After the peer has acknowledged the entry, one more heartbeat tells it the commit index.
-        let knows = |peer: &Progress, at: Index| peer.durable >= at && commit >= at && peer.told_commit >= at;
+        // After the peer has acknowledged the entry, one more heartbeat brings it the commit index.
+        let knows = |peer: &Progress, at: Index| peer.durable >= at && commit >= at && peer.sent_commit >= at;
         leader.peers.retain(|_, peer| {
-            peer.leaves_at.is_none_or(|at| !knows(peer, at) && now - peer.since <= patience)
+            peer.leaves_at.is_none_or(|at| !knows(peer, at) && now - peer.since <= timeout)
         });
     }
 
@@ -161,9 +161,9 @@ impl Node {
         self.is_settled_leader() && !self.membership().is_voter(self.config.id) && !self.is_changing()
     }
 
-    fn new_voters_are_whole(&self, at: Index) -> bool {
+    fn new_voters_have_all_blobs(&self, at: Index) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        if is_planted(Bug::JointLeftUnwhole) {
+        if is_planted(Bug::JointLeftIncomplete) {
             return true;
         }
         let complete_through = |id: NodeId| {

@@ -24,7 +24,7 @@ pub struct Membership {
 pub enum Intent {
     Stay,
     Promote,
-    /// It takes this voter's place, in one change.
+    /// It replaces this voter, in one change.
     Replace(NodeId),
 }
 
@@ -81,7 +81,7 @@ impl Membership {
             }
             Change::Replace { old, new } => match next.learners.get_mut(&new) {
                 Some(intent) => *intent = Intent::Replace(old),
-                None => return Err("the one to take its place is not a learner"),
+                None => return Err("its replacement is not a learner"),
             },
             Change::Remove(id) if self.learners.contains_key(&id) => drop(next.learners.remove(&id)),
             Change::Remove(id) if self.voters.contains(&id) => {
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_that_were_to_take_one_place_the_second_stays_what_it_is() {
+    fn second_replacement_for_one_voter_stays_a_learner() {
         let wait = [(NodeId(4), Intent::Replace(NodeId(3))), (NodeId(5), Intent::Replace(NodeId(3)))];
         let before = Membership { voters: ids(&[1, 2, 3]), learners: wait.into(), ..Membership::default() };
         let after = before.promoting(NodeId(4)).unwrap();
@@ -218,7 +218,7 @@ mod tests {
 
     /// Node 4 was to replace voter 3, and then voter 3 is removed by hand.
     #[test]
-    fn whoever_was_to_take_a_place_that_becomes_free_is_still_promoted() {
+    fn replacement_is_promoted_after_its_voter_is_removed() {
         let new = NodeId(4);
         let three = Membership::of_voters(ids(&[1, 2, 3]));
         let waiting = three.after(Change::AddLearner(new, Intent::Replace(NodeId(3)))).unwrap();

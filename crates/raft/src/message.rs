@@ -29,7 +29,7 @@ pub enum Message {
         granted: bool,
     },
     Append(Append),
-    /// Only `durable` counts towards a commit; `matched` tells the leader where to continue sending.
+    /// Only `durable` counts towards a commit; `matched` shows the leader where to continue sending.
     Accepted {
         matched: Index,
         durable: Index,

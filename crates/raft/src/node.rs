@@ -32,7 +32,7 @@ pub struct Node {
     /// The last entry seen to be committed and durable here.
     pub(crate) settled: LogId,
     /// Configurations by the index of their entry, ascending: the newest committed one, then the uncommitted
-    /// ones. The last one is in force; truncation restores the previous one.
+    /// ones. The last one is active; truncation restores the previous one.
     pub(crate) memberships: Vec<(Index, Membership)>,
     pub(crate) role: Role,
     pub(crate) disk_space: DiskSpace,
@@ -69,7 +69,7 @@ pub struct Recovered {
     pub tail: Vec<Entry>,
     /// Applied to the state machine, hence committed.
     pub applied: Index,
-    /// The configuration in force at `applied`, then every later one in the log, each with the index of its
+    /// The active configuration at `applied`, then every later one in the log, each with the index of its
     /// entry; ascending.
     pub memberships: Vec<(Index, Membership)>,
 }
@@ -551,7 +551,7 @@ impl Node {
         if let Role::Leader(leader) = &mut self.role
             && let Some(progress) = leader.peers.get_mut(&peer)
         {
-            progress.told_commit = progress.told_commit.max(append.commit);
+            progress.sent_commit = progress.sent_commit.max(append.commit);
         }
         self.send(peer, Message::Append(append));
     }
@@ -560,7 +560,7 @@ impl Node {
         assert!(self.durable.index() <= self.log.last().index, "durable beyond the end of the log");
         assert!(self.commit <= self.log.last().index, "committed beyond the end of the log");
         assert!(self.hard.term >= self.log.last().term, "an entry of a term not adopted");
-        assert!(self.commit >= self.log.mark().index, "the log is cut behind what is committed");
+        assert!(self.commit >= self.log.mark().index, "the log is cut past the commit index");
         if let Role::Leader(leader) = &self.role {
             assert!(
                 leader.peers.values().all(|peer| peer.durable <= self.log.last().index),

@@ -26,7 +26,7 @@ pub struct Output {
     /// The leader has proof that this disk acknowledged entries up to this index and has lost some of them.
     /// The node must stop for good.
     pub forgot: Option<Index>,
-    /// This entry is committed here, but the leader lacks it or sends another in its place: the other nodes
+    /// This entry is committed here, but the leader lacks it or sends a different one at its index: the other nodes
     /// have lost acknowledged entries. The node must stop and keep its data.
     pub contradicted: Option<LogId>,
 }

@@ -45,14 +45,14 @@ pub enum Bug {
     ReadWithoutRound,
     /// The voters change in one step, without a joint phase.
     SingleStepMembership,
-    /// A configuration is in force only once it is committed.
+    /// A configuration takes effect only once it is committed.
     ConfigOnCommit,
     /// In a joint phase the new voters decide alone.
     JointNeedsOnlyNew,
     /// A learner becomes a voter before it has caught up.
     LearnerPromotedEarly,
     /// A joint phase ends although the new voters lack blobs.
-    JointLeftUnwhole,
+    JointLeftIncomplete,
     /// A leadership transfer completes before the successor has the complete log.
     StaleHeir,
     /// Votes of a lost candidacy count for the next one, in a later term.
@@ -79,7 +79,7 @@ pub enum Bug {
     /// At start, the configuration is taken from the state alone and not from the log.
     MembershipFromState,
     /// The log is cut at the applied position, even if the state is not flushed up to there.
-    CutBehindUnflushed,
+    CutPastFlushed,
     /// A flush saves the applied position without the data that belongs to it.
     AppliedNotAtomic,
     /// A retried write is executed again.
@@ -98,7 +98,7 @@ pub enum Bug {
     ManifestBeforeQuorum,
     /// A report that a member has a blob counts although a collection has happened since.
     OldHaveCounted,
-    /// A node that passes on the others' reports of a blob stamps them anew, as if it had just asked.
+    /// A node that passes on the others' reports of a blob stamps them again, as if it had just asked.
     AnswersRestamped,
     /// Blobs are unlinked before the state that dropped them is flushed.
     UnlinkBeforeFlush,
@@ -126,11 +126,11 @@ pub enum Bug {
     LockTakenTwice,
     /// A member that was given a snapshot claims to know the changes that led to it.
     SnapshotHidesChanges,
-    /// A member that ceases to lead does not tell the changes that it applies next.
+    /// A member that ceases to lead does not report the changes that it applies next.
     DeposedHidesChanges,
-    /// Who watches goes on after the last change that it was told, although the entry made further ones.
+    /// A watcher resumes after the last change that it received, although the entry made further ones.
     PartOfRevisionCounts,
-    /// Who watches and comes to another member is told the changes of its last entry once more.
+    /// A watcher that moves to another member receives the changes of its last entry again.
     ChangeReportedTwice,
     /// A node promises to form a second cluster.
     SecondPromise,

@@ -37,7 +37,7 @@ pub struct Progress {
     /// Set if the node is no longer a member: the index of the configuration that removed it.
     pub leaves_at: Option<Index>,
     /// The highest commit index that was sent to the peer.
-    pub told_commit: Index,
+    pub sent_commit: Index,
     /// Entries for this peer are being read from the leader's disk.
     pub reading: bool,
     /// Number of entries sent in this leadership, including repeats.
@@ -91,7 +91,7 @@ impl Progress {
             forgot: false,
             since,
             leaves_at: None,
-            told_commit: 0,
+            sent_commit: 0,
             reading: false,
             entries_sent: 0,
         }

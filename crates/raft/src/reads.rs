@@ -58,7 +58,7 @@ impl Rounds {
         self.latest
     }
 
-    /// Issues a new round number, to tell answers to later messages from answers to earlier ones.
+    /// Issues a new round number, to distinguish answers to later messages from answers to earlier ones.
     pub fn renew(&mut self) {
         self.latest += 1;
     }

@@ -56,7 +56,7 @@ pub struct Leader {
     /// once.
     pub sought_successor: bool,
     /// The next search for a successor with enough free space begins no earlier than this tick.
-    pub seeks_heir_at: u64,
+    pub seeks_successor_at: u64,
     /// A checkpoint of the state at this position can be fetched from this node.
     pub offer: Option<LogId>,
     pub agreed: Option<StateHash>,

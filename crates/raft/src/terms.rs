@@ -7,7 +7,7 @@
 //!
 //! Invariant: the runs cover the log from the first entry after its mark to its end, and each run starts with
 //! the first entry of its term. While a start reads a log whose oldest part is gone, the runs may begin
-//! later; [`Terms::is_whole`] tells.
+//! later; see [`Terms::is_complete`].
 
 use crate::{Index, LogId, Term};
 
@@ -73,7 +73,7 @@ impl Terms {
     }
 
     /// Whether the term of every entry is known.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.last == self.mark.index
             || self.runs.first().is_some_and(|(start, _)| *start == self.mark.index + 1)
     }
@@ -88,7 +88,7 @@ impl Terms {
 
     /// Removes the entry at `from` and all after it.
     pub fn truncate(&mut self, from: Index) {
-        assert!(from > self.mark.index, "truncation at {from} reaches behind the log's mark {}", self.mark);
+        assert!(from > self.mark.index, "truncation at {from} is not after the log's mark {}", self.mark);
         self.last = self.last.min(from - 1);
         while self.runs.last().is_some_and(|(start, _)| *start > self.last) {
             self.runs.pop();
@@ -108,11 +108,7 @@ impl Terms {
     /// Replaces the log up to `mark` by a snapshot. Returns whether the entries after the mark stay. They do
     /// only if the log holds the very entry at the mark; otherwise they may belong to another history.
     pub fn install(&mut self, mark: LogId) -> bool {
-        assert!(
-            mark.index >= self.mark.index,
-            "a snapshot at {mark} goes back behind the log's mark {}",
-            self.mark
-        );
+        assert!(mark.index >= self.mark.index, "a snapshot at {mark} is before the log's mark {}", self.mark);
         let stays = self.at(mark.index) == Some(mark);
         match stays {
             true => self.move_mark(mark),
@@ -163,7 +159,7 @@ mod tests {
         let mut terms = nine();
         terms.cut(id(4, 2));
         terms.truncate(7);
-        assert!(terms.is_whole());
+        assert!(terms.is_complete());
         assert_eq!(
             (3..=7).map(|index| terms.at(index)).collect::<Vec<_>>(),
             [None, Some(id(4, 2)), Some(id(5, 2)), Some(id(6, 2)), None]
@@ -176,14 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_changes_nothing_behind_it() {
-        let whole = nine();
+    fn cut_keeps_later_terms() {
+        let uncut = nine();
         for cut in 1..=9 {
             let mut terms = nine();
-            terms.cut(whole.at(cut).unwrap());
+            terms.cut(uncut.at(cut).unwrap());
             terms.push(id(10, 3));
             let known: Vec<_> = (0..=9).map(|index| terms.at(index)).collect();
-            let expected: Vec<_> = (0..=9).map(|index| whole.at(index).filter(|_| index >= cut)).collect();
+            let expected: Vec<_> = (0..=9).map(|index| uncut.at(index).filter(|_| index >= cut)).collect();
             assert_eq!((known, terms.at(10)), (expected, Some(id(10, 3))), "cut at {cut}");
         }
     }
@@ -199,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_leaves_only_what_follows_the_very_entry_at_its_mark() {
+    fn snapshot_keeps_terms_after_a_matching_mark() {
         let mut terms = nine();
         assert!(terms.install(id(5, 2)));
         assert_eq!((terms.last(), terms.at(6)), (9, Some(id(6, 2))));
@@ -217,12 +213,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_seen_is_not_whole() {
+    fn unseen_terms_leave_it_incomplete() {
         let mut terms = Terms::new(LogId::ZERO, 5);
-        assert!(!terms.is_whole());
+        assert!(!terms.is_complete());
         terms.push(id(6, 1));
-        assert!(!terms.is_whole());
+        assert!(!terms.is_complete());
         terms.move_mark(id(5, 1));
-        assert!(terms.is_whole());
+        assert!(terms.is_complete());
     }
 }

@@ -32,7 +32,7 @@ pub enum Error {
     LogTooShort { applied: raft::LogId, last: raft::LogId },
 
     #[error(
-        "the log begins behind entry {mark}, but the state has applied only {applied}: the state's directory \
+        "the log begins after entry {mark}, but the state has applied only {applied}: the state's directory \
          was lost or replaced. Move the \
          data directory aside and start this board as a new node"
     )]

@@ -56,7 +56,7 @@ pub enum Step {
     Promise(Vec<NodeId>),
     /// Write the start and the membership at index 0, as one synced batch, then call [`Formation::written`].
     Start(Started),
-    /// Nothing to do now; the text tells the user why.
+    /// Nothing to do now; the text explains why to the user.
     Wait(String),
     /// This node belongs to a cluster.
     Formed,
@@ -144,13 +144,13 @@ impl Formation {
             Plan::Expect { nodes } => nodes,
         };
         let by_list = matches!(self.plan, Plan::Peers { .. });
-        if let Some(stranger) =
+        if let Some(other) =
             seen.iter().find(|other| by_list && other.cluster_name != self.record.cluster_name)
         {
             return Step::Wait(format!(
-                "node {} behind --peers calls its cluster \"{}\", this one \"{}\"; give both the same \
+                "node {} from --peers calls its cluster \"{}\", this one \"{}\"; give both the same \
                  --cluster",
-                stranger.id, stranger.cluster_name, self.record.cluster_name
+                other.id, other.cluster_name, self.record.cluster_name
             ));
         }
         let namesakes = || seen.iter().filter(|other| other.cluster_name == self.record.cluster_name);

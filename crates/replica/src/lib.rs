@@ -13,7 +13,6 @@
 //! Not included: threads, sockets, files, wire types and the bytes of blobs (here it only matters whether a
 //! quorum has reported that it has them).
 
-mod command;
 mod error;
 mod formation;
 mod hashes;
@@ -23,7 +22,6 @@ mod object;
 mod retention;
 pub mod state;
 
-pub use command::{Command, Condition, INLINE_VALUE_MAX_BYTES, LEVEL, Operation, Stamp, Value};
 pub use error::{Error, Malformed};
 pub use formation::{Formation, Plan, Sighting, Step};
 pub use key::{KEY_MAX_BYTES, Key, KeySize};
@@ -32,4 +30,11 @@ pub use member::{
 };
 pub use object::{About, Etag, HEADERS_MAX_BYTES, WallTime};
 pub use retention::Keep;
-pub use state::{AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome};
+pub use state::{
+    AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome,
+    command::{Command, Condition, INLINE_VALUE_MAX_BYTES, Operation, Stamp, Value},
+};
+
+/// The feature level of this version: it understands the commands and records of this level and of all below.
+/// Nodes that announce no level have level 0.
+pub const LEVEL: u32 = 5;

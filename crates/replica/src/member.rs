@@ -11,7 +11,7 @@
 //!   since the newest `collect` entry of the log;
 //! - the log is cut only at a position that the flushed state has reached;
 //! - while a snapshot is being installed nothing is applied: the log already belongs to the new state, but
-//!   the state in force is still the old one.
+//!   the active state is still the old one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +46,7 @@ const CHECKPOINT_IDLE_TICKS: u64 = 3_000;
 pub struct Limits {
     pub keep: Keep,
     /// Minimum number of ticks between two `collect` entries; a tenth of it while new data is refused
-    /// for want of disk space. [`Input::CollectSoon`] is an exception.
+    /// for lack of disk space. [`Input::CollectSoon`] is an exception.
     pub collect_ticks: u64,
 }
 
@@ -106,7 +106,7 @@ struct Installing {
     generation: u64,
     /// The batch that records the snapshot in the log, once known.
     seq: Option<Seq>,
-    /// The driver has been told to switch to the snapshot's state.
+    /// The driver has been asked to switch to the snapshot's state.
     switching: bool,
 }
 
@@ -171,7 +171,7 @@ pub enum Input {
     Checkpointed(LogId),
     /// A fetched snapshot is verified, and durable under its generation.
     Staged(Snapshot),
-    /// The state of the staged generation is in force.
+    /// The state of the staged generation is active.
     Switched(Position),
     /// Up to this applied index no blob that the state refers to is missing.
     CompleteThrough(Index),
@@ -260,7 +260,7 @@ pub enum Failure {
     Overloaded,
     /// The leader or a quorum is short of disk space.
     NoSpace,
-    /// Another leader's entry took its place in the log.
+    /// Another leader's entry replaced it in the log.
     Overwritten,
     /// No quorum has reported, in this term and since the last collection, that it holds the blob.
     BlobNotHeld,
@@ -587,13 +587,13 @@ impl Replica {
         let asked = std::mem::take(&mut self.compacting);
         let wanted = if asked.is_empty() { self.retention.target() } else { Some(Index::MAX) };
         let bound = self.cut_bound();
-        let durable = if is_planted(Bug::CutBehindUnflushed) { self.applied } else { flushed.index };
+        let durable = if is_planted(Bug::CutPastFlushed) { self.applied } else { flushed.index };
         let target = wanted.map(|index| index.min(durable).min(bound));
         // While a snapshot is being installed, the log already belongs to the new state.
         if let Some(index) =
             target.filter(|index| self.installing.is_none() && *index > self.node.mark().index)
         {
-            let term = self.node.term_at(index).expect("the log holds what is behind its mark");
+            let term = self.node.term_at(index).expect("the log holds the entries after its mark");
             self.node.compact(LogId { term, index });
             self.retention.cut(index);
         }
@@ -700,7 +700,7 @@ impl Replica {
         let peers = self.node.status().peers;
         let garbage = self.node.has_garbage()
             || peers.iter().any(|peer| peer.report.is_some_and(|report| report.garbage));
-        // Writes may be refused only because images that have been replaced fill the disks.
+        // Writes may be refused only because blobs that have been replaced fill the disks.
         let sooner = if self.node.is_refusing() { self.limits.collect_ticks / 10 * 9 } else { 0 };
         if !garbage || self.ticks < self.collect_due.saturating_sub(sooner) || self.collect_index().is_none()
         {

@@ -11,8 +11,8 @@ pub const HEADERS_MAX_BYTES: usize = 8 << 10;
 pub struct About {
     pub written: WallTime,
     pub etag: Etag,
-    /// Names in lower case, in the order in which they are served. Without a content type, the key's name
-    /// tells it.
+    /// Names in lower case, in the order in which they are served. Without a content type, it is derived
+    /// from the key's name.
     pub headers: Vec<(String, String)>,
 }
 

@@ -177,7 +177,7 @@ fn of_level_3() -> Vec<Operation> {
 
 /// Existing logs and session tables must keep their meaning.
 #[test]
-fn commands_and_outcomes_of_the_first_version_have_the_bytes_they_always_had() {
+fn level_0_encoding_is_stable() {
     let stamp = Some(Stamp { session: 300, opened: 3, serial: 1 });
     let key = Key::new(*b"key").unwrap();
     let put = Operation::Put {
@@ -219,7 +219,7 @@ fn commands_and_outcomes_of_the_first_version_have_the_bytes_they_always_had() {
 
 /// A log that the first nodes of level 1 have written must keep its meaning, too.
 #[test]
-fn commands_and_outcomes_of_level_1_have_the_bytes_they_always_had() {
+fn level_1_encoding_is_stable() {
     let key = || Key::new(*b"b/k").unwrap();
     let about = About { written: WallTime { ms: 300, is_certain: true }, ..About::default() };
     let store = Operation::Store {
@@ -265,7 +265,7 @@ fn commands_and_outcomes_of_level_1_have_the_bytes_they_always_had() {
 }
 
 #[test]
-fn commands_and_outcomes_of_level_3_have_the_bytes_that_other_members_expect() {
+fn level_3_encoding_is_stable() {
     let transaction: [&[u8]; 4] = [
         &[1, 0, 11, 4, 1, b'a', 0, 1, b'b', 1, 1, b'c', 2, 0xac, 2, 1, b'd', 3, 1, b'v'],
         &[2, 1, b'a', 0, 1, b'v', 1, 0xac, 2, 1, b'b', 1],
@@ -323,8 +323,8 @@ fn no_command_gives_a_key_the_parts_of_another() {
 }
 
 #[test]
-fn a_command_says_which_blob_a_quorum_must_hold_and_whether_it_needs_room() {
-    let told: Vec<_> = of_level_1()
+fn command_names_its_blob_and_whether_it_needs_space() {
+    let found: Vec<_> = of_level_1()
         .into_iter()
         .map(|operation| {
             let command = Command { session: None, operation };
@@ -349,11 +349,11 @@ fn a_command_says_which_blob_a_quorum_must_hold_and_whether_it_needs_room() {
         small,
         small,
     ];
-    assert_eq!(told, expected);
+    assert_eq!(found, expected);
 }
 
 #[test]
-fn a_cluster_short_of_room_still_decides_whom_it_trusts() {
+fn trust_changes_need_no_free_space() {
     for change in changes_of_trust() {
         let command: Command = Command { session: None, operation: Operation::Trust(change) };
         assert!(!command.needs_space() && command.needs_blob().is_none());
@@ -368,7 +368,7 @@ fn a_command_comes_back_as_it_went_in() {
 }
 
 #[test]
-fn a_command_cut_short_or_with_something_behind_it_is_malformed() {
+fn truncated_or_padded_command_is_malformed() {
     for command in some_commands() {
         let bytes = command.encode();
         for end in 0..bytes.len() {

@@ -81,12 +81,12 @@ impl Stage {
     }
 
     /// A leader, elected by peers that agree to everything and have this much free space.
-    fn leader(voters: &[u64], disk_space: DiskSpace, peers_room: DiskSpace) -> Stage {
+    fn leader(voters: &[u64], disk_space: DiskSpace, peers_space: DiskSpace) -> Stage {
         let mut stage = Stage::new(voters);
         stage.give(Input::DiskSpace(disk_space));
         for _ in 0..200 {
             stage.give(Input::Tick);
-            stage.peers_agree(peers_room);
+            stage.peers_agree(peers_space);
         }
         assert!(stage.replica.node().is_settled_leader());
         stage
@@ -211,7 +211,7 @@ fn a_member_that_does_not_lead_refuses_and_names_who_does() {
 }
 
 #[test]
-fn a_write_whose_place_another_entry_took_was_not_executed_and_one_in_doubt_stays_open() {
+fn replaced_write_fails_and_uncertain_write_stays_open() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let (term, before) = (stage.term(), stage.last());
     stage.write(10, small(), None);
@@ -264,11 +264,11 @@ fn a_write_that_a_later_leader_brings_back_is_done() {
 }
 
 #[test]
-fn two_leaderships_may_each_have_a_write_waiting_at_one_place() {
+fn writes_of_two_terms_may_wait_at_one_index() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let (term, before) = (stage.term(), stage.last());
     (10..13).for_each(|ticket| stage.write(ticket, small(), None));
-    let place = stage.last().index;
+    let index = stage.last().index;
     // Another leader truncates all three and disappears. This member leads again, with its no-op before its
     // first write.
     let entries = vec![Entry { id: id(term + 1, before.index + 1), payload: Payload::Noop }];
@@ -294,7 +294,7 @@ fn two_leaderships_may_each_have_a_write_waiting_at_one_place() {
         [const { Some(Reply::NotExecuted(Failure::Overwritten)) }; 2]
     );
     stage.write(20, small(), None);
-    assert_eq!(stage.last().index, place);
+    assert_eq!(stage.last().index, index);
     assert_eq!((stage.reply(12), stage.reply(20)), (None, None));
     stage.peers_agree(DiskSpace::Enough);
     assert_eq!(stage.reply(12), refused(Failure::Overwritten));
@@ -302,7 +302,7 @@ fn two_leaderships_may_each_have_a_write_waiting_at_one_place() {
 }
 
 #[test]
-fn nothing_is_applied_that_is_committed_but_not_on_the_own_disk() {
+fn entries_are_applied_only_once_durable_here() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     stage.syncs = false;
     stage.write(10, small(), None);
@@ -312,7 +312,7 @@ fn nothing_is_applied_that_is_committed_but_not_on_the_own_disk() {
 }
 
 #[test]
-fn a_manifest_needs_the_word_of_a_quorum_of_members_in_this_term() {
+fn manifest_needs_a_quorum_of_acks_in_this_term() {
     let mut stage = Stage::leader(&[1, 2, 3], DiskSpace::Enough, DiskSpace::Enough);
     let now = stage.term();
     let mut ticket = 10;
@@ -328,7 +328,7 @@ fn a_manifest_needs_the_word_of_a_quorum_of_members_in_this_term() {
         stage.reply(ticket)
     };
     assert_eq!(upload(now, &[1]), refused(Failure::BlobNotHeld));
-    assert_eq!(upload(now, &[1, 8, 9]), refused(Failure::BlobNotHeld), "strangers do not count");
+    assert_eq!(upload(now, &[1, 8, 9]), refused(Failure::BlobNotHeld), "non-members do not count");
     assert_eq!(upload(now - 1, &[1, 2, 3]), refused(Failure::BlobNotHeld), "said in another term");
     assert_eq!(upload(now + 1, &[1, 2, 3]), refused(Failure::BlobNotHeld));
     assert!(
@@ -340,7 +340,7 @@ fn a_manifest_needs_the_word_of_a_quorum_of_members_in_this_term() {
 }
 
 #[test]
-fn without_room_here_or_at_a_quorum_puts_are_refused_and_deletes_pass() {
+fn without_space_puts_are_refused_and_deletes_pass() {
     for (own, peers, takes_puts) in [
         (DiskSpace::Enough, DiskSpace::Enough, true),
         (DiskSpace::Low, DiskSpace::Enough, false),

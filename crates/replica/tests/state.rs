@@ -61,7 +61,7 @@ fn names(store: &MemState, prefix: &[u8], after: &[u8], max_items: usize) -> Vec
 }
 
 #[test]
-fn revisions_tell_when_a_key_was_made_and_last_written() {
+fn revisions_record_creation_and_last_write() {
     let store = MemState::new();
     assert_eq!(run(&store, Payload::Noop), None);
     assert_eq!(
@@ -82,7 +82,7 @@ fn revisions_tell_when_a_key_was_made_and_last_written() {
 }
 
 #[test]
-fn a_condition_that_does_not_hold_changes_nothing_and_shows_the_key() {
+fn failed_condition_returns_the_key_unchanged() {
     let store = MemState::new();
     assert_eq!(
         run(&store, put(b"a", inline("x"), Condition::Revision(1))),
@@ -179,9 +179,9 @@ fn a_list_is_paged_in_byte_order_within_its_prefix() {
     assert_eq!(names(&store, b"a\xff", b"", 99), all[4..6], "a prefix that ends with the highest byte");
     assert_eq!(names(&store, b"\xff", b"", 99), all[7..]);
     assert_eq!(names(&store, b"\xff\xff", b"", 99), all[7..]);
-    assert_eq!(names(&store, b"", b"a", 99), all[2..], "behind a key, not from it");
-    assert_eq!(names(&store, b"a", b"\0", 99), all[1..6], "behind something before the prefix");
-    assert!(names(&store, b"a", b"c", 99).is_empty(), "behind something after the prefix");
+    assert_eq!(names(&store, b"", b"a", 99), all[2..], "after a key, not from it");
+    assert_eq!(names(&store, b"a", b"\0", 99), all[1..6], "after something before the prefix");
+    assert!(names(&store, b"a", b"c", 99).is_empty(), "after something after the prefix");
     assert!(names(&store, b"", b"\xff\xff", 99).is_empty());
 
     let mut paged: Vec<Vec<u8>> = Vec::new();
@@ -213,7 +213,7 @@ fn keys_of_every_length_are_found_again() {
 }
 
 #[test]
-fn a_removed_member_from_which_the_cluster_was_recovered_is_one_again() {
+fn recovery_restores_a_removed_member() {
     let store = MemState::new();
     let of = |ids: &[u64]| Payload::Membership(Membership::of_voters(ids.iter().copied().map(NodeId)));
     let removed = |store: &MemState| [1, 2, 3].map(|id| state::is_removed(store, NodeId(id)).unwrap());
@@ -225,7 +225,7 @@ fn a_removed_member_from_which_the_cluster_was_recovered_is_one_again() {
 }
 
 #[test]
-fn a_state_is_a_function_of_its_log_however_batched_and_however_often_crashed() {
+fn state_is_independent_of_batching_and_crashes() {
     let payloads: Vec<Payload> = (0..300u64)
         .map(|i| match (i * 7 + i / 5) % 6 {
             0 => Payload::Noop,
@@ -271,7 +271,7 @@ fn a_state_is_a_function_of_its_log_however_batched_and_however_often_crashed() 
 /// During an upgrade, members of both versions apply the same entries and compare their hashes. The numbers
 /// are those of the first release.
 #[test]
-fn entries_of_the_first_version_make_the_state_that_they_always_made() {
+fn level_0_entries_yield_a_stable_state() {
     let authority = AuthorityRecord { hash: [7; 32], cert: vec![1; 30], key: vec![2; 13] };
     let token = TokenRecord {
         id: [3; 8],
@@ -332,7 +332,7 @@ fn entries_of_the_first_version_make_the_state_that_they_always_made() {
 }
 
 #[test]
-fn another_write_at_the_same_place_is_another_state() {
+fn different_write_at_one_index_changes_the_state() {
     let hash_of = |payload| {
         let store = MemState::new();
         state::apply(&store, &entries(&store, [payload])).unwrap().hash
@@ -386,7 +386,7 @@ fn an_entry_applied_twice_is_our_own_bug() {
 
 /// The newest changes stay in memory, and their limit counts keys and values only.
 #[test]
-fn changes_share_large_values_with_their_entries_and_keep_nothing_else_of_them() {
+fn changes_share_only_large_values_with_entries() {
     let store = MemState::new();
     let kept = |payload: Payload| {
         let Payload::Command(bytes) = payload.clone() else { unreachable!("it is one") };

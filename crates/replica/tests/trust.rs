@@ -186,7 +186,7 @@ fn a_token_is_granted_as_often_as_it_says_and_then_no_more() {
 }
 
 #[test]
-fn of_several_callers_with_the_last_use_of_a_token_one_gets_it_however_they_are_batched() {
+fn last_use_of_a_token_goes_to_one_caller() {
     for batch in 1..=5 {
         let store = founded();
         change(&store, TrustChange::AddToken(once(1)));
@@ -205,7 +205,7 @@ fn of_several_callers_with_the_last_use_of_a_token_one_gets_it_however_they_are_
 }
 
 #[test]
-fn a_retried_use_is_answered_from_memory_and_takes_no_second_one() {
+fn retried_token_use_counts_once() {
     let store = founded();
     change(&store, TrustChange::AddToken(TokenRecord { uses_left: Some(2), ..token(1) }));
     let stamped =
@@ -220,11 +220,11 @@ fn a_retried_use_is_answered_from_memory_and_takes_no_second_one() {
 }
 
 #[test]
-fn a_token_ends_by_the_later_of_cluster_time_and_the_time_of_its_use() {
+fn token_expiry_uses_the_later_of_both_times() {
     let store = founded();
     change(&store, TrustChange::AddToken(until(1, START + 10)));
     assert_eq!(change(&store, use_at(1, START + 9)), Changed);
-    assert_eq!(change(&store, use_at(1, START + 10)), TokenExpired, "its end is the first moment without it");
+    assert_eq!(change(&store, use_at(1, START + 10)), TokenExpired, "its expiry time is exclusive");
     assert_eq!(
         change(&store, use_at(1, 0)),
         Changed,
@@ -261,7 +261,7 @@ fn an_id_in_the_table_is_never_overwritten() {
 }
 
 #[test]
-fn cluster_time_never_goes_back_and_is_not_moved_by_who_lets_somebody_in() {
+fn cluster_time_is_monotonic_and_ignores_token_uses() {
     let store = founded();
     change(&store, TrustChange::AddToken(token(1)));
     for (at, outcome, time) in
@@ -278,7 +278,7 @@ fn cluster_time_never_goes_back_and_is_not_moved_by_who_lets_somebody_in() {
 }
 
 #[test]
-fn a_full_table_takes_a_token_only_in_the_place_of_one_that_grants_nothing() {
+fn full_token_table_evicts_only_dead_tokens() {
     let store = founded();
     let of = |name: usize| name as u8;
     for name in 0..TOKENS_MAX {
@@ -287,11 +287,7 @@ fn a_full_table_takes_a_token_only_in_the_place_of_one_that_grants_nothing() {
     let full = all_but_the_tally(&store);
     assert_eq!(change(&store, TrustChange::AddToken(token(200))), TooMany);
     assert_eq!(all_but_the_tally(&store), full, "nobody who still counts on a token loses it");
-    assert_eq!(
-        change(&store, TrustChange::AddToken(token(0))),
-        Unchanged,
-        "who is there already needs no place"
-    );
+    assert_eq!(change(&store, TrustChange::AddToken(token(0))), Unchanged, "a known token needs no new slot");
 
     change(&store, revoke(9));
     assert_eq!(change(&store, TrustChange::AddToken(once(200))), Changed);
@@ -300,23 +296,19 @@ fn a_full_table_takes_a_token_only_in_the_place_of_one_that_grants_nothing() {
     assert_eq!(
         change(&store, TrustChange::AddToken(until(201, START + 1))),
         Changed,
-        "in the place of the one used up"
+        "replaces the one used up"
     );
     assert_eq!(change(&store, use_at(200, START)), TokenUnknown);
 
     assert_eq!(change(&store, TrustChange::AddToken(token(202))), TooMany);
     change(&store, TrustChange::Time { at: START + 1 });
-    assert_eq!(
-        change(&store, TrustChange::AddToken(token(202))),
-        Changed,
-        "in the place of the one that has ended"
-    );
+    assert_eq!(change(&store, TrustChange::AddToken(token(202))), Changed, "replaces the expired one");
     assert_eq!(state::tokens(&store).unwrap().len(), TOKENS_MAX);
     assert_eq!(change(&store, use_at(0, START)), Changed, "all others are there as before");
 }
 
 #[test]
-fn a_rotation_adds_the_new_authority_shows_it_and_drops_the_old_one_in_this_order_alone() {
+fn rotation_steps_run_only_in_order() {
     let store = founded();
     assert_eq!(change(&store, drop_authority(1)), Unchanged, "never the last");
     assert_eq!(change(&store, TrustChange::ShowNewest), Unchanged, "it is shown already");
@@ -470,7 +462,7 @@ fn sessions_that_are_forgotten_take_nothing_of_it_along() {
 }
 
 #[test]
-fn a_snapshot_carries_all_of_it_and_the_new_state_goes_on_from_there() {
+fn snapshot_carries_the_trust_records() {
     let home = MemHome::new();
     let old = home.open(0).unwrap();
     let lived = lived_in();
@@ -549,7 +541,7 @@ fn many(count: u64) -> Vec<Command> {
 }
 
 #[test]
-fn the_same_entries_make_the_same_pairs_and_hash_however_batched_and_wherever_a_crash_falls() {
+fn trust_is_independent_of_batching_and_crashes() {
     let one_by_one = MemState::new();
     let log = entries(&one_by_one, &many(1_500));
     let outcomes: Vec<_> = log
@@ -557,8 +549,8 @@ fn the_same_entries_make_the_same_pairs_and_hash_however_batched_and_wherever_a_
         .flat_map(|entry| state::apply(&one_by_one, std::slice::from_ref(entry)).unwrap().outcomes)
         .collect();
     for outcome in [Changed, Unchanged, TokenUnknown, TokenExpired, TokenUsedUp, TooMany] {
-        let told = outcomes.iter().filter(|(_, told)| *told == Some(Outcome::Trust(outcome))).count();
-        assert!(told > 5, "{outcome:?} {told} times: it proves little");
+        let count = outcomes.iter().filter(|(_, seen)| *seen == Some(Outcome::Trust(outcome))).count();
+        assert!(count > 5, "{outcome:?} {count} times: it proves little");
     }
     for batch in [2, 13, 1_500] {
         let store = MemState::new();
@@ -581,7 +573,7 @@ fn the_same_entries_make_the_same_pairs_and_hash_however_batched_and_wherever_a_
 }
 
 #[test]
-fn debug_output_shows_neither_private_keys_nor_what_proves_a_secret() {
+fn debug_output_hides_secrets() {
     let changes = [found(1, 3, 0), TrustChange::AddAuthority(authority(1)), TrustChange::AddToken(token(1))];
     let mut shown: Vec<String> =
         changes.iter().map(|change| format!("{:?} {:#?}", bare(change.clone()), change)).collect();
@@ -638,8 +630,8 @@ fn a_table_that_no_change_could_have_made_is_an_error() {
     let (one, crowded) = (founded(), founded());
     for name in 0..=TOKENS_MAX as u8 {
         // One token comes from a separate table.
-        let place = if name == 0 { &one } else { &crowded };
-        assert_eq!(change(place, TrustChange::AddToken(token(name))), Changed);
+        let target = if name == 0 { &one } else { &crowded };
+        assert_eq!(change(target, TrustChange::AddToken(token(name))), Changed);
     }
     assert_eq!(state::tokens(&crowded).unwrap().len(), TOKENS_MAX);
     let (key, record) = pairs(&one).into_iter().find(|(key, _)| *key == of(0)).unwrap();

@@ -536,7 +536,7 @@ impl<'a> ScanReader<'a> {
         }
         segment.end_at(end)?;
         self.keep(&segment)?;
-        if !self.terms.is_whole() {
+        if !self.terms.is_complete() {
             return Err(self.damaged(&format!("the entries after its mark {} are missing", self.meta.mark)));
         }
         let ScanReader { segments, positions, meta, terms, hard, sequence, .. } = self;

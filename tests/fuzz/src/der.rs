@@ -27,8 +27,8 @@ pub fn edited(der: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     }
     let Some(mut elements) = read(der, DEPTH_MAX) else { return der.to_vec() };
     for _ in 0..script.below(EDITS_MAX) {
-        let mut place = usize::from(script.byte());
-        edit(&mut elements, &mut place, script);
+        let mut index = usize::from(script.byte());
+        edit(&mut elements, &mut index, script);
     }
     write(&elements)
 }
@@ -58,30 +58,30 @@ pub fn element(tag: u8, content: &[u8]) -> Vec<u8> {
 pub const SEQUENCE: u8 = 0x30;
 pub const BIT_STRING: u8 = 0x03;
 
-/// Returns the bytes with a few pieces overwritten, removed or inserted.
+/// Returns the bytes with a few ranges overwritten, removed or inserted.
 pub fn edited_bytes(original: &[u8], script: &mut Script<'_>) -> Vec<u8> {
     let mut bytes = original.to_vec();
     for _ in 0..script.below(EDITS_MAX) {
-        let place = (usize::from(script.byte()) << 8 | usize::from(script.byte())) % (bytes.len() + 1);
-        let rest = bytes.len() - place;
+        let offset = (usize::from(script.byte()) << 8 | usize::from(script.byte())) % (bytes.len() + 1);
+        let rest = bytes.len() - offset;
         match script.below(3) {
             0 => {
-                let piece = script.piece();
-                let end = place + piece.len().min(rest);
-                bytes.splice(place..end, piece.iter().copied());
+                let data = script.bytes();
+                let end = offset + data.len().min(rest);
+                bytes.splice(offset..end, data.iter().copied());
             }
-            1 => drop(bytes.drain(place..place + usize::from(script.byte()).min(rest))),
-            _ => drop(bytes.splice(place..place, script.piece().iter().copied())),
+            1 => drop(bytes.drain(offset..offset + usize::from(script.byte()).min(rest))),
+            _ => drop(bytes.splice(offset..offset, script.bytes().iter().copied())),
         }
     }
     bytes
 }
 
-/// Edits the element at `place`, counting all elements from the front, including nested ones. If it is not
-/// found, `place` is reduced by the number of elements seen.
-fn edit(elements: &mut Vec<Element>, place: &mut usize, script: &mut Script<'_>) -> bool {
+/// Edits the element at `index`, counting all elements from the front, including nested ones. If it is not
+/// found, `index` is reduced by the number of elements seen.
+fn edit(elements: &mut Vec<Element>, index: &mut usize, script: &mut Script<'_>) -> bool {
     for at in 0..elements.len() {
-        if *place == 0 {
+        if *index == 0 {
             match script.below(6) {
                 0 => drop(elements.remove(at)),
                 1 => elements.insert(at, elements[at].clone()),
@@ -90,7 +90,7 @@ fn edit(elements: &mut Vec<Element>, place: &mut usize, script: &mut Script<'_>)
                     let other = usize::from(script.byte()) % elements.len();
                     elements.swap(at, other);
                 }
-                4 => elements[at].content = Content::Bytes(script.piece().to_vec()),
+                4 => elements[at].content = Content::Bytes(script.bytes().to_vec()),
                 _ => {
                     let bytes = edited_bytes(&written(&elements[at].content), script);
                     elements[at].content = Content::Bytes(bytes);
@@ -98,9 +98,9 @@ fn edit(elements: &mut Vec<Element>, place: &mut usize, script: &mut Script<'_>)
             }
             return true;
         }
-        *place -= 1;
+        *index -= 1;
         if let Content::Elements(inner) = &mut elements[at].content
-            && edit(inner, place, script)
+            && edit(inner, index, script)
         {
             return true;
         }

@@ -5,12 +5,12 @@
 //! `tests/replay.rs` checks that the files in `corpus` cause no findings.
 //!
 //! - data from a disk: [`log_files`], [`formation_record`], [`anchor_slots`], [`state_records`],
-//!   [`trust_records`], [`command`], [`blob_name`], [`papers_file`], [`login_file`];
+//!   [`trust_records`], [`command`], [`blob_name`], [`credentials_file`], [`login_file`];
 //! - data from peers: [`peer_message`], [`snapshot_page`], [`discovery_record`], and after the parsers
 //!   [`any_message`];
 //! - data from anybody who can reach a node, or who is reached instead of one: [`tls_bytes`],
 //!   [`certificate`], [`certificate_request`], [`admission`], and over HTTP [`http_head`], [`http_form`],
-//!   [`http_pieces`];
+//!   [`http_chunks`];
 //! - data from clients and operators: [`client_request`], [`config_file`], [`token_text`].
 //!
 //! An attacker who can write to a disk can also correct its checksums. The targets therefore correct
@@ -20,17 +20,17 @@
 //! HTTP itself is not covered, because libraries parse it. Of HTTP/2, the node itself only counts the first
 //! bytes of a connection.
 
-mod circle;
 mod der;
 mod handshake;
+mod pki;
+mod scratch;
 mod script;
-mod shelf;
 mod targets;
 
 pub use targets::{
     admission, anchor_slots, any_message, blob_name, certificate, certificate_request, client_request,
-    command, config_file, discovery_record, formation_record, http_form, http_head, http_pieces, log_files,
-    login_file, papers_file, peer_message, snapshot_page, state_records, tls_bytes, token_text,
+    command, config_file, credentials_file, discovery_record, formation_record, http_chunks, http_form,
+    http_head, log_files, login_file, peer_message, snapshot_page, state_records, tls_bytes, token_text,
     trust_records,
 };
 
@@ -52,10 +52,10 @@ pub const TARGETS: [(&str, Target); 23] = [
     ("formation_record", formation_record),
     ("http_form", http_form),
     ("http_head", http_head),
-    ("http_pieces", http_pieces),
+    ("http_chunks", http_chunks),
     ("log_files", log_files),
     ("login_file", login_file),
-    ("papers_file", papers_file),
+    ("credentials_file", credentials_file),
     ("peer_message", peer_message),
     ("snapshot_page", snapshot_page),
     ("state_records", state_records),

@@ -45,19 +45,19 @@ impl<'a> Script<'a> {
     }
 
     /// As many bytes as the next byte says, or all remaining ones.
-    pub fn piece(&mut self) -> &'a [u8] {
+    pub fn bytes(&mut self) -> &'a [u8] {
         let length = usize::from(self.byte());
-        let (piece, rest) = self.rest.split_at(length.min(self.rest.len()));
+        let (data, rest) = self.rest.split_at(length.min(self.rest.len()));
         self.rest = rest;
-        piece
+        data
     }
 
-    /// Like [`piece`](Script::piece), but with a length of two bytes.
-    pub fn long_piece(&mut self) -> &'a [u8] {
+    /// Like [`bytes`](Script::bytes), but with a length of two bytes.
+    pub fn long_bytes(&mut self) -> &'a [u8] {
         let length = usize::from(self.byte()) | usize::from(self.byte()) << 8;
-        let (piece, rest) = self.rest.split_at(length.min(self.rest.len()));
+        let (data, rest) = self.rest.split_at(length.min(self.rest.len()));
         self.rest = rest;
-        piece
+        data
     }
 
     pub fn rest(self) -> &'a [u8] {

@@ -7,7 +7,7 @@ const FILES_MAX: usize = 50;
 const FILE_MAX_BYTES: u64 = 4 << 10;
 
 #[test]
-fn no_target_minds_what_the_corpus_holds() {
+fn corpus_causes_no_findings() {
     for (name, target) in fuzz::TARGETS {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(name);
         let mut files: Vec<_> = fs::read_dir(&folder).unwrap().map(|item| item.unwrap().path()).collect();

@@ -11,11 +11,11 @@ pub enum Action {
     Delete { existed: Option<bool> },
     /// `found`: the value; `None` if the key does not exist.
     Read { found: Option<u64> },
-    /// A conditional write, or one whose answer contains a revision. `told`: the answer; `None` until there
+    /// A conditional write, or one whose answer contains a revision. `reply` is `None` until there
     /// is one.
-    Put { value: u64, when: When, told: Option<Told> },
-    /// A conditional delete. `told`: as for `Put`.
-    Remove { when: When, told: Option<Told> },
+    Put { value: u64, when: When, reply: Option<Reply> },
+    /// A conditional delete. `reply`: as for `Put`.
+    Remove { when: When, reply: Option<Reply> },
     /// A read whose answer also contains the revision.
     Get { found: Option<Held> },
 }
@@ -31,7 +31,7 @@ pub enum When {
 
 /// The answer to a `Put` or `Remove`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Told {
+pub enum Reply {
     /// The operation was executed. `revision`: the new revision; `None` if the answer does not contain it, as
     /// after a `Remove`.
     Done { revision: Option<u64> },
@@ -126,7 +126,7 @@ impl History {
         for operations in by_key.values_mut() {
             operations.sort_by_key(|operation| operation.called);
             assert_values_differ(operations);
-            operations.iter().for_each(assert_told_with_the_answer);
+            operations.iter().for_each(assert_reply_matches_return);
         }
         by_key
     }
@@ -139,8 +139,8 @@ impl Action {
             Action::Write { value } => Action::Write { value },
             Action::Delete { .. } => Action::Delete { existed: None },
             Action::Read { .. } => Action::Read { found: None },
-            Action::Put { value, when, .. } => Action::Put { value, when, told: None },
-            Action::Remove { when, .. } => Action::Remove { when, told: None },
+            Action::Put { value, when, .. } => Action::Put { value, when, reply: None },
+            Action::Remove { when, .. } => Action::Remove { when, reply: None },
             Action::Get { .. } => Action::Get { found: None },
         }
     }
@@ -148,7 +148,7 @@ impl Action {
     /// The value that the action writes, unless the answer says that it was not written.
     pub(crate) fn written(self) -> Option<u64> {
         match self {
-            Action::Write { value } | Action::Put { value, told: None | Some(Told::Done { .. }), .. } => {
+            Action::Write { value } | Action::Put { value, reply: None | Some(Reply::Done { .. }), .. } => {
                 Some(value)
             }
             _ => None,
@@ -178,11 +178,11 @@ fn assert_values_differ(operations: &[Operation]) {
     }
 }
 
-fn assert_told_with_the_answer(operation: &Operation) {
-    if let Action::Put { told, .. } | Action::Remove { told, .. } = operation.action {
+fn assert_reply_matches_return(operation: &Operation) {
+    if let Action::Put { reply, .. } | Action::Remove { reply, .. } = operation.action {
         assert!(
-            told.is_some() == operation.returned.is_some(),
-            "an operation is told what became of it if and only if it returns: {operation:?}"
+            reply.is_some() == operation.returned.is_some(),
+            "an operation has a reply if and only if it returns: {operation:?}"
         );
     }
 }

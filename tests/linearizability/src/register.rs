@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 
-use crate::history::{Action, Operation, Told, When};
+use crate::history::{Action, Operation, Reply, When};
 
 /// The revisions of values, from all answers in the history. They only save the search from trying orders
 /// that must fail.
@@ -23,7 +23,7 @@ pub struct State {
     /// The highest known revision; 0 before the first.
     revision: u64,
     /// Whether `revision` belongs to the current value.
-    told: bool,
+    is_current: bool,
 }
 
 /// Returns the state after `action`, or `None` if its answer is impossible in `state`. An action without an
@@ -40,19 +40,19 @@ pub fn apply(state: State, action: Action, facts: &Facts) -> Option<State> {
         Action::Get { found: Some(held) } => {
             state.at(held.revision, facts).filter(|state| state.value == Some(held.value))
         }
-        Action::Put { value, when, told } => match told {
+        Action::Put { value, when, reply } => match reply {
             None => state.fulfilling(when, facts)?.written(value, None, facts),
-            Some(Told::Done { revision }) => state.fulfilling(when, facts)?.written(value, revision, facts),
-            Some(Told::ConditionFalse { now }) => state.refusing(when, now, facts),
-            Some(Told::Absent) => None,
+            Some(Reply::Done { revision }) => state.fulfilling(when, facts)?.written(value, revision, facts),
+            Some(Reply::ConditionFalse { now }) => state.refusing(when, now, facts),
+            Some(Reply::Absent) => None,
         },
-        Action::Remove { when, told } => match told {
+        Action::Remove { when, reply } => match reply {
             None => Some(state.fulfilling(when, facts)?.emptied()),
-            Some(Told::Done { .. }) => {
+            Some(Reply::Done { .. }) => {
                 state.fulfilling(when, facts).filter(|state| state.value.is_some()).map(State::emptied)
             }
-            Some(Told::ConditionFalse { now }) => state.refusing(when, now, facts),
-            Some(Told::Absent) => state.fulfilling(when, facts).filter(|state| state.value.is_none()),
+            Some(Reply::ConditionFalse { now }) => state.refusing(when, now, facts),
+            Some(Reply::Absent) => state.fulfilling(when, facts).filter(|state| state.value.is_none()),
         },
     }
 }
@@ -61,14 +61,14 @@ impl Facts {
     pub fn of(operations: &[Operation]) -> Facts {
         let mut facts = Facts::default();
         for operation in operations {
-            let told = match operation.action {
+            let reply = match operation.action {
                 Action::Get { found: Some(held) } => Some((held.value, held.revision)),
-                Action::Put { value, told: Some(Told::Done { revision: Some(revision) }), .. } => {
+                Action::Put { value, reply: Some(Reply::Done { revision: Some(revision) }), .. } => {
                     Some((value, revision))
                 }
                 _ => None,
             };
-            if let Some((value, revision)) = told {
+            if let Some((value, revision)) = reply {
                 facts.revisions.insert(value, revision);
                 facts.values.insert(revision, value);
             }
@@ -80,11 +80,11 @@ impl Facts {
 impl State {
     /// The revision of the value, if it is known.
     pub fn revision(&self) -> Option<u64> {
-        (self.value.is_some() && self.told).then_some(self.revision)
+        (self.value.is_some() && self.is_current).then_some(self.revision)
     }
 
     fn written(self, value: u64, revision: Option<u64>, facts: &Facts) -> Option<State> {
-        let unknown = State { value: Some(value), told: false, ..self };
+        let unknown = State { value: Some(value), is_current: false, ..self };
         match revision.or_else(|| facts.revisions.get(&value).copied()) {
             None => Some(unknown),
             Some(revision) => unknown.at(revision, facts),
@@ -92,18 +92,18 @@ impl State {
     }
 
     fn emptied(self) -> State {
-        State { value: None, told: false, ..self }
+        State { value: None, is_current: false, ..self }
     }
 
     /// The same state, with the information that the value has this revision.
     fn at(self, revision: u64, facts: &Facts) -> Option<State> {
         let value = self.value?;
-        let possible = if self.told {
+        let possible = if self.is_current {
             revision == self.revision
         } else {
             revision > self.revision && facts.values.get(&revision).is_none_or(|owner| *owner == value)
         };
-        possible.then_some(State { revision, told: true, ..self })
+        possible.then_some(State { revision, is_current: true, ..self })
     }
 
     fn fulfilling(self, when: When, facts: &Facts) -> Option<State> {

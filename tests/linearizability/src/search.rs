@@ -19,7 +19,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 
-use crate::history::{Action, History, Operation, Told, When};
+use crate::history::{Action, History, Operation, Reply, When};
 use crate::register::{self, Facts, State};
 
 /// The default limit on the number of states that the search may reach for one key. It suffices for some
@@ -121,10 +121,10 @@ fn read_of_what_was_not_written(key: u64, operations: &[Operation]) -> Option<St
 fn without_unnoticed_writes(mut operations: Vec<Operation>) -> Vec<Operation> {
     let notices = |operation: &Operation| match operation.action {
         Action::Delete { existed } => existed.is_some(),
-        Action::Put { when, told, .. } => {
-            when != When::Always || matches!(told, Some(Told::ConditionFalse { .. } | Told::Absent))
+        Action::Put { when, reply, .. } => {
+            when != When::Always || matches!(reply, Some(Reply::ConditionFalse { .. } | Reply::Absent))
         }
-        Action::Remove { when, told } => when != When::Always || told.is_some(),
+        Action::Remove { when, reply } => when != When::Always || reply.is_some(),
         Action::Write { .. } | Action::Read { .. } | Action::Get { .. } => false,
     };
     if operations.iter().any(notices) {
@@ -170,9 +170,9 @@ fn alike_before(
     for (index, operation) in operations.iter().enumerate() {
         let does = match operation.action {
             Action::Write { .. } => (true, When::Always),
-            Action::Put { when, told: None | Some(Told::Done { revision: None }), .. } => (true, when),
+            Action::Put { when, reply: None | Some(Reply::Done { revision: None }), .. } => (true, when),
             Action::Delete { existed: None } => (false, When::Always),
-            Action::Remove { when, told: None } => (false, when),
+            Action::Remove { when, reply: None } => (false, when),
             _ => continue,
         };
         if operation.action.written().is_some_and(|value| first_reads.contains_key(&value)) {
@@ -285,12 +285,12 @@ impl<'a> Search<'a> {
         }
         let open_words = deadlines.iter().filter(|deadline| deadline.is_none()).count().div_ceil(WORD_BITS);
         let (mut next_open, mut next_ended) = (0, open_words * WORD_BITS);
-        let place = |deadline: &Option<u64>| {
+        let bit_of = |deadline: &Option<u64>| {
             let next = if deadline.is_none() { &mut next_open } else { &mut next_ended };
             *next += 1;
             *next - 1
         };
-        let bit = deadlines.iter().map(place).collect();
+        let bit = deadlines.iter().map(bit_of).collect();
         Search {
             operations,
             next: (0..slots).map(|slot| (slot + 1) % slots).collect(),
@@ -489,13 +489,13 @@ impl fmt::Display for When {
     }
 }
 
-impl fmt::Display for Told {
+impl fmt::Display for Reply {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Told::Done { revision } => write!(f, ", told that it was done{}", shown_revision(*revision)),
-            Told::ConditionFalse { now: None } => write!(f, ", told that there was nothing"),
-            Told::ConditionFalse { now } => write!(f, ", told that it was{}", shown_revision(*now)),
-            Told::Absent => write!(f, ", told that there was nothing to delete"),
+            Reply::Done { revision } => write!(f, ", reply: done{}", shown_revision(*revision)),
+            Reply::ConditionFalse { now: None } => write!(f, ", reply: key absent"),
+            Reply::ConditionFalse { now } => write!(f, ", reply: condition false{}", shown_revision(*now)),
+            Reply::Absent => write!(f, ", reply: nothing to delete"),
         }
     }
 }
@@ -505,7 +505,7 @@ impl fmt::Display for Operation {
         write!(f, "client {} ", self.client)?;
         match self.action {
             Action::Write { value } => write!(f, "wrote {value}")?,
-            Action::Delete { existed: Some(false) } => write!(f, "deleted, told that there was nothing")?,
+            Action::Delete { existed: Some(false) } => write!(f, "deleted, reply: key absent")?,
             Action::Delete { .. } => write!(f, "deleted")?,
             Action::Read { found } => write!(f, "read {}", shown_value(found))?,
             Action::Get { found: None } => write!(f, "read nothing")?,
@@ -515,8 +515,10 @@ impl fmt::Display for Operation {
             Action::Put { value, when, .. } => write!(f, "wrote {value}{when}")?,
             Action::Remove { when, .. } => write!(f, "deleted{when}")?,
         }
-        if let Action::Put { told: Some(told), .. } | Action::Remove { told: Some(told), .. } = self.action {
-            write!(f, "{told}")?;
+        if let Action::Put { reply: Some(reply), .. } | Action::Remove { reply: Some(reply), .. } =
+            self.action
+        {
+            write!(f, "{reply}")?;
         }
         match self.returned {
             Some(returned) => write!(f, " between {} and {returned}", self.called),

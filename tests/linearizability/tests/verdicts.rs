@@ -1,6 +1,6 @@
 //! Histories with a known verdict, and random ones whose verdict is determined by a slow, simple search.
 
-use linearizability::{Action, Call, Held, History, Operation, STEPS_MAX, Told, Verdict, When, check};
+use linearizability::{Action, Call, Held, History, Operation, Reply, STEPS_MAX, Verdict, When, check};
 
 /// `(action, called, returned)` on key 1, each by its own client.
 fn history(operations: &[(Action, u64, Option<u64>)]) -> History {
@@ -90,12 +90,12 @@ fn a_deleted_key_comes_back() {
 }
 
 #[test]
-fn a_delete_of_nothing_tells_that_a_write_was_lost() {
+fn delete_of_nothing_reveals_a_lost_write() {
     fits_not(&[(write(1), 0, Some(1)), (NOTHING_TO_DELETE, 2, Some(3))], "nothing");
 }
 
 #[test]
-fn a_write_of_unknown_outcome_may_happen_late_or_never_but_once() {
+fn unknown_write_happens_at_most_once() {
     fits(&[(write(1), 0, None), (READ_NOTHING, 5, Some(6)), (read(1), 7, Some(8))]);
     fits(&[(write(1), 0, None), (READ_NOTHING, 5, Some(6)), (READ_NOTHING, 7, Some(8))]);
     fits_not(
@@ -105,7 +105,7 @@ fn a_write_of_unknown_outcome_may_happen_late_or_never_but_once() {
 }
 
 #[test]
-fn a_write_of_unknown_outcome_that_nobody_read_still_explains_a_delete() {
+fn unread_unknown_write_explains_a_delete() {
     fits(&[(write(1), 0, None), (DELETED, 5, Some(6))]);
 }
 
@@ -165,7 +165,7 @@ fn a_search_that_takes_too_long_is_no_verdict() {
 }
 
 #[test]
-fn a_key_without_a_verdict_does_not_hide_a_violation_on_the_next() {
+fn undecided_key_does_not_hide_a_violation() {
     let mut operations: Vec<_> = nested_writes(0..30, 0, 100).collect();
     operations.extend([(read(3), 101, Some(102)), (read(4), 103, Some(104))]);
     let mut both = history(&operations);
@@ -177,7 +177,7 @@ fn a_key_without_a_verdict_does_not_hide_a_violation_on_the_next() {
 
 /// The last read makes the search try everything else first.
 #[test]
-fn a_hundred_writes_of_unknown_outcome_leave_a_verdict() {
+fn hundred_unknown_writes_get_a_verdict() {
     let mut operations: Vec<_> = (0..100).map(|value| (write(value), value, None)).collect();
     operations.extend((0..20).map(|turn| (DELETED, 200 + 2 * turn, Some(201 + 2 * turn))));
     operations.push((write(1_000), 300, Some(301)));
@@ -187,7 +187,7 @@ fn a_hundred_writes_of_unknown_outcome_leave_a_verdict() {
 }
 
 #[test]
-fn a_hundred_writes_of_unknown_outcome_and_a_read_of_each_leave_a_verdict() {
+fn hundred_unknown_writes_with_reads_get_a_verdict() {
     let mut operations: Vec<_> = (0..100).map(|value| (write(value), value, None)).collect();
     operations.extend((0..100).rev().map(|value| (read(value), 1_000 - 2 * value, Some(1_001 - 2 * value))));
     fits(&operations);
@@ -195,16 +195,16 @@ fn a_hundred_writes_of_unknown_outcome_and_a_read_of_each_leave_a_verdict() {
     fits_not(&operations, "read 7");
 }
 
-fn put(value: u64, when: When, told: Told) -> Action {
-    Action::Put { value, when, told: Some(told) }
+fn put(value: u64, when: When, reply: Reply) -> Action {
+    Action::Put { value, when, reply: Some(reply) }
 }
 
-fn done_at(revision: u64) -> Told {
-    Told::Done { revision: Some(revision) }
+fn done_at(revision: u64) -> Reply {
+    Reply::Done { revision: Some(revision) }
 }
 
-fn refused_at(revision: u64) -> Told {
-    Told::ConditionFalse { now: Some(revision) }
+fn refused_at(revision: u64) -> Reply {
+    Reply::ConditionFalse { now: Some(revision) }
 }
 
 fn get(value: u64, revision: u64) -> Action {
@@ -219,9 +219,13 @@ fn conditions_hold_and_fail_as_the_key_stands() {
         (put(3, When::Revision(5), done_at(8)), 4, Some(5)),
         (get(3, 8), 6, Some(7)),
         (put(4, When::Revision(5), refused_at(8)), 8, Some(9)),
-        (Action::Remove { when: When::Revision(8), told: Some(Told::Done { revision: None }) }, 10, Some(11)),
-        (put(5, When::Revision(8), Told::ConditionFalse { now: None }), 12, Some(13)),
-        (Action::Remove { when: When::Always, told: Some(Told::Absent) }, 14, Some(15)),
+        (
+            Action::Remove { when: When::Revision(8), reply: Some(Reply::Done { revision: None }) },
+            10,
+            Some(11),
+        ),
+        (put(5, When::Revision(8), Reply::ConditionFalse { now: None }), 12, Some(13)),
+        (Action::Remove { when: When::Always, reply: Some(Reply::Absent) }, 14, Some(15)),
     ]);
 }
 
@@ -236,7 +240,7 @@ fn two_clients_both_create_the_key() {
 #[test]
 fn two_clients_replace_the_same_revision() {
     let created = (put(1, When::Always, done_at(5)), 0, Some(1));
-    let replaced = |value, told| (put(value, When::Revision(5), told), 2, Some(9));
+    let replaced = |value, reply| (put(value, When::Revision(5), reply), 2, Some(9));
     fits(&[created, replaced(2, done_at(6)), replaced(3, refused_at(6))]);
     fits_not(&[created, replaced(2, done_at(6)), replaced(3, done_at(7))], "if at revision 5");
 }
@@ -248,7 +252,7 @@ fn a_condition_fails_though_it_held() {
             (put(1, When::Always, done_at(5)), 0, Some(1)),
             (put(2, When::Revision(5), refused_at(5)), 2, Some(3)),
         ],
-        "told that it was",
+        "reply: condition false",
     );
 }
 
@@ -266,35 +270,35 @@ fn a_value_has_two_revisions() {
 }
 
 #[test]
-fn whoever_is_refused_learns_the_revision_of_a_write_of_unknown_outcome() {
-    let unknown = (Action::Put { value: 1, when: When::Absent, told: None }, 0, None);
+fn refusal_reveals_the_revision_of_an_unknown_write() {
+    let unknown = (Action::Put { value: 1, when: When::Absent, reply: None }, 0, None);
     let refused = (put(2, When::Absent, refused_at(5)), 2, Some(3));
     fits(&[unknown, refused, (put(3, When::Revision(5), done_at(6)), 4, Some(5)), (get(3, 6), 6, Some(7))]);
     fits_not(&[unknown, refused, (get(1, 6), 4, Some(5))], "at revision 6");
 }
 
 #[test]
-fn a_conditional_write_of_unknown_outcome_happens_only_where_its_condition_holds() {
+fn unknown_conditional_write_obeys_its_condition() {
     let created = (put(1, When::Always, done_at(5)), 0, Some(1));
-    let unknown = |when| (Action::Put { value: 2, when, told: None }, 2, None);
+    let unknown = |when| (Action::Put { value: 2, when, reply: None }, 2, None);
     fits(&[created, unknown(When::Revision(5)), (read(2), 4, Some(5))]);
     fits_not(&[created, unknown(When::Absent), (read(2), 4, Some(5))], "if absent");
 }
 
 #[test]
 fn of_a_read_without_an_answer_nothing_remains() {
-    let asked = Action::Put { value: 1, when: When::Absent, told: None };
+    let asked = Action::Put { value: 1, when: When::Absent, reply: None };
     let mut recorded = History::new();
     recorded.done(Call::new(1, 1, asked, 0), put(1, When::Absent, done_at(5)), 1);
     recorded.unknown(Call::new(1, 1, Action::Get { found: None }, 2));
-    recorded.unknown(Call::new(1, 1, Action::Remove { when: When::Always, told: None }, 4));
+    recorded.unknown(Call::new(1, 1, Action::Remove { when: When::Always, reply: None }, 4));
     assert_eq!(recorded.operations().len(), 2);
 }
 
 #[test]
 #[should_panic(expected = "answers")]
 fn the_answer_to_another_question_is_not_taken() {
-    let asked = Action::Put { value: 1, when: When::Absent, told: None };
+    let asked = Action::Put { value: 1, when: When::Absent, reply: None };
     History::new().done(Call::new(1, 1, asked, 0), put(2, When::Absent, done_at(5)), 1);
 }
 
@@ -365,7 +369,7 @@ fn explained_by_some_order(
 }
 
 #[test]
-fn random_small_histories_get_the_verdict_of_a_search_through_every_order() {
+fn verdicts_match_exhaustive_search() {
     let mut random = Random(0x9e37_79b9_7f4a_7c15);
     let mut counts = [0, 0];
     for round in 0..50_000 {
@@ -376,5 +380,5 @@ fn random_small_histories_get_the_verdict_of_a_search_through_every_order() {
         assert_eq!(matches!(verdict, Verdict::Ok), expected, "round {round}: {operations:?}: {verdict:?}");
         counts[expected as usize] += 1;
     }
-    assert!(counts.iter().all(|count| *count > 5_000), "too one-sided to tell anything: {counts:?}");
+    assert!(counts.iter().all(|count| *count > 5_000), "too one-sided to prove anything: {counts:?}");
 }

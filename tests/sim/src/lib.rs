@@ -15,6 +15,7 @@
 
 pub mod cards;
 pub mod formation;
+pub mod log_model;
 #[cfg(feature = "planted")]
 pub mod mutants;
 pub mod properties;

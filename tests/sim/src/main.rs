@@ -10,7 +10,7 @@ use std::{
 };
 
 use sim::{
-    cards::Story,
+    cards::Scenario,
     run::{Faults, Plan},
     runner,
     shrink::replay_line,
@@ -20,7 +20,7 @@ use sim::{
 const USAGE: &str = "usage: sim run [--seed FIRST] [--seeds N]          run seeds
        sim soak --minutes N [--seed FIRST]        run seeds until the time is up
        sim cards                                  what slow cards cost, as a table
-       sim cards --seed FIRST [--seeds N]         play stories of slow cards
+       sim cards --seed FIRST [--seeds N]         run scenarios with slow cards
        sim replay SEED [--faults BITS] [--events N] [--bug NAME]
        sim mutants [--seeds N] [--bug NAME]       plant each bug, see it found    (feature `planted`)
        sim stage                                  all that the stage demands      (feature `planted`)";
@@ -69,7 +69,7 @@ fn command(words: &[String]) -> Result<bool, String> {
             stage::plant(option(words, "--bug"))?;
             let played = first..first.saturating_add(number("--seeds", 1)?);
             let failed = played.filter_map(|seed| {
-                Story::of_seed(seed).err().map(|what| println!("FAILED seed {seed}: {what}"))
+                Scenario::of_seed(seed).err().map(|what| println!("FAILED seed {seed}: {what}"))
             });
             Ok(failed.count() == 0)
         }
@@ -121,12 +121,11 @@ fn run_seeds(seeds: std::ops::Range<u64>, until: Option<Instant>) -> (Summary, D
     runner::run_many(
         seeds,
         threads,
-        until,
         Plan::of,
         || {},
         |seed, ended| {
             summary.take(Plan::of(seed), &ended);
-            true
+            until.is_none_or(|until| Instant::now() < until)
         },
     );
     (summary, start.elapsed())

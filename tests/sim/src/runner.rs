@@ -8,7 +8,6 @@ use std::{
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     thread,
-    time::Instant,
 };
 
 use crate::{
@@ -31,10 +30,10 @@ pub struct Ended {
 /// of its run.
 pub fn catch_panics() {
     set_hook(Box::new(|info| {
-        let place = info.location().map(|at| format!("{}:{}", at.file(), at.line())).unwrap_or_default();
+        let location = info.location().map(|at| format!("{}:{}", at.file(), at.line())).unwrap_or_default();
         let text = info.payload().downcast_ref::<String>().cloned();
         let text = text.or_else(|| info.payload().downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        PANIC.set(Some(format!("{} ({place})", text.unwrap_or_default())));
+        PANIC.set(Some(format!("{} ({location})", text.unwrap_or_default())));
     }));
 }
 
@@ -56,12 +55,11 @@ pub fn threads() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Runs the seeds in order until all are done, the time is up, or `each` returns false. `each` is called at
+/// Runs the seeds in order until all are done or `each` returns false. `each` is called at
 /// the end of every run.
 pub fn run_many(
     seeds: std::ops::Range<u64>,
     threads: usize,
-    until: Option<Instant>,
     plan_of: impl Fn(u64) -> Plan + Sync,
     on_start: impl Fn() + Sync,
     each: impl FnMut(u64, Ended) -> bool + Send,
@@ -73,7 +71,7 @@ pub fn run_many(
         for _ in 0..threads {
             scope.spawn(|| {
                 on_start();
-                while !enough.load(Ordering::Relaxed) && until.is_none_or(|until| Instant::now() < until) {
+                while !enough.load(Ordering::Relaxed) {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= seeds.end {
                         break;

@@ -3,15 +3,14 @@
 use std::{
     env,
     panic::{AssertUnwindSafe, catch_unwind},
+    thread,
 };
 
 /// Runs `property` for each seed in `0..count`, or only for the one in the environment variable `SIM_SEED`.
 ///
-/// `test` is the name of the test's file, which is needed for the command that replays a failure.
-///
 /// # Panics
 /// Panics at the first seed whose run violates the property or panics.
-pub fn each(test: &str, count: u64, mut property: impl FnMut(u64) -> Result<(), String>) {
+pub fn each(count: u64, mut property: impl FnMut(u64) -> Result<(), String>) {
     let seeds = match env::var("SIM_SEED") {
         Ok(seed) => {
             let seed: u64 = seed.parse().expect("SIM_SEED is a number");
@@ -25,6 +24,8 @@ pub fn each(test: &str, count: u64, mut property: impl FnMut(u64) -> Result<(), 
             Ok(Err(broken)) => broken,
             Err(_) => "panicked (see above)".into(),
         };
-        panic!("seed {seed}: {broken}\nreplay: SIM_SEED={seed} cargo test --release -p sim --test {test}");
+        // The test harness names each thread after its test.
+        let test = thread::current().name().unwrap_or_default().to_owned();
+        panic!("seed {seed}: {broken}\nreplay: SIM_SEED={seed} cargo test -p sim {test}");
     }
 }

@@ -32,7 +32,6 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
         runner::run_many(
             0..seeds,
             runner::threads(),
-            None,
             Plan::of,
             || plant_here(Some(mutant.bug)),
             |seed, ended| {
@@ -86,7 +85,6 @@ pub fn run() -> bool {
     runner::run_many(
         0..u64::MAX,
         runner::threads(),
-        None,
         Plan::of,
         || plant_here(None),
         |seed, ended| {
@@ -118,7 +116,6 @@ fn runs_twice() -> bool {
         runner::run_many(
             0..TWICE_SEEDS,
             runner::threads(),
-            None,
             Plan::of,
             || plant_here(None),
             |seed, ended| {

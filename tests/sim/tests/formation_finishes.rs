@@ -14,7 +14,7 @@ const FORMED_WITHIN_TICKS: u64 = 200;
 
 #[test]
 fn exactly_the_wanted_boards_become_one_cluster() {
-    seeds::each("formation_finishes", SEEDS, |seed| {
+    seeds::each(SEEDS, |seed| {
         let mut rng = Rng::new(seed);
         let scenario = Scenario::exact(&mut rng);
         let storm = rng.between(0, STORM_TICKS);

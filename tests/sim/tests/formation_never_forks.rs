@@ -13,7 +13,7 @@ const TICKS: u64 = 400;
 
 #[test]
 fn boards_of_one_name_never_make_two_clusters() {
-    seeds::each("formation_never_forks", SEEDS, |seed| {
+    seeds::each(SEEDS, |seed| {
         let mut rng = Rng::new(seed);
         let scenario =
             if rng.chance(700) { Scenario::any(&mut rng) } else { Scenario::exact_with_wipes(&mut rng) };
@@ -26,7 +26,7 @@ fn boards_of_one_name_never_make_two_clusters() {
 
 #[test]
 fn the_checks_notice_each_flaw() {
-    for flaw in [Flaw::ToldBeforeDurable, Flaw::SecondPromise, Flaw::MajorityIsEnough] {
+    for flaw in [Flaw::SentBeforeDurable, Flaw::SecondPromise, Flaw::MajorityIsEnough] {
         assert!(is_noticed(flaw, SEEDS, TICKS, Scenario::any), "{flaw:?}");
     }
 }

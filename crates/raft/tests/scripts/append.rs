@@ -62,7 +62,7 @@ fn a_conflict_truncates_and_lowers_what_is_durable_at_once() {
 }
 
 #[test]
-fn what_is_committed_here_is_kept_from_a_leader_that_has_lost_it() {
+fn committed_entries_survive_a_leader_that_lost_them() {
     let mut member = Member::with(3, &[1], |_| {});
     member.hear(2, 1, append(id(1, 1), &[1, 1], 2));
     member.sync();
@@ -194,7 +194,7 @@ fn a_stale_rejection_changes_nothing() {
 }
 
 #[test]
-fn a_peer_that_lost_what_was_sent_is_found_by_the_heartbeat_and_served_again() {
+fn heartbeat_detects_lost_appends() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.propose("lost on the way");
@@ -213,7 +213,7 @@ fn a_peer_that_lost_what_was_sent_is_found_by_the_heartbeat_and_served_again() {
 }
 
 #[test]
-fn a_rejection_that_teaches_nothing_is_not_answered_before_the_next_heartbeat() {
+fn repeated_rejection_waits_for_the_next_heartbeat() {
     // A peer whose disk has lost acknowledged entries rejects forever. The leader must repeat its probes at
     // the pace of heartbeats, not of the network.
     let mut leader = Member::of(3);
@@ -232,7 +232,7 @@ fn a_rejection_that_teaches_nothing_is_not_answered_before_the_next_heartbeat() 
 }
 
 #[test]
-fn an_accepted_probe_from_before_is_corrected_by_the_next_heartbeat() {
+fn heartbeat_corrects_a_stale_probe_reply() {
     // The peer accepted entries up to 3, crashed before they were on its disk, and reported that. Its earlier
     // answer arrives last.
     let mut leader = Member::of(3);

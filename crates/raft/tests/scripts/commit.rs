@@ -16,7 +16,7 @@ fn the_leaders_own_entry_counts_at_its_own_sync() {
 }
 
 #[test]
-fn a_quorum_without_the_leaders_disk_commits_but_the_leader_applies_only_what_it_holds() {
+fn leader_applies_only_its_durable_entries() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     let index = leader.propose("x");
@@ -28,7 +28,7 @@ fn a_quorum_without_the_leaders_disk_commits_but_the_leader_applies_only_what_it
 }
 
 #[test]
-fn what_a_peer_has_matched_does_not_count_before_it_is_durable_there() {
+fn only_durable_entries_count_towards_commit() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     let index = leader.propose("x");
@@ -79,7 +79,7 @@ fn an_acknowledgement_beyond_the_leaders_log_is_not_counted() {
 }
 
 #[test]
-fn a_followers_commit_follows_only_as_far_as_matched_in_this_term() {
+fn follower_commits_only_matched_entries() {
     // Entries 2 and 3 may differ from the leader's, whose commit index already covers them.
     let mut member = Member::with(3, &[1, 1, 1], |_| {});
     member.hear(2, 2, heartbeat(id(1, 1), 3));
@@ -101,7 +101,7 @@ fn the_commit_index_never_goes_back() {
 }
 
 #[test]
-fn a_configuration_is_in_force_while_its_entry_is_in_the_log() {
+fn configuration_is_active_while_in_the_log() {
     let mut member = Member::with(3, &[1], |_| {});
     let (old, new) = (member.node.membership().clone(), Membership::of_voters([2, 3, 4].map(NodeId)));
     let raft::Message::Append(mut change) = append(id(1, 1), &[2], 1) else { unreachable!() };

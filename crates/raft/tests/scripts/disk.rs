@@ -63,7 +63,7 @@ fn a_follower_answers_heartbeats_while_its_entries_hang() {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_steps_down_once_another_voter_is_ahead() {
+fn stalled_leader_steps_down() {
     let (mut leader, _) = stalled();
     wait(&mut leader, 1_000, held(2, 1));
     assert!(leader.node.is_leader(), "when every disk hangs, another leader would be no better");
@@ -75,7 +75,7 @@ fn a_leader_whose_disk_hangs_steps_down_once_another_voter_is_ahead() {
 /// Member 3 is up, but this leader cannot reach it. So nothing is committed without its own disk, and member
 /// 2 would lead better.
 #[test]
-fn a_leader_that_reaches_too_few_gives_its_hanging_disk_five_times_as_long() {
+fn leader_needed_for_quorum_tolerates_a_longer_stall() {
     let (mut leader, _) = stalled();
     wait_with_one(&mut leader, 1_000, accepted(2));
     assert!(leader.node.is_leader(), "member 3 may as well be off, and then nobody could lead at all");
@@ -108,7 +108,7 @@ fn a_disk_is_given_as_long_again_as_the_others_needed() {
     wait(&mut leader, 440, accepted(2));
     assert!(
         leader.node.is_leader(),
-        "the others had it after 250 ticks; 250 more and the patience of 200 are not over"
+        "the others had it after 250 ticks; 250 more and the stall timeout of 200 are not over"
     );
     wait(&mut leader, 20, accepted(2));
     assert_eq!(leader.role(), RoleName::Follower);
@@ -125,7 +125,7 @@ fn a_short_hang_does_not_depose() {
 }
 
 #[test]
-fn whoever_stepped_down_for_its_disk_stands_again_only_after_a_sync() {
+fn stalled_node_campaigns_only_after_a_sync() {
     let (mut leader, term) = stalled();
     wait(&mut leader, 210, accepted(2));
     assert_eq!((leader.role(), leader.node.term()), (RoleName::Follower, Term(term)));

@@ -9,7 +9,7 @@ fn roomy(index: u64, disk_space: DiskSpace) -> Message {
 }
 
 #[test]
-fn a_new_leader_refuses_until_it_and_a_quorum_have_reported_room() {
+fn new_leader_refuses_until_a_quorum_reports_space() {
     let mut leader = Member::of(5);
     let term = leader.elect();
     leader.sync();
@@ -25,7 +25,7 @@ fn a_new_leader_refuses_until_it_and_a_quorum_have_reported_room() {
 }
 
 #[test]
-fn a_leader_without_room_refuses_whatever_the_others_have() {
+fn leader_without_space_refuses() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     for peer in [2, 3] {
@@ -50,7 +50,7 @@ fn a_refusing_leader_says_so_and_goes_on_committing() {
 }
 
 #[test]
-fn below_the_floor_entries_are_taken_only_from_a_refusing_leader() {
+fn below_the_floor_only_a_refusing_leader_appends() {
     let mut member = Member::with(3, &[1], |_| {});
     member.node.set_disk_space(DiskSpace::Floor);
     let Message::Append(two_more) = append(id(1, 1), &[1, 1], 1) else { unreachable!() };
@@ -67,7 +67,7 @@ fn below_the_floor_entries_are_taken_only_from_a_refusing_leader() {
 }
 
 #[test]
-fn below_the_floor_what_is_there_already_is_still_acknowledged() {
+fn below_the_floor_existing_entries_are_acked() {
     let mut member = Member::with(3, &[1, 1], |_| {});
     member.node.set_disk_space(DiskSpace::Floor);
     member.hear(2, 1, append(id(0, 0), &[1, 1, 1], 0));
@@ -90,7 +90,7 @@ fn a_peer_below_its_floor_is_not_sent_what_it_would_not_take() {
 }
 
 #[test]
-fn the_room_of_one_that_is_off_does_not_keep_the_others_from_committing() {
+fn space_of_an_offline_peer_does_not_block_commits() {
     let mut leader = Member::of(3);
     leader.node.set_disk_space(DiskSpace::Enough);
     let term = leader.lead();
@@ -107,7 +107,7 @@ fn the_room_of_one_that_is_off_does_not_keep_the_others_from_committing() {
 }
 
 #[test]
-fn what_left_memory_is_read_for_one_below_its_floor_only_if_all_wait_for_it() {
+fn peer_below_the_floor_catches_up_only_if_needed() {
     let mut leader = Member::with(3, &[1; 20], |config| config.cache_max_bytes = 0);
     leader.node.set_disk_space(DiskSpace::Enough);
     let term = leader.elect();

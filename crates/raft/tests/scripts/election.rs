@@ -24,7 +24,7 @@ fn candidate(member: &mut Member) {
 }
 
 #[test]
-fn a_member_that_hears_nobody_asks_again_and_again_without_raising_its_term() {
+fn isolated_member_keeps_its_term() {
     let mut member = Member::with(3, &[1, 1], |_| {});
     for _ in 0..10 {
         let ticks = member.ticks_until_it_speaks();
@@ -160,7 +160,7 @@ fn whoever_hears_a_leader_encourages_nobody() {
 }
 
 #[test]
-fn a_leader_encourages_nobody_and_a_settled_cluster_keeps_its_term() {
+fn stable_cluster_rejects_pre_votes() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.hear(3, term, Message::PreVote { last: id(9, 9) });
@@ -169,7 +169,7 @@ fn a_leader_encourages_nobody_and_a_settled_cluster_keeps_its_term() {
 }
 
 #[test]
-fn an_answer_to_an_earlier_pre_vote_is_no_encouragement_for_a_later_term() {
+fn stale_pre_vote_reply_is_ignored() {
     let mut member = Member::of(3);
     member.ticks_until_it_speaks();
     member.hear(3, 1, Message::PreVoteReply { granted: false, asked: Term(0) });
@@ -181,7 +181,7 @@ fn an_answer_to_an_earlier_pre_vote_is_no_encouragement_for_a_later_term() {
 }
 
 #[test]
-fn a_vote_for_an_earlier_candidacy_does_not_count_for_this_one() {
+fn stale_vote_is_ignored() {
     let mut member = Member::of(5);
     let mut stand = |term: u64| {
         member.ticks_until_it_speaks();
@@ -204,7 +204,7 @@ fn a_vote_for_an_earlier_candidacy_does_not_count_for_this_one() {
 /// The voter's SD card needs longer for the vote than the candidate waits. The candidate has not left the
 /// term, so the vote still counts.
 #[test]
-fn a_vote_that_comes_after_the_candidates_timer_ran_out_counts() {
+fn late_vote_counts() {
     let mut member = Member::of(5);
     candidate_of_five(&mut member);
     member.hear(2, 1, granted());
@@ -315,7 +315,7 @@ fn lost_candidacies(member: &mut Member, count: usize) -> Vec<u64> {
 }
 
 #[test]
-fn each_lost_candidacy_doubles_the_timeout_until_a_leader_is_heard() {
+fn election_timeout_backs_off() {
     let mut member = Member::of(3);
     for (lost, ticks) in lost_candidacies(&mut member, 6).into_iter().enumerate() {
         let doubled = (15 << lost)..=(30 << lost);
@@ -353,7 +353,7 @@ fn a_candidacy_overtaken_by_a_higher_term_was_lost_too() {
 }
 
 #[test]
-fn a_learner_follows_and_votes_and_stands_only_when_nobody_was_heard_for_long() {
+fn learner_campaigns_only_after_long_silence() {
     let membership = Membership {
         voters: [2, 3].map(NodeId).into(),
         learners: [(NodeId(1), raft::Intent::Stay)].into(),
@@ -375,10 +375,10 @@ fn a_learner_follows_and_votes_and_stands_only_when_nobody_was_heard_for_long() 
 }
 
 /// A learner (member 1) is a voter in a configuration that only member 4 has, in an entry of term 1. The
-/// learner has a newer entry, of term 2, in its place. Only the learner can win: member 4 would need its
+/// learner has a newer entry, of term 2, at that index. Only the learner can win: member 4 would need its
 /// vote.
 #[test]
-fn a_learner_that_a_stranded_configuration_counts_on_gets_the_cluster_going_and_hands_over() {
+fn learner_resolves_a_stranded_configuration() {
     let voters = [2, 3, 4].map(NodeId);
     let membership = Membership {
         voters: voters.into(),

@@ -44,7 +44,7 @@ fn an_append_is_bounded_and_a_single_larger_entry_goes_alone() {
 }
 
 #[test]
-fn what_is_in_flight_to_one_peer_is_bounded_until_it_is_durable_there() {
+fn inflight_bytes_per_peer_are_bounded() {
     let mut leader = Member::with(3, &[], |config| config.inflight_max_bytes = 3_000);
     let term = leader.lead();
     let last =
@@ -65,7 +65,7 @@ fn what_is_in_flight_to_one_peer_is_bounded_until_it_is_durable_there() {
 }
 
 #[test]
-fn beyond_the_bound_on_uncommitted_bytes_proposals_are_refused() {
+fn uncommitted_bytes_are_bounded() {
     let mut leader = Member::with(3, &[], |config| config.uncommitted_max_bytes = 4_000);
     let term = leader.lead();
     let taken = (0..100).take_while(|_| leader.node.propose(command(1_000)).is_ok()).count();
@@ -132,7 +132,7 @@ fn only_durable_entries_are_asked_of_the_disk() {
 }
 
 #[test]
-fn a_peer_behind_the_memory_is_served_from_the_disk() {
+fn lagging_peer_is_served_from_disk() {
     let (mut leader, term) = with_a_laggard();
     let need = leader.need[0];
     assert_eq!((need.peer.0, need.term.0, need.first, need.last), (3, term, 1, 21));
@@ -143,7 +143,7 @@ fn a_peer_behind_the_memory_is_served_from_the_disk() {
     leader.settle();
     let sent = leader.appends_to(3);
     assert_eq!((sent[0].prev.index, sent[0].entries.len()), (0, 8));
-    assert_eq!(leader.need[1].first, 9, "and the next piece is asked for");
+    assert_eq!(leader.need[1].first, 9, "and the next batch is requested");
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn what_was_read_for_an_earlier_leadership_is_dropped() {
     assert_eq!(
         (leader.need[1].first, leader.need[1].term.0),
         (1, again),
-        "the peer is where it was, and asked for anew"
+        "the peer is where it was, and the entries are requested again"
     );
     let entries = vec![entry(1, 1)];
     leader.node.entries_read(EntriesRead { peer: need.peer, term: need.term, entries: entries.clone() });
@@ -171,7 +171,7 @@ fn what_was_read_for_an_earlier_leadership_is_dropped() {
 }
 
 #[test]
-fn what_was_read_for_a_place_where_the_peer_no_longer_is_gets_dropped() {
+fn entries_read_for_a_stale_index_are_dropped() {
     let (mut leader, term) = with_a_laggard();
     let need = leader.need[0];
     leader.hear(3, term, held(5, 5));

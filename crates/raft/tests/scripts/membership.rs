@@ -6,12 +6,12 @@ use crate::member::{
     Member, accepted, append, append_membership, entry, granted, heartbeat, held, id, log, report, voters,
 };
 
-fn whole_to(index: u64, whole: u64) -> Message {
+fn complete_to(index: u64, complete_through: u64) -> Message {
     Message::Accepted {
         matched: index,
         durable: index,
         round: 0,
-        report: raft::Report { complete_through: whole, ..report(DiskSpace::Enough, index) },
+        report: raft::Report { complete_through, ..report(DiskSpace::Enough, index) },
     }
 }
 
@@ -46,21 +46,21 @@ fn in_joint_phase() -> (Member, u64, u64) {
 }
 
 #[test]
-fn a_learner_becomes_a_voter_by_itself_once_it_has_caught_up_and_is_whole() {
+fn learner_is_promoted_once_it_has_log_and_blobs() {
     let (mut leader, term) = with_learner(Intent::Promote);
     let last = leader.last();
     leader.hear(4, term, held(last, 0));
     assert!(!leader.node.membership().is_joint(), "what it has not on its disk is not caught up");
-    leader.hear(4, term, whole_to(last, 0));
+    leader.hear(4, term, complete_to(last, 0));
     assert!(!leader.node.membership().is_joint(), "blobs are missing");
-    leader.hear(4, term, whole_to(last, last));
+    leader.hear(4, term, complete_to(last, last));
     assert_eq!(*leader.node.membership(), joint(&[1, 2, 3, 4], &[1, 2, 3]));
 }
 
 /// The SD card of member 4 needs half a second for a sync. During continuous writes it always lags by that
 /// much, and never by more.
 #[test]
-fn a_learner_on_a_slow_card_becomes_a_voter_although_writes_go_on() {
+fn slow_learner_is_promoted_under_load() {
     const LAG_ENTRIES: u64 = 10;
     let (mut leader, term) = with_learner(Intent::Promote);
     let first = leader.last();
@@ -86,7 +86,7 @@ fn a_learner_on_a_slow_card_becomes_a_voter_although_writes_go_on() {
 
 /// Member 3 is down. With 4 as another voter, 1 and 2 would no longer be a majority if 4 died at once.
 #[test]
-fn a_newcomer_is_no_voter_as_long_as_the_cluster_could_not_do_without_it() {
+fn promotion_waits_while_quorum_would_need_the_newcomer() {
     let (mut leader, _) = with_learner(Intent::Promote);
     let goes_on = |leader: &mut Member, with: &[u64]| {
         for _ in 0..1_000 {
@@ -103,7 +103,7 @@ fn a_newcomer_is_no_voter_as_long_as_the_cluster_could_not_do_without_it() {
 }
 
 #[test]
-fn a_newcomer_takes_the_place_of_a_voter_that_is_off() {
+fn newcomer_replaces_an_offline_voter() {
     let (mut leader, term) = with_learner(Intent::Replace(NodeId(3)));
     for _ in 0..100 {
         leader.ticks(1);
@@ -114,7 +114,7 @@ fn a_newcomer_takes_the_place_of_a_voter_that_is_off() {
 }
 
 #[test]
-fn the_second_voter_is_needed_from_the_beginning_and_not_kept_waiting_for_that() {
+fn second_voter_is_promoted_without_waiting() {
     let mut alone = Member::of(1);
     alone.elect();
     alone.sync();
@@ -128,7 +128,7 @@ fn the_second_voter_is_needed_from_the_beginning_and_not_kept_waiting_for_that()
 #[test]
 fn a_leader_that_is_replaced_hands_over_first() {
     let (mut leader, term) = with_learner(Intent::Replace(NodeId(1)));
-    let last = leader.propose("under way");
+    let last = leader.propose("in flight");
     leader.hear(4, term, accepted(last));
     leader.hear(3, term, held(last, last - 1));
     assert!(!leader.node.membership().is_joint());
@@ -174,7 +174,7 @@ fn a_replacement_never_makes_more_voters() {
 }
 
 #[test]
-fn in_a_joint_phase_nothing_is_committed_without_a_majority_of_each_half() {
+fn joint_commit_needs_both_majorities() {
     let (mut leader, term, at) = in_joint_phase();
     leader.sync();
     leader.hear(4, term, accepted(at));
@@ -195,7 +195,7 @@ fn in_a_joint_phase_no_read_is_confirmed_by_one_half() {
 }
 
 #[test]
-fn a_read_is_answered_also_if_the_last_peer_leaves_without_a_word() {
+fn read_completes_when_the_last_peer_leaves() {
     let mut leader = Member::of(2);
     let term = leader.elect();
     leader.sync();
@@ -233,23 +233,23 @@ fn in_a_joint_phase_nobody_is_elected_by_one_half() {
 
 /// The leaving voters may be the only ones that have a blob.
 #[test]
-fn a_joint_phase_is_left_only_when_a_majority_of_the_new_voters_lacks_no_blob() {
+fn joint_phase_ends_once_new_voters_have_the_blobs() {
     let (mut leader, term, at) = in_joint_phase();
     leader.sync();
     for peer in [2, 3, 4] {
-        leader.hear(peer, term, whole_to(at, at - 1));
+        leader.hear(peer, term, complete_to(at, at - 1));
     }
     assert_eq!(leader.node.commit(), at);
     leader.node.set_complete_through(at);
     leader.settle();
-    leader.hear(3, term, whole_to(at, at));
+    leader.hear(3, term, complete_to(at, at));
     assert!(leader.node.membership().is_joint(), "the one who leaves is not asked");
-    leader.hear(4, term, whole_to(at, at));
+    leader.hear(4, term, complete_to(at, at));
     assert_eq!(*leader.node.membership(), voters(&[1, 2, 4]));
 }
 
 #[test]
-fn there_is_one_change_at_a_time_and_none_before_the_own_noop_is_committed() {
+fn changes_wait_for_the_noop_and_each_other() {
     let mut leader = Member::of(3);
     leader.elect();
     leader.sync();
@@ -295,7 +295,7 @@ fn what_makes_no_sense_is_refused_and_leaves_no_entry() {
 }
 
 #[test]
-fn a_configuration_is_in_force_before_it_is_committed_and_no_longer_once_truncated() {
+fn uncommitted_configuration_is_active_until_truncated() {
     let membership = Membership { learners: [(NodeId(1), Intent::Promote)].into(), ..voters(&[2, 3]) };
     let mut member = Member::found(membership.clone(), HardState::default(), log(&[]), |_| {});
     member.hear(2, 1, append_membership(id(0, 0), 1, &joint(&[1, 2, 3], &[2, 3]), 0));
@@ -320,7 +320,7 @@ fn two_configurations_in_doubt_are_truncated_together() {
 }
 
 #[test]
-fn at_start_the_newest_configuration_of_the_log_is_in_force_committed_or_not() {
+fn start_uses_the_newest_configuration_in_the_log() {
     let in_log =
         raft::Entry { payload: raft::Payload::Membership(joint(&[1, 2, 3], &[2, 3])), ..entry(1, 2) };
     let hard = HardState { term: Term(1), vote: None };
@@ -344,7 +344,7 @@ fn a_new_leader_brings_a_joint_phase_to_its_end() {
 }
 
 #[test]
-fn a_leader_that_is_removed_leads_until_that_is_committed_without_itself_then_hands_over() {
+fn removed_leader_commits_its_removal_then_transfers() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.change(Change::Remove(NodeId(1)));
@@ -370,7 +370,7 @@ fn a_leader_that_is_removed_leads_until_that_is_committed_without_itself_then_ha
 /// Voter 2 cannot win, because 1 has the longer log. So 1 must stand for election, with 2 as the only voter
 /// that counts.
 #[test]
-fn a_voter_that_is_to_leave_stands_until_it_knows_that_it_has_left() {
+fn leaving_voter_campaigns_until_removal_commits() {
     let configured =
         |index, membership| raft::Entry { payload: raft::Payload::Membership(membership), ..entry(1, index) };
     let log = vec![configured(1, joint(&[2], &[1, 2])), configured(2, voters(&[2]))];
@@ -410,7 +410,7 @@ fn after_a_removal() -> (Member, u64, u64) {
 }
 
 #[test]
-fn whoever_leaves_is_told_so_before_it_is_left_alone() {
+fn removed_member_is_notified() {
     let (mut leader, term, last) = after_a_removal();
     leader.ticks(20);
     assert!(
@@ -421,8 +421,8 @@ fn whoever_leaves_is_told_so_before_it_is_left_alone() {
     leader.said();
     leader.all_hold(&[2]);
     leader.ticks(5);
-    let told = leader.appends_to(3).into_iter().map(|append| append.commit).max();
-    assert!(told.is_none_or(|commit| commit == last));
+    let sent = leader.appends_to(3).into_iter().map(|append| append.commit).max();
+    assert!(sent.is_none_or(|commit| commit == last));
     leader.ticks(5);
     assert_eq!(leader.node.status().peers.len(), 1, "it knows, so it is a peer no more");
     leader.propose("not for it");

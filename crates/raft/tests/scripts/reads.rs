@@ -60,7 +60,7 @@ fn a_read_joins_no_round_that_was_already_asked() {
 }
 
 #[test]
-fn a_round_whose_messages_were_lost_goes_on_with_the_heartbeats() {
+fn heartbeats_retry_a_lost_round() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(1);
@@ -111,7 +111,7 @@ fn a_followers_question_is_answered_like_an_own_read() {
 }
 
 #[test]
-fn questions_beyond_the_bound_are_refused_and_cost_no_other_member_its_place() {
+fn read_index_requests_are_limited_per_member() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     // One round is open, so all further requests wait.
@@ -251,7 +251,7 @@ fn a_refused_question_names_no_index() {
 }
 
 #[test]
-fn a_leader_that_knows_less_than_was_committed_here_is_not_believed() {
+fn read_index_below_the_commit_index_is_rejected() {
     // Old copies of the others' data were restored, and this log begins after the end of theirs, so none of
     // their appends contradicts it.
     let mut member = Member::cut_at(id(1, 9), Membership::of_voters([1, 2, 3].map(NodeId)));
@@ -272,7 +272,7 @@ fn without_a_leader_a_read_is_refused_at_once() {
 }
 
 #[test]
-fn a_follower_answers_a_new_round_before_its_disk_has_the_entries() {
+fn follower_answers_a_round_before_its_sync() {
     // Otherwise, on a slow disk, reads would wait for the sync of unrelated writes.
     let mut member = follower();
     let Message::Append(mut append) = append(id(1, 2), &[1], 1) else { unreachable!() };

@@ -26,7 +26,7 @@ fn comes_back(leader: &mut Member, term: u64, boot: u64, index: u64, end: u64) {
     leader.hear(2, term, in_round(asked, boot, index, end));
 }
 
-fn told_forgot(leader: &mut Member) -> Vec<(u64, u64)> {
+fn forgot_notices(leader: &mut Member) -> Vec<(u64, u64)> {
     let said = leader.said().into_iter();
     said.filter_map(
         |(to, _, message)| if let Message::Forgot { durable } = message { Some((to, durable)) } else { None },
@@ -49,20 +49,20 @@ fn with_a_forgetful_peer() -> (Member, u64) {
 }
 
 #[test]
-fn a_peer_whose_disk_lost_what_it_acknowledged_is_told_so_and_counted_on_no_more() {
+fn peer_that_lost_acked_entries_is_notified_and_not_counted() {
     let (mut leader, term) = with_a_forgetful_peer();
-    assert_eq!(told_forgot(&mut leader), [(2, 3)]);
+    assert_eq!(forgot_notices(&mut leader), [(2, 3)]);
     let index = leader.propose("z");
     leader.sync();
     leader.hear(2, term, of_boot(2, index, index));
     assert_eq!(leader.node.commit(), 3, "also not with what it takes in now");
-    assert_eq!(told_forgot(&mut leader), [(2, 3)], "and it is told again");
+    assert_eq!(forgot_notices(&mut leader), [(2, 3)], "and it is notified again");
     leader.hear(3, term, accepted(index));
     assert_eq!(leader.node.commit(), index);
 }
 
 #[test]
-fn a_peer_that_forgot_keeps_nobody_in_office_and_confirms_no_read() {
+fn peer_that_lost_entries_counts_in_no_quorum() {
     let (mut leader, term) = with_a_forgetful_peer();
     leader.read(7);
     for _ in 0..31 {
@@ -83,7 +83,7 @@ fn a_peer_that_forgot_keeps_nobody_in_office_and_confirms_no_read() {
 }
 
 #[test]
-fn a_peer_that_forgot_is_no_heir() {
+fn a_peer_that_forgot_is_no_successor() {
     let (mut leader, _) = with_a_forgetful_peer();
     leader.said();
     assert_eq!(leader.node.transfer(None), Ok(NodeId(3)));
@@ -138,7 +138,7 @@ fn a_peer_that_comes_back_with_all_it_acknowledged_is_fine() {
     leader.hear(2, term, accepted(2));
     leader.propose("y");
     comes_back(&mut leader, term, 2, 0, 2);
-    assert!(told_forgot(&mut leader).is_empty());
+    assert!(forgot_notices(&mut leader).is_empty());
     leader.sync();
     leader.hear(2, term, of_boot(2, 3, 3));
     assert_eq!(leader.node.commit(), 3);
@@ -158,7 +158,7 @@ fn a_late_word_of_an_earlier_boot_counts_for_nothing() {
 }
 
 #[test]
-fn a_late_first_word_of_an_earlier_boot_makes_nobody_suspect_and_silences_nobody() {
+fn late_report_of_an_earlier_boot_is_harmless() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.propose("x");
@@ -174,11 +174,11 @@ fn a_late_first_word_of_an_earlier_boot_makes_nobody_suspect_and_silences_nobody
     leader.sync();
     leader.hear(2, term, of_boot(5, 3, 3));
     assert_eq!(leader.node.commit(), 3);
-    assert!(told_forgot(&mut leader).is_empty());
+    assert!(forgot_notices(&mut leader).is_empty());
 }
 
 #[test]
-fn a_peer_that_makes_up_a_boot_with_each_answer_is_asked_a_few_times_between_two_heartbeats_and_costs_the_others_nothing()
+fn probes_of_new_boots_are_rate_limited()
  {
     let mut leader = Member::of(3);
     let term = leader.lead();
@@ -211,7 +211,7 @@ fn a_peer_that_makes_up_a_boot_with_each_answer_is_asked_a_few_times_between_two
 }
 
 #[test]
-fn a_boot_that_was_not_asked_because_too_many_were_is_asked_after_the_next_heartbeat() {
+fn rate_limited_boot_is_probed_later() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     for made_up in 10..20 {
@@ -229,7 +229,7 @@ fn a_boot_that_was_not_asked_because_too_many_were_is_asked_after_the_next_heart
 }
 
 #[test]
-fn a_member_believes_only_its_leader_that_it_has_forgotten_something() {
+fn forgot_message_counts_only_from_the_leader() {
     let mut member = Member::with(3, &[1], |_| {});
     member.hear(3, 1, Message::Forgot { durable: 9 });
     member.hear(2, 1, heartbeat(id(1, 1), 1));
@@ -267,7 +267,7 @@ fn every_answer_carries_what_the_member_knows_of_itself() {
 }
 
 #[test]
-fn what_a_majoritys_state_is_goes_out_with_every_append_of_this_leadership() {
+fn agreed_hash_is_sent_with_every_append() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     let agreed = StateHash { index: 1_024, digest: 5 };
@@ -278,11 +278,11 @@ fn what_a_majoritys_state_is_goes_out_with_every_append_of_this_leadership() {
     assert_eq!(leader.role(), RoleName::Follower);
     assert!(leader.elect() > term);
     leader.propose("y");
-    assert!(leader.appends_to(2).iter().all(|append| append.agreed.is_none()), "the next compares anew");
+    assert!(leader.appends_to(2).iter().all(|append| append.agreed.is_none()), "the next compares again");
 }
 
 #[test]
-fn a_follower_hands_on_what_its_leader_says_of_the_majoritys_state() {
+fn follower_outputs_the_agreed_hash() {
     let mut member = Member::with(3, &[1], |_| {});
     let agreed = StateHash { index: 1_024, digest: 5 };
     let Message::Append(append) = heartbeat(id(1, 1), 1) else { unreachable!() };

@@ -29,7 +29,7 @@ fn receive(member: &mut Member, from: u64, term: u64, message: Message) {
 }
 
 #[test]
-fn a_peer_that_lacks_what_is_cut_is_offered_a_snapshot_at_the_pace_of_heartbeats() {
+fn snapshot_is_offered_with_each_heartbeat() {
     let (mut leader, term, mark) = with_a_laggard();
     assert!(leader.need_snapshot, "there is none yet");
     leader.node.snapshot_ready(mark);
@@ -57,7 +57,7 @@ fn no_other_peer_is_offered_anything() {
 }
 
 #[test]
-fn a_snapshot_that_ends_before_the_log_begins_is_worth_nothing() {
+fn snapshot_older_than_the_log_is_not_offered() {
     let (mut leader, _, mark) = with_a_laggard();
     leader.node.snapshot_ready(LogId { index: mark.index - 1, ..mark });
     leader.ticks(5);
@@ -65,7 +65,7 @@ fn a_snapshot_that_ends_before_the_log_begins_is_worth_nothing() {
 }
 
 #[test]
-fn a_peer_that_stops_fetching_and_is_heard_no_more_holds_up_nothing() {
+fn silent_peer_stops_pinning_the_snapshot() {
     let (mut leader, term, mark) = with_a_laggard();
     leader.node.snapshot_ready(mark);
     assert_eq!(leader.node.offer_in_use(), Some(mark));
@@ -84,7 +84,7 @@ fn a_peer_that_stops_fetching_and_is_heard_no_more_holds_up_nothing() {
 }
 
 #[test]
-fn answers_from_before_the_cut_do_not_lead_back_behind_it() {
+fn stale_answers_do_not_rewind_past_the_cut() {
     let (mut leader, term, _) = with_a_laggard();
     leader.hear(3, term, held(1, 1));
     leader.hear(3, term, rejected(3, id(term, 2)));
@@ -115,7 +115,7 @@ fn entries_read_for_a_peer_before_the_cut_are_dropped() {
 }
 
 #[test]
-fn a_new_stream_to_a_peer_that_needs_a_snapshot_changes_nothing_for_long() {
+fn reconnected_peer_still_gets_its_snapshot() {
     let (mut leader, term, mark) = with_a_laggard();
     leader.node.snapshot_ready(mark);
     leader.node.reconnected(NodeId(3));
@@ -126,7 +126,7 @@ fn a_new_stream_to_a_peer_that_needs_a_snapshot_changes_nothing_for_long() {
 }
 
 #[test]
-fn a_follower_fetches_what_it_is_offered_as_long_as_it_lacks_it() {
+fn follower_fetches_an_offered_snapshot() {
     let mut member = Member::with(3, &[1, 1], |_| {});
     for _ in 0..2 {
         member.hear(2, 2, offering(id(2, 10), id(2, 12)));
@@ -138,7 +138,7 @@ fn a_follower_fetches_what_it_is_offered_as_long_as_it_lacks_it() {
 }
 
 #[test]
-fn an_installed_snapshot_is_acknowledged_applied_and_counted_on_only_once_durable() {
+fn installed_snapshot_counts_only_once_durable() {
     let mut member = Member::with(3, &[1, 1], |_| {});
     member.hear(2, 2, heartbeat(id(2, 12), 12));
     member.sync();
@@ -168,7 +168,7 @@ fn a_snapshot_that_leads_nowhere_is_refused() {
 }
 
 #[test]
-fn what_lies_behind_the_mark_stays_if_the_log_holds_the_entry_at_the_mark() {
+fn entries_after_a_matching_mark_are_kept() {
     let mut member = Member::with(3, &[1, 1, 2, 2, 2], |_| {});
     assert!(member.install(id(2, 3)));
     let batch = Batch { install: Some(Install { mark: id(2, 3), generation: 1 }), ..Batch::default() };
@@ -180,7 +180,7 @@ fn what_lies_behind_the_mark_stays_if_the_log_holds_the_entry_at_the_mark() {
 }
 
 #[test]
-fn what_lies_behind_the_mark_goes_if_the_log_holds_another_entry_there() {
+fn entries_after_a_conflicting_mark_are_dropped() {
     let mut member = Member::with(3, &[1, 1, 2, 2, 2], |_| {});
     member.hear(2, 3, heartbeat(id(3, 9), 0));
     assert!(member.install(id(3, 3)));
@@ -193,7 +193,7 @@ fn what_lies_behind_the_mark_goes_if_the_log_holds_another_entry_there() {
 }
 
 #[test]
-fn a_snapshot_in_the_place_of_a_log_in_flight_waits_for_its_own_sync() {
+fn snapshot_over_unsynced_log_waits_for_its_own_sync() {
     let mut member = Member::of(3);
     member.hear(2, 2, append(id(0, 0), &[2, 2, 2], 2));
     assert!(member.install(id(2, 9)));
@@ -208,7 +208,7 @@ fn a_snapshot_in_the_place_of_a_log_in_flight_waits_for_its_own_sync() {
 /// One batch truncates 2@1 and everything after it, writes 2 and 3 again as they were, and installs the
 /// snapshot. The disk still has 4 and 5.
 #[test]
-fn a_truncation_in_the_same_batch_is_not_lost_behind_a_mark_that_the_disk_holds() {
+fn truncation_survives_a_snapshot_in_the_same_batch() {
     let mut member = Member::with(3, &[1, 1, 1, 1, 1], |_| {});
     receive(&mut member, 2, 2, append(id(1, 1), &[2], 0));
     receive(&mut member, 3, 3, append(id(1, 1), &[1, 1], 0));
@@ -231,7 +231,7 @@ fn a_snapshot_says_nothing_of_terms_and_votes() {
 }
 
 #[test]
-fn a_snapshot_brings_its_configuration_and_the_log_behind_it_newer_ones() {
+fn later_entries_override_the_snapshots_configuration() {
     let newer = raft::Entry { payload: raft::Payload::Membership(voters(&[1, 2, 4])), ..entry(1, 4) };
     let hard = HardState { term: Term(1), vote: None };
     let with_log = || {
@@ -263,19 +263,19 @@ fn a_member_that_installs_a_snapshot_has_forgotten_nothing() {
     assert!(member.install(id(1, 10)));
     let mut end = || {
         member.hear(2, 1, heartbeat(id(1, 10), 10));
-        let told = member.said().into_iter().find_map(|(_, _, message)| match message {
+        let sent = member.said().into_iter().find_map(|(_, _, message)| match message {
             Message::Accepted { report, .. } => Some(report.end),
             _ => None,
         });
         member.sync();
-        told
+        sent
     };
     assert_eq!(end(), Some(3), "its disk still holds all it ever acknowledged");
     assert_eq!(end(), Some(10));
 }
 
 #[test]
-fn a_log_cut_at_its_end_hints_at_the_mark_and_goes_on_behind_it() {
+fn fully_cut_log_hints_at_the_mark_and_continues() {
     let mut member = Member::cut_at(id(3, 50), voters(&[1, 2, 3]));
     member.hear(2, 4, heartbeat(id(4, 80), 50));
     member.sync();
@@ -305,7 +305,7 @@ fn a_cut_is_one_batch_and_moves_forward_only() {
 
 #[test]
 #[should_panic(expected = "only what is committed and durable is cut")]
-fn a_cut_behind_what_is_committed_is_our_own_bug() {
+fn cut_past_the_commit_index_panics() {
     let mut member = Member::with(3, &[1, 1, 1, 1], |_| {});
     member.hear(2, 1, heartbeat(id(1, 4), 3));
     member.node.compact(id(1, 4));
@@ -326,5 +326,5 @@ fn a_candidate_may_install_and_still_win() {
     member.sync();
     assert_eq!(member.last(), 8);
     member.hear(2, 1, rejected(7, id(0, 0)));
-    assert!(member.need_snapshot, "its log begins behind the snapshot");
+    assert!(member.need_snapshot, "its log begins after the snapshot");
 }

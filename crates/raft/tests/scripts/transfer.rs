@@ -14,7 +14,7 @@ fn campaigns(member: &mut Member) -> Vec<u64> {
 }
 
 #[test]
-fn the_heir_is_told_to_stand_only_once_it_has_everything_on_its_disk() {
+fn successor_campaigns_only_with_a_durable_log() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     let last = leader.propose("x");
@@ -36,7 +36,7 @@ fn the_heir_is_told_to_stand_only_once_it_has_everything_on_its_disk() {
 }
 
 #[test]
-fn a_hand_over_that_takes_too_long_is_given_up_and_proposals_are_taken_again() {
+fn transfer_times_out() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.propose("x");
@@ -54,9 +54,9 @@ fn a_hand_over_that_takes_too_long_is_given_up_and_proposals_are_taken_again() {
 }
 
 /// The engine gives the core many inputs before it takes the output. Entries proposed after the transfer was given
-/// up would be missing on a successor that was told to stand just before.
+/// up would be missing on a successor that was asked to stand just before.
 #[test]
-fn a_hand_over_that_is_given_up_in_the_same_step_tells_nobody_to_stand() {
+fn abandoned_transfer_sends_no_campaign() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     let last = leader.propose("x");
@@ -74,13 +74,13 @@ fn a_hand_over_that_is_given_up_in_the_same_step_tells_nobody_to_stand() {
 }
 
 #[test]
-fn leadership_goes_to_voters_in_touch_and_to_the_one_that_has_most() {
+fn transfer_picks_the_most_current_live_voter() {
     let membership = Membership { learners: [(NodeId(6), Intent::Stay)].into(), ..voters(&[1, 2, 3, 4, 5]) };
     let mut leader = Member::found(membership, HardState::default(), Vec::new(), |_| {});
     let term = leader.elect();
     assert!(matches!(leader.node.transfer(None), Err(Refusal::Invalid(_))), "nobody has been heard");
     assert!(matches!(leader.node.transfer(Some(NodeId(6))), Err(Refusal::Invalid(_))), "a learner");
-    assert!(matches!(leader.node.transfer(Some(NodeId(9))), Err(Refusal::Invalid(_))), "a stranger");
+    assert!(matches!(leader.node.transfer(Some(NodeId(9))), Err(Refusal::Invalid(_))), "not a member");
     assert_eq!(leader.node.transfer(Some(NodeId(1))), Ok(NodeId(1)), "itself: it is done");
     leader.hear(5, term, accepted(1));
     for _ in 0..31 {
@@ -101,7 +101,7 @@ fn whoever_does_not_lead_hands_nothing_over() {
 }
 
 #[test]
-fn told_by_its_leader_a_voter_stands_at_once() {
+fn voter_campaigns_at_once_on_request() {
     let mut member = Member::with(3, &[1], |_| {});
     member.hear(2, 1, heartbeat(id(1, 1), 1));
     member.said();
@@ -112,7 +112,7 @@ fn told_by_its_leader_a_voter_stands_at_once() {
     let request = Message::Vote { last: id(1, 1) };
     assert_eq!(member.said(), [(2, 2, request.clone()), (3, 2, request)]);
     member.hear(2, 1, Message::Campaign);
-    assert_eq!(member.node.term(), Term(2), "told again, it stands still");
+    assert_eq!(member.node.term(), Term(2), "a repeated request changes nothing");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn nobody_else_can_make_a_voter_stand() {
 }
 
 #[test]
-fn a_learner_and_one_whose_vote_hangs_do_not_stand_when_told() {
+fn learner_and_stalled_voter_ignore_campaign_requests() {
     let membership = Membership { learners: [(NodeId(1), Intent::Promote)].into(), ..voters(&[2, 3]) };
     let mut learner = Member::found(membership, HardState::default(), Vec::new(), |_| {});
     let mut hanging = Member::of(3);
@@ -145,7 +145,7 @@ fn a_learner_and_one_whose_vote_hangs_do_not_stand_when_told() {
 }
 
 #[test]
-fn the_leader_makes_way_when_its_heir_stands() {
+fn the_leader_makes_way_when_its_successor_stands() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.node.transfer(Some(NodeId(2))).unwrap();
@@ -158,7 +158,7 @@ fn the_leader_makes_way_when_its_heir_stands() {
 }
 
 #[test]
-fn no_change_of_the_members_begins_while_leadership_is_handed_over() {
+fn transfer_blocks_membership_changes() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.change(raft::Change::AddLearner(NodeId(4), Intent::Promote));
@@ -168,7 +168,7 @@ fn no_change_of_the_members_begins_while_leadership_is_handed_over() {
     leader.settle();
     leader.said();
     leader.all_hold(&[4]);
-    assert_eq!(leader.last(), 2, "a promotion would be one entry more that the heir lacks");
+    assert_eq!(leader.last(), 2, "a promotion would be one entry more that the successor lacks");
     leader.ticks(30);
     leader.hear(3, term, accepted(2));
     leader.ticks(1);
@@ -177,7 +177,7 @@ fn no_change_of_the_members_begins_while_leadership_is_handed_over() {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_hands_over_to_one_that_has_all_it_sent() {
+fn stalled_leader_transfers_to_a_current_voter() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.propose("x");
@@ -198,7 +198,7 @@ fn a_leader_whose_disk_hangs_hands_over_to_one_that_has_all_it_sent() {
 }
 
 #[test]
-fn the_last_word_of_a_leader_whose_disk_hangs_is_for_its_heir() {
+fn stalled_leaders_last_message_goes_to_its_successor() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.propose("x");
@@ -214,7 +214,7 @@ fn the_last_word_of_a_leader_whose_disk_hangs_is_for_its_heir() {
 
 /// During continuous writes the newest entry is always still on its way to the others.
 #[test]
-fn a_leader_whose_disk_hangs_takes_nothing_new_until_somebody_has_everything() {
+fn stalled_leader_refuses_proposals_during_transfer() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     let mut refused_for = 0;
@@ -226,14 +226,14 @@ fn a_leader_whose_disk_hangs_takes_nothing_new_until_somebody_has_everything() {
             Err(refusal) => {
                 assert!(
                     matches!(refusal, Refusal::NotLeader(Some(_))),
-                    "clients go to the heir: {refusal:?}"
+                    "clients go to the successor: {refusal:?}"
                 );
                 refused_for += 1;
             }
         }
         leader.hear(2, term, accepted(before));
         leader.hear(3, term, accepted(before));
-        assert!(leader.node.is_leader(), "without an heir nobody would lead for an election timeout");
+        assert!(leader.node.is_leader(), "without a successor nobody would lead for an election timeout");
     }
     leader.said();
     leader.all_hold(&[2, 3]);
@@ -243,7 +243,7 @@ fn a_leader_whose_disk_hangs_takes_nothing_new_until_somebody_has_everything() {
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_does_not_wait_for_an_heir_for_ever() {
+fn stalled_leader_stops_waiting_for_a_successor() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.propose("x");
@@ -262,7 +262,7 @@ fn roomy(index: u64, disk_space: DiskSpace) -> Message {
 }
 
 #[test]
-fn a_leader_without_room_hands_over_to_a_voter_that_has() {
+fn leader_without_space_transfers_leadership() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.hear(2, term, roomy(1, DiskSpace::Low));
@@ -272,12 +272,12 @@ fn a_leader_without_room_hands_over_to_a_voter_that_has() {
     assert_eq!(campaigns(&mut leader), [], "nobody would do better");
     leader.hear(3, term, roomy(1, DiskSpace::Enough));
     leader.ticks(5);
-    assert!(campaigns(&mut leader).iter().all(|heir| *heir == 3));
-    assert!(leader.node.propose(b"x"[..].into()).is_err(), "the hand-over is under way");
+    assert!(campaigns(&mut leader).iter().all(|successor| *successor == 3));
+    assert!(leader.node.propose(b"x"[..].into()).is_err(), "the transfer is in progress");
 }
 
 #[test]
-fn between_two_attempts_to_find_room_elsewhere_there_is_time_to_delete() {
+fn transfers_for_space_leave_time_to_delete() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.node.set_disk_space(DiskSpace::Low);

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - a value that is written while its bucket has rules is on the list until it is replaced or deleted;
-//! - values from before the rules are added in steps, in the order of their keys. [`Listing::has`] tells
+//! - values from before the rules are added in steps, in the order of their keys. [`Listing::has`] returns
 //!   whether one is on the list already, so that each is counted once.
 
 use raft::{
@@ -263,7 +263,7 @@ impl BucketUsage {
 }
 
 impl Ruled {
-    /// The expiry time at which an older value was written, as far as its date tells.
+    /// The expiry time at which an older value was written, estimated from its date.
     fn expiry_time_of(&self, written: Option<WallTime>) -> i64 {
         let written = written.filter(|written| written.is_certain).unwrap_or(self.dates_since);
         let age_ms = if self.clock.is_certain && written.is_certain {

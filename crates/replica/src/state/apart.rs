@@ -19,7 +19,7 @@ pub(super) const VALUES: u8 = b'v';
 const FORMAT: u8 = 4;
 const HASH_BYTES: usize = 32;
 
-/// What the record of a key tells of a value that lies apart.
+/// What the record of a key holds about a value that lies apart.
 #[derive(Clone, Copy)]
 pub(super) struct Apart {
     /// The BLAKE3 hash, which listings show.

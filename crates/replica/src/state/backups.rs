@@ -1,4 +1,4 @@
-//! What the cluster remembers of its last complete backup, so that it can tell when that one is old.
+//! What the cluster remembers of its last complete backup, so that it can warn when that one is old.
 
 use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
@@ -10,7 +10,7 @@ const BACKUP_KEY: &[u8] = b"mbackup";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupNote {
-    /// When it was complete, by the clock of the node that was told.
+    /// When it was complete, by the clock of the node to which it was reported.
     pub at: WallTime,
     /// The revision that it has everything up to.
     pub revision: u64,

@@ -85,7 +85,7 @@ pub struct BucketUsage {
     pub retired_bytes: u64,
 }
 
-/// The rules of a bucket as stored, and what tells the age of values from before them.
+/// The rules of a bucket as stored, and what is needed to date values from before them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ruled {
     pub made: WallTime,

@@ -1,7 +1,7 @@
 //! Keys with a time to live.
 //!
 //! The leader stamps a value with the expiry time at which it ends, and the entry that advances the clock to
-//! that time deletes the key. So all members see a key end at the same place in the log, whatever their clocks
+//! that time deletes the key. So all members see a key end at the same log index, whatever their clocks
 //! say.
 
 use raft::{
@@ -25,7 +25,7 @@ pub fn next_expiry(store: &dyn StateStore) -> Result<Option<u64>, Error> {
 }
 
 impl Run<'_> {
-    /// Deletes the keys whose time is over, the oldest first. `at`: the time that the entry tells, which a slow
+    /// Deletes the keys whose time is over, the oldest first. `at`: the time in the entry, which a slow
     /// leader may have passed already.
     pub(super) fn expire(&mut self, index: Index, at: u64) -> Result<Outcome, Error> {
         let now = at.max(features::expiry_time(self.store)?);

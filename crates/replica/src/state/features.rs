@@ -1,4 +1,4 @@
-//! The feature level in force, and the cluster's times.
+//! The active feature level, and the cluster's times.
 
 use storage::{StateStore, Write};
 

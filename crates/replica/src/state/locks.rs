@@ -21,7 +21,7 @@ pub const LOCK_NAME_MAX_BYTES: usize = 256;
 /// Locks held at a time.
 pub const LOCKS_MAX: usize = 10_000;
 
-/// What is told about the holder. The rest is cut off.
+/// Longest description of a holder. Longer ones are truncated.
 pub const LOCK_WHO_MAX_BYTES: usize = 256;
 /// The highest floor for fences. It leaves 2^48 entries until 2^53, where JSON readers start to round numbers.
 pub const FENCE_FLOOR_MAX: u64 = (1 << 53) - (1 << 48);
@@ -40,7 +40,7 @@ pub enum LockChange {
         fence: Index,
     },
     /// As `Free`, because the leader of this term has not heard from the holder for too long. In the log of
-    /// another term this frees nothing: in between, another leader may have told the holder that it holds the
+    /// another term this frees nothing: in between, another leader may have confirmed to the holder that it holds the
     /// lock.
     Expire {
         name: String,

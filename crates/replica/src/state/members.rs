@@ -1,6 +1,6 @@
 //! The membership as of the applied entries.
 //!
-//! The configuration in force is the newest one in the log. The one kept here is part of every snapshot, and
+//! The active configuration is the newest one in the log. The one kept here is part of every snapshot, and
 //! a node uses it at start if the log has been cut after the configuration's entry. A node that a final
 //! configuration leaves out is marked as removed. The mark is meant to last forever, because ids are never
 //! reused. The exception: if the other nodes die, a removed board may be the only one left, and the cluster

@@ -19,7 +19,7 @@
 //! - `b` name                 -> a bucket;
 //! - `a` "key", id            -> an access key;
 //! - `a` "authority"          -> the authority for https;
-//! - `m` "level"              -> the feature level in force;
+//! - `m` "level"              -> the active feature level;
 //! - `m` "clock"              -> the time by which values and uploads expire.
 //!
 //! Since feature level 2 there are also:
@@ -58,6 +58,7 @@ mod apart;
 mod backups;
 mod buckets;
 mod changes;
+pub(crate) mod command;
 mod expiry;
 mod features;
 mod locks;

@@ -27,7 +27,7 @@ pub enum Outcome {
     Object(ObjectOutcome),
     /// Level 3: the transaction was executed. Everything that it wrote has this revision.
     Committed { revision: Index },
-    /// Level 3: a condition of the transaction did not hold, the first one of which this is the place, from 0.
+    /// Level 3: a condition of the transaction did not hold; this is the index of the first such one.
     /// Nothing was written.
     Untrue { condition: u16 },
     /// Level 3.

@@ -30,7 +30,7 @@ pub struct Record<B = Vec<u8>> {
     /// `None` for a value that was written below feature level 1.
     #[serde(skip)]
     pub about: Option<About>,
-    /// Tells the values apart that one transaction wrote, because all of them have its revision. It begins at 1,
+    /// Distinguishes the values that one transaction wrote, because all of them have its revision. It begins at 1,
     /// and is 0 for any other value.
     #[serde(skip)]
     pub ordinal: u16,
@@ -98,8 +98,8 @@ pub fn list(
     max_bytes: usize,
 ) -> Result<Vec<(Vec<u8>, Meta)>, Error> {
     let first = [&[KEYS], prefix].concat();
-    let behind = [&[KEYS], after, &[0]].concat();
-    let start = if after.is_empty() { first.clone() } else { first.clone().max(behind) };
+    let successor = [&[KEYS], after, &[0]].concat();
+    let start = if after.is_empty() { first.clone() } else { first.clone().max(successor) };
     let page = store.scan(&Scan { start, end: end_of_prefix(&first), max_items, max_bytes })?;
     page.into_iter().map(|(key, record)| Ok((key[1..].to_vec(), Record::held(&record)?.meta))).collect()
 }
@@ -243,7 +243,7 @@ impl<'a> Record<&'a [u8]> {
         Ok(record)
     }
 
-    /// All but what is known about the value, and the bytes that tell that.
+    /// All but what is known about the value, and the bytes that encode that.
     fn first_part(bytes: &'a [u8]) -> Result<(Record<&'a [u8]>, &'a [u8]), Malformed> {
         let read = |body| postcard::take_from_bytes(body).map_err(|_| Malformed("record"));
         match bytes.split_first() {

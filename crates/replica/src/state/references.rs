@@ -77,7 +77,7 @@ pub fn blobs(
     max_items: usize,
 ) -> Result<Vec<BlobRef>, Error> {
     let mut found = Vec::new();
-    let mut next = [REFERENCES, PART_REFERENCES].map(|kind| Next::behind(kind, after));
+    let mut next = [REFERENCES, PART_REFERENCES].map(|kind| Next::after(kind, after));
     while found.len() < max_items {
         for next in &mut next {
             next.look(store)?;
@@ -100,7 +100,7 @@ struct Next {
 }
 
 impl Next {
-    fn behind(kind: u8, after: Option<[u8; 32]>) -> Next {
+    fn after(kind: u8, after: Option<[u8; 32]>) -> Next {
         let start = after.map_or(Some(vec![kind]), |hash| end_of_prefix(&[&[kind], &hash[..]].concat()));
         Next { kind, start, blob: None }
     }
@@ -114,7 +114,7 @@ impl Next {
         let Some((key, size)) = store.scan(&one)?.pop() else { return Ok(()) };
         let hash = *key[1..].first_chunk().ok_or(Malformed("blob reference"))?;
         let size = u64::from_be_bytes(size.try_into().map_err(|_| Malformed("blob reference"))?);
-        *self = Next { blob: Some(BlobRef { hash, size }), ..Next::behind(self.kind, Some(hash)) };
+        *self = Next { blob: Some(BlobRef { hash, size }), ..Next::after(self.kind, Some(hash)) };
         Ok(())
     }
 }

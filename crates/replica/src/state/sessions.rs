@@ -1,6 +1,6 @@
 //! Sessions, which make a retried write take effect once.
 //!
-//! A session is a random id and the applied index that some node told its client when the session was opened.
+//! A session is a random id and the applied index that some node gave its client when the session was opened.
 //! Its writes are numbered, and one is in progress at a time. The state remembers the last number and answer
 //! of each session. Opening a session costs nothing: it comes into being with its first write.
 //!

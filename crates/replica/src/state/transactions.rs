@@ -184,7 +184,7 @@ impl Run<'_> {
                 break;
             }
         }
-        // Only the whole counts: what one write adds, another one may make room for.
+        // Only the total counts: one write may free the space that another one needs.
         if self.has_overfilled_a_bucket()? {
             if !is_planted(Bug::RefusedTransactionStays) {
                 self.undo(before);

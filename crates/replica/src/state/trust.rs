@@ -385,11 +385,11 @@ impl TokenRecord {
     }
 }
 
-fn set<T: PartialEq>(place: &mut T, value: T) -> TrustOutcome {
-    if *place == value {
+fn set<T: PartialEq>(field: &mut T, value: T) -> TrustOutcome {
+    if *field == value {
         return TrustOutcome::Unchanged;
     }
-    *place = value;
+    *field = value;
     TrustOutcome::Changed
 }
 

@@ -7,7 +7,7 @@
 //! - each part in a list has a reference of its own, so that a collection spares its blob, whether the upload
 //!   is completed or not;
 //! - a list belongs to one open upload or to one key, and ends with it;
-//! - an upload is completed only as it was when its parts were read to hash them: `changed` tells.
+//! - an upload is completed only as it was when its parts were read to hash them; `changed` detects that.
 
 use raft::{
     Index,

@@ -9,7 +9,7 @@ use replica::{
 };
 use storage::MemState;
 
-use super::shelf::{apply_as, delete, entries, inline, key, make, pairs, put, run, shelf};
+use super::fixture::{apply_as, delete, entries, fixture, inline, key, make, pairs, put, run};
 
 fn wanted(name: &str, holder: u8) -> Lock {
     Lock {
@@ -39,18 +39,18 @@ fn free(store: &MemState, name: &str, fence: u64) -> LockOutcome {
 
 #[test]
 fn one_holder_has_a_lock_until_its_number_is_freed() {
-    let shelf = shelf();
-    assert_eq!(take(&shelf, "door", 1), LockOutcome::Taken { fence: 3 });
-    assert_eq!(take(&shelf, "door", 2), LockOutcome::Held { fence: 3 });
-    assert_eq!(take(&shelf, "door", 1), LockOutcome::Taken { fence: 3 }, "it asks once more");
-    assert_eq!(take(&shelf, "doo", 2), LockOutcome::Taken { fence: 6 });
-    assert_eq!(state::lock(&shelf, "door").unwrap(), Some(Lock { fence: 3, ..wanted("door", 1) }));
-    assert_eq!(free(&shelf, "door", 6), LockOutcome::NotHeld);
-    assert_eq!(free(&shelf, "door", 3), LockOutcome::Freed);
-    assert_eq!(free(&shelf, "door", 3), LockOutcome::NotHeld);
-    assert_eq!(take(&shelf, "door", 2), LockOutcome::Taken { fence: 10 });
-    assert_eq!(free(&shelf, "door", 3), LockOutcome::NotHeld, "an old number frees no new holder");
-    let held = state::locks(&shelf).unwrap();
+    let db = fixture();
+    assert_eq!(take(&db, "door", 1), LockOutcome::Taken { fence: 3 });
+    assert_eq!(take(&db, "door", 2), LockOutcome::Held { fence: 3 });
+    assert_eq!(take(&db, "door", 1), LockOutcome::Taken { fence: 3 }, "it asks once more");
+    assert_eq!(take(&db, "doo", 2), LockOutcome::Taken { fence: 6 });
+    assert_eq!(state::lock(&db, "door").unwrap(), Some(Lock { fence: 3, ..wanted("door", 1) }));
+    assert_eq!(free(&db, "door", 6), LockOutcome::NotHeld);
+    assert_eq!(free(&db, "door", 3), LockOutcome::Freed);
+    assert_eq!(free(&db, "door", 3), LockOutcome::NotHeld);
+    assert_eq!(take(&db, "door", 2), LockOutcome::Taken { fence: 10 });
+    assert_eq!(free(&db, "door", 3), LockOutcome::NotHeld, "an old number frees no new holder");
+    let held = state::locks(&db).unwrap();
     assert_eq!(held, [Lock { fence: 6, ..wanted("doo", 2) }, Lock { fence: 10, ..wanted("door", 2) }]);
 }
 
@@ -71,11 +71,11 @@ fn fences_jump_and_never_fall() {
     assert_eq!(take(&store, "d", 1), LockOutcome::Taken { fence: state::FENCE_FLOOR_MAX + 3 });
 }
 
-/// The leader reads all locks whenever this is told.
+/// The leader reads all locks whenever this is reported.
 #[test]
-fn only_entries_that_take_or_free_a_lock_are_told_to_have_changed_the_locks() {
-    let shelf = shelf();
-    let changes = |operation| apply_as(&shelf, None, operation).changes.locks;
+fn only_take_and_free_report_changed_locks() {
+    let db = fixture();
+    let changes = |operation| apply_as(&db, None, operation).changes.locks;
     let take = |holder| Operation::Lock(LockChange::Take(wanted("door", holder)));
     let free = |fence| Operation::Lock(LockChange::Free { name: "door".into(), fence });
     assert!(changes(take(1)));
@@ -84,18 +84,18 @@ fn only_entries_that_take_or_free_a_lock_are_told_to_have_changed_the_locks() {
     assert!(changes(free(3)));
 }
 
-/// A leader that frees a lock cannot know what a later one has told the holder since.
+/// A leader that frees a lock cannot know what a later one has confirmed to the holder since.
 #[test]
 fn a_leader_frees_the_lock_of_a_silent_holder_only_in_its_own_term() {
-    let shelf = shelf();
-    take(&shelf, "door", 1);
-    let expire = |fence, term| change(&shelf, LockChange::Expire { name: "door".into(), fence, term });
+    let db = fixture();
+    take(&db, "door", 1);
+    let expire = |fence, term| change(&db, LockChange::Expire { name: "door".into(), fence, term });
     assert_eq!(
         (expire(3, 0), expire(3, 2), expire(2, 1)),
         (LockOutcome::NotHeld, LockOutcome::NotHeld, LockOutcome::NotHeld)
     );
     assert_eq!(expire(3, 1), LockOutcome::Freed);
-    assert_eq!(state::locks(&shelf).unwrap(), []);
+    assert_eq!(state::locks(&db).unwrap(), []);
 }
 
 #[test]
@@ -125,15 +125,15 @@ fn the_backup_with_the_most_in_it_is_remembered() {
         let at = WallTime { ms, is_certain: true };
         BackupNote { at, revision, keys: 2, bytes: 3 }
     };
-    for (told, known) in [(note(9, 1), note(9, 1)), (note(8, 2), note(9, 1)), (note(9, 3), note(9, 3))] {
-        assert_eq!(run(&store, Operation::Backup(told)), Outcome::Housekeeping);
+    for (given, known) in [(note(9, 1), note(9, 1)), (note(8, 2), note(9, 1)), (note(9, 3), note(9, 3))] {
+        assert_eq!(run(&store, Operation::Backup(given)), Outcome::Housekeeping);
         assert_eq!(state::last_backup(&store).unwrap(), Some(known));
     }
 }
 
 /// Members of the same cluster may have different versions, and each reads what the others have written.
 #[test]
-fn records_of_level_3_have_the_bytes_that_other_members_expect() {
+fn level_3_records_are_stable() {
     let store = MemState::new();
     run(&store, Operation::Level(3));
     run(&store, make("b"));

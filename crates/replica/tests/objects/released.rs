@@ -8,11 +8,11 @@ use replica::{
 use storage::{MemState, StateStore};
 
 use super::{
-    sequences::Draw,
-    shelf::{
+    fixture::{
         abort, about, blob, complete_at, copy, delete, entries, inline, key, make, part, put, put_until,
         remove, store, store_if,
     },
+    sequences::Draw,
 };
 
 const KEYS: [&str; 5] = ["cams/a", "cams/b", "cams/b/c", "docs/a", "k"];
@@ -76,7 +76,7 @@ pub fn log(seed: u64) -> (Vec<raft::Entry>, [u8; 32]) {
 }
 
 #[test]
-fn a_log_of_a_released_version_leads_to_the_state_that_its_nodes_have() {
+fn released_log_yields_the_released_state() {
     let hashes = [0x4ec0_0f51_670d_b5a3, 0x41c3_9517_49e3_3324, 0x02f2_2af0_5865_6061, 0x14c7_7dfc_7128_4132];
     for (seed, hash) in (0..).zip(hashes) {
         assert_eq!(u64::from_be_bytes(*log(seed).1.first_chunk().unwrap()), hash, "{seed}");

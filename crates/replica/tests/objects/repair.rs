@@ -6,22 +6,22 @@ use replica::{
 };
 use storage::{MemState, StateStore as _};
 
-use super::shelf::{pairs, run, shelf, store};
+use super::fixture::{fixture, pairs, run, store};
 
 const LARGE_BYTES: usize = 20_000;
 
-fn write(shelf: &MemState, name: &str, byte: u8) -> u64 {
-    run(shelf, store(name, Value::Inline(vec![byte; LARGE_BYTES])));
-    shelf.applied().unwrap().index
+fn write(db: &MemState, name: &str, byte: u8) -> u64 {
+    run(db, store(name, Value::Inline(vec![byte; LARGE_BYTES])));
+    db.applied().unwrap().index
 }
 
-fn large_record(shelf: &MemState) -> (Vec<u8>, Vec<u8>) {
-    pairs(shelf).into_iter().find(|(_, record)| record.len() >= LARGE_BYTES).unwrap()
+fn large_record(db: &MemState) -> (Vec<u8>, Vec<u8>) {
+    pairs(db).into_iter().find(|(_, record)| record.len() >= LARGE_BYTES).unwrap()
 }
 
 #[test]
 fn copy_of_a_value_with_its_key_has_the_same_revision() {
-    let peer = shelf();
+    let peer = fixture();
     let (first, second) = (write(&peer, "cams/a", 1), write(&peer, "cams/a", 2));
     let last = run_other(&peer);
     let (record_key, record) = large_record(&peer);
@@ -32,28 +32,28 @@ fn copy_of_a_value_with_its_key_has_the_same_revision() {
     assert_eq!(state::copy_for_peer(&peer, b"mtally", last).unwrap(), None, "only values are offered");
 }
 
-fn run_other(shelf: &MemState) -> u64 {
-    run(shelf, Operation::Collect);
-    shelf.applied().unwrap().index
+fn run_other(db: &MemState) -> u64 {
+    run(db, Operation::Collect);
+    db.applied().unwrap().index
 }
 
 #[test]
 fn value_apart_is_found_by_its_revision_and_repaired_in_place() {
-    let shelf = shelf();
-    run(&shelf, Operation::Level(LEVEL));
-    let revision = write(&shelf, "cams/a", 1);
-    let (record_key, record) = large_record(&shelf);
+    let db = fixture();
+    run(&db, Operation::Level(LEVEL));
+    let revision = write(&db, "cams/a", 1);
+    let (record_key, record) = large_record(&db);
     let owner = Owner { key: b"cams/a".to_vec(), hash: blake3::hash(&record).into() };
-    assert_eq!(state::owners(&shelf, [record_key.clone()].into()).unwrap(), [(record_key.clone(), owner)]);
-    assert_eq!(state::copy_for_peer(&shelf, &record_key, revision).unwrap(), Some(record));
+    assert_eq!(state::owners(&db, [record_key.clone()].into()).unwrap(), [(record_key.clone(), owner)]);
+    assert_eq!(state::copy_for_peer(&db, &record_key, revision).unwrap(), Some(record));
 
-    let before = (pairs(&shelf), state::position(&shelf).unwrap());
-    state::repair(&shelf, &record_key).unwrap();
-    assert_eq!((pairs(&shelf), state::position(&shelf).unwrap()), before);
+    let before = (pairs(&db), state::position(&db).unwrap());
+    state::repair(&db, &record_key).unwrap();
+    assert_eq!((pairs(&db), state::position(&db).unwrap()), before);
 
-    write(&shelf, "cams/a", 2);
-    assert_eq!(state::copy_for_peer(&shelf, &record_key, revision).unwrap(), None);
-    let before = pairs(&shelf);
-    state::repair(&shelf, &record_key).unwrap();
-    assert_eq!(pairs(&shelf), before, "a repair does not bring back a replaced value");
+    write(&db, "cams/a", 2);
+    assert_eq!(state::copy_for_peer(&db, &record_key, revision).unwrap(), None);
+    let before = pairs(&db);
+    state::repair(&db, &record_key).unwrap();
+    assert_eq!(pairs(&db), before, "a repair does not bring back a replaced value");
 }

@@ -1,5 +1,5 @@
 //! Random sequences of all operations: a state is a function of its log, however the entries are batched, and
-//! refers to exactly the blobs of its values and open uploads. The changes that members tell make up the same
+//! refers to exactly the blobs of its values and open uploads. The changes that members report add up to the same
 //! keys as the state has.
 
 use std::collections::BTreeMap;
@@ -16,7 +16,9 @@ use replica::{
 };
 use storage::{MemState, StateStore};
 
-use super::shelf::{abort, about, audit, blob, complete_at, delete, inline, key, pairs, part, run, transact};
+use super::fixture::{
+    abort, about, audit, blob, complete_at, delete, inline, key, pairs, part, run, transact,
+};
 
 const SEQUENCES: u64 = 60;
 const ENTRIES: usize = 400;
@@ -93,7 +95,7 @@ fn write(store: &MemState, draw: &mut Draw) -> Operation {
         2 | 3 => Operation::Store { key, value, condition, about: about(4), in_bucket: draw.below(2) == 0 },
         4 => delete(name),
         _ => {
-            let from = super::shelf::key(draw.of(&KEYS).unwrap());
+            let from = super::fixture::key(draw.of(&KEYS).unwrap());
             let revision = revision(&from) - u64::from(draw.below(20) == 0).min(revision(&from));
             Operation::Copy { from, revision, key, condition, about: about(5) }
         }
@@ -122,8 +124,8 @@ fn transaction(store: &MemState, draw: &mut Draw) -> Operation {
         .collect();
     let first = draw.below(KEYS.len());
     let writes: Vec<_> = (0..1 + draw.below(4))
-        .map(|place| {
-            let name = KEYS[(first + place) % KEYS.len()];
+        .map(|index| {
+            let name = KEYS[(first + index) % KEYS.len()];
             let value = vec![b'x'; draw.below(1_200)];
             match draw.below(4) {
                 0 => (name, TransactionWrite::Delete),

@@ -12,7 +12,7 @@ use replica::{
 };
 use storage::{MemState, StateStore, Write};
 
-use super::shelf::{begin, blob, delete, entries, inline, make, pairs, put, remove, run, shelf};
+use super::fixture::{begin, blob, delete, entries, fixture, inline, make, pairs, put, remove, run};
 
 fn change(store: &MemState, operation: Operation) -> ObjectOutcome {
     match run(store, operation) {
@@ -77,17 +77,17 @@ fn buckets_are_made_once_and_listed_by_name() {
 
 #[test]
 fn only_a_bucket_without_keys_is_removed() {
-    let shelf = shelf();
+    let db = fixture();
     for other in ["cams", "cams2/a", "cams.x", "cams-old/a", "cam/a", "docs/cams/a"] {
-        run(&shelf, put(other, inline("its name only begins alike")));
+        run(&db, put(other, inline("its name only begins alike")));
     }
-    run(&shelf, put("cams/a", blob(1)));
-    assert_eq!(change(&shelf, remove("cams")), BucketNotEmpty);
-    run(&shelf, delete("cams/a"));
-    assert_eq!(change(&shelf, remove("cams")), Changed);
-    assert_eq!(change(&shelf, remove("cams")), NoBucket);
-    assert_eq!(change(&shelf, remove("docs")), BucketNotEmpty);
-    assert_eq!(state::buckets(&shelf).unwrap().len(), 1);
+    run(&db, put("cams/a", blob(1)));
+    assert_eq!(change(&db, remove("cams")), BucketNotEmpty);
+    run(&db, delete("cams/a"));
+    assert_eq!(change(&db, remove("cams")), Changed);
+    assert_eq!(change(&db, remove("cams")), NoBucket);
+    assert_eq!(change(&db, remove("docs")), BucketNotEmpty);
+    assert_eq!(state::buckets(&db).unwrap().len(), 1);
 }
 
 #[test]
@@ -180,8 +180,8 @@ fn the_first_authority_for_https_stays() {
 fn the_level_and_the_clock_never_go_back() {
     let store = MemState::new();
     assert_eq!((state::level(&store).unwrap(), state::cluster_time(&store).unwrap()), (0, 0));
-    for (told, at) in [(LEVEL, 200), (LEVEL - 1, 100), (LEVEL, 200)] {
-        assert_eq!(run(&store, Operation::Level(told)), Outcome::Housekeeping);
+    for (given, at) in [(LEVEL, 200), (LEVEL - 1, 100), (LEVEL, 200)] {
+        assert_eq!(run(&store, Operation::Level(given)), Outcome::Housekeeping);
         assert_eq!(run(&store, Operation::Clock { at }), Outcome::Housekeeping);
         assert_eq!((state::level(&store).unwrap(), state::cluster_time(&store).unwrap()), (LEVEL, 200));
     }
@@ -192,12 +192,12 @@ fn an_upload_begins_at_the_time_by_which_it_expires() {
     let began = |store: &MemState| -> Vec<u64> {
         state::uploads(store).unwrap().iter().map(|upload: &Upload| upload.began).collect()
     };
-    let open = shelf();
+    let open = fixture();
     run(&open, Operation::Clock { at: 77 });
     begin(&open, "cams/a");
     assert_eq!(began(&open), [77]);
 
-    let closed = shelf();
+    let closed = fixture();
     let found = TrustChange::Found { authority: authority(9), voters_wanted: 3, at: 5 };
     run(&closed, Operation::Trust(found));
     run(&closed, Operation::Clock { at: 77 });

@@ -9,29 +9,29 @@ use replica::{
 };
 use storage::{MemState, Pair, StateStore};
 
-use super::shelf::{
-    about, apply_as, audit, blob, changes, copy, inline, key, pairs, put, put_until, run, sets, shelf, store,
-    transact,
+use super::fixture::{
+    about, apply_as, audit, blob, changes, copy, fixture, inline, key, pairs, put, put_until, run, sets,
+    store, transact,
 };
 
 const DELETE: TransactionWrite = TransactionWrite::Delete;
 
-fn set_rules(shelf: &MemState, max_bytes: u64, when_full: WhenFull) {
+fn set_rules(db: &MemState, max_bytes: u64, when_full: WhenFull) {
     let rules = BucketRules { keep_s: None, max_bytes: Some(max_bytes), when_full };
     let change = BucketChange::SetRules { name: "cams".into(), rules, now: WallTime::default() };
-    assert_eq!(run(shelf, Operation::Bucket(change)), Outcome::Object(ObjectOutcome::Changed));
+    assert_eq!(run(db, Operation::Bucket(change)), Outcome::Object(ObjectOutcome::Changed));
 }
 
 /// The state without its hash.
-fn contents(shelf: &MemState) -> Vec<Pair> {
-    pairs(shelf).into_iter().filter(|(key, _)| key != b"mtally").collect()
+fn contents(db: &MemState) -> Vec<Pair> {
+    pairs(db).into_iter().filter(|(key, _)| key != b"mtally").collect()
 }
 
 #[test]
 fn a_transaction_is_executed_only_if_every_condition_holds() {
-    let shelf = shelf();
-    run(&shelf, put("a", inline("1")));
-    run(&shelf, put("blob", blob(1)));
+    let db = fixture();
+    run(&db, put("a", inline("1")));
+    run(&db, put("blob", blob(1)));
     let holding = [
         ("a", Check::Present),
         ("a", Check::Revision(3)),
@@ -47,25 +47,25 @@ fn a_transaction_is_executed_only_if_every_condition_holds() {
         ("b", Check::Value(Vec::new())),
         ("blob", Check::Value(vec![1; 32])),
     ];
-    let before = contents(&shelf);
+    let before = contents(&db);
     for fails in failing {
         let conditions = [&holding[..], std::slice::from_ref(&fails), &[("a", Check::Absent)]].concat();
-        let applied = apply_as(&shelf, None, transact(&conditions, &[("a", DELETE), ("b", sets("2"))]));
+        let applied = apply_as(&db, None, transact(&conditions, &[("a", DELETE), ("b", sets("2"))]));
         assert_eq!(applied.outcomes[0].1, Some(Outcome::Untrue { condition: 4 }), "{fails:?}");
-        assert_eq!((applied.changes.keys, contents(&shelf) == before), (vec![], true), "{fails:?}");
+        assert_eq!((applied.changes.keys, contents(&db) == before), (vec![], true), "{fails:?}");
     }
-    let committed = run(&shelf, transact(&holding, &[("a", DELETE), ("b", sets("2"))]));
+    let committed = run(&db, transact(&holding, &[("a", DELETE), ("b", sets("2"))]));
     assert_eq!(committed, Outcome::Committed { revision: 12 });
-    assert_eq!(state::get(&shelf, &key("a")).unwrap(), None);
+    assert_eq!(state::get(&db, &key("a")).unwrap(), None);
 }
 
 #[test]
 fn all_that_it_writes_has_its_revision_and_changes_once() {
-    let shelf = shelf();
-    run(&shelf, put("docs/b", blob(1)));
-    run(&shelf, put("docs/a", inline("old")));
+    let db = fixture();
+    run(&db, put("docs/b", blob(1)));
+    run(&db, put("docs/a", inline("old")));
     let writes = [("docs/b", sets("new")), ("none", DELETE), ("docs/a", DELETE), ("cams/c", sets("3"))];
-    let applied = apply_as(&shelf, None, transact(&[], &writes));
+    let applied = apply_as(&db, None, transact(&[], &writes));
     assert_eq!(applied.outcomes[0].1, Some(Outcome::Committed { revision: 5 }));
     assert!(applied.dereferenced);
     let written = |name: &str, created, text: &str| Change {
@@ -80,76 +80,76 @@ fn all_that_it_writes_has_its_revision_and_changes_once() {
     };
     let deleted = Change { revision: 5, key: b"docs/a".to_vec().into(), what: What::Deleted(Why::Asked) };
     assert_eq!(applied.changes.keys, [written("docs/b", 3, "new"), deleted, written("cams/c", 5, "3")]);
-    audit(&shelf);
+    audit(&db);
 
-    let record = state::get(&shelf, &key("cams/c")).unwrap().unwrap();
+    let record = state::get(&db, &key("cams/c")).unwrap().unwrap();
     assert_eq!((record.about, record.ordinal), (Some(about(8)), 4));
-    run(&shelf, copy(&shelf, "cams/c", "cams/d"));
-    assert_eq!(state::get(&shelf, &key("cams/d")).unwrap().unwrap().ordinal, 0, "a copy is written alone");
+    run(&db, copy(&db, "cams/c", "cams/d"));
+    assert_eq!(state::get(&db, &key("cams/d")).unwrap().unwrap().ordinal, 0, "a copy is written alone");
 }
 
 #[test]
 fn a_retried_transaction_changes_nothing_a_second_time() {
-    let shelf = shelf();
+    let db = fixture();
     let stamp = Some(Stamp { session: 7, opened: 2, serial: 1 });
     let add = transact(&[("a", Check::Absent)], &[("a", sets("1")), ("b", sets("2"))]);
-    let first = apply_as(&shelf, stamp, add.clone());
-    run(&shelf, put("a", inline("newer")));
-    let again = apply_as(&shelf, stamp, add);
+    let first = apply_as(&db, stamp, add.clone());
+    run(&db, put("a", inline("newer")));
+    let again = apply_as(&db, stamp, add);
     assert_eq!((first.changes.keys.len(), again.changes.keys.len()), (2, 0));
     assert_eq!(first.outcomes[0].1, Some(Outcome::Committed { revision: 3 }));
     assert_eq!(again.outcomes[0].1, first.outcomes[0].1);
-    assert_eq!(state::get(&shelf, &key("a")).unwrap().unwrap().value, inline("newer"));
+    assert_eq!(state::get(&db, &key("a")).unwrap().unwrap().value, inline("newer"));
 }
 
 #[test]
 fn one_that_a_full_bucket_refuses_leaves_no_trace() {
-    let shelf = shelf();
-    run(&shelf, Operation::Level(3));
-    set_rules(&shelf, 10, WhenFull::Refuse);
-    run(&shelf, put_until("cams/a", inline("12345"), 900));
-    run(&shelf, put("docs/b", blob(1)));
-    let before = contents(&shelf);
+    let db = fixture();
+    run(&db, Operation::Level(3));
+    set_rules(&db, 10, WhenFull::Refuse);
+    run(&db, put_until("cams/a", inline("12345"), 900));
+    run(&db, put("docs/b", blob(1)));
+    let before = contents(&db);
     let writes =
         [("cams/a", sets("1")), ("docs/b", DELETE), ("cams/b", sets("1234567890")), ("c", sets("3"))];
-    let refused = apply_as(&shelf, None, transact(&[], &writes));
+    let refused = apply_as(&db, None, transact(&[], &writes));
     assert_eq!(refused.outcomes[0].1, Some(Outcome::Object(ObjectOutcome::BucketFull)));
     assert_eq!((refused.changes.keys, refused.dereferenced), (vec![], false));
-    assert_eq!(contents(&shelf), before);
+    assert_eq!(contents(&db), before);
 
     // Only the whole must fit, in whatever order it is written.
     let exchange = transact(&[], &[("cams/b", sets("1234567890")), ("cams/a", DELETE)]);
-    assert!(matches!(run(&shelf, exchange), Outcome::Committed { .. }));
-    set_rules(&shelf, 5, WhenFull::Refuse);
-    assert!(matches!(run(&shelf, transact(&[], &[("cams/b", sets("12345678"))])), Outcome::Committed { .. }));
+    assert!(matches!(run(&db, exchange), Outcome::Committed { .. }));
+    set_rules(&db, 5, WhenFull::Refuse);
+    assert!(matches!(run(&db, transact(&[], &[("cams/b", sets("12345678"))])), Outcome::Committed { .. }));
     let swap = transact(&[], &[("cams/b", sets("1234")), ("cams/c", sets("12345"))]);
-    assert_eq!(run(&shelf, swap), Outcome::Object(ObjectOutcome::BucketFull), "still too large, and more");
-    audit(&shelf);
+    assert_eq!(run(&db, swap), Outcome::Object(ObjectOutcome::BucketFull), "still too large, and more");
+    audit(&db);
 }
 
 #[test]
-fn values_written_together_are_counted_listed_and_retired_also_if_the_rules_come_later() {
+fn later_rules_cover_values_of_a_transaction() {
     let writes =
         [("cams/c", sets("1")), ("docs/x", sets("1")), ("cams/a", sets("22")), ("cams/b", sets("333"))];
     for rules_come_later in [false, true] {
-        let shelf = shelf();
+        let db = fixture();
         if !rules_come_later {
-            set_rules(&shelf, 99, WhenFull::DeleteOldest);
+            set_rules(&db, 99, WhenFull::DeleteOldest);
         }
-        run(&shelf, store("cams/old", inline("1")));
-        let Outcome::Committed { revision } = run(&shelf, transact(&[], &writes)) else { panic!("refused") };
-        run(&shelf, store("cams/new", inline("1")));
+        run(&db, store("cams/old", inline("1")));
+        let Outcome::Committed { revision } = run(&db, transact(&[], &writes)) else { panic!("refused") };
+        run(&db, store("cams/new", inline("1")));
         if rules_come_later {
-            set_rules(&shelf, 99, WhenFull::DeleteOldest);
+            set_rules(&db, 99, WhenFull::DeleteOldest);
         }
         // One is replaced before it is listed.
-        run(&shelf, put("cams/b", inline("4")));
-        while run(&shelf, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }))
+        run(&db, put("cams/b", inline("4")));
+        while run(&db, Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }))
             == Outcome::Object(ObjectOutcome::Changed)
         {}
-        audit(&shelf);
+        audit(&db);
         let page = |after, most| -> Vec<String> {
-            let aged = state::aged(&shelf, "cams", after, most).unwrap();
+            let aged = state::aged(&db, "cams", after, most).unwrap();
             aged.into_iter().map(|aged| String::from_utf8(aged.key).unwrap()).collect()
         };
         assert_eq!(page(0, 2), ["cams/old", "cams/c", "cams/a"], "a page ends with a whole transaction");
@@ -157,18 +157,18 @@ fn values_written_together_are_counted_listed_and_retired_also_if_the_rules_come
         assert_eq!(page(revision, 9), ["cams/new", "cams/b"]);
 
         let retire = BucketChange::Retire { name: "cams".into(), revisions: vec![revision] };
-        let gone = changes(&shelf, Operation::Bucket(retire));
-        let at = shelf.applied().unwrap().index;
+        let gone = changes(&db, Operation::Bucket(retire));
+        let at = db.applied().unwrap().index;
         let expected = ["cams/c", "cams/a"].map(|name| Change {
             revision: at,
             key: name.into(),
             what: What::Deleted(Why::Rule),
         });
         assert_eq!(gone, expected);
-        audit(&shelf);
-        let usage = state::bucket(&shelf, "cams").unwrap().unwrap().usage.unwrap();
+        audit(&db);
+        let usage = state::bucket(&db, "cams").unwrap().unwrap().usage.unwrap();
         assert_eq!((usage.values, usage.retired_values, usage.retired_bytes), (3, 2, 3));
-        assert!(state::get(&shelf, &key("docs/x")).unwrap().is_some(), "another bucket has other rules");
+        assert!(state::get(&db, &key("docs/x")).unwrap().is_some(), "another bucket has other rules");
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use raft::{Change, DiskSpace, Index, Intent, Message, NodeId, Report, Term};
 use replica::{BlobAcks, Condition, Failure, Input, Key, Limits, Operation, Reply, Value, state};
 
-use crate::stage::{Stage, id, noops};
+use super::stage::{Stage, id, noops};
 
 fn manifest() -> Operation {
     let value = Value::Blob { hash: [5; 32], size: 1 << 30 };
@@ -59,7 +59,7 @@ fn garbage_anywhere_leads_to_a_collection_now_and_then() {
 
 /// Garbage may be all that fills the disks. A single full member stops no writes, so it changes nothing.
 #[test]
-fn garbage_is_collected_sooner_while_writes_are_refused_for_want_of_space() {
+fn garbage_is_collected_sooner_without_space() {
     let collections = |short_of_space: &[u64]| {
         let mut stage = Stage::leader(&[1, 2, 3], limits(1_000));
         for peer in short_of_space {
@@ -74,7 +74,7 @@ fn garbage_is_collected_sooner_while_writes_are_refused_for_want_of_space() {
 }
 
 #[test]
-fn a_leader_that_makes_room_collects_as_soon_as_there_is_garbage_and_once() {
+fn collect_soon_collects_once_when_there_is_garbage() {
     let mut stage = Stage::leader(&[1, 2, 3], limits(1_000));
     stage.give(Input::Garbage(true));
     ticks(&mut stage, 50);
@@ -105,7 +105,7 @@ fn whoever_leads_next_does_not_collect_again_at_once() {
 }
 
 #[test]
-fn every_word_from_before_a_collection_is_void_from_the_moment_it_is_in_the_log() {
+fn appended_collect_voids_earlier_blob_acks() {
     let mut stage = Stage::leader(&[1, 2, 3], limits(10_000));
     assert!(matches!(upload(&mut stage, 10, 0, &[1, 2, 3]), Some(Reply::Written(_))));
     stage.give(Input::Garbage(true));
@@ -127,7 +127,7 @@ fn every_word_from_before_a_collection_is_void_from_the_moment_it_is_in_the_log(
 }
 
 #[test]
-fn a_leader_that_may_hold_a_collection_it_has_not_applied_asks_for_nothing_yet() {
+fn leader_waits_for_a_possibly_unapplied_collect() {
     let mut stage = Stage::new(&[1, 2, 3], limits(10_000));
     stage.give(Input::DiskSpace(DiskSpace::Enough));
     stage.applies = false;
@@ -143,11 +143,11 @@ fn a_leader_that_may_hold_a_collection_it_has_not_applied_asks_for_nothing_yet()
 /// The `collect` entry was proposed and then truncated by another leader, and its index is later than the
 /// start of the current leadership.
 #[test]
-fn a_collection_that_was_cut_off_is_not_waited_for_by_the_next_leadership() {
+fn truncated_collect_is_not_awaited() {
     let mut stage = Stage::leader(&[1, 2, 3], limits(100_000));
     let before = stage.last();
     for ticket in 0..5 {
-        stage.write(ticket, crate::stage::put("a", "lost"));
+        stage.write(ticket, super::stage::put("a", "lost"));
     }
     stage.give(Input::Garbage(true));
     while stage.last().index < before.index + 6 {
@@ -180,7 +180,7 @@ fn in_a_joint_phase_a_blob_needs_a_quorum_of_each_half() {
 #[test]
 fn the_word_of_a_peer_that_forgot_is_none() {
     let mut stage = Stage::leader(&[1, 2, 3], limits(10_000));
-    stage.write(1, crate::stage::put("a", "x"));
+    stage.write(1, super::stage::put("a", "x"));
     stage.peers_agree();
     let (term, end) = (stage.term(), stage.last().index - 1);
     let report = Report { boot: 2, end, disk_space: DiskSpace::Enough, ..Report::default() };
@@ -190,6 +190,6 @@ fn the_word_of_a_peer_that_forgot_is_none() {
     stage.reports.insert(2, report);
     // Member 2 answered first so far. The leader turns to member 3 with the next tick.
     stage.tick();
-    assert_eq!(upload(&mut stage, 10, 0, &[1, 2]), NOT_HELD, "what it told before may be lost as well");
+    assert_eq!(upload(&mut stage, 10, 0, &[1, 2]), NOT_HELD, "what it reported before may be lost as well");
     assert!(matches!(upload(&mut stage, 11, 0, &[1, 2, 3]), Some(Reply::Written(_))));
 }

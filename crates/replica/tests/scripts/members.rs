@@ -4,7 +4,7 @@
 use raft::{Append, Change, DiskSpace, Intent, Membership, Message, NodeId, Report, StateHash};
 use replica::{Failure, Input, Limits, Reply, Suspect, state};
 
-use crate::stage::{Stage, id, noops, put};
+use super::stage::{Stage, id, noops, put};
 
 fn digest_here(stage: &Stage) -> u64 {
     let hash = stage.replica.state_hash();
@@ -27,7 +27,7 @@ fn a_change_is_answered_once_applied_and_one_at_a_time() {
 }
 
 #[test]
-fn a_change_whose_place_another_entry_took_was_not_made() {
+fn replaced_membership_change_is_not_executed() {
     let mut stage = Stage::leader(&[1, 2, 3], Limits::default());
     let (term, before) = (stage.term(), stage.last());
     stage.give(Input::Change { ticket: 10, change: Change::AddLearner(NodeId(4), Intent::Stay) });
@@ -37,7 +37,7 @@ fn a_change_whose_place_another_entry_took_was_not_made() {
 }
 
 #[test]
-fn an_id_is_removed_when_the_final_configuration_without_it_is_applied_and_no_sooner() {
+fn id_is_removed_with_the_final_configuration() {
     let mut stage = Stage::leader(&[1, 2, 3], Limits::default());
     stage.give(Input::CompleteThrough(1_000));
     stage.give(Input::Change { ticket: 10, change: Change::Remove(NodeId(3)) });
@@ -59,7 +59,7 @@ fn an_id_is_removed_when_the_final_configuration_without_it_is_applied_and_no_so
 }
 
 #[test]
-fn a_hand_over_is_answered_with_the_heir_and_writes_name_it_meanwhile() {
+fn transfer_reply_and_redirects_name_the_successor() {
     let mut stage = Stage::leader(&[1, 2, 3], Limits::default());
     stage.silent = [2].into();
     stage.write(9, put("a", "x"));
@@ -107,7 +107,7 @@ fn a_leader_whose_state_is_the_majoritys_says_so_to_all() {
 }
 
 #[test]
-fn a_leader_against_which_a_majority_agrees_is_suspect_and_says_no_more() {
+fn diverged_leader_is_suspect_and_goes_silent() {
     let (mut stage, own) = compared(&[1, 2, 3]);
     let other = StateHash { digest: !own.digest, ..own };
     stage.reports_hash(2, other);
@@ -150,7 +150,7 @@ fn the_hash_of_a_peer_that_forgot_is_not_counted() {
 }
 
 #[test]
-fn a_follower_that_differs_from_what_a_majority_has_is_suspect_and_acknowledges_nothing_more() {
+fn diverged_follower_is_suspect_and_stops_acking() {
     let mut stage = Stage::new(&[1, 2, 3], Limits::default());
     stage.rules.hash_period = 1;
     stage.hear(2, 1, noops(id(0, 0), &[1, 1], 2));
@@ -171,7 +171,7 @@ fn a_follower_that_differs_from_what_a_majority_has_is_suspect_and_acknowledges_
 }
 
 #[test]
-fn a_member_told_that_its_disk_forgot_is_suspect() {
+fn member_notified_of_lost_entries_is_suspect() {
     let mut stage = Stage::new(&[1, 2, 3], Limits::default());
     stage.hear(2, 1, noops(id(0, 0), &[1], 0));
     stage.sent.clear();

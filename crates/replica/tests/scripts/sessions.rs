@@ -9,7 +9,7 @@ use replica::{
 };
 use storage::{MemState, StateStore, Write};
 
-use crate::stage::{put, stamped};
+use super::stage::{put, stamped};
 
 const RULES: Rules = Rules { hash_period: 1_024, sessions_max: 10, apart_min_bytes: 4_096 };
 
@@ -39,7 +39,7 @@ fn is_expired(outcome: Outcome) -> bool {
 }
 
 #[test]
-fn the_same_write_again_is_answered_from_memory_and_not_executed() {
+fn retried_write_gets_the_cached_outcome() {
     let store = MemState::new();
     let first = run(&store, &stamped(7, 0, 1, put("a", "x")));
     let again = run(&store, &stamped(7, 0, 1, put("a", "x")));
@@ -52,7 +52,7 @@ fn the_same_write_again_is_answered_from_memory_and_not_executed() {
 }
 
 #[test]
-fn what_was_refused_by_its_condition_is_refused_again_although_it_would_hold_now() {
+fn retried_write_repeats_its_failed_condition() {
     let store = MemState::new();
     let absent = |serial| match put("a", "x") {
         Operation::Put { key, value, expires, .. } => stamped(
@@ -80,7 +80,7 @@ fn what_was_refused_by_its_condition_is_refused_again_although_it_would_hold_now
 }
 
 #[test]
-fn an_earlier_number_that_comes_late_is_not_executed_and_its_fate_not_told() {
+fn late_earlier_serial_is_neither_executed_nor_resolved() {
     let store = MemState::new();
     run(&store, &stamped(7, 0, 1, put("a", "x")));
     run(&store, &stamped(7, 0, 3, put("a", "y")));
@@ -91,7 +91,7 @@ fn an_earlier_number_that_comes_late_is_not_executed_and_its_fate_not_told() {
 }
 
 #[test]
-fn a_session_id_with_another_opening_is_another_session_and_unknown() {
+fn same_id_with_another_opening_is_unknown() {
     let store = MemState::new();
     run(&store, &stamped(7, 0, 1, put("a", "x")));
     assert!(is_expired(run(&store, &stamped(7, 1, 2, put("a", "y"))).1));
@@ -116,7 +116,7 @@ fn full() -> MemState {
 }
 
 #[test]
-fn the_one_forgotten_is_the_least_recently_used_and_its_retry_is_refused() {
+fn least_recently_used_session_is_evicted() {
     let store = full();
     run(&store, &stamped(100, 0, 2, put("a", "used again")));
     run(&store, &stamped(200, store.applied().unwrap().index, 1, put("a", "one more than fits")));
@@ -141,7 +141,7 @@ fn an_answer_from_memory_does_not_make_a_session_younger() {
 }
 
 #[test]
-fn what_was_opened_before_the_floor_and_never_used_is_refused_with_an_index_that_works() {
+fn session_older_than_the_floor_gets_a_usable_index() {
     let store = full();
     run(&store, &stamped(200, 10, 1, put("a", "evicts")));
     let Outcome::Expired { index } = run(&store, &stamped(300, 0, 1, put("a", "x"))).1 else {
@@ -166,7 +166,7 @@ fn a_refused_write_leaves_nothing_in_the_table() {
 }
 
 #[test]
-fn the_table_is_the_same_however_entries_are_batched_and_wherever_a_crash_falls() {
+fn sessions_are_independent_of_batching_and_crashes() {
     let commands: Vec<Command> = (0..400u64)
         .map(|i| {
             let session = (i * 7 + i / 3) % 23;
@@ -180,11 +180,12 @@ fn the_table_is_the_same_however_entries_are_batched_and_wherever_a_crash_falls(
         .iter()
         .flat_map(|entry| state::apply_by(&RULES, &one_by_one, std::slice::from_ref(entry)).unwrap().outcomes)
         .collect();
-    let told = |of: fn(&Outcome) -> bool| {
+    let count = |of: fn(&Outcome) -> bool| {
         outcomes.iter().filter(|(_, outcome)| outcome.as_ref().is_some_and(of)).count()
     };
     assert!(
-        told(|outcome| is_expired(*outcome)) > 20 && told(|outcome| matches!(outcome, Outcome::Done(_))) > 20,
+        count(|outcome| is_expired(*outcome)) > 20
+            && count(|outcome| matches!(outcome, Outcome::Done(_))) > 20,
         "or it proves little"
     );
     for batch in [2, 13, 400] {

@@ -4,7 +4,7 @@ use raft::{Message, Snapshot, StateHash};
 use replica::{ApplyJob, Failure, Input, Limits, Reply, state};
 use storage::{MemState, StateStore};
 
-use crate::stage::{Stage, id, noops, put};
+use super::stage::{Stage, id, noops, put};
 
 fn write_some(stage: &mut Stage, first_ticket: u64, count: u64) {
     for ticket in first_ticket..first_ticket + count {
@@ -35,7 +35,7 @@ fn the_log_is_cut_only_where_the_flushed_state_stands() {
 
 /// The state has usually written that much by itself, and a flush for the newest entries would add a small table.
 #[test]
-fn a_cut_needs_no_more_of_the_state_to_be_durable_than_it_removes() {
+fn cut_needs_a_flush_only_up_to_its_mark() {
     let mut stage = Stage::leader(&[1, 2, 3], Stage::keeping(8));
     while stage.flushes == 0 {
         let ticket = 10 + stage.replica.applied();
@@ -80,7 +80,7 @@ fn lack(stage: &mut Stage) {
 }
 
 #[test]
-fn one_copy_of_the_state_is_made_for_whoever_needs_it_and_offered() {
+fn one_checkpoint_is_made_and_offered() {
     let mut stage = with_a_laggard(1_000);
     (0..3).for_each(|_| lack(&mut stage));
     assert_eq!(stage.checkpoints, 1);
@@ -100,7 +100,7 @@ fn one_copy_of_the_state_is_made_for_whoever_needs_it_and_offered() {
 /// Otherwise the flush, which does not lead to a cut, would be requested again at once for as long as the
 /// fetch takes.
 #[test]
-fn while_a_snapshot_is_fetched_the_state_is_not_flushed_over_and_over() {
+fn no_repeated_flushes_during_a_fetch() {
     let mut stage = with_a_laggard(8);
     let mark = id(stage.term(), stage.replica.applied());
     stage.give(Input::Checkpointed(mark));
@@ -124,7 +124,7 @@ fn while_a_snapshot_is_fetched_the_state_is_not_flushed_over_and_over() {
 }
 
 /// A follower that has applied two entries, and a state that is far ahead of it.
-fn behind() -> (Stage, MemState) {
+fn lagging() -> (Stage, MemState) {
     let mut stage = Stage::new(&[1, 2, 3], Limits::default());
     stage.hear(2, 1, noops(id(0, 0), &[1, 1], 2));
     let ahead = MemState::new();
@@ -139,13 +139,13 @@ fn snapshot(stage: &Stage, of: &MemState) -> Snapshot {
 }
 
 #[test]
-fn a_staged_state_is_in_force_only_after_the_log_names_it() {
-    let (mut stage, ahead) = behind();
+fn staged_state_is_active_only_once_the_log_names_it() {
+    let (mut stage, ahead) = lagging();
     stage.syncs = false;
     stage.give(Input::Staged(snapshot(&stage, &ahead)));
     assert_eq!((stage.job.clone(), stage.writing.len()), (None, 1));
     stage.hear(2, 1, noops(id(1, 50), &[1], 51));
-    assert_eq!(stage.job, None, "what is behind the mark is not for the old state");
+    assert_eq!(stage.job, None, "entries after the mark are not for the old state");
     stage.syncs = true;
     stage.go_on();
     assert_eq!(stage.job, Some(ApplyJob::Switch { generation: 1 }));
@@ -158,8 +158,8 @@ fn a_staged_state_is_in_force_only_after_the_log_names_it() {
 }
 
 #[test]
-fn a_state_staged_for_another_generation_or_already_passed_is_ignored() {
-    let (mut stage, ahead) = behind();
+fn stale_staged_state_is_ignored() {
+    let (mut stage, ahead) = lagging();
     stage.give(Input::Staged(Snapshot { generation: 7, ..snapshot(&stage, &ahead) }));
     stage.give(Input::Staged(Snapshot { mark: id(1, 2), ..snapshot(&stage, &ahead) }));
     assert_eq!((stage.job.clone(), stage.replica.next_generation()), (None, 1));
@@ -169,8 +169,8 @@ fn a_state_staged_for_another_generation_or_already_passed_is_ignored() {
 }
 
 #[test]
-fn entries_that_were_being_applied_when_the_state_was_staged_are_finished_first() {
-    let (mut stage, ahead) = behind();
+fn running_apply_job_finishes_before_the_switch() {
+    let (mut stage, ahead) = lagging();
     stage.applies = false;
     stage.hear(2, 1, noops(id(1, 2), &[1, 1], 4));
     assert!(matches!(stage.job, Some(ApplyJob::Entries(_))));
@@ -182,7 +182,7 @@ fn entries_that_were_being_applied_when_the_state_was_staged_are_finished_first(
 
 #[test]
 fn entries_that_were_to_be_read_from_the_log_may_be_gone_then() {
-    let (mut stage, ahead) = behind();
+    let (mut stage, ahead) = lagging();
     stage.applies = false;
     stage.hear(2, 1, noops(id(1, 2), &[1, 1], 4));
     stage.job = None;
@@ -193,8 +193,8 @@ fn entries_that_were_to_be_read_from_the_log_may_be_gone_then() {
 }
 
 #[test]
-fn while_one_state_is_put_into_force_nothing_is_fetched_flushed_or_cut() {
-    let (mut stage, ahead) = behind();
+fn install_pauses_fetches_flushes_and_cuts() {
+    let (mut stage, ahead) = lagging();
     stage.state.flush().unwrap();
     stage.give(Input::Staged(snapshot(&stage, &ahead)));
     stage.give(Input::Compact { ticket: 10 });
@@ -232,8 +232,8 @@ fn what_became_of_writes_that_a_snapshot_skips_stays_unknown() {
 }
 
 #[test]
-fn reads_that_waited_for_an_index_in_the_snapshot_are_answered_from_it() {
-    let (mut stage, ahead) = behind();
+fn snapshot_completes_waiting_reads() {
+    let (mut stage, ahead) = lagging();
     stage.hear(2, 1, noops(id(1, 50), &[], 50));
     stage.give(Input::Read { ticket: 10 });
     let asked = stage
@@ -255,7 +255,7 @@ fn hashes_made_by_the_old_state_are_still_held_against_it() {
     let mut stage = Stage::new(&[1, 2, 3], Limits::default());
     stage.rules.hash_period = 1;
     stage.hear(2, 1, noops(id(0, 0), &[1, 1], 2));
-    let (_, ahead) = behind();
+    let (_, ahead) = lagging();
     stage.give(Input::Staged(snapshot(&stage, &ahead)));
     stage.state = ahead;
     stage.give(Input::Switched(state::position(&stage.state).unwrap()));

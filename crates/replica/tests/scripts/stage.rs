@@ -1,4 +1,4 @@
-//! One member under test. Its disk syncs and applies at once unless told otherwise, and its peers agree to
+//! One member under test. Its disk syncs and applies at once by default, and its peers agree to
 //! everything when asked to.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

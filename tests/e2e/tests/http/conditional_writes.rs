@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use e2e::web::{Endpoint, Response};
 use e2e::{Cluster, Discovery, eventually, within};
-use linearizability::{Action, Call, Held, History, STEPS_MAX, Told, When, check};
+use linearizability::{Action, Call, Held, History, Reply, STEPS_MAX, When, check};
 use tokio::task::JoinSet;
 
 const WRITERS: u64 = 64;
@@ -175,14 +175,14 @@ impl Race {
                 (When::Revision(held.revision), held.revision + 1, "if-match", etag.as_str())
             }
         };
-        let action = |told| Action::Put { value, when, told };
+        let action = |reply| Action::Put { value, when, reply };
         let call = Call::new(client, self.key, action(None), self.now());
         let endpoint = self.endpoint(client);
         let request = endpoint.request("PUT", &self.path()).header(header, condition);
         let fate = fate(endpoint.send(request.body(format!("{next} {value}"))).await);
         match fate {
             Fate::Done => {
-                history.done(call, action(Some(Told::Done { revision: Some(next) })), self.now());
+                history.done(call, action(Some(Reply::Done { revision: Some(next) })), self.now());
                 self.done.fetch_add(1, Ordering::Relaxed);
             }
             Fate::Unknown => {

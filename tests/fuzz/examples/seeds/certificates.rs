@@ -11,11 +11,11 @@ use proto::v1 as wire;
 use rustls::{ClientConnection, ServerConnection};
 use trust::{Clock, Credentials, UnixSecs};
 
-use super::{piece, put};
+use super::{prefixed, put};
 
 /// One of the fixed certificates and keys.
-fn of_circle(name: &str) -> Vec<u8> {
-    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("circle").join(name).with_extension("der")).unwrap()
+fn of_pki(name: &str) -> Vec<u8> {
+    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("pki").join(name).with_extension("der")).unwrap()
 }
 
 const CLUSTER: [u8; 16] = [7; 16];
@@ -26,7 +26,7 @@ fn a_token() -> String {
 
 pub fn tokens() {
     let token = a_token();
-    put("token_text", "whole", token.as_bytes());
+    put("token_text", "intact", token.as_bytes());
     put("token_text", "cut", &token.as_bytes()[..70]);
     put("token_text", "without_its_mark", &token.as_bytes()[5..]);
     put("token_text", "of_the_future", token.replace("rkv1", "rkv2").as_bytes());
@@ -49,12 +49,12 @@ pub fn certificates() {
     put("certificate", "client_serves", &[1, 1, 4]);
     put("certificate", "rogue_serves", &[1, 4, 2]);
     put("certificate", "rogue_serves_a_joiner", &[2, 4, 1]);
-    put("certificate", "authority_serves", &with([2, 6, 4], &of_circle("authority")));
-    put("certificate", "rogue_calls", &with([0, 6, 4], &of_circle("rogue_node")));
+    put("certificate", "authority_serves", &with([2, 6, 4], &of_pki("authority")));
+    put("certificate", "rogue_calls", &with([0, 6, 4], &of_pki("rogue_node")));
     put("certificate", "byte_flipped", &[1, 0, 4, 1, 1, 1, 0, 0, 1, 0xff]);
     put("certificate", "element_gone_and_signed", &[0, 2, 4, 0, 1, 30, 0]);
     put("certificate", "element_twice_and_signed", &[0, 3, 4, 0, 1, 40, 1]);
-    put("certificate", "cut", &with([0, 6, 4], &of_circle("client")[..300]));
+    put("certificate", "cut", &with([0, 6, 4], &of_pki("client")[..300]));
     put("certificate", "longer_than_it_says", &with([0, 6, 4], &[0x30, 0x82, 0xff, 0xff, 0x30, 0x80]));
     let cluster = "07".repeat(16);
     put(
@@ -66,27 +66,27 @@ pub fn certificates() {
     put("certificate", "name_of_a_client", &with([0, 5, 4], client.as_bytes()));
     put("certificate", "name_in_capitals", &with([0, 5, 4], client.replace("2f", "2F").as_bytes()));
     put("certificate_request", "of_a_node", &[0; 6]);
-    put("certificate_request", "of_a_client", &[&[0, 0, 0, 3, 2][..], &piece(b"garden/")].concat());
+    put("certificate_request", "of_a_client", &[&[0, 0, 0, 3, 2][..], &prefixed(b"garden/")].concat());
     put(
         "certificate_request",
         "of_a_client_with_a_long_prefix",
-        &[&[0, 0, 0, 4, 2][..], &piece(&[b'a'; 129])].concat(),
+        &[&[0, 0, 0, 4, 2][..], &prefixed(&[b'a'; 129])].concat(),
     );
     put("certificate_request", "of_another_cluster", &[0, 255]);
     put("certificate_request", "signed_with_another_key", &[1, 0, 0, 0, 0, 0]);
     put("certificate_request", "for_ever_from_the_end_of_time", &[0, 0, 0, 0, 232, 232]);
     put("certificate_request", "from_1970_for_nothing", &[0, 0, 0, 0, 224, 224]);
-    put("certificate_request", "plain", &[&[3, 0, 0, 0, 0, 0], &of_circle("request")[..]].concat());
+    put("certificate_request", "plain", &[&[3, 0, 0, 0, 0, 0], &of_pki("request")[..]].concat());
     put("certificate_request", "element_gone_and_signed", &[0, 0, 0, 0, 0, 0, 0, 1, 4, 0]);
     put(
         "certificate_request",
         "followed_by_something",
-        &[&[3, 0, 0, 0, 0, 0], &of_circle("request")[..], &[0]].concat(),
+        &[&[3, 0, 0, 0, 0, 0], &of_pki("request")[..], &[0]].concat(),
     );
 }
 
 fn credentials(leaf: &str, key: &str) -> Credentials {
-    Credentials { leaf: of_circle(leaf), key: of_circle(key), authorities: vec![of_circle("authority")] }
+    Credentials { leaf: of_pki(leaf), key: of_pki(key), authorities: vec![of_pki("authority")] }
 }
 
 pub fn handshakes() {
@@ -127,7 +127,7 @@ pub fn admissions() {
         port: 50051,
         ..Default::default()
     };
-    let request = of_circle("request");
+    let request = of_pki("request");
     let proof = trust::prove(&[5; 32], &[6; 32], &request).to_vec();
     let by_node = wire::admit_request::Who::Node(wire::NodeApplicant { me: Some(identity) });
     let by_client = wire::admit_request::Who::Client(wire::ClientApplicant { name: "me@laptop".into() });
@@ -150,8 +150,8 @@ pub fn admissions() {
         &message(0, wire::AdmitRequest { proof: asked.proof.slice(..16), ..asked }.encode_to_vec()),
     );
     let certificate = |leaf, time_s| wire::Certificate {
-        leaf: of_circle(leaf).into(),
-        authorities: vec![of_circle("authority").into()],
+        leaf: of_pki(leaf).into(),
+        authorities: vec![of_pki("authority").into()],
         time_s,
     };
     let answer = |leaf, time_s| wire::AdmitResponse {
@@ -168,8 +168,8 @@ pub fn admissions() {
         "node_answered_with_a_rogue",
         &message(1, answer("rogue_node", 1_800_000_000).encode_to_vec()),
     );
-    put("admission", "node_told_the_last_number", &message(1, answer("node", u64::MAX).encode_to_vec()));
-    put("admission", "client_told_the_last_number", &message(1, answer("client", u64::MAX).encode_to_vec()));
+    put("admission", "node_given_the_last_number", &message(1, answer("node", u64::MAX).encode_to_vec()));
+    put("admission", "client_given_the_last_number", &message(1, answer("client", u64::MAX).encode_to_vec()));
     put("admission", "renewed", &message(2, certificate("node", 1_800_000_000).encode_to_vec()));
     put("admission", "renewed_with_nothing", &message(2, Vec::new()));
     let wanted =
@@ -185,7 +185,7 @@ pub fn admissions() {
 }
 
 pub fn credential_files() {
-    let text = |name: &str| BASE64.encode(of_circle(name));
+    let text = |name: &str| BASE64.encode(of_pki(name));
     let of = |leaf: &str, key: &str| {
         format!(
             "time_s = 1800000000\nkey = \"{}\"\nleaf = \"{}\"\nauthorities = [\"{}\"]\n",
@@ -195,29 +195,29 @@ pub fn credential_files() {
         )
     };
     let node = format!("format = 1\nformed_id = \"{}\"\n{}", BASE64.encode(CLUSTER), of("node", "node_key"));
-    put("papers_file", "joined", node.as_bytes());
+    put("credentials_file", "joined", node.as_bytes());
     let founding = format!("{node}\n[founding]\nauthority_key = \"{}\"\nvoters = 3\n", text("authority_key"));
-    put("papers_file", "founding", founding.as_bytes());
-    put("papers_file", "of_a_later_version", node.replace("format = 1", "format = 2").as_bytes());
+    put("credentials_file", "founding", founding.as_bytes());
+    put("credentials_file", "of_a_later_version", node.replace("format = 1", "format = 2").as_bytes());
     put(
-        "papers_file",
+        "credentials_file",
         "with_somebody_elses_key",
         node.replace(&text("node_key"), &text("client_key")).as_bytes(),
     );
-    put("papers_file", "of_a_rogue", node.replace(&text("node"), &text("rogue_node")).as_bytes());
-    put("papers_file", "cut", &node.as_bytes()[..400]);
-    put("papers_file", "no_toml", b"[format\n\xff");
-    put("papers_file", "time_before_1970", node.replace("1800000000", "-1").as_bytes());
-    put("papers_file", "made", &[0, 0]);
-    put("papers_file", "made_for_a_client", &[0, 1]);
-    put("papers_file", "made_by_a_rogue", &[0, 2]);
-    put("papers_file", "made_with_an_edited_key", &[0, 0, 2, 1, 1, 0, 30, 0, 1, 0xff]);
+    put("credentials_file", "of_a_rogue", node.replace(&text("node"), &text("rogue_node")).as_bytes());
+    put("credentials_file", "cut", &node.as_bytes()[..400]);
+    put("credentials_file", "no_toml", b"[format\n\xff");
+    put("credentials_file", "time_before_1970", node.replace("1800000000", "-1").as_bytes());
+    put("credentials_file", "made", &[0, 0]);
+    put("credentials_file", "made_for_a_client", &[0, 1]);
+    put("credentials_file", "made_by_a_rogue", &[0, 2]);
+    put("credentials_file", "made_with_an_edited_key", &[0, 0, 2, 1, 1, 0, 30, 0, 1, 0xff]);
     let client = format!(
         "format = 1\ncluster_name = \"home\"\naddresses = [\"pi1.local:50051\", \"?\"]\n{}",
         of("client", "client_key")
     );
     put("login_file", "client", client.as_bytes());
-    put("login_file", "with_a_nodes_papers", client.replace(&text("client"), &text("node")).as_bytes());
+    put("login_file", "with_node_credentials", client.replace(&text("client"), &text("node")).as_bytes());
     put("login_file", "without_authorities", client.replace(&text("authority"), "").as_bytes());
     put("login_file", "of_a_later_version", client.replace("format = 1", "format = 2").as_bytes());
     put("login_file", "no_toml", b"format = \"");
@@ -227,17 +227,21 @@ pub fn trusts() {
     // Each change consists of a token's id, the kind of change, and its arguments.
     let (found, take_over, drop_old) = ([0, 0, 0, 0, 3, 5], [0, 2, 0, 1], [0, 4, 0]);
     let (add_for_one_use, spend, revoke, later) = ([1, 6, 96], [1, 9, 0], [1, 8], [0, 11, 15]);
-    let story =
+    let scenario =
         |changes: &[&[u8]], is_full: u8| [&[0, is_full, changes.len() as u8], &changes.concat()[..]].concat();
-    put("trust_records", "used_up", &story(&[&found, &add_for_one_use, &spend, &spend, &revoke, &later], 0));
-    put("trust_records", "rotated", &story(&[&found, &take_over, &drop_old, &drop_old, &[0, 4, 1]], 0));
-    put("trust_records", "full", &story(&[&found, &add_for_one_use, &spend], 255));
+    put(
+        "trust_records",
+        "used_up",
+        &scenario(&[&found, &add_for_one_use, &spend, &spend, &revoke, &later], 0),
+    );
+    put("trust_records", "rotated", &scenario(&[&found, &take_over, &drop_old, &drop_old, &[0, 4, 1]], 0));
+    put("trust_records", "full", &scenario(&[&found, &add_for_one_use, &spend], 255));
     put(
         "trust_records",
         "full_of_spent_ones",
-        &story(&[&found, &add_for_one_use, &spend, &later, &[2, 6, 32]], 255),
+        &scenario(&[&found, &add_for_one_use, &spend, &later, &[2, 6, 32]], 255),
     );
-    put("trust_records", "not_founded", &story(&[&add_for_one_use, &take_over, &later], 0));
-    put("trust_records", "told_an_earlier_time", &story(&[&found, &[0, 11, 0]], 0));
+    put("trust_records", "not_founded", &scenario(&[&add_for_one_use, &take_over, &later], 0));
+    put("trust_records", "earlier_time", &scenario(&[&found, &[0, 11, 0]], 0));
     put("trust_records", "nothing", &[]);
 }

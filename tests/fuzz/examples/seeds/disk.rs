@@ -12,7 +12,7 @@ use storage::{
 
 use super::{
     commands::{entries, key_commands, object_commands, some_entries},
-    piece, put,
+    prefixed, put,
 };
 
 const HEADER_BYTES: usize = 24;
@@ -30,9 +30,9 @@ pub fn anchors(scratch: &Path) {
         let length = usize::from(u16::from_le_bytes([bytes[0], bytes[1]]));
         bytes[2..2 + length - 4].to_vec()
     };
-    put("anchor_slots", "both", &[&[0], &piece(&slot(0))[..], &[0], &piece(&slot(1))].concat());
-    put("anchor_slots", "first", &[&[0], &piece(&slot(0))[..], &[3, 0]].concat());
-    put("anchor_slots", "torn", &[&[0], &piece(&slot(0))[..], &[2], &piece(&slot(1))].concat());
+    put("anchor_slots", "both", &[&[0], &prefixed(&slot(0))[..], &[0], &prefixed(&slot(1))].concat());
+    put("anchor_slots", "first", &[&[0], &prefixed(&slot(0))[..], &[3, 0]].concat());
+    put("anchor_slots", "torn", &[&[0], &prefixed(&slot(0))[..], &[2], &prefixed(&slot(1))].concat());
 }
 
 pub fn logs_and_formations(scratch: &Path) {
@@ -46,7 +46,7 @@ pub fn logs_and_formations(scratch: &Path) {
         log.save_formation(&record).unwrap();
         let sealed = fs::read(scratch.join("log/formation")).unwrap();
         let record = &sealed[..sealed.len() - 4];
-        put("formation_record", name, &[&[1], &piece(record)[..], &[2, 3, 2, 1, 2, 1, 0, 2, 1]].concat());
+        put("formation_record", name, &[&[1], &prefixed(record)[..], &[2, 3, 2, 1, 2, 1, 0, 2, 1]].concat());
     }
     let hard = HardState { term: Term(2), vote: Some(NodeId(1)) };
     log.persist(&[raft::Batch { hard: Some(hard), entries: some_entries(), ..raft::Batch::default() }])
@@ -126,7 +126,7 @@ pub fn states() {
         value: value.clone().into(),
     };
     let page = wire::PullSnapshotResponse { pairs: pairs.iter().map(pair).collect(), ..Default::default() };
-    put("snapshot_page", "whole", &page.encode_to_vec());
+    put("snapshot_page", "intact", &page.encode_to_vec());
     put("snapshot_page", "empty", &[]);
 }
 
@@ -143,8 +143,8 @@ fn state_script(pairs: &[Pair]) -> Vec<u8> {
     let mut script = vec![0, 0, pairs.len() as u8];
     for (key, value) in pairs {
         script.extend([9, 1]);
-        script.extend(piece(key));
-        script.extend(piece(value));
+        script.extend(prefixed(key));
+        script.extend(prefixed(value));
     }
     script
 }

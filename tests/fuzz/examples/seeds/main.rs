@@ -13,11 +13,10 @@ mod messages;
 mod texts;
 
 fn main() {
-    let scratch = std::env::temp_dir().join(format!("fuzz-seeds-{}", std::process::id()));
-    fs::create_dir_all(&scratch).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
     commands::commands();
-    disk::anchors(&scratch);
-    disk::logs_and_formations(&scratch);
+    disk::anchors(scratch.path());
+    disk::logs_and_formations(scratch.path());
     disk::states();
     messages::messages();
     messages::requests();
@@ -25,7 +24,7 @@ fn main() {
     texts::configurations();
     put("blob_name", "hash", "5a".repeat(32).as_bytes());
     put("blob_name", "capitals", "5A".repeat(32).as_bytes());
-    messages::stories();
+    messages::scenarios();
     certificates::tokens();
     certificates::certificates();
     certificates::handshakes();
@@ -33,7 +32,6 @@ fn main() {
     certificates::credential_files();
     certificates::trusts();
     texts::http();
-    fs::remove_dir_all(&scratch).unwrap();
 }
 
 fn put(target: &str, name: &str, bytes: &[u8]) {
@@ -42,7 +40,7 @@ fn put(target: &str, name: &str, bytes: &[u8]) {
     fs::write(folder.join(name), bytes).unwrap();
 }
 
-/// Encodes a piece as the scripts of [`fuzz`] read it.
-fn piece(bytes: &[u8]) -> Vec<u8> {
+/// Encodes a byte string as the scripts of [`fuzz`] read it.
+fn prefixed(bytes: &[u8]) -> Vec<u8> {
     [&[u8::try_from(bytes.len()).unwrap()], bytes].concat()
 }

@@ -5,7 +5,7 @@ use proto::v1 as wire;
 use raft::{Entry, Payload};
 use storage::entry_crc;
 
-use super::{commands::some_entries, piece, put};
+use super::{commands::some_entries, prefixed, put};
 
 pub fn messages() {
     use wire::peer_message::{self as kind, Kind};
@@ -137,7 +137,7 @@ pub fn records() {
         record
             .to_txt()
             .iter()
-            .flat_map(|(key, value)| [key.as_bytes(), &piece(value.as_bytes())].concat())
+            .flat_map(|(key, value)| [key.as_bytes(), &prefixed(value.as_bytes())].concat())
             .collect()
     };
     put("discovery_record", "formed", &strings(&record));
@@ -154,7 +154,7 @@ pub fn records() {
     put("discovery_record", "addresses", b"http://pi1.local:50051,[fe80::1]:7,10.0.0.1");
 }
 
-pub fn stories() {
+pub fn scenarios() {
     put("any_message", "silence", &[0; 64]);
     put("any_message", "every_input", &(0..=255).collect::<Vec<u8>>());
     // Two voters and an empty log. Time passes, the other voter grants the pre-vote, our own vote becomes

@@ -1,6 +1,6 @@
 //! Configuration files, and what HTTP clients send.
 
-use super::{piece, put};
+use super::{prefixed, put};
 
 pub fn configurations() {
     let files = [
@@ -28,7 +28,7 @@ pub fn configurations() {
 
 pub fn http() {
     let form = |content_type: &str, form: &str| {
-        [&piece(content_type.as_bytes()), &[6][..], form.as_bytes()].concat()
+        [&prefixed(content_type.as_bytes()), &[6][..], form.as_bytes()].concat()
     };
     let file =
         "Content-Disposition: form-data; name=\"file\"; filename=\"a.jpg\"\r\nContent-Type: image/jpeg";
@@ -43,11 +43,11 @@ pub fn http() {
 
     let signature = "0".repeat(64);
     let signed = format!("5;chunk-signature={signature}\r\nhello\r\n0;chunk-signature={signature}\r\n\r\n");
-    put("http_pieces", "signed", &[&[1, 6], signed.as_bytes()].concat());
-    put("http_pieces", "unsigned", b"\0\x06b\r\nhello world\r\n0\r\nx-amz-checksum-crc32:DUoRhQ==\r\n\r\n");
-    put("http_pieces", "endless", b"\0\x06ffffffffffff\r\nhello");
-    put("http_pieces", "too_long", b"\x01\x06100001;chunk-signature=0\r\nhello");
-    put("http_pieces", "read_otherwise_by_s3s", b"\x01\x0640000000 \r\nhello");
+    put("http_chunks", "signed", &[&[1, 6], signed.as_bytes()].concat());
+    put("http_chunks", "unsigned", b"\0\x06b\r\nhello world\r\n0\r\nx-amz-checksum-crc32:DUoRhQ==\r\n\r\n");
+    put("http_chunks", "endless", b"\0\x06ffffffffffff\r\nhello");
+    put("http_chunks", "too_long", b"\x01\x06100001;chunk-signature=0\r\nhello");
+    put("http_chunks", "read_otherwise_by_s3s", b"\x01\x0640000000 \r\nhello");
 
     let by = |names: &str| format!("AWS4-HMAC-SHA256 Credential=a/b, SignedHeaders={names}, Signature=0");
     let heads = [

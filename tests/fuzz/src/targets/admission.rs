@@ -8,7 +8,7 @@ use proto::v1 as wire;
 use raft::NodeId;
 use trust::{KeyPair, Subject, Token, Who};
 
-use crate::{circle, der, script::Script, shelf::Shelf};
+use crate::{der, pki, scratch::Scratch, script::Script};
 
 const SECRET_HASH: [u8; 32] = [5; 32];
 const EXPORTER: [u8; 32] = [6; 32];
@@ -36,53 +36,51 @@ fn applicant(asked: wire::AdmitRequest) {
             Some(Ok(me)) => me.id.0,
             _ => return,
         },
-        _ => circle::NODE_ID,
+        _ => pki::NODE_ID,
     };
-    let subject = Subject { cluster_id: circle::CLUSTER, who: Who::Node(id) };
-    if let Ok(leaf) = circle::authority().sign(&asked.csr, &subject, circle::NOW, circle::LIFE_S) {
+    let subject = Subject { cluster_id: pki::CLUSTER, who: Who::Node(id) };
+    if let Ok(leaf) = pki::authority().sign(&asked.csr, &subject, pki::NOW, pki::LIFE_S) {
         assert_eq!(trust::subject_of(&leaf), Ok(subject), "signed for somebody else");
     }
 }
 
 fn made(mut script: Script<'_>) -> wire::AdmitResponse {
-    let leaf =
-        [circle::NODE, circle::CLIENT, circle::ROGUE_NODE, circle::AUTHORITY][script.below(4) as usize];
+    let leaf = [pki::NODE, pki::CLIENT, pki::ROGUE_NODE, pki::AUTHORITY][script.below(4) as usize];
     let leaf = der::edited(leaf, &mut script);
     let authorities = (0..script.below(6)).map(|_| match script.below(3) {
-        0 => circle::ROGUE.to_vec(),
-        1 => der::edited(circle::AUTHORITY, &mut script),
-        _ => circle::AUTHORITY.to_vec(),
+        0 => pki::ROGUE.to_vec(),
+        1 => der::edited(pki::AUTHORITY, &mut script),
+        _ => pki::AUTHORITY.to_vec(),
     });
     let authorities = authorities.map(Into::into).collect();
-    let certificate =
-        wire::Certificate { leaf: leaf.into(), authorities, time_s: script.near(circle::NOW.0) };
-    let mut id = || if script.byte() == 255 { script.piece().to_vec() } else { circle::CLUSTER.to_vec() };
+    let certificate = wire::Certificate { leaf: leaf.into(), authorities, time_s: script.near(pki::NOW.0) };
+    let mut id = || if script.byte() == 255 { script.bytes().to_vec() } else { pki::CLUSTER.to_vec() };
     let (cluster_id, formed_id) = (id().into(), id().into());
     let addresses =
-        (0..script.below(20)).map(|_| String::from_utf8_lossy(script.piece()).into_owned()).collect();
-    let cluster_name = String::from_utf8_lossy(script.piece()).into_owned();
+        (0..script.below(20)).map(|_| String::from_utf8_lossy(script.bytes()).into_owned()).collect();
+    let cluster_name = String::from_utf8_lossy(script.bytes()).into_owned();
     wire::AdmitResponse { certificate: Some(certificate), cluster_id, cluster_name, addresses, formed_id }
 }
 
 fn answer(answer: wire::AdmitResponse) {
-    let pinned = trust::hash_of(circle::AUTHORITY);
-    let key = KeyPair::from_pkcs8(circle::NODE_KEY).expect("made by us");
+    let pinned = trust::hash_of(pki::AUTHORITY);
+    let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
     if let Ok((credentials, _)) =
-        node::credentials::admitted(answer.clone(), NodeId(circle::NODE_ID), pinned, &key)
+        node::credentials::admitted(answer.clone(), NodeId(pki::NODE_ID), pinned, &key)
     {
         assert_eq!(
             credentials.tls.subject().map(|subject| subject.who),
-            Ok(Who::Node(circle::NODE_ID)),
-            "papers of somebody else"
+            Ok(Who::Node(pki::NODE_ID)),
+            "credentials of somebody else"
         );
         install(&credentials);
     }
-    let key = KeyPair::from_pkcs8(circle::CLIENT_KEY).expect("made by us");
+    let key = KeyPair::from_pkcs8(pki::CLIENT_KEY).expect("made by us");
     if let Ok(login) = Login::of(answer, &key) {
         assert_ne!(login.grant(), "nothing", "a login that is none");
         let works = login.tls().is_ok();
-        let shelf = Shelf::new();
-        let logins = Logins::at(shelf.path().to_owned());
+        let scratch = Scratch::new();
+        let logins = Logins::at(scratch.path().to_owned());
         logins.store(&login).expect("memory can be written");
         let again = logins.matching(None).expect("in order").pop().expect("just written");
         assert_eq!(
@@ -94,8 +92,8 @@ fn answer(answer: wire::AdmitResponse) {
 }
 
 fn renewed(certificate: wire::Certificate) {
-    let key = KeyPair::from_pkcs8(circle::NODE_KEY).expect("made by us");
-    if let Ok(credentials) = node::credentials::credentials_of(certificate, &key, circle::CLUSTER) {
+    let key = KeyPair::from_pkcs8(pki::NODE_KEY).expect("made by us");
+    if let Ok(credentials) = node::credentials::credentials_of(certificate, &key, pki::CLUSTER) {
         install(&credentials);
     }
 }
@@ -104,13 +102,13 @@ fn renewed(certificate: wire::Certificate) {
 fn install(kept: &NodeCredentials) {
     let credentials = &kept.tls;
     let _ = (credentials.expires(), credentials.renew_at());
-    if trust::server_config(credentials, circle::clock()).is_err()
-        || trust::client_config(credentials, circle::clock()).is_err()
+    if trust::server_config(credentials, pki::clock()).is_err()
+        || trust::client_config(credentials, pki::clock()).is_err()
     {
         return;
     }
-    let shelf = Shelf::new();
-    let path = shelf.path().join("papers.toml");
+    let scratch = Scratch::new();
+    let path = scratch.path().join("papers.toml");
     kept.write(&path).expect("memory can be written");
     let again = NodeCredentials::read(&path).expect("just written").expect("just written");
     assert_eq!((&again.tls, again.time_s), (credentials, kept.time_s), "credentials differ after a round");

@@ -6,12 +6,12 @@ use raft::LogId;
 use storage::{Anchor, AnchorRecord};
 
 use super::sealed;
-use crate::{script::Script, shelf::Shelf};
+use crate::{scratch::Scratch, script::Script};
 
 const SLOT_BYTES: usize = 4096;
 
 thread_local! {
-    static SHELF: OnceCell<Shelf> = const { OnceCell::new() };
+    static SCRATCH: OnceCell<Scratch> = const { OnceCell::new() };
 }
 
 /// A file that can be opened can also be written, and then contains what was written.
@@ -22,7 +22,7 @@ pub fn anchor_slots(bytes: &[u8]) {
         file.extend(slot(&mut script));
     }
     file.extend(script.rest());
-    let path = SHELF.with(|shelf| shelf.get_or_init(Shelf::new).put("anchor", &file));
+    let path = SCRATCH.with(|scratch| scratch.get_or_init(Scratch::new).put("anchor", &file));
     let Ok(mut anchor) = Anchor::open(&path) else { return };
     let before = anchor.read().clone();
     let Some(index) = before.reached.index.checked_add(1) else { return };
@@ -38,14 +38,14 @@ pub fn anchor_slots(bytes: &[u8]) {
 /// A slot in the format of a node, or with arbitrary bytes.
 fn slot(script: &mut Script<'_>) -> Vec<u8> {
     let how = script.below(4);
-    let piece = script.piece();
+    let data = script.bytes();
     let mut slot = match how {
         0..=1 => {
-            let sealed = sealed(piece);
+            let sealed = sealed(data);
             [&(sealed.len() as u16).to_le_bytes()[..], &sealed].concat()
         }
-        2 => [&(piece.len() as u16).to_le_bytes()[..], piece].concat(),
-        _ => piece.to_vec(),
+        2 => [&(data.len() as u16).to_le_bytes()[..], data].concat(),
+        _ => data.to_vec(),
     };
     slot.resize(SLOT_BYTES, 0);
     slot

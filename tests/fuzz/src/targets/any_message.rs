@@ -1,5 +1,5 @@
 //! Arbitrary messages in arbitrary states: the core receives everything that the conversion from the wire
-//! format lets through, at any moment.
+//! format lets through, at any time.
 //!
 //! The script controls one driver (ticks, completions of persists in any order, clients, compactions,
 //! snapshots) and four peers, which may all be dishonest. A peer can only send what the conversion accepts: a
@@ -100,11 +100,11 @@ impl Driver {
             12..=14 => self.take_output(),
             15..=16 => self.complete(script),
             17 => {
-                let _ = self.node.propose(script.piece().into());
+                let _ = self.node.propose(script.bytes().into());
             }
             18 => self.node.read(script.below(8)),
             19 => self.change(script),
-            20 => self.tell_of_itself(script),
+            20 => self.set_own_report(script),
             21 => self.cut(script),
             22 => self.install(script),
             23 => self.give_entries(script),
@@ -143,16 +143,16 @@ impl Driver {
         let image = self.disk.load(usize::MAX).expect("memory can be read");
         let applied = self.applied.max(image.mark.index);
         let passed = self.memberships.partition_point(|(index, _)| *index <= applied);
-        let in_force = self.memberships[passed.saturating_sub(1)].clone();
+        let active = self.memberships[passed.saturating_sub(1)].clone();
         let terms = image.terms();
-        let behind = image.memberships.into_iter().map(|(id, membership)| (id.index, membership));
-        let behind: Vec<_> = behind.filter(|(index, _)| *index > applied).collect();
+        let later = image.memberships.into_iter().map(|(id, membership)| (id.index, membership));
+        let later: Vec<_> = later.filter(|(index, _)| *index > applied).collect();
         let found = Recovered {
             hard: image.hard,
             terms,
             tail: image.tail,
             applied,
-            memberships: [vec![in_force], behind].concat(),
+            memberships: [vec![active], later].concat(),
         };
         self.boot += 1;
         self.node = Node::new(config(self.boot), found);
@@ -187,7 +187,7 @@ impl Driver {
         let _ = self.node.change(change);
     }
 
-    fn tell_of_itself(&mut self, script: &mut Script<'_>) {
+    fn set_own_report(&mut self, script: &mut Script<'_>) {
         match script.below(7) {
             0 => self.node.set_disk_space(disk_space(script)),
             1 => self.node.set_complete_through(script.near(self.node.commit())),
@@ -314,7 +314,7 @@ impl Driver {
             }
             let payload = match script.below(6) {
                 0 => Payload::Membership(membership(script)),
-                1..=2 => Payload::Command(script.piece().into()),
+                1..=2 => Payload::Command(script.bytes().into()),
                 _ => Payload::Noop,
             };
             entries.push(Entry { id: before, payload });

@@ -5,7 +5,7 @@ use std::{cell::OnceCell, sync::Arc};
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection};
 use trust::{Credentials, Subject, Who};
 
-use crate::{circle, der, handshake::meet, script::Script};
+use crate::{der, handshake::meet, pki, script::Script};
 
 struct Ends {
     server: Arc<ServerConfig>,
@@ -35,59 +35,49 @@ pub fn certificate(bytes: &[u8]) {
     let made = script.below(7);
     let beside = match script.below(5) {
         0 => vec![],
-        1 => vec![circle::ROGUE.to_vec(), circle::AUTHORITY.to_vec()],
-        2 => vec![circle::ROGUE.to_vec()],
-        3 => vec![der::edited(circle::AUTHORITY, &mut script)],
-        _ => vec![circle::AUTHORITY.to_vec()],
+        1 => vec![pki::ROGUE.to_vec(), pki::AUTHORITY.to_vec()],
+        2 => vec![pki::ROGUE.to_vec()],
+        3 => vec![der::edited(pki::AUTHORITY, &mut script)],
+        _ => vec![pki::AUTHORITY.to_vec()],
     };
-    let part = |cert: &[u8], script: &mut Script<'_>| der::edited(circle::signed_part(cert), script);
+    let part = |cert: &[u8], script: &mut Script<'_>| der::edited(pki::signed_part(cert), script);
     let (leaf, key, is_ours) = match made {
-        0 => (der::edited(circle::NODE, &mut script), circle::NODE_KEY, false),
-        1 => (der::edited(circle::CLIENT, &mut script), circle::CLIENT_KEY, false),
+        0 => (der::edited(pki::NODE, &mut script), pki::NODE_KEY, false),
+        1 => (der::edited(pki::CLIENT, &mut script), pki::CLIENT_KEY, false),
         // The authority never signs anything this malformed, but the data that a peer presents may be
         // malformed.
-        2 => {
-            (circle::signed(&part(circle::NODE, &mut script), circle::AUTHORITY_KEY), circle::NODE_KEY, true)
-        }
-        3 => (
-            circle::signed(&part(circle::CLIENT, &mut script), circle::AUTHORITY_KEY),
-            circle::CLIENT_KEY,
-            true,
-        ),
-        4 => (
-            circle::signed(&part(circle::ROGUE_NODE, &mut script), circle::ROGUE_KEY),
-            circle::NODE_KEY,
-            false,
-        ),
+        2 => (pki::signed(&part(pki::NODE, &mut script), pki::AUTHORITY_KEY), pki::NODE_KEY, true),
+        3 => (pki::signed(&part(pki::CLIENT, &mut script), pki::AUTHORITY_KEY), pki::CLIENT_KEY, true),
+        4 => (pki::signed(&part(pki::ROGUE_NODE, &mut script), pki::ROGUE_KEY), pki::NODE_KEY, false),
         5 => return uri(script.rest()),
-        _ => (script.rest().to_vec(), circle::NODE_KEY, false),
+        _ => (script.rest().to_vec(), pki::NODE_KEY, false),
     };
-    let is_ours = is_ours || leaf == circle::NODE || leaf == circle::CLIENT;
+    let is_ours = is_ours || leaf == pki::NODE || leaf == pki::CLIENT;
     let credentials =
-        Credentials { leaf: leaf.clone(), key: key.to_vec(), authorities: vec![circle::AUTHORITY.to_vec()] };
-    tells(&credentials, is_ours);
+        Credentials { leaf: leaf.clone(), key: key.to_vec(), authorities: vec![pki::AUTHORITY.to_vec()] };
+    read_as_owner(&credentials, is_ours);
     let chain = [vec![leaf.clone()], beside.clone()].concat();
     let is_believed = show(&chain, key, judge);
     if is_believed {
         assert!(is_ours, "believed, and not signed by the authority");
         let subject = trust::subject_of(&leaf).expect("believed, and names nobody");
-        assert_eq!(subject.cluster_id, circle::CLUSTER, "believed, and of another cluster");
+        assert_eq!(subject.cluster_id, pki::CLUSTER, "believed, and of another cluster");
         assert!(judge == Judge::Server || matches!(subject.who, Who::Node(_)), "a client serves");
         assert!(
-            judge == Judge::Joiner || credentials.expires().expect("believed") >= circle::NOW,
+            judge == Judge::Joiner || credentials.expires().expect("believed") >= pki::NOW,
             "believed beyond its end"
         );
         assert!(
-            judge != Judge::Joiner || beside.iter().any(|cert| cert == circle::AUTHORITY),
+            judge != Judge::Joiner || beside.iter().any(|cert| cert == pki::AUTHORITY),
             "the token's authority is not there"
         );
     }
-    let is_whole = leaf == circle::NODE || judge == Judge::Server && leaf == circle::CLIENT;
-    assert!(is_believed || !is_whole || beside != [circle::AUTHORITY], "an honest chain is refused");
+    let is_intact = leaf == pki::NODE || judge == Judge::Server && leaf == pki::CLIENT;
+    assert!(is_believed || !is_intact || beside != [pki::AUTHORITY], "an honest chain is refused");
 }
 
 /// Reads the certificate as its owner does, before anybody has verified it.
-fn tells(credentials: &Credentials, is_ours: bool) {
+fn read_as_owner(credentials: &Credentials, is_ours: bool) {
     if let Ok(subject) = credentials.subject() {
         assert_eq!(subject.to_uri().parse(), Ok(subject), "a subject is another one after a round");
     }
@@ -95,8 +85,8 @@ fn tells(credentials: &Credentials, is_ours: bool) {
         assert!(at <= end, "renewed after its end");
     }
     assert!(!format!("{credentials:?}").is_empty());
-    let served = trust::server_config(credentials, circle::clock());
-    assert!(is_ours || served.is_err(), "papers that the authority has not signed are in order");
+    let served = trust::server_config(credentials, pki::clock());
+    assert!(is_ours || served.is_err(), "credentials that the authority has not signed are accepted");
 }
 
 fn uri(bytes: &[u8]) {
@@ -109,13 +99,13 @@ fn uri(bytes: &[u8]) {
 fn show(chain: &[Vec<u8>], key: &[u8], judge: Judge) -> bool {
     ENDS.with(|ends| {
         let ends = ends.get_or_init(|| Ends {
-            server: circle::server(),
-            caller: circle::caller(),
-            joiner: trust::pinned_config(trust::hash_of(circle::AUTHORITY)),
+            server: pki::server(),
+            caller: pki::caller(),
+            joiner: trust::pinned_config(trust::hash_of(pki::AUTHORITY)),
         });
         let (mut server, mut caller, mut name) =
-            (ends.server.clone(), ends.caller.clone(), trust::server_name(&circle::CLUSTER));
-        let shown = circle::showing(chain, key);
+            (ends.server.clone(), ends.caller.clone(), trust::server_name(&pki::CLUSTER));
+        let shown = pki::showing(chain, key);
         match judge {
             Judge::Server => Arc::make_mut(&mut caller).client_auth_cert_resolver = shown,
             Judge::Caller => Arc::make_mut(&mut server).cert_resolver = shown,

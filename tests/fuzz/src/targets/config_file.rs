@@ -4,15 +4,15 @@ use std::{cell::OnceCell, ffi::OsString};
 
 use config::{Request, Surroundings};
 
-use crate::shelf::Shelf;
+use crate::scratch::Scratch;
 
 thread_local! {
-    static SHELF: OnceCell<Shelf> = const { OnceCell::new() };
+    static SCRATCH: OnceCell<Scratch> = const { OnceCell::new() };
 }
 
 /// The result is a configuration, or an error with a message.
 pub fn config_file(bytes: &[u8]) {
-    let path = SHELF.with(|shelf| shelf.get_or_init(Shelf::new).put("node.toml", bytes));
+    let path = SCRATCH.with(|scratch| scratch.get_or_init(Scratch::new).put("node.toml", bytes));
     let around = Surroundings {
         default_file: path.with_file_name("rusty-kv.toml"),
         vars: vec![(OsString::from("HOME"), OsString::from("/nonexistent"))],

@@ -18,19 +18,19 @@ pub fn discovery_record(bytes: &[u8]) {
     let mut strings = BTreeMap::new();
     while !script.is_over() {
         let key = char::from(script.byte()).to_string();
-        strings.insert(key, script.piece());
+        strings.insert(key, script.bytes());
     }
     match Record::parse(|key| strings.get(key).copied()) {
         Ok(record) => {
-            let told = record.to_txt();
-            let length: usize = told.iter().map(|(key, value)| 1 + key.len() + 1 + value.len()).sum();
+            let txt = record.to_txt();
+            let length: usize = txt.iter().map(|(key, value)| 1 + key.len() + 1 + value.len()).sum();
             assert!(length < TXT_LIMIT_BYTES, "a record of {length} bytes");
             assert!(
-                told.iter().all(|(_, value)| value.chars().all(|c| c.is_ascii_graphic())),
+                txt.iter().all(|(_, value)| value.chars().all(|c| c.is_ascii_graphic())),
                 "it cannot be printed"
             );
             let again = Record::parse(|key| {
-                told.iter().find(|(name, _)| *name == key).map(|(_, value)| value.as_bytes())
+                txt.iter().find(|(name, _)| *name == key).map(|(_, value)| value.as_bytes())
             });
             assert_eq!(again, Ok(record), "a record is another one after a round");
         }

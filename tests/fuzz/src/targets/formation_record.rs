@@ -7,13 +7,13 @@ use replica::{Formation, Plan, Sighting, Step};
 use storage::{Formation as Record, LogStore as _, SegmentLog};
 
 use super::sealed;
-use crate::{script::Script, shelf::Shelf};
+use crate::{scratch::Scratch, script::Script};
 
 const SIGHTINGS_MAX: usize = 6;
 const STEPS_MAX: usize = 4;
 
 struct Stored {
-    shelf: Shelf,
+    scratch: Scratch,
     log: SegmentLog,
 }
 
@@ -24,11 +24,11 @@ thread_local! {
 /// An accepted record is read back unchanged, and leads to valid steps.
 pub fn formation_record(bytes: &[u8]) {
     let mut script = Script::new(bytes);
-    let is_whole = script.below(4) > 0;
-    let piece = script.piece();
+    let is_intact = script.below(4) > 0;
+    let data = script.bytes();
     STORED.with(|stored| {
-        let Stored { shelf, log } = stored.get_or_init(stored_log);
-        shelf.put("log/formation", &if is_whole { sealed(piece) } else { piece.to_vec() });
+        let Stored { scratch, log } = stored.get_or_init(stored_log);
+        scratch.put("log/formation", &if is_intact { sealed(data) } else { data.to_vec() });
         let Ok(record) = log.formation() else { return };
         log.save_formation(&record).expect("memory can be written");
         assert_eq!(log.formation().expect("just written"), record, "a record is another one after a round");
@@ -37,10 +37,10 @@ pub fn formation_record(bytes: &[u8]) {
 }
 
 fn stored_log() -> Stored {
-    let shelf = Shelf::new();
+    let scratch = Scratch::new();
     let blank = Record { node: NodeId(1), cluster_name: "home".into(), promised: None, started: None };
-    let log = SegmentLog::create(&shelf.path().join("log"), &blank).expect("memory can be written");
-    Stored { shelf, log }
+    let log = SegmentLog::create(&scratch.path().join("log"), &blank).expect("memory can be written");
+    Stored { scratch, log }
 }
 
 fn form(record: Record, script: &mut Script<'_>) {
@@ -85,7 +85,7 @@ fn sighting(own: &Record, script: &mut Script<'_>) -> Sighting {
         cluster_name: if script.below(4) > 0 {
             own.cluster_name.clone()
         } else {
-            String::from_utf8_lossy(script.piece()).into_owned()
+            String::from_utf8_lossy(script.bytes()).into_owned()
         },
         cluster_id: script.flag().then(|| [script.byte(); 16]),
         promised,

@@ -18,7 +18,7 @@ const FORM_MAX_BYTES: usize = 12 << 10;
 struct Found {
     about: Option<About>,
     bytes: Vec<u8>,
-    /// Whether the file is whole.
+    /// Whether the file is complete.
     ended: Result<bool, Malformed>,
 }
 
@@ -26,7 +26,7 @@ struct Found {
 /// of it.
 pub fn http_form(bytes: &[u8]) {
     let mut script = Script::new(bytes);
-    let content_type = String::from_utf8_lossy(script.piece()).into_owned();
+    let content_type = String::from_utf8_lossy(script.bytes()).into_owned();
     let boundary = boundary(&content_type).unwrap_or(BOUNDARY);
     assert!((1..=BOUNDARY_MAX_BYTES).contains(&boundary.len()));
     let block = usize::from(script.byte()) + 1;

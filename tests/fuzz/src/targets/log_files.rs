@@ -6,7 +6,7 @@ use raft::{Batch, Entry, LogId, NodeId, Payload, Term};
 use serde::{Deserialize, Serialize};
 use storage::{Formation, LogStore as _, MembershipRecord, SegmentLog, entry_crc};
 
-use crate::{script::Script, shelf::Shelf};
+use crate::{scratch::Scratch, script::Script};
 
 const SEGMENTS_MAX: usize = 3;
 const FRAMES_MAX: usize = 16;
@@ -16,31 +16,31 @@ const HEAD: u8 = 1;
 const GROUP: u8 = 2;
 
 thread_local! {
-    static TEMPLATE: OnceCell<Shelf> = const { OnceCell::new() };
+    static TEMPLATE: OnceCell<Scratch> = const { OnceCell::new() };
 }
 
 /// After a log was opened and loaded, entries can be appended, and it has the same contents when it is opened
 /// again.
 pub fn log_files(bytes: &[u8]) {
-    TEMPLATE.with(|shelf| {
-        let shelf = shelf.get_or_init(|| {
-            let shelf = Shelf::new();
+    TEMPLATE.with(|scratch| {
+        let scratch = scratch.get_or_init(|| {
+            let scratch = Scratch::new();
             let blank =
                 Formation { node: NodeId(1), cluster_name: "home".into(), promised: None, started: None };
-            drop(SegmentLog::create(shelf.path(), &blank).expect("memory can be written"));
-            shelf
+            drop(SegmentLog::create(scratch.path(), &blank).expect("memory can be written"));
+            scratch
         });
-        clear(shelf);
+        clear(scratch);
         let mut script = Script::new(bytes);
         // Allocating space for a new frame is slow, even in memory.
         let is_gone_on_with = script.below(4) == 0;
-        write(shelf, &mut script);
-        read(shelf, is_gone_on_with);
+        write(scratch, &mut script);
+        read(scratch, is_gone_on_with);
     });
 }
 
-fn clear(shelf: &Shelf) {
-    for item in fs::read_dir(shelf.path()).expect("memory can be read") {
+fn clear(scratch: &Scratch) {
+    for item in fs::read_dir(scratch.path()).expect("memory can be read") {
         let path = item.expect("memory can be read").path();
         if path.file_name().is_some_and(|name| name != "formation") {
             fs::remove_file(&path).expect("memory can be written");
@@ -48,8 +48,8 @@ fn clear(shelf: &Shelf) {
     }
 }
 
-/// Frames in the format of a node, but with arbitrary bodies. Some are damaged or in the wrong place.
-fn write(shelf: &Shelf, script: &mut Script<'_>) {
+/// Frames in the format of a node, but with arbitrary bodies. Some are damaged or misplaced.
+fn write(scratch: &Scratch, script: &mut Script<'_>) {
     let mut sequence = script.below(4);
     let (mut name, mut file, mut salt, mut segments) = (sequence, Vec::new(), 0, 1);
     for _ in 0..FRAMES_MAX {
@@ -58,17 +58,17 @@ fn write(shelf: &Shelf, script: &mut Script<'_>) {
         }
         let how = script.byte();
         if how & 1 == 1 && segments < SEGMENTS_MAX {
-            put(shelf, name, &std::mem::take(&mut file));
+            put(scratch, name, &std::mem::take(&mut file));
             (name, segments) = (sequence, segments + 1);
         }
         if how & 0x80 != 0 {
-            file.extend(script.piece());
+            file.extend(script.bytes());
             continue;
         }
         if how & 0x70 == 0x70 {
             sequence += 1;
         }
-        let body = with_checksums(script.long_piece());
+        let body = with_checksums(script.long_bytes());
         let of = if file.is_empty() { 0 } else { salt };
         append_frame(&mut file, of, sequence, &body, how & 0x0e == 0x0e);
         if let [_, HEAD, rest @ ..] = &body[..] {
@@ -76,11 +76,11 @@ fn write(shelf: &Shelf, script: &mut Script<'_>) {
         }
         sequence += 1;
     }
-    put(shelf, name, &file);
+    put(scratch, name, &file);
 }
 
-fn put(shelf: &Shelf, sequence: u64, file: &[u8]) {
-    shelf.put(&format!("log.{sequence:020}"), file);
+fn put(scratch: &Scratch, sequence: u64, file: &[u8]) {
+    scratch.put(&format!("log.{sequence:020}"), file);
 }
 
 fn append_frame(file: &mut Vec<u8>, salt: u64, sequence: u64, body: &[u8], is_torn: bool) {
@@ -108,13 +108,13 @@ fn with_checksums(body: &[u8]) -> Vec<u8> {
     type Group = (Option<(u64, Option<u64>)>, u64, u64);
     let Ok((_, mut entries)) = postcard::take_from_bytes::<Group>(rest) else { return body.to_vec() };
     let mut made = body[..body.len() - entries.len()].to_vec();
-    while let Some((length, behind)) = entries.split_first_chunk::<4>()
-        && let Some((entry, behind)) = behind.split_at_checked(u32::from_le_bytes(*length) as usize)
+    while let Some((length, after)) = entries.split_first_chunk::<4>()
+        && let Some((entry, after)) = after.split_at_checked(u32::from_le_bytes(*length) as usize)
     {
         let entry = with_checksum(entry).unwrap_or_else(|| entry.to_vec());
         made.extend((entry.len() as u32).to_le_bytes());
         made.extend(entry);
-        entries = behind;
+        entries = after;
     }
     made.extend(entries);
     made
@@ -136,8 +136,8 @@ fn with_checksum(entry: &[u8]) -> Option<Vec<u8>> {
     Some(made)
 }
 
-fn read(shelf: &Shelf, is_gone_on_with: bool) {
-    let Ok(log) = SegmentLog::open(shelf.path()) else { return };
+fn read(scratch: &Scratch, is_gone_on_with: bool) {
+    let Ok(log) = SegmentLog::open(scratch.path()) else { return };
     let Ok(before) = log.load(TAIL_BYTES) else { return };
     assert_eq!(
         (log.last_index(), log.hard_state(), log.generation()),
@@ -153,7 +153,7 @@ fn read(shelf: &Shelf, is_gone_on_with: bool) {
     log.persist(&[Batch { entries: vec![entry.clone()], ..Batch::default() }])
         .expect("memory can be written");
     drop(log);
-    let log = SegmentLog::open(shelf.path()).expect("it could be opened before");
+    let log = SegmentLog::open(scratch.path()).expect("it could be opened before");
     let after = log.load(TAIL_BYTES).expect("it could be loaded before");
     assert_eq!(
         (after.last, after.tail.last(), after.mark, after.hard),

@@ -4,19 +4,19 @@ use std::cell::OnceCell;
 
 use client::Logins;
 
-use crate::{circle, shelf::Shelf};
+use crate::{pki, scratch::Scratch};
 
 thread_local! {
-    static SHELVES: OnceCell<[Shelf; 2]> = const { OnceCell::new() };
+    static FOLDERS: OnceCell<[Scratch; 2]> = const { OnceCell::new() };
 }
 
 /// The result is a login or none. A login that is stored again does not change.
 pub fn login_file(bytes: &[u8]) {
-    SHELVES.with(|shelves| {
-        let [given, kept] = shelves.get_or_init(|| [Shelf::new(), Shelf::new()]);
+    FOLDERS.with(|folders| {
+        let [given, kept] = folders.get_or_init(|| [Scratch::new(), Scratch::new()]);
         given.put(&format!("{}.toml", "07".repeat(16)), bytes);
         for login in Logins::at(given.path().to_owned()).load() {
-            let _ = (login.grant(), login.tls(), login.trusts(&trust::hash_of(circle::AUTHORITY)));
+            let _ = (login.grant(), login.tls(), login.trusts(&trust::hash_of(pki::AUTHORITY)));
             let logins = Logins::at(kept.path().to_owned());
             logins.store(&login).expect("memory can be written");
             let again = logins.matching(None).expect("in order").pop().expect("just written");

@@ -27,7 +27,7 @@ pub fn state_records(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let applied = LogId::new(Term(script.near(3)), script.near(8));
     let pairs: Vec<(Vec<u8>, Vec<u8>)> =
-        (0..script.below(16)).map(|_| (key(&mut script), script.piece().to_vec())).collect();
+        (0..script.below(16)).map(|_| (key(&mut script), script.bytes().to_vec())).collect();
     let entries = entries(applied, &mut script);
     let states = [MemState::new(), MemState::new()];
     for state in &states {
@@ -66,7 +66,7 @@ fn key(script: &mut Script<'_>) -> Vec<u8> {
     };
     let rest = match script.below(4) {
         0 => &[0, 0, 0, 0, 0, 0, 0, 1],
-        _ => script.piece(),
+        _ => script.bytes(),
     };
     [prefix, rest].concat()
 }
@@ -127,7 +127,7 @@ fn entries(applied: LogId, script: &mut Script<'_>) -> Vec<Entry> {
             1 => Payload::Membership(Membership::of_voters(
                 (0..script.below(4)).map(|_| NodeId(script.below(5))),
             )),
-            2 => Payload::Command(script.piece().into()),
+            2 => Payload::Command(script.bytes().into()),
             _ => Payload::Command(command(index, script).encode().into()),
         };
         entries.push(Entry { id: LogId { index, ..before }, payload });

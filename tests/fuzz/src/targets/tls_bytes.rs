@@ -5,7 +5,7 @@ use std::{cell::OnceCell, sync::Arc};
 
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, pki_types::ServerName};
 
-use crate::{circle, der, handshake::meet, script::Script};
+use crate::{der, handshake::meet, pki, script::Script};
 
 struct Ends {
     server: Arc<ServerConfig>,
@@ -23,10 +23,10 @@ pub fn tls_bytes(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     ENDS.with(|ends| {
         let ends = ends.get_or_init(|| Ends {
-            server: circle::server(),
+            server: pki::server(),
             callers: [
-                (circle::caller(), trust::server_name(&circle::CLUSTER)),
-                (trust::pinned_config(trust::hash_of(circle::AUTHORITY)), trust::joining_name()),
+                (pki::caller(), trust::server_name(&pki::CLUSTER)),
+                (trust::pinned_config(trust::hash_of(pki::AUTHORITY)), trust::joining_name()),
             ],
         });
         let how = script.below(3);
@@ -47,7 +47,7 @@ fn to_server(mut server: ServerConnection, script: Script<'_>) {
     let mut rest = &wire[..];
     while !rest.is_empty() && server.read_tls(&mut rest).is_ok() {
         let Ok(state) = server.process_new_packets() else { break };
-        assert_eq!(state.plaintext_bytes_to_read(), 0, "a stranger is heard");
+        assert_eq!(state.plaintext_bytes_to_read(), 0, "an unauthenticated peer is heard");
     }
     assert!(
         server.is_handshaking() && server.peer_certificates().is_none(),
@@ -61,7 +61,7 @@ fn to_caller(mut caller: ClientConnection, script: Script<'_>) {
     let mut rest = &wire[..];
     while !rest.is_empty() && caller.read_tls(&mut rest).is_ok() {
         let Ok(state) = caller.process_new_packets() else { break };
-        assert_eq!(state.plaintext_bytes_to_read(), 0, "a stranger is heard");
+        assert_eq!(state.plaintext_bytes_to_read(), 0, "an unauthenticated peer is heard");
     }
     assert!(
         caller.is_handshaking() && caller.peer_certificates().is_none(),
@@ -76,9 +76,9 @@ fn wire(mut script: Script<'_>) -> Vec<u8> {
     }
     let mut wire = Vec::new();
     while !script.is_over() {
-        let (kind, piece) = (script.byte(), script.long_piece());
-        let [high, low] = (piece.len() as u16).to_be_bytes();
-        wire.extend([&[kind, 3, 3, high, low], piece].concat());
+        let (kind, data) = (script.byte(), script.long_bytes());
+        let [high, low] = (data.len() as u16).to_be_bytes();
+        wire.extend([&[kind, 3, 3, high, low], data].concat());
     }
     wire
 }
@@ -94,5 +94,5 @@ fn meddle(server: ServerConnection, caller: ClientConnection, is_joiner: bool, m
     let (Some(server), Some(caller)) = (met.server, met.caller) else { return };
     assert_eq!(trust::exporter(&server), trust::exporter(&caller), "somebody sits between them");
     let shown = server.peer_certificates().map(|chain| chain[0].as_ref());
-    assert_eq!(shown, (!is_joiner).then_some(circle::CLIENT), "somebody else is let in");
+    assert_eq!(shown, (!is_joiner).then_some(pki::CLIENT), "somebody else is let in");
 }

@@ -90,12 +90,12 @@ fn read(state: &dyn StateStore) -> Option<Option<state::Trust>> {
 fn record(script: &mut Script<'_>) -> (Vec<u8>, Vec<u8>) {
     let key = match script.below(4) {
         0 => b"tcluster".to_vec(),
-        1 => [b"ttoken", script.piece()].concat(),
+        1 => [b"ttoken", script.bytes()].concat(),
         _ => [b"ttoken", &[script.below(4) as u8; 8][..]].concat(),
     };
     let format = if script.byte() < 240 { 1 } else { script.byte() };
     let body = match script.below(3) {
-        0 => script.piece().to_vec(),
+        0 => script.bytes().to_vec(),
         1 => {
             let authorities: Vec<AuthorityRecord> = (0..script.below(4)).map(|_| authority(script)).collect();
             // A hash that is not among the authorities makes the record malformed.

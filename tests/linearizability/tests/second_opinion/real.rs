@@ -1,6 +1,6 @@
-//! A register that executes operations one at a time, and can be told to execute one of them incorrectly.
+//! A register that executes operations one at a time, and can be made to execute one of them incorrectly.
 
-use linearizability::{Action, Held, Told, When};
+use linearizability::{Action, Held, Reply, When};
 
 #[derive(Default)]
 pub struct Real {
@@ -41,25 +41,25 @@ impl Real {
     /// Returns the answer, and the new contents of the key if they change.
     fn outcome(&self, asked: Action, now: Option<Held>) -> (Action, Option<Option<Held>>) {
         let written = |value| Some(Some(Held { value, revision: self.index }));
-        let refused = Some(Told::ConditionFalse { now: now.map(|held| held.revision) });
+        let refused = Some(Reply::ConditionFalse { now: now.map(|held| held.revision) });
         match asked {
             Action::Write { value } => (asked, written(value)),
             Action::Delete { .. } => (Action::Delete { existed: Some(now.is_some()) }, Some(None)),
             Action::Read { .. } => (Action::Read { found: now.map(|held| held.value) }, None),
             Action::Get { .. } => (Action::Get { found: now }, None),
             Action::Put { value, when, .. } if holds(when, now) => (
-                Action::Put { value, when, told: Some(Told::Done { revision: Some(self.index) }) },
+                Action::Put { value, when, reply: Some(Reply::Done { revision: Some(self.index) }) },
                 written(value),
             ),
-            Action::Put { value, when, .. } => (Action::Put { value, when, told: refused }, None),
+            Action::Put { value, when, .. } => (Action::Put { value, when, reply: refused }, None),
             Action::Remove { when, .. } if !holds(when, now) => {
-                (Action::Remove { when, told: refused }, None)
+                (Action::Remove { when, reply: refused }, None)
             }
             Action::Remove { when, .. } if now.is_none() => {
-                (Action::Remove { when, told: Some(Told::Absent) }, None)
+                (Action::Remove { when, reply: Some(Reply::Absent) }, None)
             }
             Action::Remove { when, .. } => {
-                (Action::Remove { when, told: Some(Told::Done { revision: None }) }, Some(None))
+                (Action::Remove { when, reply: Some(Reply::Done { revision: None }) }, Some(None))
             }
         }
     }

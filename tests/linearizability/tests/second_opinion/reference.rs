@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use linearizability::{Action, Held, Operation, Told, When};
+use linearizability::{Action, Held, Operation, Reply, When};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 
 /// Whether stateright's checker finds a valid order.
@@ -91,19 +91,19 @@ impl Reference {
                     let as_found = found.map(|Held { value, revision }| (value, 2 * revision)) == guess.now;
                     only_if(!answered || as_found, guess)
                 }
-                Action::Put { value, when, told } => match (told, holds(when)) {
+                Action::Put { value, when, reply } => match (reply, holds(when)) {
                     (None, true) => self.write(guess, value, None),
                     (None, false) => vec![guess],
-                    (Some(Told::Done { revision }), true) => self.write(guess, value, revision),
-                    (Some(Told::ConditionFalse { now }), false) => only_if(revision_is(now), guess),
+                    (Some(Reply::Done { revision }), true) => self.write(guess, value, revision),
+                    (Some(Reply::ConditionFalse { now }), false) => only_if(revision_is(now), guess),
                     _ => vec![],
                 },
-                Action::Remove { when, told } => match (told, holds(when)) {
+                Action::Remove { when, reply } => match (reply, holds(when)) {
                     (None, true) => vec![empty],
                     (None, false) => vec![guess],
-                    (Some(Told::Done { .. }), true) => only_if(guess.now.is_some(), empty),
-                    (Some(Told::Absent), true) => only_if(guess.now.is_none(), guess),
-                    (Some(Told::ConditionFalse { now }), false) => only_if(revision_is(now), guess),
+                    (Some(Reply::Done { .. }), true) => only_if(guess.now.is_some(), empty),
+                    (Some(Reply::Absent), true) => only_if(guess.now.is_none(), guess),
+                    (Some(Reply::ConditionFalse { now }), false) => only_if(revision_is(now), guess),
                     _ => vec![],
                 },
             }
@@ -129,14 +129,14 @@ impl SequentialSpec for Reference {
 
 fn named_revisions(action: Action) -> Vec<u64> {
     let compared = |when| if let When::Revision(revision) = when { Some(revision) } else { None };
-    let answered = |told| match told {
-        Some(Told::Done { revision }) => revision,
-        Some(Told::ConditionFalse { now }) => now,
-        Some(Told::Absent) | None => None,
+    let answered = |reply| match reply {
+        Some(Reply::Done { revision }) => revision,
+        Some(Reply::ConditionFalse { now }) => now,
+        Some(Reply::Absent) | None => None,
     };
     match action {
-        Action::Put { when, told, .. } | Action::Remove { when, told } => {
-            [compared(when), answered(told)].into_iter().flatten().collect()
+        Action::Put { when, reply, .. } | Action::Remove { when, reply } => {
+            [compared(when), answered(reply)].into_iter().flatten().collect()
         }
         Action::Get { found } => found.map(|held| held.revision).into_iter().collect(),
         Action::Write { .. } | Action::Delete { .. } | Action::Read { .. } => vec![],

@@ -6,10 +6,10 @@
 //! - A client's next call is later than its last answer. Other events may coincide.
 //! - If a history of a correct register is changed afterwards, it is marked as spoilt.
 
-use linearizability::{Action, Held, Operation, Told, When};
+use linearizability::{Action, Held, Operation, Reply, When};
 
-use crate::real::{Fault, Real};
-use crate::rng::Rng;
+use super::real::{Fault, Real};
+use super::rng::Rng;
 
 /// The limit for invented revisions, and for values that are put into a read.
 const INVENTED_MAX: u64 = 8;
@@ -22,7 +22,7 @@ pub enum Source {
     Faulty(Fault),
     /// A correct register. Afterwards, the value of one read is replaced.
     SwappedRead,
-    /// A correct register. Afterwards, two operations change places in time, with their answers.
+    /// A correct register. Afterwards, two operations are swapped in time, with their answers.
     Reordered,
     Invented,
 }
@@ -55,7 +55,7 @@ impl Scene {
             next_client: clients,
             clock: 0,
             real: Real::default(),
-            told_revisions: vec![1 + rng.below(INVENTED_MAX)],
+            seen_revisions: vec![1 + rng.below(INVENTED_MAX)],
             abandoned: Vec::new(),
             clients: (0..clients).map(|number| Client { number, last_return: 0, running: None }).collect(),
             scene: Scene { operations: Vec::new(), spoilt: source == Source::Invented },
@@ -121,7 +121,7 @@ struct Stage {
     next_client: u64,
     clock: u64,
     real: Real,
-    told_revisions: Vec<u64>,
+    seen_revisions: Vec<u64>,
     /// Operations of unknown outcome that are not executed yet.
     abandoned: Vec<Action>,
     clients: Vec<Client>,
@@ -189,19 +189,19 @@ impl Stage {
     }
 
     fn answer(&mut self, index: usize, running: Running, seen: Action) {
-        let seen = self.less_told(seen);
+        let seen = self.with_less_detail(seen);
         match seen {
             Action::Get { found: Some(Held { revision, .. }) }
             | Action::Put {
-                told:
+                reply:
                     Some(
-                        Told::Done { revision: Some(revision) }
-                        | Told::ConditionFalse { now: Some(revision) },
+                        Reply::Done { revision: Some(revision) }
+                        | Reply::ConditionFalse { now: Some(revision) },
                     ),
                 ..
             }
-            | Action::Remove { told: Some(Told::ConditionFalse { now: Some(revision) }), .. } => {
-                self.told_revisions.push(revision)
+            | Action::Remove { reply: Some(Reply::ConditionFalse { now: Some(revision) }), .. } => {
+                self.seen_revisions.push(revision)
             }
             _ => {}
         }
@@ -230,11 +230,11 @@ impl Stage {
     }
 
     /// Omits parts of some answers, as real answers do.
-    fn less_told(&mut self, seen: Action) -> Action {
+    fn with_less_detail(&mut self, seen: Action) -> Action {
         match seen {
             Action::Delete { .. } if self.rng.percent(40) => Action::Delete { existed: None },
-            Action::Put { value, when, told: Some(Told::Done { .. }) } if self.rng.percent(25) => {
-                Action::Put { value, when, told: Some(Told::Done { revision: None }) }
+            Action::Put { value, when, reply: Some(Reply::Done { .. }) } if self.rng.percent(25) => {
+                Action::Put { value, when, reply: Some(Reply::Done { revision: None }) }
             }
             all => all,
         }
@@ -258,13 +258,13 @@ impl Stage {
         let when = match self.rng.below(5) {
             0 => When::Always,
             1 | 2 => When::Absent,
-            _ => When::Revision(self.rng.one_of(&self.told_revisions)),
+            _ => When::Revision(self.rng.one_of(&self.seen_revisions)),
         };
         match self.rng.below(10) {
             0..=1 => self.rng.one_of(&plain),
             2 => Action::Delete { existed: None },
-            3..=6 => Action::Put { value, when, told: None },
-            7 => Action::Remove { when, told: None },
+            3..=6 => Action::Put { value, when, reply: None },
+            7 => Action::Remove { when, reply: None },
             _ => Action::Get { found: None },
         }
     }
@@ -273,19 +273,19 @@ impl Stage {
         let rng = &mut self.rng;
         let value = 1 + rng.below(self.started);
         let revision = 1 + rng.below(self.started);
-        let refused = Told::ConditionFalse { now: rng.one_of(&[None, Some(revision), Some(revision)]) };
+        let refused = Reply::ConditionFalse { now: rng.one_of(&[None, Some(revision), Some(revision)]) };
         match asked {
             Action::Write { .. } => asked,
             Action::Delete { .. } => Action::Delete { existed: Some(rng.percent(50)) },
             Action::Read { .. } => Action::Read { found: rng.one_of(&[None, Some(value), Some(value)]) },
             Action::Get { .. } => Action::Get { found: rng.one_of(&[None, Some(Held { value, revision })]) },
             Action::Put { value, when, .. } => {
-                let done = Told::Done { revision: Some(revision) };
-                Action::Put { value, when, told: Some(rng.one_of(&[done, done, refused])) }
+                let done = Reply::Done { revision: Some(revision) };
+                Action::Put { value, when, reply: Some(rng.one_of(&[done, done, refused])) }
             }
             Action::Remove { when, .. } => Action::Remove {
                 when,
-                told: Some(rng.one_of(&[Told::Done { revision: None }, refused, Told::Absent])),
+                reply: Some(rng.one_of(&[Reply::Done { revision: None }, refused, Reply::Absent])),
             },
         }
     }

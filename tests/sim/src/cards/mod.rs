@@ -2,13 +2,13 @@
 //!
 //! The main simulation ([`crate::run`]) checks whether a cluster recovers at all. These tests check how soon,
 //! with the timing of real boards. A [`World`] has fewer faults and no state machine, so that each measured
-//! delay has a single cause. Each [`Story`] is a scenario with a limit that a user would notice. [`table`]
+//! delay has a single cause. Each [`Scenario`] has a limit that a user would notice. [`table`]
 //! shows the effect of a changed rule in the core.
 
-mod story;
+mod scenario;
 mod table;
 mod world;
 
-pub use story::Story;
+pub use scenario::Scenario;
 pub use table::table;
 pub use world::{Speed, Timing, World};

@@ -10,7 +10,7 @@ const RUNS: u64 = 20;
 const WATCHED_MS: u64 = 100_000;
 const WRITE_EVERY_MS: u64 = 500;
 /// The time that is counted for a cluster that still has no leader.
-const PATIENCE_MS: u64 = 120_000;
+const TIMEOUT_MS: u64 = 120_000;
 
 /// Writes, terms, gaps and failover time for each sync duration, which varies by a quarter. The values are
 /// means of several runs.
@@ -51,7 +51,7 @@ struct Run {
 impl Run {
     fn of(seed: u64, speed: Speed) -> Run {
         let mut world = World::new(seed, Timing::Packaged, 3, speed, &[]);
-        world.settle(PATIENCE_MS);
+        world.settle(TIMEOUT_MS);
         let (began, term) = (world.now, world.term());
         world.write_every_ms = Some(WRITE_EVERY_MS);
         world.run(WATCHED_MS);
@@ -60,10 +60,10 @@ impl Run {
         world.run(WRITE_TIMEOUT_MS);
         let written = world.answered.len() as u64;
         // Whatever happened before, wait for a leader and then switch it off.
-        world.until(PATIENCE_MS, |world| world.settled_leader().is_some());
+        world.until(TIMEOUT_MS, |world| world.settled_leader().is_some());
         let dead: Option<NodeId> = world.leader();
         dead.into_iter().for_each(|id| world.switch_off(id));
-        let failover_ms = world.until(PATIENCE_MS, |world| world.leader().is_some()).unwrap_or(PATIENCE_MS);
+        let failover_ms = world.until(TIMEOUT_MS, |world| world.leader().is_some()).unwrap_or(TIMEOUT_MS);
         Run { written, terms, gap_ms, failover_ms }
     }
 }

@@ -69,7 +69,7 @@ pub struct World {
     pub cut: Option<(NodeId, NodeId)>,
     /// The time between two writes; `None` while the client does not write.
     pub write_every_ms: Option<u64>,
-    under_way: Vec<Written>,
+    in_flight: Vec<Written>,
     pub tried: u64,
     /// The times at which writes were acknowledged, in order.
     pub answered: Vec<u64>,
@@ -85,7 +85,7 @@ impl World {
             boards: BTreeMap::new(),
             cut: None,
             write_every_ms: None,
-            under_way: Vec::new(),
+            in_flight: Vec::new(),
             tried: 0,
             answered: Vec::new(),
         };
@@ -194,8 +194,8 @@ impl World {
     /// The longest period without an acknowledged write between these two times.
     pub fn longest_gap(&self, from: u64, to: u64) -> u64 {
         let within = self.answered.iter().copied().filter(|at| (from..to).contains(at));
-        let moments: Vec<u64> = [from].into_iter().chain(within).chain([to]).collect();
-        moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
+        let times: Vec<u64> = [from].into_iter().chain(within).chain([to]).collect();
+        times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
     }
 
     /// Simulates one millisecond. As on a real node, a board's core processes all waiting input before it
@@ -233,13 +233,13 @@ impl World {
         let Some(by) = self.leader() else { return };
         let board = self.boards.get_mut(&by).expect("it leads");
         if let Ok(id) = board.node.propose(b"x"[..].into()) {
-            self.under_way.push(Written { by, id, at: self.now });
+            self.in_flight.push(Written { by, id, at: self.now });
         }
     }
 
     fn settle_writes(&mut self) {
         let (now, boards, answered) = (self.now, &self.boards, &mut self.answered);
-        self.under_way.retain(|write| {
+        self.in_flight.retain(|write| {
             let Some(board) = boards.get(&write.by).filter(|_| now - write.at < WRITE_TIMEOUT_MS) else {
                 return false;
             };

@@ -33,7 +33,7 @@ struct Process {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A node announces a promise while it is still being written.
-    ToldBeforeDurable,
+    SentBeforeDurable,
     /// A waiting node makes another promise, as if it had not made one yet.
     SecondPromise,
     /// Promises of a majority are accepted as if all nodes had promised.
@@ -93,7 +93,7 @@ impl Board {
     pub fn identify(&self) -> Option<Sighting> {
         let process = self.process.as_ref()?;
         let mut record = process.formation.record();
-        if let (Some(Flaw::ToldBeforeDurable), Some((_, writing))) = (self.flaw, &process.writing) {
+        if let (Some(Flaw::SentBeforeDurable), Some((_, writing))) = (self.flaw, &process.writing) {
             record = writing;
         }
         Some(Sighting {

@@ -71,11 +71,11 @@ impl Ledger {
     }
 
     /// Checks a node's answer about its identity. `disk` is what would remain after a power cut.
-    pub fn told(&self, sighting: &Sighting, disk: &Record) -> Result<(), String> {
+    pub fn check_sighting(&self, sighting: &Sighting, disk: &Record) -> Result<(), String> {
         let durable = (&disk.promised, disk.started.as_ref().map(|started| started.cluster_id));
         match (&sighting.promised, sighting.cluster_id) == durable {
             true => Ok(()),
-            false => Err(format!("{:?} told what is not on its disk: {sighting:?}", sighting.id)),
+            false => Err(format!("{:?} reported what is not on its disk: {sighting:?}", sighting.id)),
         }
     }
 

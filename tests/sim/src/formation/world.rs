@@ -21,7 +21,7 @@ pub struct World {
     pub weather: Weather,
     /// The number of nodes that ever existed, by cluster name. Every wipe adds one.
     identities: BTreeMap<String, usize>,
-    /// The smallest cluster that any board was ever told to form, by cluster name.
+    /// The smallest cluster that any board was ever configured to form, by cluster name.
     smallest: BTreeMap<String, usize>,
     rng: Rng,
     now: u64,
@@ -127,7 +127,7 @@ impl World {
         match letter {
             Letter::WhoAreYou => {
                 if let Some(sighting) = self.boards[to].identify() {
-                    self.ledger.told(&sighting, self.boards[to].disk())?;
+                    self.ledger.check_sighting(&sighting, self.boards[to].disk())?;
                     self.post(to, from, Letter::IAm(sighting));
                 }
             }

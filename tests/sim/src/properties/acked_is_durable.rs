@@ -4,7 +4,7 @@
 use raft::{Envelope, HardState, Index, Message, NodeId, Term};
 
 use super::{Property, Verdict};
-use crate::run::LogModel;
+use crate::log_model::LogModel;
 
 /// Entries that a node has acknowledged in a term are not removed in the same term.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,7 +24,7 @@ impl Acked {
     pub fn truncates(&self, id: NodeId, term: Term, from: Index) -> Verdict {
         let given_up = self.term == term && from <= self.durable;
         Property::AckedIsDurable.holds(!given_up, || {
-            format!("{id:?} removes {from} and all behind it, having acknowledged {self:?}")
+            format!("{id:?} removes {from} and all later entries, having acknowledged {self:?}")
         })
     }
 }

@@ -16,7 +16,7 @@ pub struct BlobsAreHeld;
 
 impl BlobsAreHeld {
     /// Checks an entry that is committed and refers to a blob. `membership` has the voters of which a quorum
-    /// must hold it. `held` tells whether it is on a node's disk.
+    /// must hold it. `held` returns whether it is on a node's disk.
     pub fn committed(entry: LogId, membership: &Membership, held: impl Fn(NodeId) -> bool) -> Verdict {
         let enough = membership.has_quorum(held);
         Property::BlobsAreHeld.holds(enough, || {
@@ -31,10 +31,15 @@ impl BlobsAreHeld {
         })
     }
 
-    /// Checks the end of a joint phase that began at `joint`. `whole` returns the log index through which a
+    /// Checks the end of a joint phase that began at `joint`. `complete_through` returns the log index through which a
     /// member has had every blob.
-    pub fn joint_ends(joint: Index, next: &Membership, whole: impl Fn(NodeId) -> Index) -> Verdict {
-        let enough = next.voters.iter().filter(|id| whole(**id) >= joint).count() * 2 > next.voters.len();
+    pub fn joint_ends(
+        joint: Index,
+        next: &Membership,
+        complete_through: impl Fn(NodeId) -> Index,
+    ) -> Verdict {
+        let enough =
+            next.voters.iter().filter(|id| complete_through(**id) >= joint).count() * 2 > next.voters.len();
         Property::BlobsAreHeld.holds(enough, || {
             format!("the joint phase of {joint} ends although the new voters lack blobs: {next:?}")
         })

@@ -3,7 +3,7 @@
 use raft::{Index, LogId, NodeId};
 
 use super::{Ledger, Property, Verdict};
-use crate::run::LogModel;
+use crate::log_model::LogModel;
 
 #[derive(Debug, Default)]
 pub struct CommittedIsImmutable;
@@ -11,8 +11,9 @@ pub struct CommittedIsImmutable;
 impl CommittedIsImmutable {
     pub fn truncates(id: NodeId, from: Index, log: &LogModel, ledger: &Ledger) -> Verdict {
         let gone = ledger.at(from).filter(|committed| log.holds(committed.id));
-        Property::CommittedIsImmutable
-            .holds(gone.is_none(), || format!("{id:?} removes {from} and all behind it, which is committed"))
+        Property::CommittedIsImmutable.holds(gone.is_none(), || {
+            format!("{id:?} removes {from} and all later entries, which is committed")
+        })
     }
 
     /// Checks another member's report that an already committed entry is committed.

@@ -21,7 +21,7 @@ impl ElectionSafety {
         Property::ElectionSafety.holds(first == id, || format!("{first:?} and {id:?} both lead {term:?}"))
     }
 
-    /// A leader is a member of some configuration that may be in force. `known`: the newest one that the
+    /// A leader is a member of some configuration that may be active. `known`: the newest one that the
     /// leader knew to be committed, and the later ones in its log.
     pub fn belongs<'a>(term: Term, id: NodeId, mut known: impl Iterator<Item = &'a Membership>) -> Verdict {
         Property::ElectionSafety.holds(known.any(|membership| membership.contains(id)), || {

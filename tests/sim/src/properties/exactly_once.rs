@@ -25,7 +25,7 @@ pub struct ExactlyOnce {
     pub tokens: Tokens,
     pub locks: Locks,
     pub uploads: Uploads,
-    /// The feature level in force.
+    /// The active feature level.
     pub level: u32,
     /// The only bucket, and its rules.
     pub has_bucket: bool,
@@ -62,7 +62,7 @@ impl ExactlyOnce {
             Some(known) if known.serial > stamp.serial => return Outcome::Superseded,
             Some(_) => {}
             None if stamp.opened < self.floor || stamp.opened >= index => return Outcome::Expired { index },
-            None => self.make_place(),
+            None => self.evict_sessions(),
         }
         let outcome = self.operate(at, &command.operation);
         self.sessions.insert(
@@ -82,9 +82,9 @@ impl ExactlyOnce {
         self.sessions.get(&session).filter(|known| known.serial == serial).map(|known| known.last)
     }
 
-    /// Checks the outcome that a client was told. If the session has been forgotten since, there is nothing
+    /// Checks the outcome that a client received. If the session has been forgotten since, there is nothing
     /// to compare.
-    pub fn told(&self, session: u64, serial: u64, outcome: Outcome) -> Verdict {
+    pub fn check_reply(&self, session: u64, serial: u64, outcome: Outcome) -> Verdict {
         let known = self.outcome_of(session, serial);
         Property::ExactlyOnce.holds(known.is_none_or(|known| known == outcome), || {
             format!(
@@ -106,7 +106,7 @@ impl ExactlyOnce {
         Property::ExactlyOnce.holds(same, || format!("the state at {index} is {listed:?}"))
     }
 
-    fn make_place(&mut self) {
+    fn evict_sessions(&mut self) {
         if self.sessions.len() < self.sessions_max {
             return;
         }

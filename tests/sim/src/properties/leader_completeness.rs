@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use raft::{LogId, NodeId, Term};
 
 use super::{Ledger, Property, Verdict};
-use crate::run::LogModel;
+use crate::log_model::LogModel;
 
 #[derive(Debug, Default)]
 pub struct LeaderCompleteness {

@@ -15,7 +15,7 @@ pub struct Committed {
     pub digest: u64,
     /// The term of the member that committed it.
     pub by: Term,
-    /// The nodes that had it on their disks at that moment.
+    /// The nodes that had it on their disks at that time.
     pub holders: Vec<NodeId>,
     /// The outcome according to a plain map; `None` if the entry is no command.
     pub outcome: Option<Outcome>,

@@ -1,11 +1,11 @@
-//! The operations that clients saw are linearizable: in some order, each call takes effect at one moment
+//! The operations that clients saw are linearizable: in some order, each call takes effect at one instant
 //! between its start and its end.
 //!
 //! Two independent checks see to that. The first one searches through what clients saw of each key. It needs
-//! no knowledge of the cluster, but cannot tell whether the writes of a transaction take effect together. So
-//! the second one goes by the log, across all keys: each write and each transaction takes effect at the moment
-//! at which its entry is committed. That is between its call and its answer, and the answer is the one that a
-//! plain map gives when it executes the log (`ExactlyOnce`). A read shows the keys as they were at some moment
+//! no knowledge of the cluster, but cannot check whether the writes of a transaction take effect together. So
+//! the second one goes by the log, across all keys: each write and each transaction takes effect
+//! when its entry is committed. That is between its call and its answer, and the answer is the one that a
+//! plain map gives when it executes the log (`ExactlyOnce`). A read shows the keys as they were at some instant
 //! between its call and its answer.
 
 use linearizability::{Action, Call, History, Verdict as Found};
@@ -33,7 +33,7 @@ impl Linearizability {
         self.history.unknown(call);
     }
 
-    /// A key was deleted although no client asked for it. Nothing else happens at that moment of the `clock`.
+    /// A key was deleted although no client asked for it. Nothing else happens at that tick of the `clock`.
     pub fn ended(&mut self, key: u64, clock: &mut u64) {
         let delete = Action::Delete { existed: None };
         self.history.done(Call::new(NOBODY, key, delete, *clock + 1), delete, *clock + 2);

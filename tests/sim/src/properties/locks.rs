@@ -1,7 +1,7 @@
 //! Nobody gets the lock while somebody else holds it, and the number of its holder is valid.
 //!
-//! A number is valid until somebody asks to free it. From then on it may end at any moment, so what its
-//! holder is told later does not count.
+//! A number is valid until somebody asks to free it. From then on it may end at any time, so later
+//! replies to its holder do not count.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +14,8 @@ use super::{Property, Verdict};
 pub struct Locks {
     /// The holder and the number of the lock, as the log has it.
     held: Option<([u8; 16], u64)>,
-    /// The client that was told last that it holds the lock, while its number is valid.
-    told: Option<(usize, u64)>,
+    /// The client to which the lock was last granted, while its number is valid.
+    granted: Option<(usize, u64)>,
     given_up: BTreeSet<u64>,
     /// How far fences are ahead of log indexes.
     offset: u64,
@@ -25,16 +25,16 @@ impl Locks {
     /// Somebody is about to ask that this number ends.
     pub fn gives_up(&mut self, fence: u64) {
         self.given_up.insert(fence);
-        self.told.take_if(|(_, told)| *told == fence);
+        self.granted.take_if(|(_, granted)| *granted == fence);
     }
 
-    /// Checks what a client that wants the lock was told.
-    pub fn told(&mut self, client: usize, outcome: LockOutcome) -> Verdict {
+    /// Checks the reply to a client that wants the lock.
+    pub fn check_reply(&mut self, client: usize, outcome: LockOutcome) -> Verdict {
         let LockOutcome::Taken { fence } = outcome else { return Ok(()) };
         if self.given_up.contains(&fence) {
             return Ok(());
         }
-        let before = self.told.replace((client, fence));
+        let before = self.granted.replace((client, fence));
         Property::Locks.holds(before.is_none_or(|before| before == (client, fence)), || {
             format!("client {client} gets the lock with number {fence}, and {before:?} still holds it")
         })

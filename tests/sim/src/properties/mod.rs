@@ -46,8 +46,8 @@ pub use {
     honest_disks::{speaks, suspected},
     leader_append_only::leader_append_only,
     leader_completeness::LeaderCompleteness,
-    quorum_overlap::{caught_up, in_force, quorum_overlap},
-    watches::all_told,
+    quorum_overlap::{active_configuration, caught_up, quorum_overlap},
+    watches::all_delivered,
 };
 
 use std::fmt;
@@ -77,7 +77,7 @@ pub enum Property {
     /// members agree.
     Liveness,
     /// On slow and failing cards, clients wait no longer than necessary.
-    Patience,
+    Responsiveness,
     /// The assertions in the code itself.
     Asserts,
 }
@@ -101,7 +101,7 @@ pub const ALL: [Property; 20] = [
     Property::Watches,
     Property::Locks,
     Property::Liveness,
-    Property::Patience,
+    Property::Responsiveness,
     Property::Asserts,
 ];
 

@@ -21,8 +21,8 @@ impl OneCluster {
     }
 
     /// Checks a node's answer about its identity.
-    pub fn told(&self, sighting: &Sighting, disk: &Formation) -> Verdict {
-        self.ledger.told(sighting, disk).map_err(|what| Property::OneCluster.broken(what))
+    pub fn check_sighting(&self, sighting: &Sighting, disk: &Formation) -> Verdict {
+        self.ledger.check_sighting(sighting, disk).map_err(|what| Property::OneCluster.broken(what))
     }
 
     /// Checks the cluster to which a node says that it belongs.

@@ -18,7 +18,7 @@ pub fn quorum_overlap(before: &(Index, Membership), next: &Membership, commit: I
     let all: Vec<NodeId> = all.into_iter().filter(|id| before.is_voter(*id) || next.is_voter(*id)).collect();
     for chosen in 0_u32..1 << all.len() {
         let (with, without): (Vec<_>, Vec<_>) =
-            all.iter().enumerate().partition(|(place, _)| chosen & 1 << place != 0);
+            all.iter().enumerate().partition(|(index, _)| chosen & 1 << index != 0);
         let apart = is_quorum(before, &with) && is_quorum(next, &without);
         Property::QuorumOverlap
             .holds(!apart, || format!("{before:?} and {next:?} can decide apart: {with:?}"))?;
@@ -28,7 +28,7 @@ pub fn quorum_overlap(before: &(Index, Membership), next: &Membership, commit: I
 }
 
 /// The configuration that a member uses must be the one in its log.
-pub fn in_force(id: NodeId, by_log: Option<&(Index, Membership)>, found: &Membership) -> Verdict {
+pub fn active_configuration(id: NodeId, by_log: Option<&(Index, Membership)>, found: &Membership) -> Verdict {
     let same = by_log.is_none_or(|(_, membership)| membership == found);
     Property::QuorumOverlap.holds(same, || format!("{id:?} goes by {found:?}, its log says {by_log:?}"))
 }

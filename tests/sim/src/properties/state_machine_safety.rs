@@ -7,7 +7,7 @@ use raft::{Entry, Index, LogId, NodeId};
 use replica::state::Applied;
 
 use super::{ExactlyOnce, Ledger, Property, Verdict, digest};
-use crate::run::LogModel;
+use crate::log_model::LogModel;
 
 #[derive(Debug, Default)]
 pub struct StateMachineSafety {

@@ -37,9 +37,9 @@ impl Tokens {
         self.newest
     }
 
-    /// Checks what a caller was told about its use of a token. All tokens are for one use, and their ids are
+    /// Checks the reply to a caller that uses a token. All tokens are for one use, and their ids are
     /// never used again.
-    pub fn told(&mut self, id: TokenId, outcome: Outcome) -> Verdict {
+    pub fn check_reply(&mut self, id: TokenId, outcome: Outcome) -> Verdict {
         let again = outcome == Outcome::Trust(TrustOutcome::Changed) && !self.let_in.insert(id);
         Property::ExactlyOnce
             .holds(!again, || format!("two callers were let in by token {id:x?}, which is for one"))

@@ -107,9 +107,9 @@ impl Uploads {
 
 /// Stands for the hash of all these parts together. That of a single part is its own.
 pub fn joined<'a>(parts: impl IntoIterator<Item = &'a Hash>) -> Hash {
-    parts.into_iter().fold(Hash::default(), |mut whole, part| {
-        whole.rotate_left(5);
-        whole.iter_mut().zip(part).for_each(|(byte, other)| *byte ^= other);
-        whole
+    parts.into_iter().fold(Hash::default(), |mut hash, part| {
+        hash.rotate_left(5);
+        hash.iter_mut().zip(part).for_each(|(byte, other)| *byte ^= other);
+        hash
     })
 }

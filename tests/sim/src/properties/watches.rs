@@ -1,14 +1,14 @@
-//! Who watches the keys is told each committed change once, and in order, whichever members tell it.
+//! A watcher receives each committed change once, and in order, whichever members it follows.
 
 use raft::Index;
 use replica::state::Change;
 
 use super::{ExactlyOnce, Property, Verdict};
 
-/// Checks what a watcher was told of the entries after `after`, up to `through`. Within an entry, any order
+/// Checks what a watcher received of the entries after `after`, up to `through`. Within an entry, any order
 /// will do.
-pub fn all_told(model: &ExactlyOnce, after: Index, through: Index, told: &[Change]) -> Verdict {
-    let mut left = told;
+pub fn all_delivered(model: &ExactlyOnce, after: Index, through: Index, received: &[Change]) -> Verdict {
+    let mut left = received;
     for index in after + 1..=through {
         let count = left.iter().take_while(|change| change.revision == index).count();
         let (now, later) = left.split_at(count);
@@ -16,11 +16,11 @@ pub fn all_told(model: &ExactlyOnce, after: Index, through: Index, told: &[Chang
         now.sort_by_key(|change| &change.key);
         let expected: Vec<Change> = model.changes_at(index).collect();
         Property::Watches.holds(now.iter().copied().eq(&expected), || {
-            format!("a watcher is told {now:?} of entry {index}, which made the changes {expected:?}")
+            format!("a watcher receives {now:?} of entry {index}, which made the changes {expected:?}")
         })?;
         left = later;
     }
     Property::Watches.holds(left.is_empty(), || {
-        format!("a watcher that knows everything up to {after} is told {left:?} when {through} is complete")
+        format!("a watcher that knows everything up to {after} receives {left:?} when {through} is complete")
     })
 }

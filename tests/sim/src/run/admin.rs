@@ -1,5 +1,5 @@
-//! Operators, who add boards, replace lost ones, transfer leadership and compact logs. Leaders that need room
-//! also collect early here.
+//! Operators, who add boards, replace lost ones, transfer leadership and compact logs. Leaders that are short
+//! of space also collect early here.
 //!
 //! They never remove a voter if the remaining ones could not form a quorum.
 
@@ -24,7 +24,7 @@ pub struct Admin {
 }
 
 /// A request that is not answered within this time is given up.
-const PATIENCE_TICKS: u64 = 300;
+const TIMEOUT_TICKS: u64 = 300;
 
 impl World {
     pub(super) fn administer(&mut self) -> Verdict {
@@ -57,7 +57,7 @@ impl World {
             self.count(8, leader as u64);
             self.feed(leader, Input::Transfer { ticket, to })?;
         }
-        let idle = self.admin.waiting_since.is_none_or(|since| self.now > since + PATIENCE_TICKS * TICK);
+        let idle = self.admin.waiting_since.is_none_or(|since| self.now > since + TIMEOUT_TICKS * TICK);
         if self.plan.has(Fault::Membership) && idle && self.boards[leader].leads() {
             let Some(change) = self.sensible_change(draw >> 20) else { return Ok(()) };
             self.admin.waiting_since = Some(self.now);
@@ -82,19 +82,19 @@ impl World {
         let of = |ids: &[NodeId]| (!ids.is_empty()).then(|| ids[draw as usize / 16 % ids.len()]);
         let dead: Vec<NodeId> = membership.voters.iter().copied().filter(|id| !self.is_alive(*id)).collect();
         let is_known = |id: NodeId| configurations.iter().any(|other| other.contains(id));
-        let strangers: Vec<NodeId> =
+        let spares: Vec<NodeId> =
             self.boards.iter().filter(|board| board.process.is_some()).map(|board| board.id).collect();
-        let strangers: Vec<NodeId> =
-            strangers.into_iter().filter(|id| !is_known(*id) && self.is_fresh(*id)).collect();
+        let spares: Vec<NodeId> =
+            spares.into_iter().filter(|id| !is_known(*id) && self.is_fresh(*id)).collect();
         let voters: Vec<NodeId> = membership.voters.iter().copied().collect();
         let learners: Vec<NodeId> =
             membership.learners.keys().copied().filter(|id| self.is_alive(*id)).collect();
         let change = match draw % 8 {
-            0 | 1 if !dead.is_empty() => Change::AddLearner(of(&strangers)?, Intent::Replace(of(&dead)?)),
+            0 | 1 if !dead.is_empty() => Change::AddLearner(of(&spares)?, Intent::Replace(of(&dead)?)),
             2 if !dead.is_empty() => Change::Remove(of(&dead)?),
-            0 | 3 => Change::AddLearner(of(&strangers)?, Intent::Promote),
+            0 | 3 => Change::AddLearner(of(&spares)?, Intent::Promote),
             1 => Change::AddLearner(
-                of(&strangers)?,
+                of(&spares)?,
                 if draw & 1 << 30 == 0 { Intent::Stay } else { Intent::Replace(of(&voters)?) },
             ),
             2 | 4 => Change::Remove(of(&voters)?),
@@ -102,7 +102,7 @@ impl World {
             6 => Change::Replace { old: of(&voters)?, new: of(&learners)? },
             _ => Change::Remove(of(&membership.learners.keys().copied().collect::<Vec<_>>())?),
         };
-        // Whichever configuration is in force when the change arrives, the resulting ones must still be able
+        // Whichever configuration is active when the change arrives, the resulting ones must still be able
         // to form a quorum.
         let fine = |before: &Membership| match before.settled().after(change) {
             Err(_) => true,

@@ -8,7 +8,7 @@ use replica::{
 use storage::StateStore;
 
 use super::{
-    board::place,
+    board::index_of,
     calls::{KEYS, What},
     clients::Owner,
     fault::Fault,
@@ -54,7 +54,7 @@ impl World {
             && !matches!(outcome, Outcome::Expired { .. } | Outcome::Superseded)
         {
             self.note(Property::ExactlyOnce);
-            self.model.told(stamp.session, stamp.serial, *outcome)?;
+            self.model.check_reply(stamp.session, stamp.serial, *outcome)?;
             let floor = self.clients[client].doing.as_ref().map_or(0, |doing| doing.floor);
             if let Some(at) = self.model.executed_at(stamp.session, stamp.serial) {
                 Linearizability::write(at, floor, self.ledger.end())?;
@@ -98,7 +98,7 @@ impl World {
                 self.answers.trusted += 1;
                 if let What::UseToken { id, .. } = doing.what {
                     self.note(Property::ExactlyOnce);
-                    self.model.tokens.told(id, outcome)?;
+                    self.model.tokens.check_reply(id, outcome)?;
                 }
                 self.served(client);
             }
@@ -120,7 +120,7 @@ impl World {
             Reply::Written(Outcome::Lock(outcome)) => {
                 self.answers.locked += u64::from(matches!(outcome, LockOutcome::Taken { .. }));
                 self.note(Property::Locks);
-                self.model.locks.told(client, outcome)?;
+                self.model.locks.check_reply(client, outcome)?;
                 self.served(client);
             }
             Reply::Written(Outcome::Object(_) | Outcome::Housekeeping) => {
@@ -142,12 +142,12 @@ impl World {
             Reply::NotExecuted(failure) => {
                 match failure {
                     Failure::Overwritten => self.answers.overwritten += 1,
-                    Failure::NoSpace => self.answers.no_room += 1,
+                    Failure::NoSpace => self.answers.no_space += 1,
                     Failure::BlobNotHeld => self.answers.blob_not_held += 1,
                     _ => self.answers.refused += 1,
                 }
                 if let Failure::NotLeader(Some(leader)) = failure {
-                    self.clients[client].hint = Some(place(leader));
+                    self.clients[client].hint = Some(index_of(leader));
                 }
                 return self.again(client);
             }

@@ -12,11 +12,10 @@ use storage::MemState;
 use super::{
     card::{Card, Frozen, Hash},
     forming::Forming,
-    log_model::LogModel,
     plan::{Settings, TICK},
     watchers::Heard,
 };
-use crate::properties::Acked;
+use crate::{log_model::LogModel, properties::Acked};
 
 /// The ids of successive nodes on one board differ by this number, so that an id identifies its board.
 const INCARNATION: u64 = 64;
@@ -68,9 +67,9 @@ pub struct Member {
     pub view: LogModel,
     pub handed: VecDeque<Handed>,
     pub groups: u64,
-    pub under_way: usize,
+    pub in_flight: usize,
     pub applying: Option<ApplyJob>,
-    /// What it can tell those who watch the keys.
+    /// The changes that it can report to watchers.
     pub heard: Heard,
     pub staged: Option<(u64, Option<(Index, raft::Membership)>)>,
     pub fetching: Option<Fetch>,
@@ -109,8 +108,8 @@ pub struct Handed {
 }
 
 impl Board {
-    pub fn new(place: usize, settings: Settings) -> Board {
-        let id = NodeId(place as u64 + 1);
+    pub fn new(index: usize, settings: Settings) -> Board {
+        let id = NodeId(index as u64 + 1);
         Board {
             id,
             card: Card::blank(id),
@@ -201,7 +200,7 @@ impl Member {
         while let Some(handed) = self.handed.pop_front_if(|handed| handed.complete) {
             log.apply(&handed.batch);
         }
-        self.under_way -= 1;
+        self.in_flight -= 1;
         done
     }
 
@@ -211,6 +210,6 @@ impl Member {
 }
 
 /// The board to which a node id belongs.
-pub fn place(id: NodeId) -> usize {
+pub fn index_of(id: NodeId) -> usize {
     ((id.0 - 1) % INCARNATION) as usize
 }

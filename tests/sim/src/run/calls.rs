@@ -85,7 +85,7 @@ pub enum What {
         id: TokenId,
         at: u64,
     },
-    TellTime(u64),
+    SetTime(u64),
     /// Several keys at once.
     Transact,
     TakeLock,
@@ -261,7 +261,7 @@ impl Doing {
             })),
             What::RevokeToken(id) => Operation::Trust(TrustChange::RevokeToken { id }),
             What::UseToken { id, at } => Operation::Trust(TrustChange::UseToken { id, at }),
-            What::TellTime(at) => Operation::Trust(TrustChange::Time { at }),
+            What::SetTime(at) => Operation::Trust(TrustChange::Time { at }),
             What::Transact => {
                 Operation::Transact(self.transaction.clone().expect("it was made when the call began"))
             }
@@ -343,7 +343,7 @@ fn trust_call(rng: &mut Rng, tokens: &Tokens, now: u64) -> What {
     match (rng.index(12), newest) {
         _ if !tokens.is_founded() => What::Found,
         (0, _) => What::Found,
-        (1, _) => What::TellTime(now),
+        (1, _) => What::SetTime(now),
         (2, Some(id)) => What::RevokeToken(id),
         // Sometimes the caller's clock lags.
         (3..9, Some(id)) => What::UseToken { id, at: now * rng.between(0, 3).min(1) },

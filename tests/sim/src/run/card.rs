@@ -6,7 +6,7 @@ use raft::{HardState, Index, LogId, NodeId};
 use replica::state::{self, Position};
 use storage::{AnchorRecord, Formation, LogImage, MemState, Pair, Scan, StateStore, Write};
 
-use super::log_model::LogModel;
+use crate::log_model::LogModel;
 
 pub type Hash = [u8; 32];
 
@@ -26,7 +26,7 @@ pub struct Card {
     /// The index of a damaged entry. Neither it nor later entries can be read back.
     pub rotten: Option<Index>,
     /// The highest applied index at which no blob was missing.
-    pub whole: Index,
+    pub complete_through: Index,
     /// The log that a killed process left in the page cache. A start with a planted bug takes it for durable.
     pub found: Option<LogModel>,
     /// With a planted bug: the older data that stays on the disk although a flush has saved the newer applied
@@ -56,7 +56,7 @@ impl Card {
             unlinked: BTreeSet::new(),
             unlinked_in: 0,
             rotten: None,
-            whole: 0,
+            complete_through: 0,
             found: None,
             left_out: None,
             before: None,
@@ -118,15 +118,15 @@ impl Card {
             self.before = None;
         } else if let Some(rotten) = rotten {
             self.before = Some(self.log.clone());
-            self.log.lose_behind(rotten - 1);
+            self.log.lose_after(rotten - 1);
         }
         self.log.image(&self.formation, tail_bytes_max)
     }
 
     /// Removes the log after `index`, as if it had never been synced.
-    pub fn forget_behind(&mut self, index: Index) {
+    pub fn forget_after(&mut self, index: Index) {
         self.before.get_or_insert_with(|| self.log.clone());
-        self.log.lose_behind(index);
+        self.log.lose_after(index);
     }
 
     /// From now on the entry at `index` cannot be read any more.

@@ -15,7 +15,7 @@ use super::{
 use crate::properties::Verdict;
 
 /// If an attempt is not answered within this time, the client tries another node.
-const PATIENCE_TICKS: u64 = 120;
+const TIMEOUT_TICKS: u64 = 120;
 const ATTEMPTS_MAX: u32 = 12;
 /// How often a client opens a new session, as every run of the command line does.
 const NEW_SESSION_PERMILLE: u64 = 80;
@@ -222,8 +222,8 @@ impl World {
 
     fn hand(&mut self, client: usize, board: usize, ticket: u64, input: Input) -> Verdict {
         self.clients[client].doing.as_mut().expect("it asks for something").ticket = Some(ticket);
-        let patience = if self.plan.hunts_leaders { PATIENCE_TICKS / 5 } else { PATIENCE_TICKS };
-        let at = self.now + patience * TICK;
+        let timeout = if self.plan.hunts_leaders { TIMEOUT_TICKS / 5 } else { TIMEOUT_TICKS };
+        let at = self.now + timeout * TICK;
         self.wake_client(client, at);
         self.feed(board, input)
     }

@@ -1,4 +1,4 @@
-//! Checks what members make of their log: who leads, what is committed, and which configuration is in force.
+//! Checks what members make of their log: who leads, what is committed, and which configuration is active.
 
 use raft::{Index, LogId, Membership, NodeId};
 use replica::{
@@ -8,7 +8,7 @@ use replica::{
 
 use super::{
     answers::number_of,
-    board::{Member, Seen, place},
+    board::{Member, Seen, index_of},
     card::{Card, Hash},
     world::World,
 };
@@ -20,7 +20,7 @@ use crate::properties::{
 impl World {
     /// Checks the changes in a member's term, role, commit index and applied index.
     ///
-    /// `config` is the configuration that was in force before, if a newer one was appended to the log in the
+    /// `config` is the configuration that was active before, if a newer one was appended to the log in the
     /// same step. The changes were made under the earlier one.
     pub(super) fn moved(
         &mut self,
@@ -107,7 +107,7 @@ impl World {
         let (_, membership) = config.or(member.view.membership()).unwrap_or(&nobody);
         let holders = DurableOnAQuorum::committed(at, membership, |id| self.had(id, at))?;
         self.completeness.committed(at, seen.term, |id| {
-            let one = &self.boards[place(id)];
+            let one = &self.boards[index_of(id)];
             if one.id == id { one.member().map(|member| &member.view) } else { None }
         })?;
         let outcome = match &entry.payload {
@@ -119,7 +119,7 @@ impl World {
             }
             _ => None,
         };
-        // Entries are committed in order, so this configuration was in force when the entry was appended to
+        // Entries are committed in order, so this configuration was active when the entry was appended to
         // the log.
         let now = self.ledger.membership();
         if let Some(hash) = is_manifest(entry) {
@@ -166,7 +166,9 @@ impl World {
         let (Some((_, next)), (at, before)) = (member.view.membership(), before) else { return Ok(()) };
         if before.is_joint() {
             self.checks.note(Property::BlobsAreHeld);
-            BlobsAreHeld::joint_ends(*at, next, |id| self.card_of(id).map_or(0, |card| card.whole))?;
+            BlobsAreHeld::joint_ends(*at, next, |id| {
+                self.card_of(id).map_or(0, |card| card.complete_through)
+            })?;
         }
         for id in next.voters.iter().filter(|id| !before.is_voter(**id)) {
             if let Some(since) = since {
@@ -178,13 +180,13 @@ impl World {
     }
 
     pub(super) fn card_of(&self, id: NodeId) -> Option<&Card> {
-        let one = &self.boards[place(id)];
+        let one = &self.boards[index_of(id)];
         if one.id == id { Some(&one.card) } else { self.dead.get(&id) }
     }
 
     /// Whether this node has the blob on its disk. Nobody knows it of a disk that is gone.
     fn has_blob(&self, id: NodeId, hash: &Hash) -> bool {
-        let one = &self.boards[place(id)];
+        let one = &self.boards[index_of(id)];
         if one.id == id { one.card.blobs.contains(hash) } else { self.dead.contains_key(&id) }
     }
 

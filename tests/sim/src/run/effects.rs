@@ -11,8 +11,8 @@ use super::{
     world::{Phase, World},
 };
 use crate::properties::{
-    CommittedIsImmutable, ElectionSafety, Property, Verdict, digest, in_force, leader_append_only,
-    quorum_overlap, suspected,
+    CommittedIsImmutable, ElectionSafety, Property, Verdict, active_configuration, digest,
+    leader_append_only, quorum_overlap, suspected,
 };
 
 impl World {
@@ -116,7 +116,7 @@ impl World {
             }
             if config_before.is_some() || batch.install.is_some() || batch.truncate.is_some() {
                 self.checks.note(Property::QuorumOverlap);
-                in_force(id, member.view.membership(), member.replica.node().membership())?;
+                active_configuration(id, member.view.membership(), member.replica.node().membership())?;
             }
             let mut word = seq.0 << 20;
             if let Some(last) = batch.entries.last() {

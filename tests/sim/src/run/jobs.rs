@@ -13,7 +13,7 @@ use replica::{
 use storage::StateStore;
 
 use super::{
-    board::{Member, Process, place},
+    board::{Member, Process, index_of},
     card::{Card, Frozen, Hash},
     clients::Owner,
     fault::Fault,
@@ -201,7 +201,7 @@ impl World {
     }
 
     fn fetch(&mut self, board: usize, fetch: Fetch) -> Verdict {
-        let from = place(fetch.from);
+        let from = index_of(fetch.from);
         let reachable = !self.network.is_cut(from, board) && !self.network.is_cut(board, from);
         let source = &self.boards[from];
         let copy = match source.member() {
@@ -247,7 +247,7 @@ impl World {
         let garbage = one.card.blobs.iter().any(unused);
         let changed = std::mem::replace(&mut member.garbage, garbage) != garbage;
         if !lacks {
-            one.card.whole = one.card.whole.max(applied);
+            one.card.complete_through = one.card.complete_through.max(applied);
             self.feed(board, Input::CompleteThrough(applied))?;
         }
         if changed { self.feed(board, Input::Garbage(garbage)) } else { Ok(()) }

@@ -4,7 +4,7 @@ use raft::Envelope;
 use replica::Input;
 
 use super::{
-    board::{Process, place},
+    board::{Process, index_of},
     network::{Letter, ends},
     world::{Event, World},
 };
@@ -36,7 +36,7 @@ impl World {
                     Process::Member(_) => super::forming::identify(&board.card.formation),
                 };
                 self.note(Property::OneCluster);
-                self.one_cluster.told(&sighting, &self.boards[to].card.formation)?;
+                self.one_cluster.check_sighting(&sighting, &self.boards[to].card.formation)?;
                 self.post(to, from, Letter::IAm(Box::new(sighting)));
                 Ok(())
             }
@@ -74,7 +74,7 @@ impl World {
                 acked_is_durable(&envelope, &member.view, &one.card.log)?;
             }
             speaks(one.id, one.card.before.is_some() && one.card.rotten.is_none())?;
-            let other = &self.boards[place(envelope.to)];
+            let other = &self.boards[index_of(envelope.to)];
             let leader = other.member().filter(|to| to.seen.leads && to.seen.term == envelope.term);
             if let Some(leader) = leader.filter(|_| is_current && other.id == envelope.to) {
                 acked_is_the_leaders(&envelope, &member.view, &leader.view)?;
@@ -88,7 +88,7 @@ impl World {
             if let Some(member) = self.boards[board].member_mut() {
                 member.acked.says(&envelope);
             }
-            self.monotonic.told(envelope.from, envelope.term)?;
+            self.monotonic.check_sent(envelope.from, envelope.term)?;
             let (from, to) = ends(&envelope);
             if to < self.boards.len() {
                 self.post(from, to, Letter::Raft(Box::new(envelope), cluster));

@@ -21,7 +21,6 @@ mod effects;
 pub mod fault;
 mod forming;
 mod jobs;
-mod log_model;
 mod mail;
 mod network;
 mod phases;
@@ -39,7 +38,6 @@ mod world;
 
 pub use card::Card;
 pub use fault::{Acts, Fault, Faults};
-pub use log_model::LogModel;
 pub use plan::{Plan, TICK};
 pub use report::Report;
 pub use world::World;

@@ -4,7 +4,7 @@ use raft::Envelope;
 use replica::Sighting;
 
 use super::{
-    board::place,
+    board::index_of,
     fault::{Acts, Fault},
     plan::{Plan, TICK},
 };
@@ -99,5 +99,5 @@ impl Network {
 }
 
 pub fn ends(envelope: &Envelope) -> (usize, usize) {
-    (place(envelope.from), place(envelope.to))
+    (index_of(envelope.from), index_of(envelope.to))
 }

@@ -8,7 +8,9 @@ use replica::{
 use storage::StateStore;
 
 use super::world::World;
-use crate::properties::{BlobsAreHeld, CommittedIsImmutable, DurableOnAQuorum, Property, Verdict, in_force};
+use crate::properties::{
+    BlobsAreHeld, CommittedIsImmutable, DurableOnAQuorum, Property, Verdict, active_configuration,
+};
 
 impl World {
     /// Checks the complete state again.
@@ -33,7 +35,7 @@ impl World {
             Property::LogMatching.holds(own == handed_out, || {
                 format!("{id:?} works with a log up to {own} and has handed out one up to {handed_out}")
             })?;
-            in_force(id, member.view.membership(), node.membership())?;
+            active_configuration(id, member.view.membership(), node.membership())?;
             for committed in self
                 .ledger
                 .all()

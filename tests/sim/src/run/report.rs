@@ -26,7 +26,7 @@ pub struct Answers {
     pub expired: u64,
     pub overwritten: u64,
     pub refused: u64,
-    pub no_room: u64,
+    pub no_space: u64,
     pub blob_not_held: u64,
     pub unknown: u64,
     pub read: u64,
@@ -52,12 +52,12 @@ pub struct Answers {
     /// Keys that were deleted because their time was over.
     pub ended: u64,
     pub locked: u64,
-    /// Changes that watchers were told.
+    /// Changes that watchers received.
     pub watched: u64,
     /// How often a watcher went on elsewhere in the middle of an entry.
     pub watched_on: u64,
     /// How often no member knew the changes that a watcher lacked.
-    pub watched_anew: u64,
+    pub watch_restarts: u64,
     /// Writes for which a board that does not lead asked who has the blob.
     pub relayed: u64,
 }

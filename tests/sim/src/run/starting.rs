@@ -101,7 +101,7 @@ impl World {
             view,
             handed: VecDeque::new(),
             groups: 0,
-            under_way: 0,
+            in_flight: 0,
             applying: None,
             heard: Heard::begin(seen.applied),
             staged: None,

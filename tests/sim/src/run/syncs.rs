@@ -22,9 +22,9 @@ impl World {
         let one = &mut self.boards[board];
         let (boot, slow) = (one.boots, one.slow_until > now);
         let Some(Process::Member(member)) = &mut one.process else { return };
-        while member.under_way < width && member.waiting() > 0 {
+        while member.in_flight < width && member.waiting() > 0 {
             member.groups += 1;
-            member.under_way += 1;
+            member.in_flight += 1;
             let group = member.groups;
             let count = self.disk_rng.between(1, SYNC_BATCHES_MAX as u64) as usize;
             for handed in member.handed.iter_mut().filter(|handed| handed.group.is_none()).take(count) {

@@ -20,7 +20,7 @@ const MORTAL_PERMILLE: u64 = 500;
 const LIFE_MAX: u64 = 6;
 /// A leader advances the time by at most so much.
 const STEP_MAX: u64 = 3;
-pub const LOCK: &str = "door";
+pub const LOCK: &str = "gate";
 
 impl World {
     /// Replaces some of a client's calls.
@@ -70,19 +70,19 @@ impl World {
         }
         let first = self.client_rng.index(keys);
         let mut writes = Vec::new();
-        for place in 0..self.client_rng.between(1, WRITES_MAX.min(keys as u64)) as usize {
+        for offset in 0..self.client_rng.between(1, WRITES_MAX.min(keys as u64)) as usize {
             let bytes = self.client_rng.between(8, 60) as usize;
             let write = match self.client_rng.chance(200) {
                 true => TransactionWrite::Delete,
                 false => TransactionWrite::Put { value: content(number, bytes), expires: self.end_of_life() },
             };
-            writes.push((Key::new(KEYS[(first + place) % keys]).expect("a short key"), write));
+            writes.push((Key::new(KEYS[(first + offset) % keys]).expect("a short key"), write));
         }
         let about = About::written(WallTime { ms: number, is_certain: true });
         Transaction::new(conditions, writes, about).expect("a small transaction")
     }
 
-    /// A leader that lags, or is deposed and does not know it yet, tells a time that is over.
+    /// A leader that lags, or is deposed and does not know it yet, proposes a time in the past.
     pub(super) fn advance_clock(&mut self, leader: usize) -> Verdict {
         let Some(member) = self.boards[leader].member() else { return Ok(()) };
         let now = state::expiry_time(&member.state).unwrap_or(0);

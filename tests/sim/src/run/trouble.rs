@@ -229,7 +229,7 @@ impl World {
         if fault == Fault::BitFlip {
             card.rot(first_lost)
         } else {
-            card.forget_behind(first_lost - 1)
+            card.forget_after(first_lost - 1)
         }
         Ok(())
     }
@@ -272,19 +272,19 @@ impl World {
 
     /// Whether a board still has this id and its disk has not lost data.
     pub(super) fn is_alive(&self, id: NodeId) -> bool {
-        let board = &self.boards[super::board::place(id)];
+        let board = &self.boards[super::board::index_of(id)];
         board.id == id && board.card.before.is_none()
     }
 
-    /// The configuration in force, the uncommitted ones, and all to which they lead without a further
+    /// The active configuration, the uncommitted ones, and all to which they lead without a further
     /// request.
     ///
     /// Uncommitted configurations are those that some log contains after the last committed one, and those in
     /// messages on their way: a leader sends entries before it has written them, and may crash before any
     /// other board receives them.
     pub(super) fn configurations(&self) -> Vec<Membership> {
-        let (committed, in_force) = self.ledger.memberships().last().expect("there is one from the start");
-        let mut all = vec![in_force.clone()];
+        let (committed, active) = self.ledger.memberships().last().expect("there is one from the start");
+        let mut all = vec![active.clone()];
         for board in &self.boards {
             let logs = board.member().map(|member| &member.view).into_iter().chain([&board.card.log]);
             for log in logs {
@@ -299,8 +299,8 @@ impl World {
         for event in self.queue.iter() {
             let Event::Deliver { letter: Letter::Raft(envelope, _), .. } = event else { continue };
             let Message::Append(append) = &envelope.message else { continue };
-            let under_way = append.entries.iter().filter(|entry| entry.id.index > *committed);
-            all.extend(under_way.filter_map(|entry| match &entry.payload {
+            let in_flight = append.entries.iter().filter(|entry| entry.id.index > *committed);
+            all.extend(in_flight.filter_map(|entry| match &entry.payload {
                 Payload::Membership(membership) => Some(membership.clone()),
                 _ => None,
             }));

@@ -1,8 +1,8 @@
-//! Who watches the keys, and what members tell them.
+//! Watchers of the keys, and the changes that members send them.
 //!
 //! Each member keeps what the entries changed that it has applied. A watcher follows one member, and goes on
-//! with another one when that member ends or the connection breaks. It then names the last entry of which it
-//! was told everything. A member that does not know all changes since then refuses it.
+//! with another one when that member ends or the connection breaks. It then names the last entry that it
+//! has received completely. A member that does not know all changes since then refuses it.
 
 use raft::{
     Index,
@@ -14,36 +14,36 @@ use super::{
     plan::TICK,
     world::{Event, World},
 };
-use crate::properties::{Property, Verdict, all_told};
+use crate::properties::{Property, Verdict, all_delivered};
 
 /// A member remembers only so many changes.
 const KEPT_MAX: usize = 100;
 const PAUSE_MAX_TICKS: u64 = 25;
-/// One message tells at most so many changes, so that connections break in the middle of an entry.
-const TOLD_MAX: u64 = 3;
+/// One message carries at most so many changes, so that connections break in the middle of an entry.
+const MESSAGE_MAX_CHANGES: u64 = 3;
 const MOVES_PERMILLE: u64 = 150;
-/// A watcher that is refused so often, and is told nothing in between, begins anew with the present keys. A
+/// A watcher that is refused so often, and receives nothing in between, restarts from the present keys. A
 /// member that was removed and does not know it yet refuses nobody, but has no news either.
 const REFUSED_MAX: u32 = 12;
-/// Rounds in which every watcher must have been told everything, once all members agree.
+/// Rounds in which every watcher must have received everything, once all members agree.
 const LAST_ROUNDS: usize = 2_000;
 
-/// The changes that a member can tell.
+/// The changes that a member can report.
 #[derive(Debug)]
 pub struct Heard {
     /// It knows the changes of all entries after this one, up to `through`.
     since: Index,
     through: Index,
     changes: Vec<Change>,
-    /// With a planted bug: it does not tell the next changes.
+    /// With a planted bug: it does not report the next changes.
     is_silent: bool,
 }
 
 #[derive(Debug, Default)]
 pub struct Watcher {
-    /// Everything up to this entry was told.
+    /// Everything up to this entry was received.
     after: Index,
-    /// What was told of later entries, the last of which may have changed more.
+    /// What was received of later entries, the last of which may have changed more.
     part: Vec<Change>,
     /// The board, and the run of its process.
     follows: Option<(usize, u64)>,
@@ -82,8 +82,8 @@ impl Heard {
     }
 
     /// The next changes after an entry, and the entry that is complete with them. `None` if this member does
-    /// not know all of them. `told`: how many of them this connection has told already.
-    fn next(&self, after: Index, told: usize, most: usize) -> Option<(&[Change], Option<Index>)> {
+    /// not know all of them. `received`: how many of them this connection has delivered already.
+    fn next(&self, after: Index, received: usize, most: usize) -> Option<(&[Change], Option<Index>)> {
         if after < self.since {
             return None;
         }
@@ -91,7 +91,7 @@ impl Heard {
             true => change.revision < after,
             false => change.revision <= after,
         };
-        let left = &self.changes[self.changes.partition_point(is_known) + told..];
+        let left = &self.changes[self.changes.partition_point(is_known) + received..];
         let (now, later) = left.split_at(most.min(left.len()));
         let complete = match (now.last(), later.first()) {
             (_, None) => Some(self.through),
@@ -109,12 +109,12 @@ impl World {
         self.listen(watcher)
     }
 
-    /// The watcher is told something, or looks for another member.
+    /// The watcher receives something, or looks for another member.
     fn listen(&mut self, watcher: usize) -> Verdict {
         let runs = |(board, boot): &(usize, u64)| {
             self.boards[*board].boots == *boot && self.boards[*board].member().is_some()
         };
-        let most = self.client_rng.between(1, TOLD_MAX) as usize;
+        let most = self.client_rng.between(1, MESSAGE_MAX_CHANGES) as usize;
         let stays = !self.client_rng.chance(MOVES_PERMILLE);
         let Some((board, _)) = self.watchers[watcher].follows.filter(runs).filter(|_| stays) else {
             return self.move_on(watcher);
@@ -125,7 +125,7 @@ impl World {
             (one.follows, one.refused) = (None, one.refused + 1);
             if one.refused > REFUSED_MAX {
                 *one = Watcher { after: heard.through, ..Watcher::default() };
-                self.answers.watched_anew += 1;
+                self.answers.watch_restarts += 1;
             }
             return Ok(());
         };
@@ -136,7 +136,7 @@ impl World {
         }
     }
 
-    /// Looks for a member. What was told of an incomplete entry does not count.
+    /// Looks for a member. What was received of an incomplete entry does not count.
     fn move_on(&mut self, watcher: usize) -> Verdict {
         let last = self.watchers[watcher].part.last().map(|change| change.revision);
         if let Some(last) = last.filter(|_| is_planted(Bug::PartOfRevisionCounts)) {
@@ -153,9 +153,9 @@ impl World {
         self.note(Property::Watches);
         let one = &mut self.watchers[watcher];
         one.refused = 0;
-        let (after, told) = (std::mem::replace(&mut one.after, through), std::mem::take(&mut one.part));
-        self.answers.watched += told.len() as u64;
-        all_told(&self.model, after, through, &told)
+        let (after, received) = (std::mem::replace(&mut one.after, through), std::mem::take(&mut one.part));
+        self.answers.watched += received.len() as u64;
+        all_delivered(&self.model, after, through, &received)
     }
 
     /// Once all members agree, every watcher hears of the last change.

@@ -21,10 +21,8 @@ use super::{
     watchers::Watcher,
 };
 use crate::{
-    Rng,
-    cards::Story,
-    formation,
-    formation::Scenario,
+    Rng, cards,
+    formation::{self, Scenario},
     properties::{
         Broken, Checks, ElectionSafety, ExactlyOnce, LeaderCompleteness, Ledger, Linearizability,
         LogMatching, Monotonic, OneCluster, Property, StateMachineSafety, Verdict,
@@ -112,7 +110,7 @@ impl World {
     pub fn new(plan: Plan) -> World {
         let mut seeds = Rng::new(plan.seed ^ 0x5eed);
         let mut client_rng = Rng::new(seeds.draw());
-        let voters: Vec<NodeId> = (0..plan.voters).map(|place| NodeId(place as u64 + 1)).collect();
+        let voters: Vec<NodeId> = (0..plan.voters).map(|index| NodeId(index as u64 + 1)).collect();
         let membership = Membership::of_voters(voters.iter().copied());
         let boards = plan.boards();
         let rules = Rules {
@@ -127,7 +125,7 @@ impl World {
             now: 0,
             clock: 0,
             queue: Queue::default(),
-            boards: (0..boards).map(|place| Board::new(place, plan.settings)).collect(),
+            boards: (0..boards).map(|index| Board::new(index, plan.settings)).collect(),
             network: Network::new(seeds.draw(), boards),
             clients: (0..plan.clients).map(|_| Client::default()).collect(),
             watchers: (0..if plan.deals { WATCHERS } else { 0 }).map(|_| Watcher::default()).collect(),
@@ -170,8 +168,8 @@ impl World {
             self.form_apart()?;
         }
         if self.plan.cards {
-            self.note(Property::Patience);
-            Story::of_seed(self.plan.seed).map_err(|what| Property::Patience.broken(what))?;
+            self.note(Property::Responsiveness);
+            cards::Scenario::of_seed(self.plan.seed).map_err(|what| Property::Responsiveness.broken(what))?;
         }
         while self.phase != Phase::Over {
             let (now, event) = self.queue.pop().expect("boards tick for ever");

@@ -5,24 +5,18 @@
 //! live, which this version does not evaluate.
 //!
 //! Released nodes end on a command that they do not know. So the operations from [`Operation::Level`] on are
-//! written only to the log of a cluster whose members all understand them ([`LEVEL`]).
+//! written only to the log of a cluster whose members all understand them ([`crate::LEVEL`]).
 //!
 //! Every member decodes every command, so a decoded command borrows its bytes from the entry:
 //! `Command<&[u8]>`.
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::{
-    About, Key, Malformed, TrustChange,
-    state::{AccessChange, BackupNote, BucketChange, LockChange, Transaction, UploadChange},
-};
+use super::{AccessChange, BackupNote, BucketChange, LockChange, Transaction, TrustChange, UploadChange};
+use crate::{About, Key, Malformed};
 
 /// Longest value kept in the database itself; larger ones are blobs.
 pub const INLINE_VALUE_MAX_BYTES: usize = 64 << 10;
-
-/// The feature level of this version: it understands the commands and records of this level and of all below.
-/// Nodes that announce no level have level 0.
-pub const LEVEL: u32 = 5;
 
 const FORMAT: u8 = 1;
 
@@ -134,7 +128,7 @@ pub enum Condition {
     Revision(u64),
 }
 
-/// serde writes bytes element by element; this passes them in one piece. The encoding is the same.
+/// serde writes bytes element by element; this passes them as one slice. The encoding is the same.
 fn as_bytes<S: Serializer>(bytes: &impl AsRef<[u8]>, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes.as_ref())
 }

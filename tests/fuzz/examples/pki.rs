@@ -1,4 +1,4 @@
-//! Makes the certificates that the fuzz targets use: `cargo run --release --package fuzz --example circle`.
+//! Makes the certificates that the fuzz targets use: `cargo run --release --package fuzz --example pki`.
 //!
 //! The certificates are kept in the repository. The corpora contain edits of exactly these bytes, so new
 //! certificates would make the corpora for certificates useless.
@@ -36,7 +36,7 @@ fn authority() -> Authority {
 }
 
 fn put(name: &str, der: &[u8]) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("circle");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("pki");
     fs::create_dir_all(&folder).unwrap();
     fs::write(folder.join(name).with_extension("der"), der).unwrap();
 }

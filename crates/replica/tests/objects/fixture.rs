@@ -16,7 +16,7 @@ use storage::{MemState, Pair, Scan, StateStore};
 pub const WHOLE: BlobRef = BlobRef { hash: [0xee; 32], size: 5 << 20 };
 
 /// A state with the buckets `cams` and `docs`.
-pub fn shelf() -> MemState {
+pub fn fixture() -> MemState {
     let store = MemState::new();
     for name in ["cams", "docs"] {
         assert_eq!(run(&store, make(name)), Outcome::Object(ObjectOutcome::Changed));
@@ -228,11 +228,11 @@ pub fn audit(store: &MemState) {
     live.sort();
     live.dedup();
     assert_eq!(state::blobs(store, None, usize::MAX).unwrap(), live);
-    for (place, blob) in live.iter().enumerate() {
+    for (index, blob) in live.iter().enumerate() {
         assert!(state::refers_to(store, &blob.hash).unwrap());
         assert_eq!(
             state::blobs(store, Some(blob.hash), 2).unwrap(),
-            live[place + 1..].iter().copied().take(2).collect::<Vec<_>>()
+            live[index + 1..].iter().copied().take(2).collect::<Vec<_>>()
         );
     }
     audit_ages(store);
@@ -243,11 +243,11 @@ pub fn audit(store: &MemState) {
 fn audit_apart(store: &MemState) {
     let pairs = pairs(store);
     let records = pairs.iter().filter(|(key, record)| key[0] == b'k' && record[0] == 4);
-    let place_of = |(key, _): &Pair| {
+    let key_of = |(key, _): &Pair| {
         let record = state::get(store, &Key::new(&key[1..]).unwrap()).unwrap().unwrap();
         [b"v", &record.modified.to_be_bytes()[..], &record.ordinal.to_be_bytes()].concat()
     };
-    let mut expected: Vec<_> = records.map(place_of).collect();
+    let mut expected: Vec<_> = records.map(key_of).collect();
     expected.sort();
     let found = pairs.iter().map(|(key, _)| key.clone()).filter(|key| key[0] == b'v');
     assert_eq!(found.collect::<Vec<_>>(), expected);

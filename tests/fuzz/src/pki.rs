@@ -1,6 +1,6 @@
 //! A closed cluster that is always the same, and a rogue authority that claims to be the cluster's.
 //!
-//! The certificates were made once by `examples/circle.rs`, so that an edit at a given place has the same
+//! The certificates were made once by `examples/pki.rs`, so that an edit at a given offset has the same
 //! effect in every run. The rogue authority claims to belong to the same cluster, and has signed a
 //! certificate for the same node.
 
@@ -27,18 +27,18 @@ pub const NODE_ID: u64 = 1;
 pub const NOW: UnixSecs = UnixSecs(1_800_000_000);
 pub const LIFE_S: u64 = 90 * 86_400;
 
-pub const AUTHORITY: &[u8] = include_bytes!("../circle/authority.der");
-pub const AUTHORITY_KEY: &[u8] = include_bytes!("../circle/authority_key.der");
-pub const NODE: &[u8] = include_bytes!("../circle/node.der");
-pub const NODE_KEY: &[u8] = include_bytes!("../circle/node_key.der");
-pub const CLIENT: &[u8] = include_bytes!("../circle/client.der");
-pub const CLIENT_KEY: &[u8] = include_bytes!("../circle/client_key.der");
+pub const AUTHORITY: &[u8] = include_bytes!("../pki/authority.der");
+pub const AUTHORITY_KEY: &[u8] = include_bytes!("../pki/authority_key.der");
+pub const NODE: &[u8] = include_bytes!("../pki/node.der");
+pub const NODE_KEY: &[u8] = include_bytes!("../pki/node_key.der");
+pub const CLIENT: &[u8] = include_bytes!("../pki/client.der");
+pub const CLIENT_KEY: &[u8] = include_bytes!("../pki/client_key.der");
 /// A certificate request for the node's key.
-pub const REQUEST: &[u8] = include_bytes!("../circle/request.der");
-pub const ROGUE: &[u8] = include_bytes!("../circle/rogue.der");
-pub const ROGUE_KEY: &[u8] = include_bytes!("../circle/rogue_key.der");
+pub const REQUEST: &[u8] = include_bytes!("../pki/request.der");
+pub const ROGUE: &[u8] = include_bytes!("../pki/rogue.der");
+pub const ROGUE_KEY: &[u8] = include_bytes!("../pki/rogue_key.der");
 /// A certificate for the node's own key, signed by the rogue authority.
-pub const ROGUE_NODE: &[u8] = include_bytes!("../circle/rogue_node.der");
+pub const ROGUE_NODE: &[u8] = include_bytes!("../pki/rogue_node.der");
 
 pub fn authority() -> Authority {
     Authority::from_der(AUTHORITY, AUTHORITY_KEY).expect("made by us")

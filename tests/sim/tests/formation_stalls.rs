@@ -13,8 +13,8 @@ const SETTLED_WITHIN_TICKS: u64 = 200;
 const FORGET: &str = "--forget-formation";
 
 #[test]
-fn every_board_that_can_start_does_and_every_other_says_why_not() {
-    seeds::each("formation_says_whom_it_awaits", SEEDS, |seed| {
+fn each_board_starts_or_explains_why_not() {
+    seeds::each(SEEDS, |seed| {
         let mut rng = Rng::new(seed);
         let mut scenario = Scenario::any(&mut rng);
         // A board with another plan may not ask the nodes any more to which it has made its promise.
@@ -28,8 +28,8 @@ fn every_board_that_can_start_does_and_every_other_says_why_not() {
 }
 
 #[test]
-fn forgetting_board_by_board_where_advised_ends_a_stuck_formation() {
-    seeds::each("formation_says_whom_it_awaits", SEEDS, |seed| {
+fn following_the_advice_ends_a_stuck_formation() {
+    seeds::each(SEEDS, |seed| {
         let mut rng = Rng::new(seed);
         let scenario = Scenario::exact_with_wipes(&mut rng);
         let mut world = World::new(scenario, rng);

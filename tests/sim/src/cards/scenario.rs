@@ -7,7 +7,7 @@ use crate::Rng;
 
 /// An event in a working cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Story {
+pub enum Scenario {
     /// All cards are slow, and nothing else happens. The leader stays, and every write succeeds.
     AllSlow,
     /// The leader dies. Another board leads after one election timeout and the two syncs of an election.
@@ -27,15 +27,15 @@ pub enum Story {
     LeaderReplaced,
 }
 
-const ALL: [Story; 8] = [
-    Story::AllSlow,
-    Story::LeaderDies,
-    Story::LeaderHangs,
-    Story::LeaderHangsApart,
-    Story::SlowNewcomer,
-    Story::NewcomerDies,
-    Story::NewcomerWaits,
-    Story::LeaderReplaced,
+const ALL: [Scenario; 8] = [
+    Scenario::AllSlow,
+    Scenario::LeaderDies,
+    Scenario::LeaderHangs,
+    Scenario::LeaderHangsApart,
+    Scenario::SlowNewcomer,
+    Scenario::NewcomerDies,
+    Scenario::NewcomerWaits,
+    Scenario::LeaderReplaced,
 ];
 
 const NEWCOMER: NodeId = NodeId(9);
@@ -47,24 +47,24 @@ const FAST: Speed = Speed { least_ms: 2, most_ms: 30 };
 const ELECTION_MS: u64 = 2_000;
 const STALL_MS: u64 = 2_000;
 
-impl Story {
+impl Scenario {
     /// Runs the scenario that this seed chooses. An error describes what a client would complain about.
     pub fn of_seed(seed: u64) -> Result<(), String> {
         let mut rng = Rng::new(seed);
-        let story = ALL[rng.index(ALL.len())];
-        story.play(&mut rng).map_err(|what| format!("{story:?}: {what}"))
+        let scenario = ALL[rng.index(ALL.len())];
+        scenario.play(&mut rng).map_err(|what| format!("{scenario:?}: {what}"))
     }
 
     pub fn play(self, rng: &mut Rng) -> Result<(), String> {
         match self {
-            Story::AllSlow => all_slow(rng),
-            Story::LeaderDies => leader_dies(rng),
-            Story::LeaderHangs => leader_hangs(rng, false),
-            Story::LeaderHangsApart => leader_hangs(rng, true),
-            Story::SlowNewcomer => slow_newcomer(rng),
-            Story::NewcomerDies => newcomer_beside_one_off(rng, true),
-            Story::NewcomerWaits => newcomer_beside_one_off(rng, false),
-            Story::LeaderReplaced => leader_replaced(rng),
+            Scenario::AllSlow => all_slow(rng),
+            Scenario::LeaderDies => leader_dies(rng),
+            Scenario::LeaderHangs => leader_hangs(rng, false),
+            Scenario::LeaderHangsApart => leader_hangs(rng, true),
+            Scenario::SlowNewcomer => slow_newcomer(rng),
+            Scenario::NewcomerDies => newcomer_beside_one_off(rng, true),
+            Scenario::NewcomerWaits => newcomer_beside_one_off(rng, false),
+            Scenario::LeaderReplaced => leader_replaced(rng),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A body in pieces, each with its length.
+//! A body in `aws-chunked` encoding.
 
 use std::collections::VecDeque;
 
@@ -8,8 +8,8 @@ use bytes::Bytes;
 use crate::script::Script;
 
 /// The result does not depend on where the body is cut. Signed bodies stay as they are. Of others, whoever
-/// reads the result finds the same bytes in it, and no piece longer than what arrived at once.
-pub fn http_pieces(bytes: &[u8]) {
+/// reads the result finds the same bytes in it, and no chunk longer than what arrived at once.
+pub fn http_chunks(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let (is_signed, block) = (script.flag(), usize::from(script.byte()) + 1);
     let body = script.rest();
@@ -21,12 +21,12 @@ pub fn http_pieces(bytes: &[u8]) {
     let before = Reading::of(body).expect("what was passed on can be read");
     if is_signed {
         assert!(whole == body && cut == body, "signed bytes were changed");
-        assert!(before.longest <= SIGNED_PIECE_MAX_BYTES, "a piece of {} bytes", before.longest);
+        assert!(before.longest <= SIGNED_PIECE_MAX_BYTES, "a chunk of {} bytes", before.longest);
     }
     for (passed_on, block) in [(whole, body.len()), (cut, block)] {
         let after = Reading::of(passed_on).expect("what was passed on can be read");
         assert_eq!((&after.bytes, after.rest), (&before.bytes, before.rest), "other bytes were passed on");
-        assert!(is_signed || after.longest <= block as u64, "a piece of {} bytes", after.longest);
+        assert!(is_signed || after.longest <= block as u64, "a chunk of {} bytes", after.longest);
     }
 }
 
@@ -42,27 +42,27 @@ fn passed_on(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, Brok
 #[derive(Debug)]
 struct Reading<'a> {
     bytes: Vec<u8>,
-    /// The longest piece, whether or not all of it has come.
+    /// The longest chunk, whether or not all of it has come.
     longest: u64,
-    /// What follows the last piece.
+    /// What follows the last chunk.
     rest: &'a [u8],
 }
 
 impl Reading<'_> {
-    /// `None` if what should be a line before a piece is none. The body may break off anywhere.
+    /// `None` if what should be a line before a chunk is none. The body may break off anywhere.
     fn of(mut body: &[u8]) -> Option<Reading<'_>> {
         let (mut bytes, mut longest) = (Vec::new(), 0);
         while let Some(end) = body.iter().position(|byte| *byte == b'\n') {
-            let (line, behind) = body.split_at(end + 1);
+            let (line, after) = body.split_at(end + 1);
             let digits = line.iter().take_while(|byte| byte.is_ascii_hexdigit()).count();
             let length = u64::from_str_radix(str::from_utf8(&line[..digits]).ok()?, 16).ok()?;
             longest = longest.max(length);
             if length == 0 {
-                return Some(Reading { bytes, longest, rest: behind });
+                return Some(Reading { bytes, longest, rest: after });
             }
-            let piece = usize::try_from(length).map_or(behind.len(), |length| length.min(behind.len()));
-            bytes.extend_from_slice(&behind[..piece]);
-            body = &behind[piece..];
+            let chunk = usize::try_from(length).map_or(after.len(), |length| length.min(after.len()));
+            bytes.extend_from_slice(&after[..chunk]);
+            body = &after[chunk..];
             if !body.is_empty() && !body.starts_with(&b"\r\n"[..body.len().min(2)]) {
                 return None;
             }

@@ -74,12 +74,12 @@ impl LogModel {
         id.index < self.mark.index || self.holds(id)
     }
 
-    /// The configuration in force.
+    /// The active configuration.
     pub fn membership(&self) -> Option<&(Index, Membership)> {
         self.configs.last().or(self.base.as_ref())
     }
 
-    /// The configuration in force at `index`, and all later ones.
+    /// The active configuration at `index`, and all later ones.
     pub fn memberships_from(&self, index: Index) -> impl Iterator<Item = &Membership> {
         let all = self.base.iter().chain(&self.configs);
         let first = all.clone().map(|(at, _)| *at).filter(|at| *at <= index).max().unwrap_or(0);
@@ -95,7 +95,7 @@ impl LogModel {
     }
 
     /// Removes everything after an index, as if the disk had lost the end of the log.
-    pub fn lose_behind(&mut self, index: Index) {
+    pub fn lose_after(&mut self, index: Index) {
         self.entries.truncate(index.saturating_sub(self.mark.index) as usize);
         self.configs.retain(|(at, _)| *at <= index);
     }
@@ -107,9 +107,9 @@ impl LogModel {
             _ => None,
         });
         let mut bytes = 0;
-        let kept = self.entries.iter().rev().enumerate().take_while(|(place, entry)| {
+        let kept = self.entries.iter().rev().enumerate().take_while(|(offset, entry)| {
             bytes += entry.size_bytes();
-            *place == 0 || bytes <= tail_bytes_max
+            *offset == 0 || bytes <= tail_bytes_max
         });
         let kept = kept.count();
         LogImage {

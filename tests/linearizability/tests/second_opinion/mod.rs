@@ -67,7 +67,7 @@ fn two_checkers_that_share_nothing_agree_on_every_history() {
     let rejected_percent = rejected * 100 / HISTORIES;
     assert!(
         (SHARE_MIN_PERCENT..=100 - SHARE_MIN_PERCENT).contains(&rejected_percent),
-        "too one-sided to tell anything: {counts:?}"
+        "too one-sided to prove anything: {counts:?}"
     );
     for (source, [_, rejected]) in &counts {
         assert!(
@@ -80,7 +80,7 @@ fn two_checkers_that_share_nothing_agree_on_every_history() {
 /// About one in ten operations has an unknown outcome. A stale read after them makes the search try
 /// everything else first.
 #[test]
-fn long_histories_with_many_operations_of_unknown_outcome_get_no_wrong_verdict() {
+fn long_histories_get_no_wrong_verdict() {
     let mut found_out = 0;
     for seed in 0..LONG_HISTORIES {
         let sound = Scene::play(Rng::new(seed), LONG, Source::Sound).operations;

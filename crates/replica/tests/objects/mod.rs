@@ -1,15 +1,15 @@
 //! Objects on the in-memory engine: values with what is known about them, buckets, access keys, uploads in
-//! parts, transactions, keys that expire, and locks. [`shelf::audit`] compares what the state refers to with
+//! parts, transactions, keys that expire, and locks. [`fixture::audit`] compares what the state refers to with
 //! the values and uploads that it has.
 
 mod ages;
 mod apart;
 mod expiry;
+mod fixture;
 mod locks;
 mod released;
 mod repair;
 mod sequences;
-mod shelf;
 mod tables;
 mod transactions;
 mod uploads;

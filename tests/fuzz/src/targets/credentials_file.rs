@@ -5,23 +5,23 @@ use std::cell::OnceCell;
 use node::credentials::{Founding, NodeCredentials};
 use trust::{Credentials, Who};
 
-use crate::{circle, der, script::Script, shelf::Shelf};
+use crate::{der, pki, scratch::Scratch, script::Script};
 
 thread_local! {
-    static SHELF: OnceCell<Shelf> = const { OnceCell::new() };
+    static SCRATCH: OnceCell<Scratch> = const { OnceCell::new() };
 }
 
 /// The result is credentials or an error with a message. Credentials that the authority has not signed are
 /// never valid.
-pub fn papers_file(bytes: &[u8]) {
-    SHELF.with(|shelf| {
-        let shelf = shelf.get_or_init(Shelf::new);
+pub fn credentials_file(bytes: &[u8]) {
+    SCRATCH.with(|scratch| {
+        let scratch = scratch.get_or_init(Scratch::new);
         match bytes.split_first() {
-            Some((b'\0', script)) => put_to_use(&made(Script::new(script)), shelf),
+            Some((b'\0', script)) => put_to_use(&made(Script::new(script)), scratch),
             _ => {
-                let path = shelf.put("papers.toml", bytes);
+                let path = scratch.put("papers.toml", bytes);
                 match NodeCredentials::read(&path) {
-                    Ok(credentials) => put_to_use(&credentials.expect("there is a file"), shelf),
+                    Ok(credentials) => put_to_use(&credentials.expect("there is a file"), scratch),
                     Err(error) => assert!(!error.to_string().is_empty(), "a fault without a word"),
                 }
             }
@@ -31,9 +31,9 @@ pub fn papers_file(bytes: &[u8]) {
 
 fn made(mut script: Script<'_>) -> NodeCredentials {
     let (leaf, key) = match script.below(3) {
-        0 => (circle::NODE, circle::NODE_KEY),
-        1 => (circle::CLIENT, circle::CLIENT_KEY),
-        _ => (circle::ROGUE_NODE, circle::NODE_KEY),
+        0 => (pki::NODE, pki::NODE_KEY),
+        1 => (pki::CLIENT, pki::CLIENT_KEY),
+        _ => (pki::ROGUE_NODE, pki::NODE_KEY),
     };
     let edits = script.byte();
     let mut perhaps = |bit: u8, der: &[u8]| {
@@ -42,40 +42,39 @@ fn made(mut script: Script<'_>) -> NodeCredentials {
     let credentials = Credentials {
         leaf: perhaps(0, leaf),
         key: perhaps(1, key),
-        authorities: vec![perhaps(2, circle::AUTHORITY)],
+        authorities: vec![perhaps(2, pki::AUTHORITY)],
     };
-    let founding = script
-        .flag()
-        .then(|| Founding { authority_key: circle::AUTHORITY_KEY.to_vec(), voters: script.byte() });
-    // The file format cannot store larger times, and no node is told any.
+    let founding =
+        script.flag().then(|| Founding { authority_key: pki::AUTHORITY_KEY.to_vec(), voters: script.byte() });
+    // The file format cannot store larger times, and no node is given any.
     NodeCredentials {
         tls: credentials,
         formed_id: [script.byte(); 16],
-        time_s: script.near(circle::NOW.0) >> 1,
+        time_s: script.near(pki::NOW.0) >> 1,
         founding,
     }
 }
 
-fn put_to_use(kept: &NodeCredentials, shelf: &Shelf) {
+fn put_to_use(kept: &NodeCredentials, scratch: &Scratch) {
     let credentials = &kept.tls;
     let _ = (credentials.subject(), credentials.expires(), credentials.renew_at());
-    let serves = trust::server_config(credentials, circle::clock()).is_ok();
-    let calls = trust::client_config(credentials, circle::clock()).is_ok();
-    if (serves || calls) && credentials.authorities == [circle::AUTHORITY] {
+    let serves = trust::server_config(credentials, pki::clock()).is_ok();
+    let calls = trust::client_config(credentials, pki::clock()).is_ok();
+    if (serves || calls) && credentials.authorities == [pki::AUTHORITY] {
         assert!(
-            credentials.leaf == circle::NODE || credentials.leaf == circle::CLIENT,
+            credentials.leaf == pki::NODE || credentials.leaf == pki::CLIENT,
             "in order, and not signed by the authority"
         );
         let subject = credentials.subject().expect("in order, and names nobody");
         assert!(!serves || matches!(subject.who, Who::Node(_)), "a client serves");
     }
-    let path = shelf.path().join("again.toml");
+    let path = scratch.path().join("again.toml");
     kept.write(&path).expect("memory can be written");
     let again = NodeCredentials::read(&path).expect("just written").expect("just written");
-    let told = |credentials: &NodeCredentials| {
+    let fields = |credentials: &NodeCredentials| {
         let founding =
             credentials.founding.as_ref().map(|founding| (founding.authority_key.clone(), founding.voters));
         (credentials.tls.clone(), credentials.formed_id, credentials.time_s, founding)
     };
-    assert!(told(&again) == told(kept), "credentials differ after a round");
+    assert!(fields(&again) == fields(kept), "credentials differ after a round");
 }

@@ -7,15 +7,15 @@ const SEEDS: u64 = 120;
 const TWICE_SEEDS: u64 = 12;
 
 #[test]
-fn whatever_goes_wrong_every_promise_is_kept() {
-    seeds::each("cluster_keeps_its_promises", SEEDS, |seed| match runner::run(Plan::of(seed)).broken {
+fn no_property_is_violated() {
+    seeds::each(SEEDS, |seed| match runner::run(Plan::of(seed)).broken {
         None => Ok(()),
         Some(broken) => Err(broken.to_string()),
     });
 }
 
 #[test]
-fn the_same_seed_is_the_same_run_and_another_is_another() {
+fn runs_are_deterministic() {
     let mut traces = std::collections::BTreeSet::new();
     for seed in 0..TWICE_SEEDS {
         let (first, second) = (runner::run(Plan::of(seed)), runner::run(Plan::of(seed)));
@@ -26,18 +26,18 @@ fn the_same_seed_is_the_same_run_and_another_is_another() {
 }
 
 #[test]
-fn no_class_of_faults_and_no_property_is_idle() {
+fn every_fault_and_property_is_exercised() {
     let mut summary = Summary::default();
     let first = Rng::new(1).between(0, 1 << 40);
     let mut answers = [0; 11];
     for seed in first..first + SEEDS {
         let ended = runner::run(Plan::of(seed));
-        let told = ended.report.answers;
-        let of_objects = [told.copied, told.completed, told.relayed, told.retired];
-        let of_deals = [told.transacted, told.untrue, told.ended, told.locked];
-        let of_watchers = [told.watched, told.watched_on, told.watched_anew];
-        let told = of_objects.into_iter().chain(of_deals).chain(of_watchers);
-        answers.iter_mut().zip(told).for_each(|(sum, told)| *sum += told);
+        let seen = ended.report.answers;
+        let of_objects = [seen.copied, seen.completed, seen.relayed, seen.retired];
+        let of_deals = [seen.transacted, seen.untrue, seen.ended, seen.locked];
+        let of_watchers = [seen.watched, seen.watched_on, seen.watch_restarts];
+        let counts = of_objects.into_iter().chain(of_deals).chain(of_watchers);
+        answers.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
         summary.take(Plan::of(seed), &ended);
     }
     assert_eq!((summary.failed, summary.gaps()), (0, vec![]));
