@@ -16,7 +16,6 @@ use crate::{
     Report,
     planted::{Bug, is_planted},
     progress::{Mode, Progress, Validity},
-    quick_quorum::QuickQuorum,
     reads::Rounds,
     role::{Leader, Pace, Role},
 };
@@ -72,7 +71,6 @@ impl Node {
             peers,
             noop: last + 1,
             rounds: Rounds::default(),
-            quick: QuickQuorum::after(last + 1, 0),
             heartbeat_due: self.now,
             uncommitted_bytes,
             syncs: VecDeque::new(),
@@ -124,10 +122,7 @@ impl Node {
         if now >= leader.pace.at + window {
             leader.pace = Pace { older: leader.pace.newer, newer: commit.max(leader.noop), at: now };
         }
-        // The open round may wait for a peer that has failed, while others were not asked.
-        let lacks_answers = leader.rounds.open_round().is_some() && leader.quick.rounds_skip_any_peer();
-        leader.quick.tick(self.log.last().index, leader.rounds.latest());
-        if now >= leader.heartbeat_due || lacks_answers {
+        if now >= leader.heartbeat_due {
             self.heartbeat();
             self.prompt_successor();
         }
@@ -184,12 +179,7 @@ impl Node {
 
     pub(crate) fn on_read_index(&mut self, from: NodeId, current: bool, id: ReadId) {
         let taken = match &mut self.role {
-            Role::Leader(leader) if current => {
-                if leader.peers.contains_key(&from) {
-                    leader.quick.note_reader(from);
-                }
-                leader.rounds.take_question(from, id)
-            }
+            Role::Leader(leader) => current && leader.rounds.take_question(from, id),
             _ => false,
         };
         if !taken {
@@ -214,7 +204,6 @@ impl Node {
         self.advance_commit_to(reached);
         if let Role::Leader(leader) = &mut self.role {
             leader.uncommitted_bytes = leader.uncommitted_bytes.saturating_sub(committed_bytes);
-            leader.quick.committed(reached, &leader.peers);
         }
     }
 
@@ -248,7 +237,7 @@ impl Node {
             _ => false,
         };
         if opened {
-            self.ask_round();
+            self.heartbeat();
             self.confirm_round();
         }
     }
@@ -256,26 +245,9 @@ impl Node {
     /// Sends each peer the entries that it lacks, as far as its window allows.
     pub(crate) fn flush_appends(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        // A successor needs the whole log, and new members change what a quorum is.
-        let needs_all = leader.transfer.is_some() || self.is_changing();
-        let last = self.log.last().index;
-        let is_due = |id: &NodeId| needs_all || !leader.quick.holds_entries(*id, &leader.peers[id], last);
-        let peers: Vec<NodeId> = leader.peers.keys().copied().filter(is_due).collect();
+        let peers: Vec<NodeId> = leader.peers.keys().copied().collect();
         for peer in peers {
             self.replicate_to(peer);
-        }
-    }
-
-    /// Sends the first messages of a round. They stand in for a heartbeat if they go to all peers.
-    fn ask_round(&mut self) {
-        let Role::Leader(leader) = &self.role else { return };
-        if !leader.quick.rounds_skip_any_peer() {
-            return self.heartbeat();
-        }
-        let is_due = |peer: &NodeId| !leader.quick.rounds_skip(*peer);
-        let peers: Vec<NodeId> = leader.peers.keys().copied().filter(is_due).collect();
-        for peer in peers {
-            self.probe(peer);
         }
     }
 
@@ -425,7 +397,6 @@ impl Node {
         }
         let Role::Leader(leader) = &mut self.role else { return };
         let Some((index, readers)) = leader.rounds.confirm() else { return };
-        leader.quick.confirmed(asked, &leader.peers);
         for reader in readers {
             self.answer_read(reader, Some(index));
         }

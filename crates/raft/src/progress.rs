@@ -190,11 +190,6 @@ impl Progress {
         self.report.filter(|_| !self.forgot).map_or(0, |report| report.complete_through)
     }
 
-    /// Whether entries were sent that the peer has not reported as durable.
-    pub fn has_inflight(&self) -> bool {
-        !self.inflight.is_empty()
-    }
-
     pub fn window_open(&self, max_bytes: usize) -> bool {
         self.mode == Mode::Replicate && !self.reading && self.inflight_bytes < max_bytes
     }

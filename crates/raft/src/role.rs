@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::{
     Index, LogId, NodeId, Seq, StateHash,
     progress::Progress,
-    quick_quorum::QuickQuorum,
     reads::{Forwarded, Rounds},
 };
 
@@ -42,7 +41,6 @@ pub struct Leader {
     /// Index of the no-op that opened the term.
     pub noop: Index,
     pub rounds: Rounds,
-    pub quick: QuickQuorum,
     pub heartbeat_due: u64,
     /// Total size of the uncommitted entries.
     pub uncommitted_bytes: usize,

@@ -13,7 +13,6 @@ mod election;
 mod flow;
 mod member;
 mod membership;
-mod quick_quorum;
 mod reads;
 mod reports;
 mod snapshots;
