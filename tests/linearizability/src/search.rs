@@ -505,7 +505,7 @@ impl fmt::Display for Operation {
         write!(f, "client {} ", self.client)?;
         match self.action {
             Action::Write { value } => write!(f, "wrote {value}")?,
-            Action::Delete { existed: Some(false) } => write!(f, "deleted, reply: key absent")?,
+            Action::Delete { existed: Some(false) } => write!(f, "deleted, reply: nothing to delete")?,
             Action::Delete { .. } => write!(f, "deleted")?,
             Action::Read { found } => write!(f, "read {}", shown_value(found))?,
             Action::Get { found: None } => write!(f, "read nothing")?,
