@@ -7,7 +7,7 @@ use replica::{Formation, Plan, Step};
 use storage::{DataDir, Formation as Record, LogStore};
 use tokio::task::spawn_blocking;
 
-use super::member::Entrance;
+use super::member::MemberParts;
 use crate::{Node, peers::lan::WITHOUT_MDNS};
 
 /// An answer older than this is ignored, because the board may have been wiped since.
@@ -15,9 +15,9 @@ const FRESH_MS: u64 = 1_500;
 const PERIOD_MS: u64 = 100;
 
 /// Runs until the node belongs to a cluster.
-pub async fn form(node: Arc<Node>, record: Record, entrance: Entrance) {
+pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
     // Otherwise boards that all lost their data at once, for example in a power cut, would form a new cluster
-    // of the same name, healthy and empty, and delete the images of the old one as garbage.
+    // of the same name, healthy and empty, and delete the blobs of the old one as garbage.
     let has_forgotten = DataDir::has_set_aside(&node.config.data_dir).unwrap_or(true);
     let plan = match &node.config.formation {
         _ if has_forgotten => Plan::Forgot,
@@ -42,7 +42,7 @@ pub async fn form(node: Arc<Node>, record: Record, entrance: Entrance) {
             .filter(|_| formation.record().started.is_none() && formation.record().promised.is_none())
         {
             let record = formation.with_start(started);
-            if !save(&entrance, &record).await {
+            if !save(&member, &record).await {
                 return;
             }
             formation.written(record);
@@ -62,7 +62,7 @@ pub async fn form(node: Arc<Node>, record: Record, entrance: Entrance) {
             }),
             Step::Promise(ids) => {
                 let record = formation.with_promise(ids.clone());
-                if !save(&entrance, &record).await {
+                if !save(&member, &record).await {
                     return;
                 }
                 formation.written(record);
@@ -72,7 +72,7 @@ pub async fn form(node: Arc<Node>, record: Record, entrance: Entrance) {
             }
             Step::Start(started) => {
                 let record = formation.with_start(started);
-                if !save(&entrance, &record).await {
+                if !save(&member, &record).await {
                     return;
                 }
                 formation.written(record);
@@ -80,7 +80,7 @@ pub async fn form(node: Arc<Node>, record: Record, entrance: Entrance) {
             }
             Step::Formed => {
                 let started = formation.record().started.clone().expect("a formed node has started");
-                return entrance.enter(node, started).await;
+                return member.start(node, started).await;
             }
         }
         let _ = tokio::time::timeout(Duration::from_millis(PERIOD_MS), changes.changed()).await;
@@ -88,12 +88,12 @@ pub async fn form(node: Arc<Node>, record: Record, entrance: Entrance) {
 }
 
 /// Makes the record durable before any other node learns of it. Returns false if the process is about to end.
-async fn save(entrance: &Entrance, record: &Record) -> bool {
-    let (log, record): (Arc<dyn LogStore>, Record) = (entrance.log.clone(), record.clone());
+async fn save(member: &MemberParts, record: &Record) -> bool {
+    let (log, record): (Arc<dyn LogStore>, Record) = (member.log.clone(), record.clone());
     match spawn_blocking(move || log.save_formation(&record)).await {
         Ok(Ok(())) => true,
         Ok(Err(error)) => {
-            entrance.fatal.report("formation", &error);
+            member.fatal.report("formation", &error);
             false
         }
         Err(_) => false,

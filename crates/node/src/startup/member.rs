@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Everything that is needed to become a member; used once.
-pub struct Entrance {
+pub(super) struct MemberParts {
     pub log: Arc<dyn LogStore>,
     /// The contents of the log at startup; empty if this node did not belong to a cluster yet.
     pub image: LogImage,
@@ -43,9 +43,9 @@ const COLLECT_MIN: Duration = Duration::from_secs(1);
 /// The log keeps at most one part in so many of the disk for nodes that were off.
 const LOG_DISK_DIVISOR: u64 = 16;
 
-impl Entrance {
+impl MemberParts {
     /// Starts everything that a member runs, or reports why it cannot.
-    pub async fn enter(self, node: Arc<Node>, started: Started) {
+    pub async fn start(self, node: Arc<Node>, started: Started) {
         let fatal = self.fatal.clone();
         let cluster_id = started.cluster_id;
         let opened = {
@@ -112,11 +112,11 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
         is_reclaiming: node.disk.is_reclaiming.clone(),
     };
     let engine = Engine::start(replica, stores, around);
-    let room = node.disk.space.borrow().state;
-    engine.set_disk_space(disk_space_of(room));
+    let space = node.disk.space.borrow().state;
+    engine.set_disk_space(disk_space_of(space));
     let inbox = engine.inbox().clone();
     node.join(Member { cluster_id, engine });
-    log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex(&cluster_id).as_str(); "member of a cluster");
+    log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex::encode(cluster_id).as_str(); "member of a cluster");
     tokio::spawn(link(node.clone(), cluster_id, new_peers));
     tokio::spawn(Fetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
     tokio::spawn(Keeper::new(node.clone(), applied).run(news));
@@ -162,8 +162,8 @@ fn condemn(node: &Arc<Node>, fatal: Fatal) -> Condemn {
 
 fn limits(node: &Node) -> Limits {
     let storage = &node.config.storage;
-    let room = *node.disk.space.borrow();
-    let log_max_bytes = (room.free_bytes + room.used_bytes) / LOG_DISK_DIVISOR;
+    let space = *node.disk.space.borrow();
+    let log_max_bytes = (space.free_bytes + space.used_bytes) / LOG_DISK_DIVISOR;
     let keep = Keep { bytes: storage.log_keep_bytes.min(log_max_bytes), entries: storage.log_keep_entries };
     Limits { keep, collect_ticks: ticks(node.config.limits.collect.max(COLLECT_MIN)) }
 }
@@ -182,8 +182,4 @@ fn core_config(node: &Node) -> Config {
 
 fn ticks(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX).div_ceil(TICK_MS)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,4 +1,17 @@
-//! Starts a node.
+//! Starts and stops a node. This is the top layer of the crate: no other module imports it.
+//!
+//! 1. [`Prepared::open`] opens the data directory, recovers from damage, and builds the [`Node`](crate::Node);
+//! 2. the caller binds its listeners and serves its protocols;
+//! 3. [`Prepared::start`] spawns the background tasks. They form a cluster (`forming`), and then run this node's
+//!    part in it (`member`);
+//! 4. [`Running::stop`] ends the node within a bounded time.
 
-pub mod forming;
-pub mod member;
+mod forming;
+mod member;
+mod prepared;
+mod running;
+mod stores;
+
+pub use prepared::Prepared;
+pub use running::Running;
+pub use stores::{HomeFactory, Stores, random};

@@ -178,8 +178,7 @@ fn late_report_of_an_earlier_boot_is_harmless() {
 }
 
 #[test]
-fn probes_of_new_boots_are_rate_limited()
- {
+fn probes_of_new_boots_are_rate_limited() {
     let mut leader = Member::of(3);
     let term = leader.lead();
     leader.read(7);

@@ -13,7 +13,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use discovery::Scope;
 use node::{peers::lan::WITHOUT_MDNS, thumbnails::decoder};
 
-use crate::process::{describe_config, describe_data, logging, owner, run};
+use crate::process::{describe_config, describe_data, logging, offline, owner, run};
 use config::{Config, ConfigError, GivenFlag, KEYS, Key, Kind, Request, Surroundings};
 
 const EXIT_USAGE: u8 = 2;
@@ -68,13 +68,13 @@ pub fn main() -> ExitCode {
         }
         (Ok(config), Verb::ForgetFormation) => {
             logging::init(config.log_level);
-            run::forget_formation(config)
+            offline::forget_formation(&config)
         }
         (Ok(config), Verb::DescribeData) => describe_data::describe(&config),
         (Ok(config), Verb::DescribeConfig) => describe_config::describe(&config),
         (Ok(config), Verb::Recover(name)) => {
             logging::init(config.log_level);
-            run::recover(config, &name)
+            offline::recover(&config, &name)
         }
     }
 }

@@ -3,10 +3,11 @@
 
 pub mod args;
 pub mod descriptors;
-pub mod leaving;
+pub mod exit;
 pub mod logging;
+pub mod offline;
 pub mod owner;
-pub mod reloading;
+pub mod reload;
 pub mod run;
 
 mod describe_config;

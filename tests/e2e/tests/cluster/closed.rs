@@ -401,7 +401,7 @@ async fn local_status_without_quorum() {
     let damaged = format!("{} is damaged", files[2].display());
     assert!(
         boards.nodes[2].log_text().contains(&damaged)
-            && boards.nodes[2].log_text().contains("join anew with a token")
+            && boards.nodes[2].log_text().contains("join again with a token")
     );
     boards.nodes[1].start();
     expect_exit(&boards.by_root(&["wait", "--ready"]), 0);

@@ -143,9 +143,9 @@ async fn sighup_reloads_config() {
     let (node, manager) = (&cluster.nodes[0], &managers[0]);
 
     for (written, logged) in [
-        ("[log]\nlevel = \"debug\"\n", "configuration read anew level=DEBUG"),
+        ("[log]\nlevel = \"debug\"\n", "configuration reloaded level=DEBUG"),
         ("[timing]\ndisk_stall_ms = 3000\n", "wait for the next start"),
-        ("[log]\nlevel = \"loud\"\n", "what was in force stays in force"),
+        ("[log]\nlevel = \"loud\"\n", "keeping the previous one"),
     ] {
         fs::write(&file, written).unwrap();
         let asked = Instant::now();

@@ -9,7 +9,7 @@
 use std::ffi::c_int;
 
 /// Ends the process at once, with this exit code. Its threads stop where they are.
-pub fn leave(code: u8) -> ! {
+pub fn exit(code: u8) -> ! {
     log::logger().flush();
     exit_at_once(code.into())
 }

@@ -1,0 +1,172 @@
+//! Builds a node from its stores, and spawns its background tasks.
+
+use std::{net::SocketAddr, sync::Arc};
+
+use config::{Config, Formation};
+use storage::{Blobs, DataDir, Reserve, SpaceMonitor};
+use tokio::{sync::mpsc::UnboundedReceiver, task::spawn_blocking};
+
+use super::{
+    forming::form,
+    member::MemberParts,
+    running::Running,
+    stores::{self, HomeFactory, OpenError, Stores, random, with_advice},
+};
+#[cfg(feature = "planted")]
+use crate::planted::Planted;
+use crate::{
+    Node, Parts,
+    address_book::{Address, Book, Memory, Origin},
+    engine::active_state::ActiveState,
+    fatal::Fatal,
+    metrics,
+    peers::{lan, locate},
+    recovery::Recovered,
+    shared::tls::Tls,
+    supervision::{self, Phase, maintenance},
+};
+
+/// A node whose data is open and whose tasks do not run yet.
+pub struct Prepared {
+    node: Arc<Node>,
+    member: MemberParts,
+    memory: Memory,
+    space: SpaceMonitor,
+    reserve: Reserve,
+    failures: UnboundedReceiver<String>,
+    dir: DataDir,
+}
+
+impl Prepared {
+    /// Opens everything on the disk. A damaged state is first fetched from the leader, which may take any time.
+    /// Cancelling is as safe as a power cut.
+    pub async fn open(config: Config, home: HomeFactory) -> Result<Prepared, String> {
+        let mut accept_damage = false;
+        loop {
+            let opening = config.clone();
+            let opened = spawn_blocking(move || {
+                let stores = stores::open(&opening, home, accept_damage)?;
+                Ok(Prepared::new(opening, stores)?)
+            });
+            match supervision::with_extended_timeout(Phase::Opening, opened)
+                .await
+                .map_err(|error| error.to_string())?
+            {
+                Ok(prepared) => return Ok(prepared),
+                Err(OpenError::Damaged(damaged)) => {
+                    accept_damage = damaged.recover(&config).await? == Recovered::NotNow;
+                }
+                Err(OpenError::Failed(reason)) => return Err(reason),
+            }
+        }
+    }
+
+    /// Builds a node on stores that are known to be intact. Blocks while it reads the data directory.
+    pub fn new(config: Config, mut stores: Stores) -> Result<Prepared, String> {
+        check_cluster_name(&config, &mut stores)?;
+        let Stores { dir, anchor, log, image, home, state } = stores;
+        let id = image.formation.node;
+        let blobs = open_blobs(&dir)?;
+        let space = SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes);
+        let reserve = Reserve::new(&dir.reserve_path()).map_err(with_advice)?;
+        let report = space.read().map_err(with_advice)?;
+        let book = Arc::new(Book::new(id));
+        if let Formation::Peers(peers) = &config.formation {
+            for peer in peers {
+                book.suggest(Address::from(peer), Origin::Fixed);
+            }
+        }
+        let memory = Memory::recall(dir.path(), &book);
+        let tls = Tls::open(dir.path(), id).map_err(|error| error.to_string())?;
+        // Without its credentials the node would admit everybody, and no other node would admit it.
+        if tls.current().is_none()
+            && replica::state::trust(&*state).map_err(|error| error.to_string())?.is_some()
+        {
+            return Err(format!(
+                "{} is gone, and this node belongs to a closed cluster; put it back, or wipe the data \
+                 directory and join again with a token",
+                dir.path().join("papers.toml").display()
+            ));
+        }
+        let (fatal, failures) = Fatal::channel();
+        let state = ActiveState::new(state);
+        let parts = Parts {
+            id,
+            boot: random()?,
+            config,
+            book,
+            blobs,
+            state,
+            fatal: fatal.clone(),
+            space: report,
+            tls,
+        };
+        let member = MemberParts { log, image, home, anchor, fatal };
+        Ok(Prepared { node: Arc::new(Node::new(parts)), member, memory, space, reserve, failures, dir })
+    }
+
+    pub fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
+    /// Spawns the node's tasks. Peers reach it at `listen`.
+    pub fn start(self, listen: SocketAddr) -> Running {
+        let Prepared { node, member, memory, space, reserve, failures, dir } = self;
+        let (log, fatal) = (member.log.clone(), member.fatal.clone());
+        tokio::spawn(maintenance::watch_disk(node.clone(), space, reserve, log, fatal));
+        tokio::spawn(maintenance::remember_addresses(node.clone(), memory));
+        tokio::spawn(locate(node.clone()));
+        tokio::spawn(metrics::serve(node.clone()));
+        tokio::spawn(form(node.clone(), member.image.formation.clone(), member));
+        let announcer = tokio::spawn(lan::announce(node.clone(), listen));
+        Running { node, failures, draining: vec![announcer], watchdog: None, _dir: dir }
+    }
+}
+
+fn check_cluster_name(config: &Config, stores: &mut Stores) -> Result<(), String> {
+    let formation = &mut stores.image.formation;
+    if formation.cluster_name == config.cluster_name.as_str() {
+        return Ok(());
+    }
+    if formation.promised.is_none() && formation.started.is_none() {
+        // No other node relies on this name yet. A service may have been started before its cluster's name
+        // was configured.
+        formation.cluster_name = config.cluster_name.to_string();
+        return stores.log.save_formation(formation).map_err(with_advice);
+    }
+    Err(format!(
+        "{} belongs to cluster \"{}\", but the configuration says \"{}\"; start it with --cluster {} or with \
+         another --data-dir",
+        config.data_dir.display(),
+        formation.cluster_name,
+        config.cluster_name,
+        formation.cluster_name
+    ))
+}
+
+fn open_blobs(dir: &DataDir) -> Result<Blobs, String> {
+    let blobs = Blobs::open(&dir.blobs_path()).map_err(with_advice)?;
+    #[cfg(feature = "planted")]
+    if Planted::chosen()? == Some(Planted::NoDirectorySync) {
+        blobs.leave_out_directory_sync();
+    }
+    if dir.has_unverified_blobs() {
+        verify_all(&blobs).and_then(|()| dir.blobs_verified()).map_err(with_advice)?;
+    }
+    Ok(blobs)
+}
+
+/// Reads every blob, because the disk has lost data. From then on, those whose content does not match their
+/// name count as missing.
+fn verify_all(blobs: &Blobs) -> Result<(), storage::Error> {
+    let found = blobs.list()?;
+    log::info!(blobs = found.len(); "verifying the blobs that were here before");
+    for (hash, _) in found {
+        let is_intact = matches!(blobs.open_blob(&hash), Ok(Some(reader)) if reader.verify(&hash).is_ok());
+        if !is_intact {
+            log::warn!(blob:% = hash; "a blob is damaged");
+            blobs.doubt(&hash)?;
+        }
+    }
+    Ok(())
+}

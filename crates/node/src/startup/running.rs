@@ -1,0 +1,101 @@
+//! Stops a node: hand over the leadership, refuse new requests, let those in flight finish, say goodbye by mDNS,
+//! end the engine, and flush the state.
+//!
+//! Stopping takes a limited time even if a disk hangs or no other node can take over, because everything
+//! acknowledged is durable at any time.
+
+use std::{sync::Arc, time::Duration};
+
+use raft::RoleName;
+use sd_notify::NotifyState;
+use storage::DataDir;
+use tokio::{
+    sync::mpsc::UnboundedReceiver,
+    task::{JoinHandle, spawn_blocking},
+    time::timeout,
+};
+
+use crate::{
+    Node,
+    supervision::{self, Phase},
+};
+
+/// How long a stopping leader waits until another node leads.
+const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(1_000);
+/// How long requests in flight may take to finish.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// How long it may take to end the engine and flush the state.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(2_500);
+
+/// A node whose tasks run. Some of them end only with their runtime, so shut that down after [`Running::stop`].
+pub struct Running {
+    pub(super) node: Arc<Node>,
+    pub(super) failures: UnboundedReceiver<String>,
+    /// Tasks that end by themselves once the node stops, and are waited for.
+    pub(super) draining: Vec<JoinHandle<()>>,
+    pub(super) watchdog: Option<JoinHandle<()>>,
+    /// Holds the lock on the data directory.
+    pub(super) _dir: DataDir,
+}
+
+impl Running {
+    /// Spawns a protocol's server. It must end after [`Node::stopped`], when its requests are finished.
+    pub fn serve(&mut self, server: impl Future<Output = ()> + Send + 'static) {
+        self.draining.push(tokio::spawn(server));
+    }
+
+    /// Reports READY to the service manager, and begins to feed its watchdog.
+    pub fn report_ready(&mut self) {
+        supervision::notify(&Phase::of(&self.node), Some(NotifyState::Ready));
+        self.watchdog = Some(tokio::spawn(supervision::watch(self.node.clone())));
+    }
+
+    /// Resolves with the reason if the node cannot go on. Its disk may then hold anything, so the process must end
+    /// at once, without [`Running::stop`].
+    pub async fn failure(&mut self) -> String {
+        self.failures.recv().await.unwrap_or_default()
+    }
+
+    pub async fn stop(self) {
+        let Running { node, draining, watchdog, _dir, .. } = self;
+        if let Some(watchdog) = watchdog {
+            watchdog.abort();
+        }
+        supervision::notify(&Phase::HandingOver, Some(NotifyState::Stopping));
+        hand_over(&node).await;
+        supervision::notify(&Phase::Finishing, None);
+        node.stop();
+        let drained = async {
+            for task in draining {
+                let _ = task.await;
+            }
+        };
+        let _ = timeout(DRAIN_TIMEOUT, drained).await;
+        supervision::notify(&Phase::Flushing, None);
+        let flushed = spawn_blocking(move || {
+            if let Some(member) = node.member() {
+                member.engine.stop();
+            }
+            node.state.get().flush()
+        });
+        match timeout(FLUSH_TIMEOUT, flushed).await {
+            Ok(Ok(Ok(()))) => log::info!("stopped"),
+            Ok(Ok(Err(error))) => {
+                log::warn!(error:%; "stopped; the state could not be flushed and will be rebuilt from the log")
+            }
+            _ => log::warn!(
+                "stopped before the disk was done; nothing acknowledged is lost, the next start takes longer"
+            ),
+        }
+    }
+}
+
+/// Hands over the leadership, so that the others need not wait until they notice that the leader is gone.
+async fn hand_over(node: &Node) {
+    let Some(member) = node.member().filter(|member| member.engine.status().role == RoleName::Leader) else {
+        return;
+    };
+    if member.engine.hand_over(HAND_OVER_TIMEOUT).await.is_err() {
+        log::info!("no other node took over in time");
+    }
+}

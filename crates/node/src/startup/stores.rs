@@ -1,0 +1,168 @@
+//! Opens the log and the state in a data directory, and decides whether they can be trusted.
+
+use std::sync::Arc;
+
+use config::Config;
+use raft::NodeId;
+use storage::{
+    Anchor, DataDir, LogImage, LogStore, Opened, Reserve, SpaceMonitor, SpaceState, StateHome, StateStore,
+    Suspicion, suspicion,
+};
+
+use crate::{events, recovery::Damaged};
+
+/// Entries of the log read into memory at start.
+const TAIL_BYTES: usize = 8 << 20;
+/// How many data directories are set aside at one start. A new node's directory cannot be suspect; if it is,
+/// an operator has to look at it.
+const SET_ASIDE_MAX: u32 = 1;
+const DAMAGE_ADVICE: &str = "If files were moved or copied, bring back the whole directory as it was; \
+                             otherwise move the data directory away and start again: the board then is a new node";
+
+/// Chooses the engine for the states in the configured data directory, which is locked when this is called.
+pub type HomeFactory = fn(&Config) -> Arc<dyn StateHome>;
+
+/// The open stores of one node.
+pub struct Stores {
+    pub dir: DataDir,
+    pub anchor: Anchor,
+    pub log: Arc<dyn LogStore>,
+    /// What `log` holds.
+    pub image: LogImage,
+    pub home: Arc<dyn StateHome>,
+    /// The generation of `home` that the log names.
+    pub state: Arc<dyn StateStore>,
+}
+
+/// Why the data directory is not open.
+pub(super) enum OpenError {
+    /// The state can be fetched from the leader, and nothing else is lost.
+    Damaged(Box<Damaged>),
+    Failed(String),
+}
+
+impl From<String> for OpenError {
+    fn from(reason: String) -> OpenError {
+        OpenError::Failed(reason)
+    }
+}
+
+/// What a start finds in a data directory.
+enum Found {
+    Intact(Box<Stores>),
+    Suspect(NodeId, Suspicion),
+    Damaged(Box<Damaged>),
+}
+
+/// Opens the data directory. If the disk has lost data that it once held, the node is suspect: it must never
+/// take part again under its id, so its files are set aside and the board becomes a new node.
+pub(super) fn open(config: &Config, home: HomeFactory, accept_damage: bool) -> Result<Stores, OpenError> {
+    let mut set_aside = 0;
+    loop {
+        let (suspect, reason) = match try_open(config, home, NodeId(random()?), accept_damage) {
+            Ok(Found::Intact(stores)) => return Ok(*stores),
+            Ok(Found::Damaged(damaged)) => return Err(OpenError::Damaged(damaged)),
+            Ok(Found::Suspect(node, suspicion)) => (Some(node), suspicion.to_string()),
+            Err(error) if error.is_amnesia() => (None, error.to_string()),
+            Err(error) => return Err(with_advice(error).into()),
+        };
+        if set_aside == SET_ASIDE_MAX {
+            return Err(format!("{reason}. {DAMAGE_ADVICE}").into());
+        }
+        set_aside += 1;
+        let new = NodeId(random()?);
+        let aside = DataDir::set_aside(&config.data_dir, new).map_err(with_advice)?;
+        let old = suspect.map_or("its old id".to_owned(), |id| id.to_string());
+        log::error!(
+            message_id = events::DISK_FORGOT, reason = reason.as_str(), files:% = aside.display(),
+            old = old.as_str(), new:% = new;
+            "the disk has forgotten what others may count on: this node is out under its old id, and the \
+             board a new node; its blobs stay. Replace the old node with `rusty-kv member replace OLD NEW`; \
+             in a closed cluster, first run `rusty-kv cluster join TOKEN` on this board"
+        );
+    }
+}
+
+fn try_open(
+    config: &Config,
+    home: HomeFactory,
+    node_if_new: NodeId,
+    accept_damage: bool,
+) -> Result<Found, storage::Error> {
+    let Opened { dir, log, anchor, formation, created } =
+        DataDir::open(&config.data_dir, node_if_new, config.cluster_name.as_str())?;
+    // A database writes while it opens. On a disk that something else has filled, it has only the reserve.
+    if SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes).read()?.state == SpaceState::Floor {
+        Reserve::new(&dir.reserve_path())?.release()?;
+    }
+    let home = home(config);
+    home.keep_only(dir.generation())?;
+    let image = log.load(TAIL_BYTES)?;
+    let state = home.open(dir.generation()).and_then(|state| Ok((state.applied()?, state)));
+    let damage = match &state {
+        Err(storage::Error::DamagedTables { detail, .. }) => Some((detail.clone(), false)),
+        Ok((_, state)) if !accept_damage => state.damage().map(|detail| (detail, true)),
+        _ => None,
+    };
+    if let Some((detail, opens)) = damage
+        && formation.started.is_some()
+        // Only the log is judged, as if the state fitted it.
+        && suspicion(anchor.read(), &image, image.mark).is_none()
+    {
+        drop(state);
+        let reached = anchor.read().reached;
+        return Ok(Found::Damaged(Box::new(Damaged { dir, log, image, reached, home, detail, opens })));
+    }
+    let (applied, state) = state?;
+    if let Some(suspicion) = suspicion(anchor.read(), &image, applied) {
+        return Ok(Found::Suspect(formation.node, suspicion));
+    }
+    if created {
+        log::info!(node:% = formation.node, data_dir:% = config.data_dir.display(); "made a new data directory");
+    }
+    Ok(Found::Intact(Box::new(Stores { dir, anchor, log: Arc::new(log), image, home, state })))
+}
+
+pub(super) fn with_advice(error: storage::Error) -> String {
+    match error {
+        storage::Error::Corrupt { .. } | storage::Error::DamagedTables { .. } => {
+            format!("{error}. {DAMAGE_ADVICE}")
+        }
+        _ => error.to_string(),
+    }
+}
+
+/// A random number for an id.
+pub fn random() -> Result<u64, String> {
+    getrandom::u64().map_err(|error| format!("the system gives no randomness: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, path::PathBuf};
+
+    use storage::MemHome;
+
+    use super::*;
+
+    #[test]
+    fn full_disk_releases_the_reserve_at_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let (default_file, hostname) = (PathBuf::new(), "pi1".to_owned());
+        let around =
+            config::Surroundings { default_file, vars: vec![("HOME".into(), "/nowhere".into())], hostname };
+        let mut config = config::load(&config::Request::default(), &around).unwrap();
+        config.data_dir = dir.path().into();
+        let reserve = dir.path().join("reserve");
+        let mut is_kept = |low_mark_bytes| {
+            config.storage.low_mark_bytes = Some(low_mark_bytes);
+            let found = try_open(&config, |_| Arc::new(MemHome::new()), NodeId(1), false);
+            assert!(matches!(found, Ok(Found::Intact(_))));
+            reserve.exists()
+        };
+        is_kept(0);
+        fs::write(&reserve, "space").unwrap();
+        assert!(is_kept(0), "there is free space");
+        assert!(!is_kept(u64::MAX));
+    }
+}

@@ -1,0 +1,38 @@
+//! Connects a node to its storage engine and its protocols.
+
+use std::{io, net::SocketAddr, sync::Arc};
+
+use api_grpc::listener;
+use config::Config;
+use node::startup::{Prepared, Running};
+use storage::{SpaceMonitor, StateHome};
+use storage_rocks::{RocksHome, RocksTuning};
+use tokio::net::TcpListener;
+
+/// The states in the configured data directory, in RocksDB.
+pub fn rocks_home(config: &Config) -> Arc<dyn StateHome> {
+    let storage = &config.storage;
+    // Below the low mark a node still applies what its leader sends, so compactions can count on the floor alone.
+    let space = SpaceMonitor::new(&config.data_dir, storage.low_mark_bytes).read();
+    let spare_bytes = space.map_or(0, |space| space.floor_bytes);
+    let tuning = RocksTuning::new(storage.write_buffer_bytes, storage.block_cache_bytes, spare_bytes);
+    Arc::new(RocksHome::new(&config.data_dir, tuning))
+}
+
+/// Starts the node with gRPC on `listeners` and its local socket, and with HTTP and FTP where they are configured.
+/// Also returns the address of the first listener.
+pub fn start(prepared: Prepared, listeners: Vec<TcpListener>) -> io::Result<(Running, SocketAddr)> {
+    let node = prepared.node().clone();
+    let listen = listeners[0].local_addr()?;
+    let socket = &node.config().socket;
+    let local = listener::bind_local(socket)
+        .inspect_err(
+            |error| log::warn!(path:% = socket.display(), error:%; "cannot listen on the local socket"),
+        )
+        .ok();
+    let mut running = prepared.start(listen);
+    running.serve(api_grpc::serve(node.clone(), listener::open(node.clone(), listeners, local)));
+    running.serve(api_http::serve(node.clone()));
+    running.serve(api_ftp::serve(node));
+    Ok((running, listen))
+}
