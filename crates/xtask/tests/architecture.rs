@@ -26,7 +26,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("config", "discovery"),
     ("thumbnails", ""),
     ("node", "raft storage replica proto discovery trust dial config"),
-    ("store", "raft storage replica proto config thumbnails node"),
+    ("store", "raft storage replica proto trust config thumbnails node"),
     // The protocols are siblings: none uses another.
     ("api-grpc", "raft storage replica proto discovery trust dial config node store"),
     ("api-http", "raft replica proto config thumbnails node store"),
