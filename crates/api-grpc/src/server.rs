@@ -21,9 +21,9 @@ use crate::{
     },
 };
 
-/// One message of a client: a chunk of 256 KiB, or a value of 64 KiB with its key, with room to spare.
+/// One message of a client: a chunk of 256 KiB, or a value of 64 KiB with its key, with a margin.
 const CLIENT_MESSAGE_MAX_BYTES: usize = 512 << 10;
-/// A transaction of 1 MiB, with room to spare.
+/// A transaction of 1 MiB, with a margin.
 const TRANSACTION_MESSAGE_MAX_BYTES: usize = 1_280 << 10;
 /// These messages hold names and ids.
 const ADMIN_MESSAGE_MAX_BYTES: usize = 64 << 10;
@@ -31,7 +31,7 @@ const ADMIN_MESSAGE_MAX_BYTES: usize = 64 << 10;
 const TRUST_MESSAGE_MAX_BYTES: usize = 16 << 10;
 /// Names and values of a request's headers.
 const HEADER_LIST_MAX_BYTES: u32 = 16 << 10;
-/// HTTP/2 frames, ours and theirs. Images come in large ones, which cost less each.
+/// HTTP/2 frames, ours and theirs. Files come in large ones, which cost less each.
 const FRAME_MAX_BYTES: u32 = 64 << 10;
 /// Streams that a caller has begun and reset before the server handled them. One more ends the connection,
 /// with the error "enhance your calm".
@@ -46,7 +46,7 @@ const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 const KEEPALIVE_INTERVAL_MS: u64 = 10_000;
 const KEEPALIVE_TIMEOUT_MS: u64 = 10_000;
 /// A connection of this age takes no new streams, while open streams continue. Its caller connects again and
-/// is then checked by the rules in force at that time.
+/// is then checked by the rules that apply then.
 const CONNECTION_AGE_MS: u64 = 3_600_000;
 
 /// Serves until the node stops.
@@ -187,15 +187,12 @@ mod tests {
         (address, made)
     }
 
-    /// Sends a request, and repeats it if the connection ended at that moment: the error then says that the
+    /// Sends a request, and repeats it if the connection ended just then: the error then says that the
     /// request was not sent.
     async fn is_served(client: &mut HealthClient<Channel>) {
         if let Err(crossed) = client.check(HealthCheckRequest::default()).await {
             assert!(matches!(crossed.code(), Code::Cancelled | Code::Unavailable), "{crossed:?}");
-            client
-                .check(HealthCheckRequest::default())
-                .await
-                .expect("a new connection takes the old one's place");
+            client.check(HealthCheckRequest::default()).await.expect("a new connection replaces the old one");
         }
     }
 
@@ -237,7 +234,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_old_connection_is_replaced_and_what_is_under_way_on_it_goes_on() {
+    async fn old_connection_is_replaced_and_its_streams_continue() {
         let age = Duration::from_millis(200);
         let (address, made) = aging(age).await;
         let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();
@@ -251,6 +248,6 @@ mod tests {
             sleep(Duration::from_millis(5)).await;
         }
         let quiet = tokio::time::timeout(age, watch.message()).await;
-        assert!(quiet.is_err(), "the stream under way was cut: {quiet:?}");
+        assert!(quiet.is_err(), "the open stream was cut: {quiet:?}");
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     Error, Node,
     engine::{self, EngineStatus},
     error::{not_executed, rejected},
-    membership::changes::{BUSY_PATIENCE_MS, CHANGE_TIMEOUT_MS, ask, durable, led},
+    membership::changes::{BUSY_TIMEOUT_MS, CHANGE_TIMEOUT_MS, ask, durable, led},
     requests::{member, refused},
 };
 
@@ -46,7 +46,7 @@ pub async fn compact(node: &Arc<Node>) -> Result<wire::CompactResponse, Error> {
             // Waits until the status shows the compaction, so that the next status request reports it.
             let mut statuses = member(node)?.engine.watch();
             let seen = statuses.wait_for(|status| status.mark >= mark);
-            let _ = timeout_at(Instant::now() + Duration::from_millis(BUSY_PATIENCE_MS), seen).await;
+            let _ = timeout_at(Instant::now() + Duration::from_millis(BUSY_TIMEOUT_MS), seen).await;
             let freed_entries = mark.index.saturating_sub(before);
             Ok(wire::CompactResponse { mark_index: mark.index, freed_entries })
         }
@@ -67,7 +67,7 @@ pub fn can_stop(node: &Arc<Node>, id: NodeId) -> Result<wire::CanStopResponse, E
 /// (`ClusterView::why_not_stop`).
 fn why_not_stop(now: &EngineStatus, me: NodeId, id: NodeId) -> Option<String> {
     if now.changing {
-        return Some("a change of the membership is under way".into());
+        return Some("a change of the membership is in progress".into());
     }
     let fit = |other: NodeId| {
         other == me

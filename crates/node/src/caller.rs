@@ -38,7 +38,7 @@ pub enum Proven {
     Local,
     /// Nothing yet: TLS without a certificate. `exporter` is a value of this connection that only its two
     /// ends know.
-    Stranger {
+    Unauthenticated {
         exporter: [u8; 32],
     },
     Node(NodeId),
@@ -78,7 +78,7 @@ impl Caller {
                 name(needed),
                 name(needed)
             ))),
-            Proven::Stranger { .. } => Err(forbidden(WITHOUT_LOGIN)),
+            Proven::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN)),
         }
     }
 

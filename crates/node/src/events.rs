@@ -93,8 +93,8 @@ mod tests {
         }
         let names: Vec<(&str, &str)> =
             text.lines().filter_map(|line| line.trim().strip_suffix("\";")?.split_once(" = \"")).collect();
-        let mut told = BTreeSet::new();
-        // The first piece is the text before the first such line.
+        let mut logged = BTreeSet::new();
+        // The first part is the text before the first such line.
         for line in text.split("message_id = events::").skip(1) {
             let Some((pairs, _)) = line.split_once(';') else { continue };
             let mut pairs = pairs.split(',').map(str::trim);
@@ -110,8 +110,8 @@ mod tests {
                     "{event}: {shown} is shown, and a line has only {fields:?}"
                 );
             }
-            told.insert(*id);
+            logged.insert(*id);
         }
-        assert_eq!(told, ALL.iter().copied().collect(), "every event is told somewhere");
+        assert_eq!(logged, ALL.iter().copied().collect(), "every event is logged somewhere");
     }
 }

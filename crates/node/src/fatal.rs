@@ -12,9 +12,9 @@ use crate::events;
 
 /// From now on, a panic is logged and then ends the process.
 pub fn abort_on_panic() {
-    let tell = std::panic::take_hook();
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        tell(panic);
+        default_hook(panic);
         log::error!(
             message_id = events::BUG, panic:%;
             "a bug in rusty-kv: an invariant is broken; stopping at once, what was acknowledged is on the \

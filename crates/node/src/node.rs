@@ -42,7 +42,7 @@ pub struct Node {
     /// The frozen copy of the state that peers may fetch.
     pub(crate) offered: Arc<OfferedSnapshot>,
     /// What backups read.
-    pub(crate) moments: Arc<BackupSnapshots>,
+    pub(crate) backup_snapshots: Arc<BackupSnapshots>,
     pub(crate) last_backup: LastBackup,
     pub(crate) fatal: Fatal,
     pub(crate) disk: Disk,
@@ -59,7 +59,7 @@ pub struct Node {
     pub(crate) timekeeper: Timekeeper,
     pub(crate) scrub: Scrub,
     pub(crate) damage: Damage,
-    /// Whose turn it is to be given the state anew.
+    /// Whose turn it is to receive the state.
     pub(crate) turns: Turns,
     member: OnceLock<Member>,
     formed: watch::Sender<bool>,
@@ -98,7 +98,7 @@ impl Node {
             state: parts.state,
             changes: Arc::default(),
             offered: Arc::default(),
-            moments: Arc::default(),
+            backup_snapshots: Arc::default(),
             last_backup: LastBackup::default(),
             fatal: parts.fatal,
             disk: Disk::new(parts.space),
@@ -245,7 +245,7 @@ impl Node {
         *self.stopping.borrow()
     }
 
-    /// Resolves once the node is told to stop.
+    /// Resolves once the node begins to stop.
     pub async fn stopped(&self) {
         let mut stopping = self.stopping.subscribe();
         let _ = stopping.wait_for(|stopping| *stopping).await;

@@ -86,7 +86,7 @@ impl RaftService {
 
     async fn not_removed(&self, caller: &Caller, from: NodeId) -> Result<(), Error> {
         let state = self.node.state.get();
-        // If a worn SD card cannot be read, a healthy member must not be told that it was removed.
+        // If a worn SD card cannot be read, a healthy member must not hear that it was removed.
         if blocking(move || state::is_removed(&*state, from)).await? {
             self.count(caller, "a removed node");
             return Err(rejected(

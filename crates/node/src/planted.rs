@@ -24,7 +24,7 @@ impl Planted {
     /// The fault that the environment asks for.
     pub fn chosen() -> Result<Option<Planted>, String> {
         log::warn!(
-            "this is a control build for tests: it can be told to lose data, and must not serve anybody"
+            "this is a control build for tests: it can be made to lose data, and must not serve anybody"
         );
         let name = env::var(VARIABLE).unwrap_or_default();
         if name.is_empty() {

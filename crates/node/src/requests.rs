@@ -41,11 +41,9 @@ pub fn member(node: &Node) -> Result<&Member, Error> {
 }
 
 /// Takes one of a limited number of permits; dropping it releases it.
-pub fn try_permit(places: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Error> {
-    let taken = places.clone().try_acquire_owned();
-    taken.map_err(|_| {
-        not_executed(Reason::Overloaded, format!("as many {what} as allowed are under way; try again"))
-    })
+pub fn try_permit(permits: &Arc<Semaphore>, what: &str) -> Result<OwnedSemaphorePermit, Error> {
+    let taken = permits.clone().try_acquire_owned();
+    taken.map_err(|_| not_executed(Reason::Overloaded, format!("too many {what} are in progress; try again")))
 }
 
 /// Proposes a command and returns once it is applied here. Only the leader accepts it.
@@ -82,7 +80,7 @@ async fn propose(node: &Arc<Node>, command: Command, acks: Option<BlobAcks>) -> 
         Ok(Ok(_)) => unreachable!("a write is not answered as anything else"),
         Ok(Err(_)) => Err(unknown(
             Reason::Stopping,
-            "the node stopped while the write was under way; read the key to see what became of it",
+            "the node stopped while the write was in flight; read the key to see what became of it",
         )),
         Err(_) => Err(unconfirmed_write()),
     }
@@ -162,7 +160,7 @@ pub fn refused(node: &Node, failure: Failure) -> Error {
         }
         Failure::Busy => not_executed(
             Reason::Busy,
-            "another change of the membership is under way, or the leader is new; try again",
+            "another change of the membership is in progress, or the leader is new; try again",
         ),
         Failure::Invalid(why) => rejected(Reason::Malformed, why),
         Failure::BlobNotHeld => {

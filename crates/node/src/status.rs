@@ -74,7 +74,7 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
 
 /// What is known without reading the disk.
 fn snapshot(node: &Node) -> wire::StatusResponse {
-    let room = *node.disk.space.borrow();
+    let space = *node.disk.space.borrow();
     let secured = node.tls.current();
     let credentials = secured.as_ref().map(|secured| &secured.credentials.tls);
     let mut response = wire::StatusResponse {
@@ -83,9 +83,9 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         version: VERSION.into(),
         cluster_name: node.config.cluster_name.to_string(),
         role: wire::Role::Follower.into(),
-        free_bytes: room.free_bytes,
-        low_mark_bytes: room.low_mark_bytes,
-        room_low: room.state != storage::SpaceState::Enough,
+        free_bytes: space.free_bytes,
+        low_mark_bytes: space.low_mark_bytes,
+        room_low: space.state != storage::SpaceState::Enough,
         insecure: secured.is_none() && node.config.network.listen == Listen::Any,
         pending: pending(node),
         waits_for: node.unformed.waits_for(),
@@ -132,7 +132,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         response.entries_sent = status.peers.iter().map(|peer| peer.entries_sent).sum();
         response.members = status.membership.members().map(|id| one(node, id, &status)).collect();
         response.mark_index = status.mark.index;
-        response.membership_change = change_under_way(&status.membership, status.changing);
+        response.membership_change = change_in_progress(&status.membership, status.changing);
         response.alarm = node.alarm();
         if node.is_removed() {
             response.waits_for = node.removed_message();
@@ -168,7 +168,7 @@ fn bucket(bucket: Bucket) -> Option<wire::BucketStatus> {
     })
 }
 
-fn change_under_way(membership: &Membership, changing: bool) -> String {
+fn change_in_progress(membership: &Membership, changing: bool) -> String {
     match (membership.is_joint(), changing) {
         (true, _) => {
             "voters are being changed: both the old and the new ones must agree to every write until the new \
@@ -251,8 +251,8 @@ fn pending(node: &Node) -> Vec<wire::Pending> {
     outside(node).into_values().map(shown).collect()
 }
 
-/// The voter whose place a node outside should take. Users are shown it long before the node would get that
-/// place by itself, so any other member from the same board, even a silent one, contradicts.
+/// The voter that a pending node should replace. Users see it long before the node would get that
+/// slot by itself, so any other member from the same board, even a silent one, contradicts.
 fn earlier_self(node: &Node, status: &EngineStatus, other: &Identity) -> Option<NodeId> {
     let is_silent = |id| {
         id != node.id
@@ -274,15 +274,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_was_removed_is_told_to_be_wiped_and_nobody_else() {
-        let told = |node_id| wire::Pending {
+    fn only_removed_nodes_are_marked() {
+        let entry = |node_id| wire::Pending {
             node_id,
             why: "belongs to no cluster".into(),
             ..wire::Pending::default()
         };
-        let mut pending = [told(1), told(2)];
+        let mut pending = [entry(1), entry(2)];
         note_removed(&mut pending, |id| id == NodeId(2));
-        assert_eq!(pending[0], told(1));
+        assert_eq!(pending[0], entry(1));
         assert!(pending[1].removed && pending[1].why.contains("wipe its board"), "{:?}", pending[1]);
     }
 }

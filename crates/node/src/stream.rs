@@ -35,7 +35,7 @@ pub struct ResponseStream<T> {
 pub struct Source<T> {
     messages: mpsc::Sender<Result<T, Error>>,
     given_up: Arc<AtomicBool>,
-    patience: Duration,
+    limit: Duration,
 }
 
 /// The client has disconnected, or reads nothing.
@@ -46,11 +46,11 @@ pub fn response_stream<T>() -> (Source<T>, ResponseStream<T>) {
     within(Duration::from_millis(UNREAD_TIMEOUT_MS))
 }
 
-fn within<T>(patience: Duration) -> (Source<T>, ResponseStream<T>) {
+fn within<T>(limit: Duration) -> (Source<T>, ResponseStream<T>) {
     let (sender, receiver) = mpsc::channel(MESSAGES_QUEUED);
     let given_up = Arc::new(AtomicBool::new(false));
     (
-        Source { messages: sender, given_up: given_up.clone(), patience },
+        Source { messages: sender, given_up: given_up.clone(), limit },
         ResponseStream { messages: receiver, given_up, _held: None },
     )
 }
@@ -64,7 +64,7 @@ impl<T> ResponseStream<T> {
 
 impl<T> Source<T> {
     pub async fn give(&self, message: Result<T, Error>) -> Result<(), Unread> {
-        match timeout(self.patience, self.messages.send(message)).await {
+        match timeout(self.limit, self.messages.send(message)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(Unread),
             Err(_) => {
@@ -107,15 +107,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_answer_that_nobody_reads_is_given_up_in_time_and_is_no_whole_answer() {
-        let patience = Duration::from_millis(100);
-        let (source, mut answer) = within::<usize>(patience);
+    async fn unread_stream_times_out_and_ends_with_an_error() {
+        let limit = Duration::from_millis(100);
+        let (source, mut answer) = within::<usize>(limit);
         let begun = Instant::now();
         let mut given = 0;
         while source.give(Ok(given)).await.is_ok() {
             given += 1;
         }
-        assert!(begun.elapsed() >= patience);
+        assert!(begun.elapsed() >= limit);
         assert_eq!(given, MESSAGES_QUEUED);
         drop(source);
         for expected in 0..MESSAGES_QUEUED {

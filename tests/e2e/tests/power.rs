@@ -323,7 +323,7 @@ impl PowerTest {
             log_checker.largest_sync_bytes
         );
         let snapshots: usize =
-            self.power.cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum();
+            self.power.cluster.nodes.iter().map(|node| node.count_logged("a snapshot is installed")).sum();
         println!("{accepted:?}; {snapshots} snapshots installed");
         println!("{:.0?} in all", self.start.elapsed());
         self.power.check_no_suspects()?;

@@ -23,7 +23,7 @@ struct Streams {
 
 /// One open stream. Clones stand for the same stream, which ends when the last of them is dropped.
 #[derive(Clone, Debug)]
-pub struct UnderWay(#[allow(dead_code, reason = "held for its drop")] Arc<Decrement>);
+pub struct OpenStream(#[allow(dead_code, reason = "held for its drop")] Arc<Decrement>);
 
 #[derive(Debug)]
 struct Decrement(Activity);
@@ -36,19 +36,19 @@ impl Default for Activity {
 
 impl Activity {
     /// Begins a stream; `None` if `max` are already open.
-    pub fn begin(&self, max: usize) -> Option<UnderWay> {
+    pub fn begin(&self, max: usize) -> Option<OpenStream> {
         let mut streams = self.0.lock().unwrap();
         if streams.open >= max {
             return None;
         }
         streams.open += 1;
-        Some(UnderWay(Arc::new(Decrement(self.clone()))))
+        Some(OpenStream(Arc::new(Decrement(self.clone()))))
     }
 
-    /// When the connection will have been idle for `patience`, if no stream begins or ends until then.
-    pub fn idle_at(&self, now: Instant, patience: Duration) -> Instant {
+    /// When the connection will have been idle for `timeout`, if no stream begins or ends until then.
+    pub fn idle_at(&self, now: Instant, timeout: Duration) -> Instant {
         let streams = self.0.lock().unwrap();
-        if streams.open > 0 { now + patience } else { streams.quiet_since + patience }
+        if streams.open > 0 { now + timeout } else { streams.quiet_since + timeout }
     }
 }
 
@@ -66,25 +66,25 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_is_idle_from_the_end_of_its_last_stream_on() {
-        let patience = Duration::from_secs(10);
+        let timeout = Duration::from_secs(10);
         let before = Instant::now();
         let activity = Activity::default();
-        let now = before + patience * 9;
+        let now = before + timeout * 9;
         assert!(
-            (before + patience..=Instant::now() + patience).contains(&activity.idle_at(now, patience)),
+            (before + timeout..=Instant::now() + timeout).contains(&activity.idle_at(now, timeout)),
             "since it began"
         );
         let stream = activity.begin(2).unwrap();
         let other = activity.begin(2).unwrap();
         drop(other);
-        assert_eq!(activity.idle_at(now, patience), now + patience, "one is still under way");
+        assert_eq!(activity.idle_at(now, timeout), now + timeout, "one is still open");
         let part = stream.clone();
         drop(stream);
-        assert_eq!(activity.idle_at(now, patience), now + patience, "and part of it still is");
+        assert_eq!(activity.idle_at(now, timeout), now + timeout, "and part of it still is");
         let before = Instant::now();
         drop(part);
         assert!(
-            (before + patience..=Instant::now() + patience).contains(&activity.idle_at(now, patience)),
+            (before + timeout..=Instant::now() + timeout).contains(&activity.idle_at(now, timeout)),
             "since its end"
         );
     }

@@ -39,22 +39,22 @@ const PREFACE_TIMEOUT_MS: u64 = 5_000;
 const PREFACE_BYTES: usize = 24;
 
 /// Lifetime of a connection without a certificate: longer than any admission takes.
-const STRANGER_LIFE_MS: u64 = 30_000;
+const UNAUTHENTICATED_LIFE_MS: u64 = 30_000;
 /// How long a connection may have no open stream: longer than the pauses of a client that is used now and
 /// then.
 const IDLE_TIMEOUT_MS: u64 = 600_000;
 
 /// The time limits of a connection.
 #[derive(Clone, Copy, Debug)]
-struct Patience {
+struct Timeouts {
     preface: Duration,
     life: Duration,
     idle: Duration,
 }
 
-const PATIENCE: Patience = Patience {
+const TIMEOUTS: Timeouts = Timeouts {
     preface: Duration::from_millis(PREFACE_TIMEOUT_MS),
-    life: Duration::from_millis(STRANGER_LIFE_MS),
+    life: Duration::from_millis(UNAUTHENTICATED_LIFE_MS),
     idle: Duration::from_millis(IDLE_TIMEOUT_MS),
 };
 
@@ -71,8 +71,8 @@ pub struct Connection {
     preface: Option<(usize, Pin<Box<Sleep>>)>,
     /// Ends the connection when it turns false: an unencrypted one when the node comes to belong to a closed
     /// cluster, any other when an authority is no longer trusted.
-    door: Option<watch::Receiver<bool>>,
-    _places: Vec<Permit>,
+    is_allowed: Option<watch::Receiver<bool>>,
+    _permits: Vec<Permit>,
 }
 
 /// The caller of a connection, and the streams open on it.
@@ -90,15 +90,15 @@ pub enum Wire {
 }
 
 impl Connection {
-    pub fn new(wire: Wire, caller: Caller, places: Vec<Permit>) -> Connection {
-        Connection::within(PATIENCE, wire, caller, places)
+    pub fn new(wire: Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
+        Connection::within(TIMEOUTS, wire, caller, permits)
     }
 
-    fn within(patience: Patience, wire: Wire, caller: Caller, places: Vec<Permit>) -> Connection {
+    fn within(timeouts: Timeouts, wire: Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
         let after = |duration| Box::pin(sleep(duration));
-        let life = matches!(caller.proven, Proven::Stranger { .. }).then(|| after(patience.life));
-        let idle = (!matches!(caller.proven, Proven::Node(_))).then(|| (after(patience.idle), patience.idle));
-        let preface = Some((PREFACE_BYTES, after(patience.preface)));
+        let life = matches!(caller.proven, Proven::Unauthenticated { .. }).then(|| after(timeouts.life));
+        let idle = (!matches!(caller.proven, Proven::Node(_))).then(|| (after(timeouts.idle), timeouts.idle));
+        let preface = Some((PREFACE_BYTES, after(timeouts.preface)));
         Connection {
             wire,
             caller,
@@ -106,19 +106,19 @@ impl Connection {
             life,
             idle,
             preface,
-            door: None,
-            _places: places,
+            is_allowed: None,
+            _permits: permits,
         }
     }
 
-    /// Ends the connection when `door` turns false.
-    pub fn behind(self, door: watch::Receiver<bool>) -> Connection {
-        Connection { door: Some(door), ..self }
+    /// Ends the connection when `is_allowed` turns false.
+    pub fn until_closed(self, is_allowed: watch::Receiver<bool>) -> Connection {
+        Connection { is_allowed: Some(is_allowed), ..self }
     }
 
     /// Why the connection has to end; `None` if it may continue.
     fn is_over(&mut self, cx: &mut Context<'_>) -> Option<io::ErrorKind> {
-        if self.door.as_ref().is_some_and(|open| !*open.borrow()) {
+        if self.is_allowed.as_ref().is_some_and(|open| !*open.borrow()) {
             return Some(io::ErrorKind::ConnectionAborted);
         }
         self.life
@@ -128,10 +128,10 @@ impl Connection {
     }
 
     fn is_idle(&mut self, cx: &mut Context<'_>) -> bool {
-        let Some((look, patience)) = &mut self.idle else { return false };
+        let Some((look, timeouts)) = &mut self.idle else { return false };
         while look.as_mut().poll(cx).is_ready() {
             let now = Instant::now();
-            let until = self.activity.idle_at(now, *patience);
+            let until = self.activity.idle_at(now, *timeouts);
             if until <= now {
                 // Leaves the timer expired, so that the next call returns true as well.
                 look.set(sleep_until(now));
@@ -166,11 +166,11 @@ impl AsyncRead for Connection {
             Wire::Tls(session) => Pin::new(session).poll_read(cx, buf),
             Wire::Local(socket) => Pin::new(socket).poll_read(cx, buf),
         };
-        if let Some((missing, patience)) = &mut self.preface {
+        if let Some((missing, timeouts)) = &mut self.preface {
             *missing = missing.saturating_sub(buf.filled().len() - before);
             if *missing == 0 {
                 self.preface = None;
-            } else if read.is_pending() && patience.as_mut().poll(cx).is_ready() {
+            } else if read.is_pending() && timeouts.as_mut().poll(cx).is_ready() {
                 return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
             }
         }
@@ -249,7 +249,7 @@ mod tests {
 
     use super::*;
 
-    const SHORT: Patience = Patience {
+    const SHORT: Timeouts = Timeouts {
         preface: Duration::from_millis(100),
         life: Duration::from_millis(200),
         idle: Duration::from_millis(300),
@@ -259,7 +259,7 @@ mod tests {
     async fn connected(proven: Proven) -> (UnixStream, Connection) {
         let (mut far, near) = UnixStream::pair().unwrap();
         let mut connection = Connection::within(
-            Patience { preface: Duration::from_secs(60), ..SHORT },
+            Timeouts { preface: Duration::from_secs(60), ..SHORT },
             Wire::Local(near),
             Caller { remote: None::<SocketAddr>, proven },
             Vec::new(),
@@ -303,9 +303,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stranger_has_its_time_whatever_it_does() {
+    async fn unauthenticated_connection_has_a_fixed_lifetime() {
         let begun = Instant::now();
-        let (mut far, mut connection) = connected(Proven::Stranger { exporter: [0; 32] }).await;
+        let (mut far, mut connection) = connected(Proven::Unauthenticated { exporter: [0; 32] }).await;
         let _busy = connection.activity.begin(1).unwrap();
         let ended = end(&mut far, &mut connection).await;
         assert_eq!(ended, Err(io::ErrorKind::TimedOut));
@@ -313,7 +313,7 @@ mod tests {
         assert_eq!(
             connection.write(b"x").await.unwrap_err().kind(),
             io::ErrorKind::TimedOut,
-            "nor is it told anything more"
+            "nothing more is sent either"
         );
     }
 
@@ -322,7 +322,7 @@ mod tests {
         let (mut far, mut connection) = connected(client()).await;
         let stream = connection.activity.begin(1).unwrap();
         let still = timeout(SHORT.idle * 3, end(&mut far, &mut connection)).await;
-        assert!(still.is_err(), "something is under way");
+        assert!(still.is_err(), "a stream is open");
         let idle_since = Instant::now();
         drop(stream);
         // Every connection carries pings, so bytes alone do not keep it open.
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nodes_are_kept_though_nothing_is_under_way() {
+    async fn idle_nodes_stay_connected() {
         let (mut far, mut connection) = connected(Proven::Node(NodeId(2))).await;
         assert!(timeout(SHORT.idle * 3, end(&mut far, &mut connection)).await.is_err());
     }

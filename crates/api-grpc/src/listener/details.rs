@@ -21,7 +21,7 @@ use tonic::{
     codegen::http::{HeaderMap, Response, header::USER_AGENT},
 };
 
-use super::UnderWay;
+use super::OpenStream;
 
 const DETAILS: &str = "grpc-status-details-bin";
 /// The gRPC library of the first release.
@@ -42,11 +42,11 @@ impl Form {
     }
 
     /// Returns the same answer. If it is an error, or ends with one, the details have this form. The stream
-    /// `under_way` lasts as long as the answer.
-    pub fn give(self, answer: Response<Body>, under_way: Option<UnderWay>) -> Response<Body> {
+    /// `open_stream` lasts as long as the answer.
+    pub fn give(self, answer: Response<Body>, open_stream: Option<OpenStream>) -> Response<Body> {
         let (mut head, body) = answer.into_parts();
         self.rewrite(&mut head.headers);
-        Response::from_parts(head, Body::new(Answer { body, form: self, _under_way: under_way }))
+        Response::from_parts(head, Body::new(Answer { body, form: self, _open_stream: open_stream }))
     }
 
     fn rewrite(self, headers: &mut HeaderMap) {
@@ -68,7 +68,7 @@ impl Form {
 struct Answer {
     body: Body,
     form: Form,
-    _under_way: Option<UnderWay>,
+    _open_stream: Option<OpenStream>,
 }
 
 impl hyper::body::Body for Answer {

@@ -29,14 +29,14 @@ use tonic::{
 use tower::Layer;
 
 use super::{
-    Met, UnderWay,
+    Met, OpenStream,
     deadline::time_for,
     details::Form,
     inflow::{Budget, Inflow, Rate},
 };
 
 /// Streams of a connection without a certificate: one request for admission, and a few retries.
-const STRANGER_STREAMS_MAX: usize = 4;
+const UNAUTHENTICATED_STREAMS_MAX: usize = 4;
 /// Bytes of incomplete messages in clients' requests, over all connections.
 const INCOMING_MAX_BYTES: usize = 64 << 20;
 
@@ -88,7 +88,7 @@ where
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         let (form, time) = (Form::read_by(request.headers()), time_for(request.headers()));
         match self.pass(request) {
-            Ok((request, under_way)) => {
+            Ok((request, open_stream)) => {
                 let answer = self.inner.call(request);
                 Box::pin(async move {
                     let answer = match time {
@@ -97,7 +97,7 @@ where
                             .await
                             .unwrap_or_else(|_| Ok(Status::from(too_late()).into_http())),
                     };
-                    answer.map(|answer| form.give(answer, Some(under_way)))
+                    answer.map(|answer| form.give(answer, Some(open_stream)))
                 })
             }
             Err(refusal) => Box::pin(async move { Ok(form.give(refusal.into_http(), None)) }),
@@ -106,15 +106,18 @@ where
 }
 
 impl<S> Gated<S> {
-    fn pass(&self, mut request: http::Request<Body>) -> Result<(http::Request<Body>, UnderWay), Status> {
+    fn pass(&self, mut request: http::Request<Body>) -> Result<(http::Request<Body>, OpenStream), Status> {
         let Met { caller, activity } =
             request.extensions_mut().remove::<Met>().expect("every connection of ours says whom it met");
         let path = request.uri().path();
         may_pass(&caller, path)?;
-        let streams_max =
-            if matches!(caller.proven, Proven::Stranger { .. }) { STRANGER_STREAMS_MAX } else { usize::MAX };
-        let under_way = activity.begin(streams_max);
-        let under_way = under_way.ok_or_else(|| {
+        let streams_max = if matches!(caller.proven, Proven::Unauthenticated { .. }) {
+            UNAUTHENTICATED_STREAMS_MAX
+        } else {
+            usize::MAX
+        };
+        let open_stream = activity.begin(streams_max);
+        let open_stream = open_stream.ok_or_else(|| {
             not_executed(Reason::Overloaded, "more streams than somebody without a login may have")
         })?;
         let rate = (!SILENT.iter().any(|silent| path.starts_with(silent))).then_some(Rate::LEAST);
@@ -122,22 +125,22 @@ impl<S> Gated<S> {
         request.extensions_mut().insert(caller);
         if of_node {
             // Transfers between nodes have limits of their own, and clients must not use up their share.
-            return Ok((request, under_way));
+            return Ok((request, open_stream));
         }
-        let (incoming, held) = (self.incoming.clone(), under_way.clone());
+        let (incoming, held) = (self.incoming.clone(), open_stream.clone());
         let request = request.map(|body| {
             let bytes = AxumBody::new(body).into_data_stream();
             Body::new(AxumBody::from_stream(Inflow::new(bytes, rate, incoming, held)))
         });
-        Ok((request, under_way))
+        Ok((request, open_stream))
     }
 }
 
 fn may_pass(caller: &Caller, path: &str) -> Result<(), Status> {
     match caller.proven {
-        Proven::Stranger { .. } if path == ADMISSION => Ok(()),
-        Proven::Stranger { .. } if path.starts_with(PEERS) => Err(only_nodes()),
-        Proven::Stranger { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
+        Proven::Unauthenticated { .. } if path == ADMISSION => Ok(()),
+        Proven::Unauthenticated { .. } if path.starts_with(PEERS) => Err(only_nodes()),
+        Proven::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
         Proven::Client { .. } | Proven::Local if path.starts_with(PEERS) => Err(only_nodes()),
         _ => Ok(()),
     }
@@ -183,8 +186,8 @@ mod tests {
         Proven::Client { id: 1, grant: Grant { role: Role::Admin, prefix: Vec::new() } }
     }
 
-    fn stranger() -> Proven {
-        Proven::Stranger { exporter: [0; 32] }
+    fn unauthenticated() -> Proven {
+        Proven::Unauthenticated { exporter: [0; 32] }
     }
 
     /// The error that a caller gets from the gate; `None` if the request reached a service.
@@ -197,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn strangers_reach_admission_only_and_clients_all_but_the_peers_service() {
+    async fn callers_reach_only_their_services() {
         let reached = Reached::default();
         let services = [
             "/rustykv.v1.Kv/Set",
@@ -208,18 +211,22 @@ mod tests {
         let peers = "/rustykv.v1.Raft/Identify";
         let met = |proven| Met { caller: Caller { remote: None, proven }, activity: Activity::default() };
         for path in services {
-            assert_eq!(asked(&met(stranger()), path, &reached).await, Some(Code::PermissionDenied), "{path}");
+            assert_eq!(
+                asked(&met(unauthenticated()), path, &reached).await,
+                Some(Code::PermissionDenied),
+                "{path}"
+            );
             for known in [client(), Proven::Open, Proven::Local, Proven::Node(NodeId(1))] {
                 assert_eq!(asked(&met(known), path, &reached).await, None, "{path}");
             }
         }
-        for proven in [stranger(), client(), Proven::Local] {
+        for proven in [unauthenticated(), client(), Proven::Local] {
             assert!(asked(&met(proven), peers, &reached).await.is_some());
         }
         for proven in [Proven::Node(NodeId(1)), Proven::Open] {
             assert_eq!(asked(&met(proven), peers, &reached).await, None);
         }
-        assert_eq!(asked(&met(stranger()), ADMISSION, &reached).await, None);
+        assert_eq!(asked(&met(unauthenticated()), ADMISSION, &reached).await, None);
     }
 
     /// A service that never answers.
@@ -260,9 +267,9 @@ mod tests {
 
     /// A service whose answers have a body.
     #[derive(Clone)]
-    struct Telling;
+    struct Streaming;
 
-    impl Service<http::Request<Body>> for Telling {
+    impl Service<http::Request<Body>> for Streaming {
         type Response = Answer;
         type Error = Infallible;
         type Future = std::future::Ready<Result<Answer, Infallible>>;
@@ -287,7 +294,7 @@ mod tests {
             *request.uri_mut() = path.parse().unwrap();
             let caller = Caller { remote: None, proven: Proven::Open };
             request.extensions_mut().insert(Met { caller, activity: activity.clone() });
-            let answer = Gate::default().layer(Telling).call(request).await.unwrap();
+            let answer = Gate::default().layer(Streaming).call(request).await.unwrap();
             assert!(is_open(), "{path}: the answer is still being read");
             drop(answer);
             assert!(!is_open(), "{path}");
@@ -295,10 +302,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stranger_has_few_streams_and_a_place_again_when_one_ends() {
+    async fn unauthenticated_streams_are_limited() {
         let reached = Reached::default();
-        let met = Met { caller: Caller { remote: None, proven: stranger() }, activity: Activity::default() };
-        for _ in 0..STRANGER_STREAMS_MAX {
+        let met =
+            Met { caller: Caller { remote: None, proven: unauthenticated() }, activity: Activity::default() };
+        for _ in 0..UNAUTHENTICATED_STREAMS_MAX {
             assert_eq!(asked(&met, ADMISSION, &reached).await, None);
         }
         assert_eq!(asked(&met, ADMISSION, &reached).await, Some(Code::ResourceExhausted));

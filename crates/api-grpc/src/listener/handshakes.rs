@@ -1,4 +1,4 @@
-//! TLS handshakes under way, with callers that have not proven their identity yet.
+//! TLS handshakes in progress, with callers that have not proven their identity yet.
 //!
 //! An honest caller finishes its handshake within milliseconds; an attacker connects and sends nothing. So a
 //! new handshake is accepted even if the table is full: it displaces the oldest handshake from the address
@@ -6,7 +6,7 @@
 //! each other.
 //!
 //! Invariants:
-//! - there are never more than [`HANDSHAKES_MAX`] handshakes under way, and never more than
+//! - there are never more than [`HANDSHAKES_MAX`] handshakes in progress, and never more than
 //!   [`HANDSHAKES_PER_ADDRESS_MAX`] from one address, except from this board itself;
 //! - a new handshake is always accepted.
 
@@ -28,7 +28,7 @@ pub struct Handshakes {
     table: Arc<Mutex<Table>>,
 }
 
-/// A handshake under way; dropping it releases its slot.
+/// A handshake in progress; dropping it releases its slot.
 #[derive(Debug)]
 pub struct Handshake {
     number: u64,
@@ -40,7 +40,7 @@ pub struct Handshake {
 struct Table {
     next: u64,
     /// By number, so the oldest comes first.
-    under_way: BTreeMap<u64, (IpAddr, Arc<Notify>)>,
+    pending: BTreeMap<u64, (IpAddr, Arc<Notify>)>,
 }
 
 impl Handshakes {
@@ -48,16 +48,16 @@ impl Handshakes {
         let address = address.to_canonical();
         let displaced = Arc::new(Notify::new());
         let mut table = self.table.lock().unwrap();
-        let from_here = table.under_way.values().filter(|(from, _)| *from == address).count();
+        let from_here = table.pending.values().filter(|(from, _)| *from == address).count();
         if from_here >= HANDSHAKES_PER_ADDRESS_MAX && !address.is_loopback() {
             table.displace_oldest_of(address);
-        } else if table.under_way.len() >= HANDSHAKES_MAX {
+        } else if table.pending.len() >= HANDSHAKES_MAX {
             let crowded = table.most_crowded();
             table.displace_oldest_of(crowded);
         }
         table.next += 1;
         let number = table.next;
-        table.under_way.insert(number, (address, displaced.clone()));
+        table.pending.insert(number, (address, displaced.clone()));
         Handshake { number, displaced, table: self.table.clone() }
     }
 }
@@ -71,7 +71,7 @@ impl Handshake {
 
 impl Drop for Handshake {
     fn drop(&mut self) {
-        self.table.lock().unwrap().under_way.remove(&self.number);
+        self.table.lock().unwrap().pending.remove(&self.number);
     }
 }
 
@@ -79,7 +79,7 @@ impl Table {
     /// The address with the most handshakes; among equals, the one with the oldest handshake.
     fn most_crowded(&self) -> IpAddr {
         let mut held: BTreeMap<IpAddr, (usize, std::cmp::Reverse<u64>)> = BTreeMap::new();
-        for (number, (address, _)) in &self.under_way {
+        for (number, (address, _)) in &self.pending {
             held.entry(*address).or_insert((0, std::cmp::Reverse(*number))).0 += 1;
         }
         held.into_iter()
@@ -89,8 +89,8 @@ impl Table {
     }
 
     fn displace_oldest_of(&mut self, address: IpAddr) {
-        let oldest = self.under_way.iter().find(|(_, (from, _))| *from == address).map(|(number, _)| *number);
-        if let Some((_, displaced)) = oldest.and_then(|oldest| self.under_way.remove(&oldest)) {
+        let oldest = self.pending.iter().find(|(_, (from, _))| *from == address).map(|(number, _)| *number);
+        if let Some((_, displaced)) = oldest.and_then(|oldest| self.pending.remove(&oldest)) {
             displaced.notify_one();
         }
     }
@@ -108,12 +108,12 @@ mod tests {
         IpAddr::from([10, 0, 0, number])
     }
 
-    async fn is_displaced(greeting: &Handshake) -> bool {
-        timeout(Duration::ZERO, greeting.displaced()).await.is_ok()
+    async fn is_displaced(handshake: &Handshake) -> bool {
+        timeout(Duration::ZERO, handshake.displaced()).await.is_ok()
     }
 
-    fn under_way(handshakes: &Handshakes) -> usize {
-        handshakes.table.lock().unwrap().under_way.len()
+    fn pending(handshakes: &Handshakes) -> usize {
+        handshakes.table.lock().unwrap().pending.len()
     }
 
     #[tokio::test]
@@ -122,16 +122,16 @@ mod tests {
         let camera = handshakes.begin(from(2));
         let flood: Vec<Handshake> =
             (0..HANDSHAKES_PER_ADDRESS_MAX).map(|_| handshakes.begin(from(1))).collect();
-        for greeting in &flood {
-            assert!(!is_displaced(greeting).await, "exactly so many");
+        for handshake in &flood {
+            assert!(!is_displaced(handshake).await, "exactly so many");
         }
         let _mapped = handshakes.begin("::ffff:10.0.0.1".parse().unwrap());
         assert!(
             is_displaced(&flood[0]).await && !is_displaced(&flood[1]).await && !is_displaced(&camera).await
         );
-        assert_eq!(under_way(&handshakes), 1 + HANDSHAKES_PER_ADDRESS_MAX);
+        assert_eq!(pending(&handshakes), 1 + HANDSHAKES_PER_ADDRESS_MAX);
         drop(flood);
-        assert_eq!(under_way(&handshakes), 2);
+        assert_eq!(pending(&handshakes), 2);
     }
 
     #[tokio::test]
@@ -140,19 +140,23 @@ mod tests {
         let camera = handshakes.begin(from(200));
         let mut crowd: Vec<Handshake> =
             (1..HANDSHAKES_MAX).map(|number| handshakes.begin(from((number % 32) as u8))).collect();
-        assert_eq!(under_way(&handshakes), HANDSHAKES_MAX);
+        assert_eq!(pending(&handshakes), HANDSHAKES_MAX);
         for _ in 0..10 {
             crowd.extend((0..32).map(|number| handshakes.begin(from(number))));
         }
         assert!(!is_displaced(&camera).await, "who came alone, and first, is let be");
-        assert_eq!(under_way(&handshakes), HANDSHAKES_MAX);
+        assert_eq!(pending(&handshakes), HANDSHAKES_MAX);
         let phone = handshakes.begin(from(201));
         assert!(!is_displaced(&phone).await && !is_displaced(&camera).await);
         let mut displaced = 0;
-        for greeting in &crowd {
-            displaced += usize::from(is_displaced(greeting).await);
+        for handshake in &crowd {
+            displaced += usize::from(is_displaced(handshake).await);
         }
-        assert_eq!(crowd.len() - displaced, HANDSHAKES_MAX - 2, "each lost place had a taker");
+        assert_eq!(
+            crowd.len() - displaced,
+            HANDSHAKES_MAX - 2,
+            "each displaced handshake made way for another"
+        );
     }
 
     #[tokio::test]

@@ -24,7 +24,7 @@ use proto::v1::Reason;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_stream::Stream;
 
-use super::UnderWay;
+use super::OpenStream;
 
 /// 1 KiB/s: a tenth of what the weakest radio link still carries.
 const RATE_MIN_BYTES: usize = 30 << 10;
@@ -54,7 +54,7 @@ pub struct Inflow<B> {
     budget: Budget,
     /// Bytes taken from the budget.
     held: usize,
-    _under_way: UnderWay,
+    _open_stream: OpenStream,
 }
 
 /// The position of the last byte within its message.
@@ -96,10 +96,10 @@ impl Budget {
 
 impl<B> Inflow<B> {
     /// `rate`: `None` for a stream that may be silent for as long as its client likes.
-    pub fn new(bytes: B, rate: Option<Rate>, budget: Budget, under_way: UnderWay) -> Inflow<B> {
+    pub fn new(bytes: B, rate: Option<Rate>, budget: Budget, open_stream: OpenStream) -> Inflow<B> {
         let pace = rate.map(|rate| Pace { rate, bytes: 0, waited: Duration::ZERO, waiting_since: None });
         let timer = Box::pin(sleep_until(Instant::now()));
-        Inflow { bytes, framing: Framing::default(), pace, timer, budget, held: 0, _under_way: under_way }
+        Inflow { bytes, framing: Framing::default(), pace, timer, budget, held: 0, _open_stream: open_stream }
     }
 
     fn hold(&mut self, bytes: usize) -> bool {
@@ -232,8 +232,8 @@ mod tests {
         budget: &Budget,
     ) -> (Sent, Inflow<ReceiverStream<Result<Bytes, std::io::Error>>>) {
         let (sent, bytes) = mpsc::channel(16);
-        let under_way = Activity::default().begin(1).unwrap();
-        (sent, Inflow::new(ReceiverStream::new(bytes), rate, budget.clone(), under_way))
+        let open_stream = Activity::default().begin(1).unwrap();
+        (sent, Inflow::new(ReceiverStream::new(bytes), rate, budget.clone(), open_stream))
     }
 
     fn reason(error: &tonic::codegen::StdError) -> i32 {
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_room_for_requests_is_shared_to_the_last_byte_and_given_back() {
+    async fn budget_is_shared_exactly_and_released() {
         let budget = Budget::of(1_000);
         let (first_sent, mut first) = request(Some(Rate::LEAST), &budget);
         let (second_sent, mut second) = request(Some(Rate::LEAST), &budget);
@@ -326,15 +326,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_was_a_whole_message_is_forgotten_when_more_is_asked_for() {
+    async fn complete_messages_leave_the_budget() {
         let budget = Budget::of(1_000);
         let (sent, mut inflow) = request(None, &budget);
-        // The pieces are cut anywhere: within prefixes or bodies, or with several messages in one piece.
+        // The chunks are cut anywhere: within prefixes or bodies, or with several messages in one chunk.
         let all: Vec<u8> = [message(300), message(0), message(1), message(500), message(90)].concat();
         for round in 1..40 {
-            for piece in all.chunks(7 * round) {
-                sent.send(Ok(piece.to_vec().into())).await.unwrap();
-                assert!(inflow.next().await.unwrap().is_ok(), "no message is larger than the room");
+            for chunk in all.chunks(7 * round) {
+                sent.send(Ok(chunk.to_vec().into())).await.unwrap();
+                assert!(inflow.next().await.unwrap().is_ok(), "no message is larger than the budget");
             }
         }
         assert!(timeout(Duration::from_millis(5), inflow.next()).await.is_err());

@@ -44,7 +44,7 @@ use trust::Who;
 
 use self::handshakes::{Handshake, Handshakes};
 
-pub use activity::{Activity, UnderWay};
+pub use activity::{Activity, OpenStream};
 pub use connection::{Connection, Met, Wire};
 pub use gate::Gate;
 
@@ -56,7 +56,7 @@ const HANDSHAKE_TIMEOUT_MS: u64 = 5_000;
 const PARTING_TIMEOUT_MS: u64 = 300;
 const PARTING_BYTES: usize = 64 << 10;
 /// How long to wait for the port: a closed connection keeps its port for another minute.
-const PORT_PATIENCE_S: u64 = 90;
+const PORT_TIMEOUT_S: u64 = 90;
 const PORT_PAUSE_MS: u64 = 500;
 /// Only root and the user that the node runs as have access.
 const SOCKET_MODE: u32 = 0o600;
@@ -83,16 +83,16 @@ pub async fn bind(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
 /// while the node was down may have it.
 pub async fn bind_with_retry(listen: Listen, port: u16) -> io::Result<Vec<TcpListener>> {
     let begun = Instant::now();
-    let mut told = false;
+    let mut is_logged = false;
     loop {
         let bound = bind(listen, port).await;
         let in_use = bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse);
         let is_waited_for =
-            in_use && begun.elapsed().as_secs() < PORT_PATIENCE_S && !somebody_listens(port).await;
+            in_use && begun.elapsed().as_secs() < PORT_TIMEOUT_S && !somebody_listens(port).await;
         if !is_waited_for {
             return bound;
         }
-        if !std::mem::replace(&mut told, true) {
+        if !std::mem::replace(&mut is_logged, true) {
             log::warn!(port; "an outgoing connection of this machine has the port; waiting for its end");
         }
         tokio::time::sleep(Duration::from_millis(PORT_PAUSE_MS)).await;
@@ -121,38 +121,38 @@ pub fn open(
     listeners: Vec<TcpListener>,
     local: Option<UnixListener>,
 ) -> ReceiverStream<io::Result<Connection>> {
-    let places = Arc::new(ConnectionLimits::new(
+    let limits = Arc::new(ConnectionLimits::new(
         node.config().limits.connections,
         node.config().limits.connections_per_address,
     ));
     let (accepted, stream) = mpsc::channel(ACCEPTED_QUEUED);
     if let Some(local) = local {
-        tokio::spawn(hear_locally(local, accepted.clone()));
+        tokio::spawn(accept_local(local, accepted.clone()));
     }
-    tokio::spawn(keep_doors(node, listeners, places, accepted));
+    tokio::spawn(run_listeners(node, listeners, limits, accepted));
     ReceiverStream::new(stream)
 }
 
 type Accepted = mpsc::Sender<io::Result<Connection>>;
 
 /// Runs until the server has ended.
-async fn keep_doors(
+async fn run_listeners(
     node: Arc<Node>,
     mut listeners: Vec<TcpListener>,
-    places: Arc<ConnectionLimits>,
+    limits: Arc<ConnectionLimits>,
     accepted: Accepted,
 ) {
     let mut credentials = node.tls().watch();
     loop {
         let closed = credentials.borrow_and_update().is_some();
-        let mut doors = JoinSet::new();
+        let mut acceptors = JoinSet::new();
         let open = watch::Sender::new(true);
-        let handshakes = Arc::new(Doorstep::default());
+        let handshakes = Arc::new(PendingHandshakes::default());
         for listener in listeners {
-            doors.spawn(hear(
+            acceptors.spawn(accept_tcp(
                 node.clone(),
                 listener,
-                places.clone(),
+                limits.clone(),
                 handshakes.clone(),
                 open.subscribe(),
                 accepted.clone(),
@@ -164,7 +164,7 @@ async fn keep_doors(
             () = accepted.closed() => return,
         }
         // The port is free once the tasks that hold it have ended.
-        doors.shutdown().await;
+        acceptors.shutdown().await;
         open.send_replace(false);
         listeners = loop {
             match bind_with_retry(node.listen(), node.config().port).await {
@@ -179,11 +179,11 @@ async fn keep_doors(
     }
 }
 
-async fn hear(
+async fn accept_tcp(
     node: Arc<Node>,
     listener: TcpListener,
-    places: Arc<ConnectionLimits>,
-    handshakes: Arc<Doorstep>,
+    limits: Arc<ConnectionLimits>,
+    handshakes: Arc<PendingHandshakes>,
     open: watch::Receiver<bool>,
     accepted: Accepted,
 ) {
@@ -194,20 +194,26 @@ async fn hear(
         let standing = node.tls().standing();
         let secured = node.tls().current();
         let met = match secured {
-            None => places.client().map(|place| {
+            None => limits.client().map(|permit| {
                 let caller = Caller { remote: Some(remote), proven: Proven::Open };
-                Connection::new(Wire::Plain(socket), caller, vec![place]).behind(open.clone())
+                Connection::new(Wire::Plain(socket), caller, vec![permit]).until_closed(open.clone())
             }),
             Some(secured) => {
                 let from_node = node.book().has_node_at(remote.ip());
-                let at = if from_node { Some(Vec::new()) } else { places.at(remote.ip()).map(|at| vec![at]) };
+                let at = if from_node { Some(Vec::new()) } else { limits.at(remote.ip()).map(|at| vec![at]) };
                 // A caller from an address that already holds too many connections must not displace another
                 // handshake.
                 if let Some(at) = at {
                     let handshakes = if from_node { &handshakes.nodes } else { &handshakes.others };
-                    let greeted =
-                        Greeted { socket, remote, handshake: handshakes.begin(remote.ip()), at, standing };
-                    tokio::spawn(greet(node.clone(), secured, greeted, places.clone(), accepted.clone()));
+                    let pending =
+                        Pending { socket, remote, handshake: handshakes.begin(remote.ip()), at, standing };
+                    tokio::spawn(authenticate(
+                        node.clone(),
+                        secured,
+                        pending,
+                        limits.clone(),
+                        accepted.clone(),
+                    ));
                 }
                 None
             }
@@ -220,16 +226,16 @@ async fn hear(
     }
 }
 
-/// Handshakes under way. Those from the addresses of known nodes compete only with each other. They are
+/// Handshakes in progress. Those from the addresses of known nodes compete only with each other. They are
 /// limited too, because such an address may belong to another machine while its node is off.
 #[derive(Default)]
-struct Doorstep {
+struct PendingHandshakes {
     nodes: Handshakes,
     others: Handshakes,
 }
 
 /// A connection whose caller still has to prove its identity.
-struct Greeted {
+struct Pending {
     socket: TcpStream,
     remote: SocketAddr,
     /// Its slot among the handshakes, released when the handshake is over.
@@ -239,14 +245,14 @@ struct Greeted {
     standing: watch::Receiver<bool>,
 }
 
-async fn greet(
+async fn authenticate(
     node: Arc<Node>,
     secured: Arc<Secured>,
-    greeted: Greeted,
-    places: Arc<ConnectionLimits>,
+    pending: Pending,
+    limits: Arc<ConnectionLimits>,
     accepted: Accepted,
 ) {
-    let Greeted { socket, remote, handshake, at, standing } = greeted;
+    let Pending { socket, remote, handshake, at, standing } = pending;
     let acceptor = TlsAcceptor::from(secured.server.clone());
     let accepting =
         timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), acceptor.accept(socket).into_fallible());
@@ -269,16 +275,17 @@ async fn greet(
     drop(handshake);
     let held = match proven {
         // Nodes are not counted by address.
-        Proven::Node(_) => places.node().map(|place| vec![place]),
-        Proven::Stranger { .. } => {
-            places.unauthenticated().map(|place| at.into_iter().chain([place]).collect())
+        Proven::Node(_) => limits.node().map(|permit| vec![permit]),
+        Proven::Unauthenticated { .. } => {
+            limits.unauthenticated().map(|permit| at.into_iter().chain([permit]).collect())
         }
-        _ => places.client().map(|place| at.into_iter().chain([place]).collect()),
+        _ => limits.client().map(|permit| at.into_iter().chain([permit]).collect()),
     };
     let Some(held) = held else { return };
     let caller = Caller { remote: Some(remote), proven };
-    let _ =
-        accepted.send(Ok(Connection::new(Wire::Tls(Box::new(session)), caller, held).behind(standing))).await;
+    let _ = accepted
+        .send(Ok(Connection::new(Wire::Tls(Box::new(session)), caller, held).until_closed(standing)))
+        .await;
 }
 
 /// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of
@@ -298,7 +305,7 @@ async fn part(mut socket: TcpStream) {
 
 fn proven(secured: &Secured, session: &rustls::ServerConnection) -> Result<Proven, String> {
     let Some([leaf, ..]) = session.peer_certificates() else {
-        return Ok(Proven::Stranger {
+        return Ok(Proven::Unauthenticated {
             exporter: trust::exporter(session).map_err(|error| error.to_string())?,
         });
     };
@@ -312,7 +319,7 @@ fn proven(secured: &Secured, session: &rustls::ServerConnection) -> Result<Prove
     })
 }
 
-async fn hear_locally(listener: UnixListener, accepted: Accepted) {
+async fn accept_local(listener: UnixListener, accepted: Accepted) {
     let me = rustix::process::geteuid().as_raw();
     loop {
         let (socket, _) = net::accept(|| listener.accept()).await;

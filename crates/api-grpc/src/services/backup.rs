@@ -1,4 +1,4 @@
-//! The service `Backup`: it freezes moments and reads them out, and takes in what comes back. For
+//! The service `Backup`: takes and reads snapshots, and restores from a backup. For
 //! administrators, because access keys are in it.
 
 use std::sync::Arc;

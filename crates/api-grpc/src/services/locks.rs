@@ -53,8 +53,8 @@ impl locks_server::Locks for LocksService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.admit(&caller, &request.name).await?;
-        let patience = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
-        let (taken, lock) = match locks::take(&self.node, wanted(request)?, patience).await? {
+        let wait = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
+        let (taken, lock) = match locks::take(&self.node, wanted(request)?, wait).await? {
             Asked::Taken(lock) => (true, Some(lock)),
             Asked::Held(lock) => (false, lock),
         };

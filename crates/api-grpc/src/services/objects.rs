@@ -260,7 +260,7 @@ mod tests {
         }
         assert!(reads_some_of(&Caller { remote: None, proven: Proven::Open }, "cams"));
         assert!(!reads_some_of(
-            &Caller { remote: None, proven: Proven::Stranger { exporter: [0; 32] } },
+            &Caller { remote: None, proven: Proven::Unauthenticated { exporter: [0; 32] } },
             "cams"
         ));
     }

@@ -64,9 +64,9 @@ fn to_wire(progress: Progress) -> Result<wire::ScrubNowResponse, Error> {
         return Err(not_executed(Reason::Unreadable, message));
     }
     Ok(wire::ScrubNowResponse {
-        images: progress.images,
+        images: progress.blobs,
         bytes: progress.bytes,
-        read_images: progress.read_images,
+        read_images: progress.read_blobs,
         read_bytes: progress.read_bytes,
         damaged: progress.damaged,
         repaired: progress.repaired,

@@ -193,16 +193,16 @@ impl Book {
         self.streams.level_of(id).is_some()
     }
 
-    /// The addresses to ask for their identity: those that have not answered for `patience` and that `wanted`
+    /// The addresses to ask for their identity: those that have not answered for `max_age` and that `wanted`
     /// accepts.
-    pub fn to_ask(&self, patience: Duration, wanted: impl Fn(Option<&Identity>) -> bool) -> Vec<Address> {
+    pub fn to_ask(&self, max_age: Duration, wanted: impl Fn(Option<&Identity>) -> bool) -> Vec<Address> {
         let mut pages = self.pages.lock().unwrap();
         let now = Instant::now();
         let mut due = Vec::new();
         for (address, known) in &mut pages.candidates {
             let answer = known.answer.as_ref();
-            let rested = known.asked.is_none_or(|asked| now - asked >= patience.max(known.pause))
-                && answer.is_none_or(|(_, at)| now - *at >= patience);
+            let rested = known.asked.is_none_or(|asked| now - asked >= max_age.max(known.pause))
+                && answer.is_none_or(|(_, at)| now - *at >= max_age);
             if rested && wanted(answer.map(|(identity, _)| identity)) {
                 known.asked = Some(now);
                 due.push(address.clone());
@@ -286,7 +286,7 @@ impl Book {
         known.or_else(|| pages.callers.get(&id).map(|(_, identity, _)| &identity.name)).cloned()
     }
 
-    /// The feature level that the node told on the stream that is up now; without one, with its latest
+    /// The feature level that the node reported on the stream that is up now; without one, with its latest
     /// answer. `None` if it has not answered in this run.
     pub fn level_of(&self, id: NodeId) -> Option<u32> {
         self.streams.level_of(id).or_else(|| self.level_answered(id))
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn another_clusters_address_is_asked_ever_less_and_at_once_when_it_is_named_anew() {
+    fn foreign_address_backs_off_until_named_again() {
         let book = Book::new(NodeId(1));
         let address = Address::from("10.0.0.2:7".to_owned());
         let asked = || book.to_ask(Duration::ZERO, |_| true) == [address.clone()];
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn the_present_stream_tells_the_level_and_without_one_the_latest_answer_does() {
+    fn level_comes_from_the_stream_or_the_latest_response() {
         let book = Book::new(NodeId(1));
         let level = |level| Identity { level, ..identity(2, "pi2") };
         let [lan, wlan] = ["10.0.0.2:7", "10.0.1.2:7"].map(|address| Address::from(address.to_owned()));

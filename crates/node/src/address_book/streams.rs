@@ -1,8 +1,8 @@
-//! The nodes to which this node has a stream now, and the feature level that each told when its stream came
+//! The nodes to which this node has a stream now, and the feature level that each reported when its stream came
 //! up.
 //!
-//! What a node told earlier or at another address may be out of date, because its board may have changed to
-//! another version since. But a stream ends with the process that it leads to, so what was told on one that
+//! What a node reported earlier or at another address may be out of date, because its board may have changed to
+//! another version since. But a stream ends with the process that it leads to, so what was reported on one that
 //! is up holds.
 
 use std::{
@@ -19,7 +19,7 @@ pub struct Streams(Mutex<Open>);
 struct Open {
     /// Streams opened so far, which gives each a number of its own.
     opened: u64,
-    /// The newest stream to each node: its number, and the level told.
+    /// The newest stream to each node: its number, and the reported level.
     newest: BTreeMap<NodeId, (u64, u32)>,
 }
 
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_node_told_ends_with_its_stream_and_not_with_an_older_one() {
+    fn reported_level_ends_with_its_own_stream() {
         let (streams, node) = (Arc::<Streams>::default(), NodeId(2));
         let before = streams.open(node, 1);
         assert_eq!(streams.level_of(node), Some(1));

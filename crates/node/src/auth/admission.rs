@@ -68,7 +68,7 @@ pub async fn admit(
     caller: &Caller,
     request: wire::AdmitRequest,
 ) -> Result<wire::AdmitResponse, Error> {
-    let (Proven::Stranger { exporter }, Some(remote)) = (&caller.proven, caller.remote) else {
+    let (Proven::Unauthenticated { exporter }, Some(remote)) = (&caller.proven, caller.remote) else {
         return Err(rejected(
             Reason::Malformed,
             "only who has no certificate yet asks to be let in, over TLS",
@@ -183,7 +183,7 @@ async fn admit_node(
     let on_their_way =
         membership.learners.values().filter(|intent| **intent == raft::Intent::Promote).count();
     let as_voter = membership.settled().voters.len() + on_their_way < usize::from(wanted);
-    // This comes before the token is used: another membership change may be under way, and a failure because
+    // This comes before the token is used: another membership change may be in progress, and a failure because
     // of that must not use up a token for one board.
     add_learner(node, me.id, me.level, as_voter, &address).await?;
     use_token(node, paid, token, csr).await?;

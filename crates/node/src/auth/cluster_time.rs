@@ -40,7 +40,7 @@ pub async fn keep_time(node: Arc<Node>) {
         if elapsed >= PERIOD_S && member.engine.status().role == RoleName::Leader {
             let at = as_late_as_may_be(trust.time, elapsed, wall_clock());
             if let Err(status) = tokens::change(&node, TrustChange::Time { at }).await {
-                log::debug!(reason = status.message(); "cluster time was not told");
+                log::debug!(reason = status.message(); "cluster time was not written");
             }
         }
     }

@@ -77,8 +77,8 @@ pub async fn create(
             Reason::OtherCluster,
             format!(
                 "this board's disk has forgotten what a node held here, and a new cluster would delete the \
-                 images that are left of it. Enter the old one with \
-                 `rusty-kv cluster join TOKEN`; to begin anew all the same, stop the node and move {} away",
+                 files that are left of it. Enter the old one with \
+                 `rusty-kv cluster join TOKEN`; to start over anyway, stop the node and move {} away",
                 node.config.data_dir.display()
             ),
         ));
@@ -171,7 +171,7 @@ pub async fn found(node: Arc<Node>) {
             let credentials = NodeCredentials { founding: None, ..secured.credentials.clone() };
             let installing = node.clone();
             if let Ok(Err(error)) = spawn_blocking(move || installing.tls.install(credentials)).await {
-                log::error!(error:%; "could not take the authority's key out of this node's papers");
+                log::error!(error:%; "could not take the authority's key out of this node's credentials");
             }
             return;
         }
@@ -196,7 +196,7 @@ pub async fn found(node: Arc<Node>) {
                         continue;
                     }
                 }
-                Err(error) => return log::error!(error:%; "this node's papers hold no authority"),
+                Err(error) => return log::error!(error:%; "this node's credentials hold no authority"),
             }
         }
         if statuses.changed().await.is_err() {

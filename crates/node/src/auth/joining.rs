@@ -40,7 +40,7 @@ const HEARD_MAX: usize = 256;
 const CONNECT_TIMEOUT_MS: u64 = 3_000;
 const ADMISSION_TIMEOUT_MS: u64 = 20_000;
 const SEARCH_MS: u64 = 3_000;
-/// Attempts, with pauses between them: an election or another membership change may be under way, or a new
+/// Attempts, with pauses between them: an election or another membership change may be in progress, or a new
 /// cluster may not have announced itself yet.
 const ROUNDS: usize = 5;
 const ROUND_PAUSE_MS: u64 = 1_000;
@@ -66,7 +66,7 @@ pub async fn join(
             .any(|authority| trust::hash_of(authority) == token.ca_hash);
         if !is_its_own {
             let message = "this board belongs to another cluster than the token, or to one that has \
-                           exchanged its authority since";
+                           rotated its authority since";
             let message = format!(
                 "{message}: then `rusty-kv token new` makes another. To enter another cluster {}",
                 node.how_to_rejoin()
@@ -138,15 +138,15 @@ async fn come_in(node: &Arc<Node>, cluster_id: [u8; 16]) -> Result<(), Error> {
         Ok(Ok(_)) => Ok(()),
         _ => Err(not_executed(
             Reason::TimedOut,
-            "this node has its papers and is not up yet; run the command again",
+            "this node has its credentials and is not up yet; run the command again",
         )),
     }
 }
 
 /// Searches by mDNS for addresses of members. The announcements are only hints and are not trusted. If
-/// `patient`, the search collects everything announced within [`SEARCH_MS`]; otherwise it ends with the first
+/// `is_thorough`, the search collects everything announced within [`SEARCH_MS`]; otherwise it ends with the first
 /// address.
-pub(super) async fn search(node: &Node, patient: bool) -> Vec<String> {
+pub(super) async fn search(node: &Node, is_thorough: bool) -> Vec<String> {
     let Some(scope) = node.config.network.mdns_when_closed.clone() else { return Vec::new() };
     let name = &node.config.cluster_name;
     let is_ours = |sighting: &&discovery::Sighting| {
@@ -164,7 +164,7 @@ pub(super) async fn search(node: &Node, patient: bool) -> Vec<String> {
                 heard.push(address);
             }
         }
-        !patient && !heard.is_empty()
+        !is_thorough && !heard.is_empty()
     };
     let _all_is_noted = discovery::find(scope, Duration::from_millis(SEARCH_MS), note).await;
     heard.into_inner().unwrap()
@@ -256,7 +256,7 @@ async fn ask(
         dial::one_session(endpoint, trust::pinned_config(token.ca_hash), trust::joining_name()).await;
     let (channel, proof) = connected.map_err(|error| match dial::cause(&error) {
         cause if is_of_another_authority(&cause) => unreachable(
-            &"it is of another cluster than this token, or its cluster has exchanged its \
+            &"it is of another cluster than this token, or its cluster has rotated its \
                           authority since; `rusty-kv token new` makes another",
         ),
         cause => unreachable(&cause),

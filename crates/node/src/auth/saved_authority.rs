@@ -5,7 +5,7 @@
 //!   in the node's files.
 //! - The new cluster has an id of its own, and nodes speak only to nodes with the same id. So boards of the earlier
 //!   cluster that come back stay outside, although their certificates are valid.
-//! - Clients cannot tell the two clusters apart. So none is made while a node with this authority is in sight.
+//! - Clients cannot distinguish the two clusters. So none is made while a node with this authority is in sight.
 
 use std::{sync::Arc, time::Duration};
 
@@ -93,7 +93,7 @@ impl SavedAuthority {
     }
 
     /// Fails if a node that this authority has signed for answers in this network: the earlier cluster still runs,
-    /// or another board has made it anew already.
+    /// or another board has recreated it already.
     pub async fn is_unused(&self, node: &Node) -> Result<(), Error> {
         let hash = self.signs.hash;
         let mut asked: JoinSet<Option<String>> = joining::search(node, true)
@@ -116,7 +116,7 @@ impl SavedAuthority {
                 format!(
                     "a board with this authority runs at {address}. If it belongs to the new cluster, enter that \
                      with `rusty-kv cluster join TOKEN`. If it belongs to the old one, switch all old boards off: \
-                     logins could not tell the two clusters apart"
+                     logins could not distinguish the two clusters"
                 ),
             )),
             _ => Ok(()),

@@ -107,11 +107,11 @@ pub fn no_authority(node: &Node) -> Error {
             Reason::OtherCluster,
             "this cluster is open: it has no authority that could let anybody in",
         ),
-        // After a power cut, entries that were not flushed are applied again once a leader tells the commit
+        // After a power cut, entries that were not flushed are applied again once a leader reports the commit
         // index.
         Some(_) => not_executed(
             Reason::NoLeader,
-            "since it started this board has heard no leader, who has to tell it whom to let in: fewer than \
+            "since it started this board has heard no leader, so it does not know whom to admit: fewer than \
              a quorum of boards may be up",
         ),
     }

@@ -25,7 +25,7 @@ pub struct Restored {
     pub left_s: Option<u64>,
 }
 
-/// The records behind the key `after`. A damaged value without a copy looks like a lost image, so a backup names
+/// The records after the key `after`. A damaged value without a copy looks like a lost blob, so a backup names
 /// its key and saves the rest.
 pub fn page(
     state: &dyn StateStore,

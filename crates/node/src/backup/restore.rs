@@ -1,7 +1,7 @@
 //! Writes keys as they were, never silently over newer data.
 //!
 //! Each write has the condition that the key is still as it was looked at. So it can be repeated, and a key that
-//! somebody else writes meanwhile is judged anew.
+//! somebody else writes meanwhile is checked again.
 //!
 //! A key whose value no board has any more is written again, as if its bytes were others.
 
@@ -27,7 +27,7 @@ use crate::{
     retention,
 };
 
-/// How often a key is looked at anew because somebody else has written to it.
+/// How often a key is checked again because somebody else has written to it.
 const LOOKS_MAX: usize = 8;
 
 /// Writes the key, unless it is there. `blob`: the large value, if its bytes have just arrived.
@@ -46,7 +46,7 @@ pub async fn restore(
             Some(present) if has_value(&present, &wanted.value) => {
                 // Bytes arrive only if they were wanted. If an earlier attempt has written them already, the
                 // client did not hear of it, and has to count the key as restored.
-                if blob.is_none() && is_whole(node, &wanted.key).await? {
+                if blob.is_none() && is_intact(node, &wanted.key).await? {
                     return Ok(RestoreResult::Unchanged);
                 }
                 Condition::Revision(present.meta.modified)
@@ -82,7 +82,7 @@ pub async fn restore(
 }
 
 /// Whether a board that answers has the bytes of the key's value, as far as is known without reading them.
-async fn is_whole(node: &Arc<Node>, key: &Key) -> Result<bool, Error> {
+async fn is_intact(node: &Arc<Node>, key: &Key) -> Result<bool, Error> {
     let (state, key) = (node.state.get(), key.clone());
     let Some((blobs, _)) = blocking(move || value_of(&*state, &key)).await? else { return Ok(true) };
     let member = member(node)?;

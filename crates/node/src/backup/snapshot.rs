@@ -22,25 +22,25 @@ use crate::{
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, read_barrier},
-    shared::backup_snapshots::Moment,
+    shared::backup_snapshots::BackupSnapshot,
     stream::{ResponseStream, Unread, response_stream},
 };
 
 const PERIOD_MS: u64 = 1_000;
-/// The disk is short of room for a moment below so many times its low mark. Buckets that delete their oldest
+/// Below this multiple of its low mark, the disk has no space for a snapshot. Buckets that delete their oldest
 /// objects begin to do so at about that point.
 const SHORT_MARKS: u64 = 2;
 
-/// Waits until a moment has to end because the disk needs room. Returns false if it has ended otherwise.
+/// Waits until a snapshot has to end because the disk needs space. Returns false if it has ended otherwise.
 async fn until_in_the_way(node: &Node, id: u64) -> bool {
     loop {
         sleep(Duration::from_millis(PERIOD_MS)).await;
-        let Some(moment) = node.moments.get(id) else { return false };
-        let room = *node.disk.space.borrow();
-        let is_short = room.free_bytes < SHORT_MARKS.saturating_mul(room.low_mark_bytes);
-        // Deleted small values lie in tables of the state. Once those are merged, only the copy has them.
-        let has_old_tables = node.disk.merged() > moment.revision;
-        if is_short && (has_old_tables || moment.is_in_the_way.load(Ordering::Relaxed)) {
+        let Some(snapshot) = node.backup_snapshots.get(id) else { return false };
+        let space = *node.disk.space.borrow();
+        let is_short = space.free_bytes < SHORT_MARKS.saturating_mul(space.low_mark_bytes);
+        // Deleted small values lie in tables of the state. Once those are compacted, only the copy has them.
+        let has_old_tables = node.disk.compacted() > snapshot.revision;
+        if is_short && (has_old_tables || snapshot.is_in_the_way.load(Ordering::Relaxed)) {
             return true;
         }
     }
@@ -67,8 +67,8 @@ pub async fn freeze(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeRespo
         let message = "the disk of this node is too full for a backup; delete data or free space there";
         return Err(not_executed(Reason::NoRoom, message));
     }
-    let mut place = node.moments.begin().ok_or_else(|| {
-        not_executed(Reason::Overloaded, "as many backups as allowed are under way here; try again")
+    let mut slot = node.backup_snapshots.begin().ok_or_else(|| {
+        not_executed(Reason::Overloaded, "too many backups are in progress on this node; try again")
     })?;
     read_barrier(node).await?;
     let (state, cluster_name) = (node.state.get(), node.config.cluster_name.to_string());
@@ -81,10 +81,10 @@ pub async fn freeze(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeRespo
     })
     .await?;
     let id = getrandom::u64().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
-    place.open(id, frozen, head.revision);
+    slot.open(id, frozen, head.revision);
     let (messages, stream) = response_stream();
-    // The moment ends with the stream, because that owns its place.
-    let stream = stream.holding(place);
+    // The snapshot ends with the stream, which owns its slot.
+    let stream = stream.holding(slot);
     let node = Arc::clone(node);
     tokio::spawn(async move {
         if messages.give(Ok(wire::FreezeResponse { moment: id, ..head })).await.is_err() {
@@ -98,11 +98,11 @@ pub async fn freeze(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeRespo
                 if !is_in_the_way {
                     return;
                 }
-                log::info!("a backup begins again at a newer moment, because the disk needs room");
-                not_executed(Reason::NoRoom, "the disk needs the room of what was deleted; begin again")
+                log::info!("a backup restarts from a newer snapshot, because the disk needs space");
+                not_executed(Reason::NoRoom, "the disk needs the space of deleted values; start again")
             }
         };
-        node.moments.end(id);
+        node.backup_snapshots.end(id);
         let _: Result<(), Unread> = messages.give(Err(end)).await;
     });
     Ok(stream)
@@ -115,22 +115,22 @@ pub async fn read_keys(
     prefix: Bytes,
     after: Bytes,
 ) -> Result<Vec<wire::BackupRecord>, Error> {
-    let moment = get(node, id)?;
-    blocking(move || page(&*moment.state, &prefix, &after)).await
+    let snapshot = get(node, id)?;
+    blocking(move || page(&*snapshot.state, &prefix, &after)).await
 }
 
 /// The bytes of a large value of a snapshot, from `offset` on.
 pub async fn read_value(node: &Arc<Node>, id: u64, key: Key, offset: u64) -> Result<Outgoing, Error> {
-    let moment = get(node, id)?;
-    let found = blocking(move || value_of(&*moment.state, &key)).await?;
+    let snapshot = get(node, id)?;
+    let found = blocking(move || value_of(&*snapshot.state, &key)).await?;
     let Some((blobs, size)) = found.filter(|(_, size)| offset <= *size) else {
-        return Err(rejected(Reason::Malformed, "the moment has no such large value"));
+        return Err(rejected(Reason::Malformed, "the snapshot has no such large value"));
     };
     Ok(outgoing_blobs(node, blobs, offset, size - offset))
 }
 
-fn get(node: &Node, id: u64) -> Result<Arc<Moment>, Error> {
-    node.moments
+fn get(node: &Node, id: u64) -> Result<Arc<BackupSnapshot>, Error> {
+    node.backup_snapshots
         .get(id)
-        .ok_or_else(|| not_executed(Reason::Changed, "this moment is over; begin a newer one"))
+        .ok_or_else(|| not_executed(Reason::Changed, "this snapshot has ended; take a newer one"))
 }

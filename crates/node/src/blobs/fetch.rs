@@ -80,15 +80,15 @@ pub async fn is_unwanted(node: &Node, blob: BlobRef) -> bool {
     matches!(spawn_blocking(move || state::refers_to(&*state, &blob.hash)).await, Ok(Ok(false)))
 }
 
-/// Whether the blob is durable on this disk, as far as can be told without reading it.
+/// Whether the blob is durable on this disk, as far as is known without reading it.
 pub fn is_held(blobs: &Blobs, blob: &BlobRef) -> bool {
     matches!(blobs.has(&BlobHash(blob.hash)), Ok(Some(size)) if size == blob.size)
 }
 
-/// Stores the blob on this disk, if a member has it and there is room. Returns whether it is here now.
+/// Stores the blob on this disk, if a member has it and there is space. Returns whether it is here now.
 pub async fn pull_from_any(node: &Arc<Node>, blob: BlobRef) -> bool {
     let Some(member) = node.member() else { return false };
-    if !has_room_for(node, blob).await {
+    if !has_space_for(node, blob).await {
         return false;
     }
     match pull(node, member, blob).await {
@@ -112,10 +112,10 @@ pub async fn pull_from_any(node: &Arc<Node>, blob: BlobRef) -> bool {
 
 /// Whether the blob fits and leaves the disk above its low mark. If not, its partly fetched file is removed,
 /// as that may be what fills the disk.
-async fn has_room_for(node: &Arc<Node>, blob: BlobRef) -> bool {
-    let (room, blobs, hash) = (*node.disk.space.borrow(), node.blobs.files.clone(), BlobHash(blob.hash));
+async fn has_space_for(node: &Arc<Node>, blob: BlobRef) -> bool {
+    let (space, blobs, hash) = (*node.disk.space.borrow(), node.blobs.files.clone(), BlobHash(blob.hash));
     let fits = move || {
-        if room.free_bytes + blobs.pulled_bytes(&hash)? >= room.low_mark_bytes + blob.size {
+        if space.free_bytes + blobs.pulled_bytes(&hash)? >= space.low_mark_bytes + blob.size {
             return Ok(true);
         }
         blobs.forget_pull(&hash)?;
@@ -124,7 +124,7 @@ async fn has_room_for(node: &Arc<Node>, blob: BlobRef) -> bool {
     matches!(spawn_blocking(fits).await, Ok(Ok(true)))
 }
 
-/// Whether a blob that could not be read, or did not match its hash, is whole after all.
+/// Whether a blob that could not be read, or did not match its hash, is intact after all.
 pub async fn reads_again(node: &Arc<Node>, blob: BlobRef) -> Result<Result<bool, storage::Error>, JoinError> {
     let blobs = node.blobs.files.clone();
     spawn_blocking(move || blobs.reconsider(&BlobHash(blob.hash))).await
@@ -157,7 +157,7 @@ async fn pull(node: &Arc<Node>, member: &Member, blob: BlobRef) -> Result<(), St
                 .map_err(|_| "the peer went silent")?;
             let Some(part) = next.map_err(|status| status.message().to_owned())? else { break };
             if node.disk.space.borrow().state != SpaceState::Enough {
-                return Err("this disk is short of room".into());
+                return Err("this disk is low on space".into());
             }
             let chunk: Bytes = part.chunk;
             writer = on_disk(node, move || writer.write(&chunk).map(|()| writer)).await?;

@@ -8,7 +8,7 @@
 //!   state must not refer to the blob, and this node must not have confirmed since that entry that it has the
 //!   blob. Confirmations given before a restart are forgotten, so after a restart the entry must also be
 //!   later than a read index taken since.
-//! - A blob that a moment of a backup needs stays until the moment ends.
+//! - A blob that a backup's snapshot needs stays until the snapshot ends.
 //! - This node reports its blobs as complete only through an index up to which every blob is durable here.
 
 use std::{sync::Arc, time::Duration};
@@ -47,8 +47,8 @@ pub struct Keeper {
     missing: Missing,
     /// Earliest time of the next search, if the last one failed.
     searches_at: Option<Instant>,
-    told_whole: Index,
-    told_garbage: bool,
+    reported_complete: Index,
+    reported_garbage: bool,
     /// A reference was removed since the last search for garbage, or there was no search yet.
     look_for_garbage: bool,
     /// The newest applied `collect` entry, until it is acted on.
@@ -67,8 +67,8 @@ impl Keeper {
             node,
             missing: Missing::unsearched(applied),
             searches_at: None,
-            told_whole: 0,
-            told_garbage: false,
+            reported_complete: 0,
+            reported_garbage: false,
             look_for_garbage: true,
             collect: None,
             held_up: None,
@@ -92,7 +92,7 @@ impl Keeper {
                 },
                 () = self.node.blobs.absent.notified() => self.missing.search_again(),
                 () = self.node.blobs.unnamed.notified() => self.look_for_garbage = true,
-                () = self.node.moments.ended.notified() => self.collect = self.collect.max(self.held_up.take()),
+                () = self.node.backup_snapshots.ended.notified() => self.collect = self.collect.max(self.held_up.take()),
                 _ = period.tick(), if self.is_busy() => {}
             }
             while let Ok(next) = news.try_recv() {
@@ -149,16 +149,16 @@ impl Keeper {
     fn report(&mut self) {
         self.node.blobs.set_missing(self.missing.len() as u64);
         // Small values are no blobs, so no collection follows when they are deleted.
-        let is_clean = !self.told_garbage && !self.look_for_garbage;
+        let is_clean = !self.reported_garbage && !self.look_for_garbage;
         if is_clean && self.collect.is_none() && self.held_up.is_none() {
             self.node.blobs.set_swept(self.missing.applied_through());
         }
         let Some(member) = self.node.member() else { return };
-        let whole = self.missing.whole();
-        if whole != self.told_whole {
-            self.told_whole = whole;
-            self.node.blobs.set_complete_through(whole);
-            member.engine.inbox().complete([Input::CompleteThrough(whole)]);
+        let complete_through = self.missing.complete_through();
+        if complete_through != self.reported_complete {
+            self.reported_complete = complete_through;
+            self.node.blobs.set_complete_through(complete_through);
+            member.engine.inbox().complete([Input::CompleteThrough(complete_through)]);
         }
     }
 
@@ -262,7 +262,7 @@ impl Keeper {
             .take_if(|_| self.promises_before.is_some())
             .filter(|index| Some(*index) > self.promises_before);
         // The leader knows of garbage until the next collection, which looks at all blobs.
-        let looks = std::mem::take(&mut self.look_for_garbage) && !self.told_garbage;
+        let looks = std::mem::take(&mut self.look_for_garbage) && !self.reported_garbage;
         if !looks && agreed.is_none() {
             return;
         }
@@ -270,10 +270,10 @@ impl Keeper {
         let left = match agreed {
             None => spawn_blocking(move || has_garbage(&*state, &blobs)).await,
             Some(agreed) => {
-                let moments = self.node.moments.clone();
+                let moments = self.node.backup_snapshots.clone();
                 let swept = spawn_blocking(move || sweep(&*state, &blobs, &moments, agreed)).await;
                 if let Ok(Ok((removed, left, needed))) = swept {
-                    // Until all of it has gone, nobody may count on its room.
+                    // Until all of it has gone, nobody may count on its space.
                     match needed {
                         0 => {
                             self.held_up = None;
@@ -297,9 +297,9 @@ impl Keeper {
             Err(_) => return,
         };
         if let Some(member) = self.node.member()
-            && left != self.told_garbage
+            && left != self.reported_garbage
         {
-            self.told_garbage = left;
+            self.reported_garbage = left;
             member.engine.inbox().complete([Input::Garbage(left)]);
         }
     }

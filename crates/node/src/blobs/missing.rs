@@ -1,6 +1,6 @@
 //! Blobs that the state refers to but this disk lacks, and the index through which the blobs are complete.
 //!
-//! `whole` is an applied index up to which no blob is missing. It advances only while nothing is missing. So
+//! `complete_through` is an applied index up to which no blob is missing. It advances only while nothing is missing. So
 //! it may be too low but never too high: others rely on it when a voter leaves the cluster.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -20,7 +20,7 @@ pub struct Missing {
     /// than can be remembered.
     search: bool,
     applied: Index,
-    whole: Index,
+    complete_through: Index,
 }
 
 impl Missing {
@@ -68,11 +68,11 @@ impl Missing {
     }
 
     /// The applied index up to which nothing is missing.
-    pub fn whole(&mut self) -> Index {
+    pub fn complete_through(&mut self) -> Index {
         if self.is_settled() {
-            self.whole = self.applied;
+            self.complete_through = self.applied;
         }
-        self.whole
+        self.complete_through
     }
 
     pub fn len(&self) -> usize {
@@ -94,15 +94,15 @@ mod tests {
     }
 
     #[test]
-    fn the_state_is_whole_only_up_to_where_nothing_was_missing() {
+    fn complete_only_up_to_where_nothing_was_missing() {
         let mut missing = Missing::unsearched(7);
-        assert_eq!(missing.whole(), 0, "nobody has looked");
+        assert_eq!(missing.complete_through(), 0, "nobody has looked");
         assert!(missing.take_search() && !missing.take_search());
-        assert_eq!(missing.whole(), 7);
+        assert_eq!(missing.complete_through(), 7);
         missing.note(blob(1), Duration::ZERO);
         missing.applied(9);
-        assert_eq!(missing.whole(), 7);
+        assert_eq!(missing.complete_through(), 7);
         missing.found(&blob(1));
-        assert_eq!(missing.whole(), 9);
+        assert_eq!(missing.complete_through(), 9);
     }
 }

@@ -30,7 +30,7 @@ const CHUNK_TIMEOUT_MS: u64 = 10_000;
 /// syncs a few MiB in this time.
 const HAVE_TIMEOUT_MS: u64 = 60_000;
 /// How long a peer may take to apply the `collect` entry that a question names.
-const BEHIND_PATIENCE_MS: u64 = 5_000;
+const BEHIND_TIMEOUT_MS: u64 = 5_000;
 const BEHIND_PAUSE_MS: u64 = 50;
 
 /// A transfer in progress. If it is dropped without `finish`, the peer keeps nothing.
@@ -75,11 +75,11 @@ impl Push {
             to: peer.0,
         };
         parts.try_send(part(wire::push_blob_request::Part::Header(header))).expect("the queue is new");
-        let place = node.blobs.permit_to_push(peer);
+        let permit = node.blobs.permit_to_push(peer);
         let done = tokio::spawn(async move {
             // The permit is held until the transfer ends.
             let failed = |why: String| Refusal { why, is_behind: false };
-            let Some(_place) = place else {
+            let Some(_permit) = permit else {
                 return Err(failed("as many as allowed are on their way to it".into()));
             };
             let mut link = open_link(&node, peer).await.map_err(|error| {
@@ -154,7 +154,7 @@ impl Push {
 
     /// Asks whether the peer holds a blob that is on this disk, and sends it if not.
     pub async fn offer(node: Arc<Node>, cluster_id: [u8; 16], peer: NodeId, question: Question) -> bool {
-        let deadline = Instant::now() + Duration::from_millis(BEHIND_PATIENCE_MS);
+        let deadline = Instant::now() + Duration::from_millis(BEHIND_TIMEOUT_MS);
         loop {
             match Push::open(node.clone(), cluster_id, peer).ask(node.id, cluster_id, question).await {
                 Answer::Held => return true,

@@ -59,12 +59,12 @@ async fn send(
     let blobs = blobs.clone();
     let mut reading = on_disk(hash, move || Reading::open(&blobs, hash, offset, length)).await?;
     loop {
-        // Nothing is read before there is room for it. An error means that nobody wants the rest.
-        let Ok(place) = chunks.reserve().await else { return Ok(()) };
+        // Nothing is read before the queue can take it. An error means that nobody wants the rest.
+        let Ok(permit) = chunks.reserve().await else { return Ok(()) };
         let chunk;
         (chunk, reading) = on_disk(hash, move || Ok((reading.next()?, reading))).await?;
         match chunk {
-            Some(chunk) => place.send(Ok(chunk)),
+            Some(chunk) => permit.send(Ok(chunk)),
             None => return Ok(()),
         }
     }
@@ -105,7 +105,7 @@ impl Reading {
     }
 
     /// The whole blob as the disk has it, whatever the page cache has. Returns `None` if it is not here.
-    pub fn anew(blobs: &Blobs, blob: BlobRef) -> Result<Option<Reading>, storage::Error> {
+    pub fn uncached(blobs: &Blobs, blob: BlobRef) -> Result<Option<Reading>, storage::Error> {
         let hash = BlobHash(blob.hash);
         let Some(reader) = open(blobs, hash)? else { return Ok(None) };
         if reader.len() != blob.size {

@@ -72,11 +72,11 @@ impl Upload {
         status: &EngineStatus,
         is_bound_to_lead: bool,
     ) -> Upload {
-        let patience = node.config.timing.election_max;
+        let grace = node.config.timing.election_max;
         // Two followers exchange no messages, so an open stream has to do.
         let talks = |id| status.leader == Some(node.id) || status.leader == Some(id);
         let heard = |id| match talks(id) {
-            true => node.book.since_contact(id).is_some_and(|since| since <= patience),
+            true => node.book.since_contact(id).is_some_and(|since| since <= grace),
             false => node.book.is_reached(id),
         };
         let others = status.membership.members().filter(|id| *id != node.id && heard(*id));

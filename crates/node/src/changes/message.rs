@@ -1,4 +1,4 @@
-//! Changes in the form in which clients are told them. Keys and values are shared by all who watch them.
+//! Changes in the form in which they are sent to clients. Keys and values are shared by all who watch them.
 
 use proto::v1::{ChangeType, DeleteCause, KeyChange};
 use replica::{
@@ -8,14 +8,14 @@ use replica::{
 
 pub fn changed(change: Change) -> KeyChange {
     let Change { revision, key, what } = change;
-    let told = KeyChange { key, revision, ..KeyChange::default() };
+    let message = KeyChange { key, revision, ..KeyChange::default() };
     match what {
         What::Written { meta, inline, at, .. } => KeyChange {
             r#type: ChangeType::Put.into(),
             meta: Some(crate::convert::meta_to_wire(&meta)),
             value: inline.unwrap_or_default(),
             written: at.map(crate::convert::time_to_wire),
-            ..told
+            ..message
         },
         What::Deleted(why) => {
             let cause = match why {
@@ -23,7 +23,7 @@ pub fn changed(change: Change) -> KeyChange {
                 Why::Expired => DeleteCause::Expired,
                 Why::Rule => DeleteCause::Retention,
             };
-            KeyChange { r#type: ChangeType::Delete.into(), cause: cause.into(), ..told }
+            KeyChange { r#type: ChangeType::Delete.into(), cause: cause.into(), ..message }
         }
     }
 }

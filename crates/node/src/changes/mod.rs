@@ -5,7 +5,7 @@
 //!
 //! What a write costs does not depend on how many watch other keys. The applying thread finds the watchers of
 //! a key by their prefix, and only notes that they are to be woken. [`Changes::wake`] wakes a few of them every
-//! [`WAKE_PAUSE_MS`], so each is told many changes together when there are many.
+//! [`WAKE_PAUSE_MS`], so each gets many changes together when there are many.
 //!
 //! Of the locks, only the last entry that changed any is known here.
 
@@ -30,7 +30,7 @@ use tokio::{
 };
 
 use self::{
-    ring::{Limits, Place, Ring, size},
+    ring::{Limits, Position, Ring, size},
     waiting::Waiting,
 };
 
@@ -41,7 +41,7 @@ pub use ring::Batch;
 const LIMITS: Limits = Limits { changes: 65_536, bytes: 16 << 20 };
 pub const WATCHERS_MAX: usize = 1_024;
 const WAKE_PAUSE_MS: u64 = 5;
-/// Watchers that are woken between two pauses. Telling a thousand of them each write at once would take the
+/// Watchers that are woken between two pauses. Notifying a thousand of them of each write at once would take the
 /// processor from the writes.
 const WAKES_AT_ONCE: usize = 20;
 /// How often to look whether the applying thread has appended what the state already shows.
@@ -71,14 +71,14 @@ struct Inner {
     turned: Limits,
 }
 
-/// What the applying thread tells a watcher.
+/// What the apply thread signals to a watcher.
 struct Call {
     /// The first change that it has to look at; [`NOTHING`] while it waits.
     from: AtomicU64,
     wake: Notify,
 }
 
-const NOTHING: Place = Place::MAX;
+const NOTHING: Position = Position::MAX;
 
 /// Reads the changes of the keys with a prefix.
 pub struct Watcher {
@@ -153,9 +153,9 @@ impl Changes {
         let mut inner = self.lock();
         let Inner { ring, waiting, called, turned, .. } = &mut *inner;
         for change in changes {
-            let place = ring.end();
+            let position = ring.end();
             waiting.take(&change.key, |call| {
-                call.from.store(place, Relaxed);
+                call.from.store(position, Relaxed);
                 called.push(call);
             });
             turned.changes += 1;
@@ -184,7 +184,7 @@ impl Changes {
         }
         let after = after.unwrap_or(inner.ring.through());
         let missed = Missed { begin_after: inner.ring.since() };
-        let from = inner.ring.place_after(after).ok_or(Refusal::Missed(missed))?;
+        let from = inner.ring.position_after(after).ok_or(Refusal::Missed(missed))?;
         inner.watchers += 1;
         if !std::mem::replace(&mut inner.is_waking, true) {
             tokio::spawn(self.clone().wake());
@@ -322,17 +322,17 @@ mod tests {
     async fn only_those_are_woken_whose_keys_change() {
         let changes = Arc::new(Changes::default());
         changes.begin(4);
-        let [cams, all, door] =
-            ["cams/", "", "cams/door"].map(|prefix| changes.watch(Bytes::from(prefix), None).unwrap());
-        for watcher in [&cams, &all, &door] {
+        let [cams, all, front] =
+            ["cams/", "", "cams/front"].map(|prefix| changes.watch(Bytes::from(prefix), None).unwrap());
+        for watcher in [&cams, &all, &front] {
             assert_eq!(watcher.read(Index::MAX).unwrap().complete, 4);
         }
         changes.append(of_keys(vec![deleted("cams/attic", 5), deleted("notes", 6)]), 7);
         assert!(is_called(&cams).await && is_called(&all).await);
-        assert!(!is_called(&door).await);
+        assert!(!is_called(&front).await);
         assert_eq!(keys(&cams.read(Index::MAX).unwrap()), ["cams/attic"]);
         assert_eq!(keys(&all.read(Index::MAX).unwrap()), ["cams/attic", "notes"]);
-        let nothing = door.read(Index::MAX).unwrap();
+        let nothing = front.read(Index::MAX).unwrap();
         assert_eq!((keys(&nothing), nothing.complete), (vec![], 7), "but all learn how far they are");
     }
 
@@ -346,7 +346,7 @@ mod tests {
         }
         assert_eq!(busy.check(), Err(Missed { begin_after: 12 }));
         assert_eq!(busy.read(Index::MAX).unwrap_err(), Missed { begin_after: 12 });
-        assert!(is_called(&idle).await, "it is told now and then how far it is");
+        assert!(is_called(&idle).await, "it gets its progress periodically");
         assert_eq!(idle.read(Index::MAX).unwrap().complete, 20);
         let late = changes.watch(Bytes::from("a"), Some(11));
         assert_eq!(late.err(), Some(Refusal::Missed(Missed { begin_after: 12 })));
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn there_is_a_place_again_when_a_watcher_has_gone() {
+    async fn dropped_watcher_frees_its_slot() {
         let changes = Arc::new(Changes::default());
         let watch = || changes.watch(Bytes::new(), None);
         let mut watchers: Vec<Watcher> = (0..WATCHERS_MAX).map(|_| watch().unwrap()).collect();

@@ -3,15 +3,15 @@
 //! Invariants:
 //! - all changes after `since` and up to `through` are here;
 //! - a revision is here as a whole or not at all;
-//! - each change has a place of its own, which no later change gets.
+//! - each change has its own position, which no later change gets.
 
 use std::{collections::VecDeque, mem::size_of};
 
 use proto::v1::KeyChange;
 use raft::Index;
 
-/// The place of a change, counted since the node started.
-pub type Place = u64;
+/// The position of a change, counted since the node started.
+pub type Position = u64;
 
 /// Changes that are looked at for one batch. Others wait meanwhile.
 const LOOKS_MAX: usize = 1_024;
@@ -28,7 +28,7 @@ pub struct Ring {
     pub limits: Limits,
     changes: VecDeque<KeyChange>,
     bytes: usize,
-    first: Place,
+    first: Position,
     since: Index,
     through: Index,
 }
@@ -40,7 +40,7 @@ pub struct Batch {
     /// With these, all changes up to this revision have been read; 0 if more of the last revision follow.
     pub complete: Index,
     /// Where to go on.
-    pub next: Place,
+    pub next: Position,
     /// Nothing follows for now.
     pub is_last: bool,
 }
@@ -57,7 +57,7 @@ impl Ring {
 
     /// Forgets everything, because it is not known what has led to this position.
     pub fn begin(&mut self, applied: Index) {
-        // One place stays empty: those who would read there learn that they have missed something.
+        // One position stays empty: those who would read there learn that they have missed something.
         self.first = self.end() + 1;
         self.changes.clear();
         self.bytes = 0;
@@ -82,12 +82,12 @@ impl Ring {
         }
     }
 
-    /// The place that the next change gets.
-    pub fn end(&self) -> Place {
-        self.first + self.changes.len() as Place
+    /// The position that the next change gets.
+    pub fn end(&self) -> Position {
+        self.first + self.changes.len() as Position
     }
 
-    pub fn first(&self) -> Place {
+    pub fn first(&self) -> Position {
         self.first
     }
 
@@ -99,22 +99,22 @@ impl Ring {
         self.through
     }
 
-    /// The place of the first change after this revision; `None` if some of them are gone.
-    pub fn place_after(&self, revision: Index) -> Option<Place> {
+    /// The position of the first change after this revision; `None` if some of them are gone.
+    pub fn position_after(&self, revision: Index) -> Option<Position> {
         let before = self.changes.partition_point(|change| change.revision <= revision);
-        (revision >= self.since).then_some(self.first + before as Place)
+        (revision >= self.since).then_some(self.first + before as Position)
     }
 
     /// The next changes of keys with this prefix, up to the revision `until`; `None` if some of them are
     /// gone.
-    pub fn read(&self, from: Place, prefix: &[u8], until: Index) -> Option<Batch> {
+    pub fn read(&self, from: Position, prefix: &[u8], until: Index) -> Option<Batch> {
         let skipped = usize::try_from(from.checked_sub(self.first)?).ok()?;
         let (mut changes, mut bytes, mut last) = (Vec::new(), 0, 0);
         for (next, change) in (from..).zip(self.changes.range(skipped..)) {
             if change.revision > until {
                 return Some(Batch { changes, complete: until, next, is_last: false });
             }
-            if next - from >= LOOKS_MAX as Place || bytes > BATCH_BYTES {
+            if next - from >= LOOKS_MAX as Position || bytes > BATCH_BYTES {
                 let complete = if change.revision == last { 0 } else { last };
                 return Some(Batch { changes, complete, next, is_last: false });
             }
@@ -158,11 +158,11 @@ mod tests {
         ring.push(change("f", 16, 0));
         ring.advance(16);
         assert_eq!((ring.since(), ring.end() - ring.first()), (12, 2));
-        assert_eq!(ring.place_after(11), None);
-        let rest = ring.read(ring.place_after(12).unwrap(), b"", Index::MAX).unwrap();
+        assert_eq!(ring.position_after(11), None);
+        let rest = ring.read(ring.position_after(12).unwrap(), b"", Index::MAX).unwrap();
         assert_eq!((rest.changes.len(), rest.complete, rest.is_last), (2, 16, true));
-        assert_eq!(ring.place_after(14).unwrap(), ring.end() - 1);
-        assert_eq!(ring.place_after(16).unwrap(), ring.end());
+        assert_eq!(ring.position_after(14).unwrap(), ring.end() - 1);
+        assert_eq!(ring.position_after(16).unwrap(), ring.end());
     }
 
     #[test]
@@ -183,16 +183,16 @@ mod tests {
             ring.push(change("k", revision, 20 << 10));
         }
         ring.advance(20);
-        let (mut from, mut told) = (ring.place_after(10).unwrap(), Vec::new());
+        let (mut from, mut received) = (ring.position_after(10).unwrap(), Vec::new());
         loop {
             let batch = ring.read(from, b"k", Index::MAX).unwrap();
-            told.push((batch.changes.len(), batch.complete));
+            received.push((batch.changes.len(), batch.complete));
             from = batch.next;
             if batch.is_last {
                 break;
             }
         }
-        assert_eq!(told, [(2, 0), (2, 12), (1, 20)]);
+        assert_eq!(received, [(2, 0), (2, 12), (1, 20)]);
     }
 
     #[test]
@@ -202,7 +202,7 @@ mod tests {
             ring.push(change("k", revision, 0));
         }
         ring.advance(15);
-        let some = ring.read(ring.place_after(10).unwrap(), b"", 13).unwrap();
+        let some = ring.read(ring.position_after(10).unwrap(), b"", 13).unwrap();
         assert_eq!((some.changes.len(), some.complete, some.is_last), (3, 13, false));
         let rest = ring.read(some.next, b"", Index::MAX).unwrap();
         assert_eq!(rest.changes.first().unwrap().revision, 14);
@@ -216,6 +216,6 @@ mod tests {
         let end = ring.end();
         ring.begin(50);
         assert!(ring.read(end, b"", Index::MAX).is_none());
-        assert_eq!((ring.place_after(49), ring.place_after(50)), (None, Some(ring.end())));
+        assert_eq!((ring.position_after(49), ring.position_after(50)), (None, Some(ring.end())));
     }
 }

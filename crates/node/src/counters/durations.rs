@@ -22,7 +22,7 @@ pub struct Durations {
     sum_ns: AtomicU64,
 }
 
-/// The totals of a histogram at one moment.
+/// The totals of a histogram at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Tally {
     /// How many durations were no longer than each bound.

@@ -29,7 +29,7 @@ pub struct Counts {
     pub writes_unknown: Count,
     /// Blobs fetched from another node, because they were missing or damaged here.
     pub blobs_repaired: Count,
-    /// Watches that could not be told everything, because changes were not kept any more.
+    /// Watches that missed changes, because those were no longer kept.
     pub watches_too_old: Count,
     buckets: Mutex<Vec<Bucket>>,
     pub started: Instant,

@@ -52,7 +52,7 @@ pub enum CredentialsError {
     File { path: String, error: io::Error },
     #[error(
         "{path} is damaged: {why}. Put it back as it was; or move the data directory away, start the node \
-         and join anew with a token: the board then \
+         and join again with a token: the board then \
          is a new node"
     )]
     Damaged { path: String, why: String },
@@ -140,7 +140,7 @@ impl NodeCredentials {
                 voters: founding.voters,
             }),
         };
-        let body = toml::to_string(&disk).expect("papers always have a form");
+        let body = toml::to_string(&disk).expect("credentials always serialize");
         replace(path, format!("{PREAMBLE}{body}").as_bytes()).map_err(|error| file(path, error))
     }
 }

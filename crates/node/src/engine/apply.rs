@@ -34,7 +34,7 @@ pub struct Apply {
     pub log: Arc<dyn LogStore>,
     pub home: Arc<dyn StateHome>,
     pub state: ActiveState,
-    /// Of the state in force.
+    /// Of the active state.
     pub applier: Applier,
     pub generation: u64,
     pub inbox: Arc<Inbox>,
@@ -92,7 +92,7 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
 impl Apply {
     fn entries(&mut self, entries: &[raft::Entry]) -> Result<Input, replica::Error> {
         let mut applied = self.applier.apply(entries)?;
-        // Before anybody hears that these entries are applied: who watches from then on must not be told them.
+        // Before anybody hears that these entries are applied: who watches from then on must not get them.
         self.changes.append(std::mem::take(&mut applied.changes), applied.through.index);
         for blob in &applied.blobs {
             let _ = self.blobs.send(News::Named(*blob));
@@ -112,7 +112,7 @@ impl Apply {
         let before = std::mem::replace(&mut self.generation, generation);
         forget(old, before, self.home.clone());
         let _ = self.blobs.send(News::Replaced);
-        log::info!(generation, applied:% = position.applied; "a snapshot is in force");
+        log::info!(generation, applied:% = position.applied; "a snapshot is installed");
         Ok(Input::Switched(position))
     }
 }
@@ -126,7 +126,7 @@ fn forget(old: Arc<dyn StateStore>, generation: u64, home: Arc<dyn StateHome>) {
         }
         drop(old);
         if let Err(error) = home.remove(generation) {
-            log::warn!(generation, error:%; "a state that is no longer in force could not be removed");
+            log::warn!(generation, error:%; "a replaced state could not be removed");
         }
     };
     thread::Builder::new().name("old state".into()).spawn(work).expect("the system has threads left");

@@ -27,7 +27,7 @@ use super::{Watchdog, run::Run};
 /// their size within a few MiB.
 const MESSAGES_MAX: usize = 4_096;
 
-/// While more requests are under way, new ones gather for the engine's own thread.
+/// While more requests are in flight, new ones gather for the engine's own thread.
 const QUIET_REQUESTS_MAX: usize = 8;
 /// How often another thread takes a turn before it leaves the rest to the engine's own thread.
 const TURNS_MAX: usize = 4;
@@ -96,7 +96,7 @@ pub struct Inbox {
     /// The engine, for whoever has something for it. Absent before it starts and after it has ended.
     engine: Mutex<Option<Run>>,
     /// Requests that waited for their answers after the last turn.
-    under_way: AtomicUsize,
+    in_flight: AtomicUsize,
 }
 
 /// The client queue is full; the request was not accepted.
@@ -110,7 +110,7 @@ impl Inbox {
             arrived: Condvar::new(),
             requests_max,
             engine: Mutex::new(None),
-            under_way: AtomicUsize::new(0),
+            in_flight: AtomicUsize::new(0),
         }
     }
 
@@ -145,8 +145,8 @@ impl Inbox {
     /// Queues several requests at once. Those that do not fit are refused as overloaded.
     pub fn requests(&self, mut batch: Vec<Request>) {
         let mut mail = self.mail.lock().unwrap();
-        let room = self.requests_max.saturating_sub(mail.requests.len());
-        let beyond = batch.split_off(room.min(batch.len()));
+        let capacity = self.requests_max.saturating_sub(mail.requests.len());
+        let beyond = batch.split_off(capacity.min(batch.len()));
         mail.requests.append(&mut batch);
         drop(mail);
         for request in beyond {
@@ -155,14 +155,14 @@ impl Inbox {
         self.attend_if_quiet();
     }
 
-    /// Tells the engine to end.
+    /// Signals the engine to stop.
     pub fn stop(&self) {
         self.mail.lock().unwrap().stop = true;
         self.arrived.notify_one();
     }
 
     fn attend_if_quiet(&self) {
-        match self.under_way.load(Ordering::Relaxed) <= QUIET_REQUESTS_MAX {
+        match self.in_flight.load(Ordering::Relaxed) <= QUIET_REQUESTS_MAX {
             true => self.attend(),
             false => self.arrived.notify_one(),
         }
@@ -197,17 +197,17 @@ impl Inbox {
             std::mem::take(&mut *mail)
         };
         engine.turn(mail);
-        self.under_way.store(engine.under_way(), Ordering::Relaxed);
+        self.in_flight.store(engine.in_flight(), Ordering::Relaxed);
         true
     }
 
-    /// Runs the engine until it is told to end.
-    pub(super) fn run(&self, engine: Run, pulse: &Watchdog) {
+    /// Runs the engine until it is stopped.
+    pub(super) fn run(&self, engine: Run, watchdog: &Watchdog) {
         let mut next_tick = engine.next_tick();
         *self.engine.lock().unwrap() = Some(engine);
         loop {
             self.wait(next_tick);
-            pulse.steps();
+            watchdog.steps();
             let mut engine = self.engine.lock().unwrap();
             let running = engine.as_mut().expect("only this thread ends it");
             if self.turn(running) {
@@ -226,8 +226,8 @@ impl Inbox {
     /// Waits until something is there, at most until `until`.
     fn wait(&self, until: Instant) {
         let mail = self.mail.lock().unwrap();
-        let patience = until.saturating_duration_since(Instant::now());
-        drop(self.arrived.wait_timeout_while(mail, patience, |mail| mail.is_empty()).unwrap());
+        let timeout = until.saturating_duration_since(Instant::now());
+        drop(self.arrived.wait_timeout_while(mail, timeout, |mail| mail.is_empty()).unwrap());
     }
 }
 
@@ -257,11 +257,11 @@ mod tests {
         assert!(inbox.request(read(5)).is_err());
         let mail = std::mem::take(&mut *inbox.mail.lock().unwrap());
         assert_eq!(mail.requests.len(), 3);
-        inbox.request(read(6)).expect("there is room again");
+        inbox.request(read(6)).expect("there is space again");
     }
 
     #[test]
-    fn peers_and_clients_take_no_place_of_each_other() {
+    fn peers_and_clients_have_separate_limits() {
         let inbox = Inbox::new(1);
         let (answers, _answered) = unbounded_channel();
         inbox.requests(

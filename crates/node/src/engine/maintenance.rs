@@ -26,7 +26,7 @@ pub fn start(
     inbox: Arc<Inbox>,
     fatal: Fatal,
 ) -> Worker<Job> {
-    Worker::spawn("upkeep", move |jobs| {
+    Worker::spawn("maintenance", move |jobs| {
         for job in jobs {
             let done = match job {
                 Job::Flush(index) => state.get().flush_up_to(index).map(Input::Flushed),

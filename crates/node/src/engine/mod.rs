@@ -59,7 +59,7 @@ pub use snapshot_requests::{SnapshotRequests, Wanted};
 
 pub use inbox::{Full, Inbox, ReplyTo, Request};
 pub use status::{EngineStatus, PeerStatus};
-pub use waiting::PATIENCE as ROOM_PATIENCE;
+pub use waiting::SPACE_TIMEOUT;
 pub use watchdog::Watchdog;
 
 /// Length of the core's tick.
@@ -79,8 +79,8 @@ pub struct Stores {
 pub struct Engine {
     inbox: Arc<Inbox>,
     status: watch::Receiver<Arc<EngineStatus>>,
-    pulse: Arc<Watchdog>,
-    sync_pulse: Arc<Watchdog>,
+    watchdog: Arc<Watchdog>,
+    sync_watchdog: Arc<Watchdog>,
     /// The queue of the apply thread. It is dropped to let that thread end.
     repairs: Mutex<Option<mpsc::Sender<apply::Job>>>,
     thread: Mutex<Option<thread::JoinHandle<()>>>,
@@ -105,7 +105,7 @@ pub struct Surroundings {
     pub counts: Arc<Counts>,
     pub fatal: Fatal,
     pub requests_max: usize,
-    /// Whether full disks will have room again without anybody's help, so that writes wait for it.
+    /// Whether full disks will have space again without anybody's help, so that writes wait for it.
     pub is_reclaiming: Arc<AtomicBool>,
 }
 
@@ -126,14 +126,14 @@ impl Engine {
             blobs: around.blobs.clone(),
             changes: around.changes,
         };
-        let (pulse, sync_pulse) = (Arc::new(Watchdog::default()), Arc::new(Watchdog::default()));
+        let (watchdog, sync_watchdog) = (Arc::new(Watchdog::default()), Arc::new(Watchdog::default()));
         let settled = Arc::new(Mutex::new(replica.settled()));
         let jobs = Jobs {
             persist: persist::start(
                 log.clone(),
                 (anchor, settled.clone()),
                 inbox.clone(),
-                sync_pulse.clone(),
+                sync_watchdog.clone(),
                 around.counts,
                 fatal.clone(),
             ),
@@ -171,11 +171,11 @@ impl Engine {
         let thread = thread::Builder::new()
             .name("engine".into())
             .spawn({
-                let (inbox, pulse) = (inbox.clone(), pulse.clone());
-                move || inbox.run(run, &pulse)
+                let (inbox, watchdog) = (inbox.clone(), watchdog.clone());
+                move || inbox.run(run, &watchdog)
             })
             .expect("the system has threads left");
-        Engine { inbox, status, pulse, sync_pulse, repairs, thread: Mutex::new(Some(thread)) }
+        Engine { inbox, status, watchdog, sync_watchdog, repairs, thread: Mutex::new(Some(thread)) }
     }
 
     pub fn inbox(&self) -> &Arc<Inbox> {
@@ -193,17 +193,17 @@ impl Engine {
 
     /// Progress of the engine's own thread, which is never idle. It gets on only while the engine is not held up
     /// on another thread either.
-    pub fn pulse(&self) -> &Watchdog {
-        &self.pulse
+    pub fn watchdog(&self) -> &Watchdog {
+        &self.watchdog
     }
 
     /// Progress of the thread that syncs the log.
-    pub fn sync_pulse(&self) -> &Watchdog {
-        &self.sync_pulse
+    pub fn sync_watchdog(&self) -> &Watchdog {
+        &self.sync_watchdog
     }
 
-    pub fn set_disk_space(&self, room: DiskSpace) {
-        self.inbox.complete([Input::DiskSpace(room)]);
+    pub fn set_disk_space(&self, space: DiskSpace) {
+        self.inbox.complete([Input::DiskSpace(space)]);
     }
 
     /// Queues a request. The answer may never come, so the caller must set a deadline.
@@ -213,7 +213,7 @@ impl Engine {
     }
 
     /// Transfers leadership to a suitable voter, and waits until another node leads.
-    pub async fn hand_over(&self, patience: Duration) -> Result<NodeId, NoHeir> {
+    pub async fn hand_over(&self, limit: Duration) -> Result<NodeId, NoHeir> {
         let mut statuses = self.watch();
         let answer =
             self.request(|reply| Request::Transfer { to: None, reply }).map_err(|_| NoHeir::TooSlow)?;
@@ -226,7 +226,7 @@ impl Engine {
                 statuses.wait_for(|status| status.role != RoleName::Leader && status.leader.is_some()).await;
             another.ok().and_then(|status| status.leader).ok_or(NoHeir::TooSlow)
         };
-        timeout(patience, handed_over).await.unwrap_or(Err(NoHeir::TooSlow))
+        timeout(limit, handed_over).await.unwrap_or(Err(NoHeir::TooSlow))
     }
 
     /// Has the apply thread replace a damaged record by a peer's copy, and returns whether it did. Blocks until

@@ -17,8 +17,8 @@ use tokio::sync::mpsc;
 /// the network.
 const OUTBOUND_MAX: usize = 1_024;
 /// Streams to nodes that are not members.
-const STRANGERS_MAX: usize = 16;
-const STRANGER_IDLE_MS: u64 = 30_000;
+const NON_MEMBERS_MAX: usize = 16;
+const NON_MEMBER_IDLE_MS: u64 = 30_000;
 
 /// A new peer and the queue of what is sent to it; the stream ends when the queue is closed.
 pub type NewPeer = (NodeId, mpsc::Receiver<Envelope>);
@@ -53,14 +53,14 @@ impl Outbound {
         for id in members {
             self.queue(id).member = true;
         }
-        let idle = Duration::from_millis(STRANGER_IDLE_MS);
+        let idle = Duration::from_millis(NON_MEMBER_IDLE_MS);
         self.queues.retain(|_, queue| queue.member || queue.used.elapsed() < idle);
     }
 
     pub fn send(&mut self, envelopes: Vec<Envelope>) {
         for envelope in envelopes {
-            let strangers = self.queues.values().filter(|queue| !queue.member).count();
-            if strangers >= STRANGERS_MAX && !self.queues.contains_key(&envelope.to) {
+            let non_members = self.queues.values().filter(|queue| !queue.member).count();
+            if non_members >= NON_MEMBERS_MAX && !self.queues.contains_key(&envelope.to) {
                 continue;
             }
             let queue = self.queue(envelope.to);

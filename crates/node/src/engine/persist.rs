@@ -35,7 +35,7 @@ pub fn start(
     log: Arc<dyn LogStore>,
     (anchor, settled): (Anchor, Arc<Mutex<LogId>>),
     inbox: Arc<Inbox>,
-    pulse: Arc<Watchdog>,
+    watchdog: Arc<Watchdog>,
     counts: Arc<Counts>,
     fatal: Fatal,
 ) -> Worker<Job> {
@@ -49,7 +49,7 @@ pub fn start(
         dirty: false,
     };
     Worker::spawn("persist", move |jobs| {
-        if let Err(error) = (Persist { log, anchor, inbox, pulse, counts, jobs }).until_closed() {
+        if let Err(error) = (Persist { log, anchor, inbox, watchdog, counts, jobs }).until_closed() {
             fatal.report("the log", &error);
         }
     })
@@ -59,7 +59,7 @@ struct Persist {
     log: Arc<dyn LogStore>,
     anchor: Telltale,
     inbox: Arc<Inbox>,
-    pulse: Arc<Watchdog>,
+    watchdog: Arc<Watchdog>,
     counts: Arc<Counts>,
     jobs: Receiver<Job>,
 }
@@ -70,12 +70,12 @@ impl Persist {
             let first = match self.jobs.try_recv() {
                 Err(TryRecvError::Empty) => {
                     self.log.prepare()?;
-                    self.pulse.rests();
+                    self.watchdog.rests();
                     self.anchor.wait(&self.jobs)
                 }
                 waited => waited.map_err(|_| RecvTimeoutError::Disconnected),
             };
-            self.pulse.steps();
+            self.watchdog.steps();
             let first = match first {
                 Ok(job) => job,
                 Err(RecvTimeoutError::Timeout) => {
@@ -87,16 +87,16 @@ impl Persist {
             let group = self.gather(first);
             let (seqs, batches): (Vec<Seq>, Vec<Batch>) =
                 group.into_iter().map(|job| (job.seq, job.batch)).unzip();
-            tell_before(&batches);
+            log_before(&batches);
             let begun = Instant::now();
             self.log.persist(&batches)?;
             self.counts.log_syncs.add(begun.elapsed());
             self.log.check()?;
-            tell_of(&batches);
+            log_synced(&batches);
             self.inbox.complete(seqs.into_iter().map(Input::Persisted));
             self.anchor.follow(&batches);
             if self.anchor.is_due() {
-                self.pulse.steps();
+                self.watchdog.steps();
                 self.anchor.write()?;
             }
         }
@@ -117,7 +117,7 @@ impl Persist {
 
 /// Logged before the write: as soon as the batch may be on the disk, earlier log lines about the
 /// replaced entries no longer hold.
-fn tell_before(batches: &[Batch]) {
+fn log_before(batches: &[Batch]) {
     if let Some(from) =
         batches.iter().filter(|batch| batch.install.is_none()).filter_map(|batch| batch.truncate).min()
     {
@@ -127,7 +127,7 @@ fn tell_before(batches: &[Batch]) {
 
 /// Logged after the sync and before anything that follows from it: a restart must never undo what is logged
 /// here.
-fn tell_of(batches: &[Batch]) {
+fn log_synced(batches: &[Batch]) {
     if let Some(hard) = batches.iter().rev().find_map(|batch| batch.hard) {
         let vote = hard.vote.map_or("nobody".into(), |id| id.to_string());
         log::info!(term = hard.term.0, vote = vote.as_str(); "term and vote are on the disk");

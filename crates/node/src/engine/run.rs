@@ -92,7 +92,7 @@ impl Run {
     }
 
     /// The number of requests that wait for their answers.
-    pub fn under_way(&self) -> usize {
+    pub fn in_flight(&self) -> usize {
         self.tickets.len()
     }
 

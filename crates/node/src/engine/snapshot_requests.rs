@@ -62,7 +62,7 @@ mod tests {
 
     /// A slow engine has a snapshot in its inbox, and asks for the same one again before it reads the inbox.
     #[tokio::test]
-    async fn what_was_handed_over_is_not_begun_anew_before_the_replica_has_seen_it() {
+    async fn delivered_snapshot_is_not_fetched_again() {
         let mark = LogId { term: Term(3), index: 70 };
         let wanted =
             move |generation, staged| Wanted { fetch: Fetch { from: NodeId(2), mark }, generation, staged };

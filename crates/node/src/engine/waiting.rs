@@ -1,11 +1,11 @@
-//! Writes that wait for room.
+//! Writes that wait for free space.
 //!
-//! When a disk is nearly full, buckets that allow it lose their oldest values, and the room of these comes back
+//! When a disk is nearly full, buckets that allow it lose their oldest values, and their space comes back
 //! within seconds. A camera that writes faster than that would meet a full disk in the meantime. Its writes
 //! wait instead of being refused, so it becomes as slow as the disks are.
 //!
 //! Invariants:
-//! - a write waits for [`PATIENCE`] at most, and at most [`WRITES_MAX`] wait; others are refused as usual;
+//! - a write waits for [`SPACE_TIMEOUT`] at most, and at most [`WRITES_MAX`] wait; others are refused as usual;
 //! - nobody knows of a write while it waits, so it can be refused at the end.
 
 use std::{
@@ -20,13 +20,13 @@ use std::{
 use super::Request;
 
 /// Shorter than the time after which the outcome of a write is unknown.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Each has 64 KiB at most.
 const WRITES_MAX: usize = 512;
 
 #[derive(Debug, Default)]
 pub struct Waiting {
-    /// Whether room will come back without anybody's help.
+    /// Whether space will come back without anybody's help.
     is_reclaiming: Arc<AtomicBool>,
     writes: VecDeque<(Instant, Request)>,
 }
@@ -36,7 +36,7 @@ impl Waiting {
         Waiting { is_reclaiming, writes: VecDeque::new() }
     }
 
-    /// Keeps a write that would be refused for want of room, and returns all other requests. `is_refusing` is
+    /// Keeps a write that would be refused for lack of space, and returns all other requests. `is_refusing` is
     /// asked only if it matters, because it looks at all voters.
     pub fn keep(
         &mut self,
@@ -57,7 +57,7 @@ impl Waiting {
 
     /// The writes whose wait has ended: all of them once nothing is refused any more.
     pub fn ended(&mut self, is_refusing: impl FnOnce() -> bool, now: Instant) -> Vec<Request> {
-        let overdue = self.writes.iter().take_while(|(since, _)| now.duration_since(*since) >= PATIENCE);
+        let overdue = self.writes.iter().take_while(|(since, _)| now.duration_since(*since) >= SPACE_TIMEOUT);
         let ended = match self.writes.is_empty() || is_refusing() {
             true => overdue.count(),
             false => self.writes.len(),
@@ -85,26 +85,29 @@ mod tests {
     }
 
     #[test]
-    fn writes_wait_while_room_is_coming_but_not_for_long() {
+    fn writes_wait_briefly_for_reclaimed_space() {
         let is_coming = Arc::new(AtomicBool::new(false));
         let mut waiting = Waiting::new(is_coming.clone());
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
-        assert!(waiting.keep(put(), || true, start).is_some(), "nobody makes room, so it is refused at once");
+        assert!(
+            waiting.keep(put(), || true, start).is_some(),
+            "nothing frees space, so it is refused at once"
+        );
 
         is_coming.store(true, Ordering::Relaxed);
-        assert!(waiting.keep(put(), || false, start).is_some(), "there is room");
+        assert!(waiting.keep(put(), || false, start).is_some(), "there is space");
         let read = Request::Read { reply: ReplyTo::Queue(0, unbounded_channel().0) };
         assert!(waiting.keep(read, || true, start).is_some());
         let key = Key::new(b"front".to_vec()).unwrap();
         let delete = Operation::Delete { key, condition: Condition::Always };
-        assert!(waiting.keep(request(delete), || true, start).is_some(), "it makes room");
+        assert!(waiting.keep(request(delete), || true, start).is_some(), "it frees space");
 
         assert!(waiting.keep(put(), || true, start).is_none());
         assert!(waiting.keep(put(), || true, after(3)).is_none());
         assert_eq!(waiting.ended(|| true, after(4)).len(), 0);
         assert_eq!(waiting.ended(|| true, after(5)).len(), 1, "it is refused then");
-        assert_eq!(waiting.ended(|| false, after(6)).len(), 1, "there is room again");
+        assert_eq!(waiting.ended(|| false, after(6)).len(), 1, "there is space again");
     }
 
     #[test]

@@ -26,31 +26,31 @@ pub enum Asked {
     Held(Option<Lock>),
 }
 
-/// A place in the queue, which the caller leaves however its call ends.
-struct Place<'a> {
+/// A ticket in the queue, which the caller leaves however its call ends.
+struct Waiting<'a> {
     node: &'a Node,
     ticket: Ticket,
     is_served: bool,
 }
 
-impl Drop for Place<'_> {
+impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.node.locks.queue.lock().unwrap().leave(&self.ticket, self.is_served, Instant::now());
     }
 }
 
-impl Place<'_> {
+impl Waiting<'_> {
     fn is_first(&self) -> bool {
         self.node.locks.queue.lock().unwrap().is_first(&self.ticket)
     }
 }
 
-/// Takes a lock; waits for it in the queue if `patience` is not zero. Nobody gets a lock that others have waited
+/// Takes a lock; waits for it in the queue if `wait` is not zero. Nobody gets a lock that others have waited
 /// for, except a holder that has it already: it gets it again, which renews it.
-pub async fn take(node: &Arc<Node>, wanted: Lock, patience: Duration) -> Result<Asked, Error> {
-    let until = Instant::now() + patience;
+pub async fn take(node: &Arc<Node>, wanted: Lock, wait: Duration) -> Result<Asked, Error> {
+    let until = Instant::now() + wait;
     leads(node)?;
-    let mut place = match patience.is_zero() {
+    let mut waiting = match wait.is_zero() {
         true => None,
         false => Some(queue_up(node, &wanted)?),
     };
@@ -60,7 +60,7 @@ pub async fn take(node: &Arc<Node>, wanted: Lock, patience: Duration) -> Result<
         let taken = match &held {
             Some(own) if own.holder != wanted.holder => None,
             Some(own) => renew(node, &own.name, own.fence).await?.then(|| own.clone()),
-            None if is_next(node, &wanted, place.as_ref()) => {
+            None if is_next(node, &wanted, waiting.as_ref()) => {
                 match change_lock(node, LockChange::Take(wanted.clone())).await? {
                     LockOutcome::Taken { fence } => Some(Lock { fence, ..wanted.clone() }),
                     _ => None,
@@ -69,12 +69,12 @@ pub async fn take(node: &Arc<Node>, wanted: Lock, patience: Duration) -> Result<
             None => None,
         };
         if let Some(taken) = taken {
-            place.iter_mut().for_each(|place| place.is_served = true);
+            waiting.iter_mut().for_each(|waiting| waiting.is_served = true);
             return Ok(Asked::Taken(taken));
         }
-        match &place {
-            Some(place) if !is_last_look => {
-                let _ = timeout_at(until, place.ticket.turn.notified()).await;
+        match &waiting {
+            Some(waiting) if !is_last_look => {
+                let _ = timeout_at(until, waiting.ticket.turn.notified()).await;
             }
             _ => return Ok(Asked::Held(held)),
         }
@@ -82,24 +82,24 @@ pub async fn take(node: &Arc<Node>, wanted: Lock, patience: Duration) -> Result<
 }
 
 /// Whether nobody waits for a free lock who comes before this caller.
-fn is_next(node: &Node, wanted: &Lock, place: Option<&Place<'_>>) -> bool {
-    match place {
-        Some(place) => place.is_first(),
+fn is_next(node: &Node, wanted: &Lock, waiting: Option<&Waiting<'_>>) -> bool {
+    match waiting {
+        Some(waiting) => waiting.is_first(),
         None => node.locks.queue.lock().unwrap().may_go_first(&wanted.name, wanted.holder),
     }
 }
 
-fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<Place<'a>, Error> {
+fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<Waiting<'a>, Error> {
     let ticket = node.locks.queue.lock().unwrap().join(&wanted.name, wanted.holder);
     let ticket =
         ticket.ok_or_else(|| not_executed(Reason::Overloaded, "too many wait for locks; try again"))?;
-    Ok(Place { node, ticket, is_served: false })
+    Ok(Waiting { node, ticket, is_served: false })
 }
 
-/// Tells the leader that the holder is alive. Returns false if the lock is lost.
+/// Records that the holder is alive. Returns false if the lock is lost.
 pub async fn renew(node: &Arc<Node>, name: &str, fence: Index) -> Result<bool, Error> {
     let term = leads(node)?;
-    if !node.locks.hearing.lock().unwrap().hear(term.0, fence, Instant::now()) {
+    if !node.locks.leases.lock().unwrap().hear(term.0, fence, Instant::now()) {
         return Ok(false);
     }
     let held = read(node, name).await?;

@@ -4,9 +4,9 @@
 //! entry: the leader remembers when it last heard from each holder, and frees a lock by an entry once its
 //! holder has been silent for the lock's time.
 //!
-//! Invariants, for a holder that counts this time from the moment when it began its last successful renewal:
-//! - nobody else gets the lock before the holder's time is over. The leader counts from a later moment, the
-//!   arrival of the renewal; a new leader counts anew from when it has become the leader;
+//! Invariants, for a holder that counts this time from the start of its last successful renewal:
+//! - nobody else gets the lock before the holder's time is over. The leader counts from a later time, the
+//!   arrival of the renewal; a new leader counts again from when it has become the leader;
 //! - a renewal succeeds only if this node still led after it had arrived, which a read index proves. So each
 //!   later leader begins to count after that;
 //! - once the leader has begun to free a lock, the lock cannot be renewed;
@@ -54,7 +54,7 @@ pub async fn keep_locks(node: Arc<Node>) {
         } else if node.features.level() >= 3
             && let Err(why) = look(&node, &status, &mut seen).await
         {
-            log::debug!(reason = why.message(); "the locks of silent holders stay for the moment");
+            log::debug!(reason = why.message(); "the locks of silent holders stay for now");
         }
     }
     node.locks.queue.lock().unwrap().wake_all();
@@ -70,10 +70,10 @@ async fn look(node: &Arc<Node>, status: &EngineStatus, seen: &mut Option<(u64, I
         // Whoever frees a lock wakes the next one, unless its own call ended before the entry took effect.
         let is_free = |name: &str| held.binary_search_by(|lock| (*lock.name).cmp(name)).is_err();
         node.locks.queue.lock().unwrap().wake_free(is_free);
-        node.locks.hearing.lock().unwrap().see(status.term.0, held, Instant::now);
+        node.locks.leases.lock().unwrap().see(status.term.0, held, Instant::now);
         *seen = Some(now);
     }
-    let silent = node.locks.hearing.lock().unwrap().give_up(Instant::now());
+    let silent = node.locks.leases.lock().unwrap().give_up(Instant::now());
     for some in silent.chunks(FREED_AT_ONCE_MAX) {
         let mut freeing: JoinSet<_> = some.iter().cloned().map(|lock| expire(node.clone(), lock)).collect();
         while let Some(freed) = freeing.join_next().await {

@@ -26,10 +26,10 @@ use crate::{
 /// A change whose entry is not committed after this time has an unknown outcome.
 pub(crate) const CHANGE_TIMEOUT_MS: u64 = 10_000;
 /// How long to wait for a leader that was just elected, or for another change to end.
-pub(crate) const BUSY_PATIENCE_MS: u64 = 5_000;
+pub(crate) const BUSY_TIMEOUT_MS: u64 = 5_000;
 const BUSY_PAUSE_MS: u64 = 50;
 
-/// Adds a node to the cluster that has just told its feature level. This node must be the leader.
+/// Adds a node to the cluster that has just reported its feature level. This node must be the leader.
 pub async fn add_learner(
     node: &Arc<Node>,
     id: NodeId,
@@ -37,7 +37,7 @@ pub async fn add_learner(
     as_voter: bool,
     address: &Address,
 ) -> Result<(), Error> {
-    let turn = let_in(node, id, Newcomer::Told(level)).await?;
+    let turn = let_in(node, id, Newcomer::Reported(level)).await?;
     let add = wire::AddMember { node_id: id.0, as_voter, address: address.to_string() };
     change(node, &Asked::Add(add), Some(&turn)).await.map(drop)
 }
@@ -77,12 +77,12 @@ fn next_step(now: &Membership, asked: &Asked) -> Result<Option<Change>, Error> {
         Asked::Replace(replace) => {
             let old = NodeId(replace.old_id);
             match (now.voters.contains(&old), now.is_voter(id)) {
-                // The replacement is complete or under way.
+                // The replacement is complete or in progress.
                 (false, true) => None,
                 (true, true) => {
                     return Err(rejected(
                         Reason::NotAMember,
-                        "the one to take its place is a voter already; remove the old one instead",
+                        "its replacement is a voter already; remove the old one instead",
                     ));
                 }
                 (false, false) => {
@@ -117,7 +117,7 @@ fn answer(
                 .into(),
         ),
         Some(Intent::Replace(old)) => {
-            (CatchingUp, format!("it is a learner, and takes the place of {old} once it has caught up"))
+            (CatchingUp, format!("it is a learner, and replaces {old} once it has caught up"))
         }
         _ if now.is_joint() => {
             (Joint, "old and new voters both decide until the new ones have everything".into())
@@ -190,7 +190,7 @@ pub async fn change_member(node: &Arc<Node>, asked: Asked) -> Result<wire::Chang
     if let Asked::Remove(remove) = &asked {
         // Removals run one after another, because each is checked against the voters that the previous
         // one has left.
-        let turn = timeout(Duration::from_millis(BUSY_PATIENCE_MS), node.removal.of_another.lock()).await;
+        let turn = timeout(Duration::from_millis(BUSY_TIMEOUT_MS), node.removal.of_another.lock()).await;
         let _turn =
             turn.map_err(|_| not_executed(Reason::Busy, "another member is being removed; try again"))?;
         can_do_without(node, NodeId(remove.node_id)).await?;
@@ -294,7 +294,7 @@ async fn unless(
     let mut statuses = engine.watch();
     let written = statuses.wait_for(|now| now.term != before.term || why_not(now).is_none());
     tokio::select! {
-        _ = timeout_at(Instant::now() + Duration::from_millis(BUSY_PATIENCE_MS), written) => {}
+        _ = timeout_at(Instant::now() + Duration::from_millis(BUSY_TIMEOUT_MS), written) => {}
         failure = not_taken => return Err(refused(node, failure)),
     }
     let now = led(node)?;
@@ -313,7 +313,7 @@ async fn change(
     asked: &Asked,
     turn: Option<&Turn<'_>>,
 ) -> Result<wire::ChangeMemberResponse, Error> {
-    let patience = Instant::now() + Duration::from_millis(BUSY_PATIENCE_MS);
+    let limit = Instant::now() + Duration::from_millis(BUSY_TIMEOUT_MS);
     loop {
         let now = led(node)?;
         if turn.is_some_and(|turn| !turn.holds(&now)) {
@@ -330,10 +330,10 @@ async fn change(
         .await?;
         return match reply {
             Reply::Changed(id) => {
-                let now = membership_behind(node, id.index).await.unwrap_or(now.membership.clone());
+                let now = membership_after(node, id.index).await.unwrap_or(now.membership.clone());
                 Ok(answer(&now, asked, id.index, wire::ChangeStage::Done))
             }
-            Reply::NotExecuted(Failure::Busy) if Instant::now() < patience => {
+            Reply::NotExecuted(Failure::Busy) if Instant::now() < limit => {
                 sleep(Duration::from_millis(BUSY_PAUSE_MS)).await;
                 continue;
             }
@@ -354,10 +354,10 @@ async fn change(
 }
 
 /// Hands the leadership over, so that another node makes the change. A leader that removed itself would
-/// leave clients waiting whose writes are under way.
+/// leave clients waiting whose writes are in flight.
 async fn leave_it_to_another(node: &Arc<Node>) -> Error {
     let Some(member) = node.member() else { return not_leader(node, None) };
-    match member.engine.hand_over(Duration::from_millis(BUSY_PATIENCE_MS)).await {
+    match member.engine.hand_over(Duration::from_millis(BUSY_TIMEOUT_MS)).await {
         Ok(leader) => not_leader(node, Some(leader)),
         Err(NoHeir::Nobody) => not_executed(
             Reason::NotCaughtUp,
@@ -370,7 +370,7 @@ async fn leave_it_to_another(node: &Arc<Node>) -> Error {
 }
 
 /// The membership, once this node's status has reached `index`.
-async fn membership_behind(node: &Arc<Node>, index: u64) -> Option<Membership> {
+async fn membership_after(node: &Arc<Node>, index: u64) -> Option<Membership> {
     let mut statuses = member(node).ok()?.engine.watch();
     let status = timeout_at(
         Instant::now() + Duration::from_millis(CHANGE_TIMEOUT_MS),
@@ -381,11 +381,11 @@ async fn membership_behind(node: &Arc<Node>, index: u64) -> Option<Membership> {
 
 pub(crate) async fn ask(
     node: &Arc<Node>,
-    patience: Duration,
+    limit: Duration,
     make: impl FnOnce(ReplyTo) -> engine::Request,
 ) -> Result<Reply, Error> {
     let answer = member(node)?.engine.request(make).map_err(|_| refused(node, Failure::Overloaded))?;
-    match timeout_at(Instant::now() + patience, answer).await {
+    match timeout_at(Instant::now() + limit, answer).await {
         Ok(Ok(reply)) => Ok(reply),
         Ok(Err(_)) => {
             Err(unknown(Reason::Stopping, "the node stopped meanwhile; look at `rusty-kv member list`"))

@@ -1,12 +1,12 @@
 //! Feature levels: what is new in commands and records is used only once every member understands it.
 //!
-//! Released nodes end on a command that they do not know. So each node tells its highest level with its
-//! identity, and the leader raises the level in force by an entry of the log once all members have reached
+//! Released nodes end on a command that they do not know. So each node reports its highest level with its
+//! identity, and the leader raises the active level by an entry of the log once all members have reached
 //! it.
 //!
 //! Invariants:
 //! - the level never decreases, and no node of a lower level is taken in any more (`newcomers`);
-//! - whoever receives the leader's log counts, also one that is on its way in or out. Each must have told its
+//! - whoever receives the leader's log counts, also one that is on its way in or out. Each must have reported its
 //!   level on the stream that is up now. So the level waits for members that are off: their boards may come
 //!   back with any version;
 //! - a leader raises the level and takes nodes in by turns. A turn begins once everything in the leader's log
@@ -29,12 +29,12 @@ use crate::{
     requests::{blocking, member, read_barrier, write},
 };
 
-/// Between two looks, until this node's own level is in force.
+/// Between two looks, until this node's own level is active.
 const PERIOD_MS: u64 = 1_000;
 /// How long to wait for another turn to end.
-const TURN_PATIENCE_MS: u64 = 5_000;
+const TURN_TIMEOUT_MS: u64 = 5_000;
 
-/// Whether this level is in force. A node that has just started reads it from its log, so the answer may have
+/// Whether this level is active. A node that has just started reads it from its log, so the answer may have
 /// to wait until the node has caught up.
 pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Error> {
     if node.features.level() >= level {
@@ -49,7 +49,7 @@ pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Error> {
 #[derive(Debug)]
 pub struct Turn<'a> {
     _alone: MutexGuard<'a, ()>,
-    /// The level in force.
+    /// The active level.
     pub level: u32,
     /// The term in which that is certain; `None` if the level cannot rise while this node is a member.
     term: Option<Term>,
@@ -64,7 +64,7 @@ impl Turn<'_> {
 
 /// Waits for the turn. This node must be the leader.
 pub async fn take_turn(node: &Arc<Node>) -> Result<Turn<'_>, Error> {
-    let turn = timeout(Duration::from_millis(TURN_PATIENCE_MS), node.features.turn.lock()).await;
+    let turn = timeout(Duration::from_millis(TURN_TIMEOUT_MS), node.features.turn.lock()).await;
     let _alone = turn.map_err(|_| not_executed(Reason::Busy, "another node is being taken in; try again"))?;
     let level = node.features.level();
     if level >= LEVEL {
@@ -99,8 +99,8 @@ pub fn nothing() -> Command {
     Command { session: None, operation: Operation::Delete { key, condition: Condition::Revision(u64::MAX) } }
 }
 
-/// Follows the level in force, and raises it while this node is the leader. Ends when this node's own level
-/// is in force.
+/// Follows the active level, and raises it while this node is the leader. Ends when this node's own level
+/// is active.
 pub async fn keep_level(node: Arc<Node>) {
     while !node.is_stopping() {
         // A state that cannot be read is reported by whoever needs more of it.
@@ -120,11 +120,11 @@ pub async fn keep_level(node: Arc<Node>) {
 /// Raises the level to what all understand. Returns whether that is more than before.
 async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
     let Some(member) = node.member() else { return Ok(false) };
-    let higher_than = |in_force: u32, now: &EngineStatus| -> Result<Option<u32>, Error> {
+    let higher_than = |active: u32, now: &EngineStatus| -> Result<Option<u32>, Error> {
         if !now.settled_leader || now.changing {
             return Ok(None);
         }
-        Ok(Some(understood_by_all(node, now)?).filter(|level| *level > in_force))
+        Ok(Some(understood_by_all(node, now)?).filter(|level| *level > active))
     };
     if higher_than(node.features.level(), &member.engine.status())?.is_none() {
         return Ok(false);
@@ -133,7 +133,7 @@ async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
     let now = member.engine.status();
     let Some(level) = higher_than(turn.level, &now)?.filter(|_| turn.holds(&now)) else { return Ok(false) };
     write(node, Command { session: None, operation: Operation::Level(level) }, None).await?;
-    log::info!(level; "all members understand this feature level; it is in force");
+    log::info!(level; "all members understand this feature level; it is active");
     Ok(true)
 }
 
@@ -148,9 +148,9 @@ fn understood_by_all(node: &Node, now: &EngineStatus) -> Result<u32, Error> {
     Ok(common_level(receivers.filter(|id| *id != node.id), |id| node.book.streams.level_of(id)))
 }
 
-/// `told`: what a node told on its present stream, if there is one.
-fn common_level(receivers: impl Iterator<Item = NodeId>, told: impl Fn(NodeId) -> Option<u32>) -> u32 {
-    receivers.map(|id| told(id).unwrap_or(0)).fold(LEVEL, u32::min)
+/// `reported`: what a node reported on its present stream, if there is one.
+fn common_level(receivers: impl Iterator<Item = NodeId>, reported: impl Fn(NodeId) -> Option<u32>) -> u32 {
+    receivers.map(|id| reported(id).unwrap_or(0)).fold(LEVEL, u32::min)
 }
 
 /// An error that names who is in the way, until all members understand what belongs to this feature level.
@@ -199,8 +199,8 @@ mod tests {
     #[test]
     fn the_level_waits_for_whoever_is_older_or_off() {
         let [newer, equal, released, off] = [1, 2, 3, 4].map(NodeId);
-        let told = |id: NodeId| [Some(LEVEL + 1), Some(LEVEL), Some(0), None][id.0 as usize - 1];
-        let common = |receivers: &[NodeId]| common_level(receivers.iter().copied(), told);
+        let reported = |id: NodeId| [Some(LEVEL + 1), Some(LEVEL), Some(0), None][id.0 as usize - 1];
+        let common = |receivers: &[NodeId]| common_level(receivers.iter().copied(), reported);
         assert_eq!(common(&[]), LEVEL, "a cluster of one waits for nobody");
         assert_eq!(common(&[newer, equal]), LEVEL, "nobody raises it to more than it understands itself");
         assert_eq!(common(&[newer, released, equal]), 0);

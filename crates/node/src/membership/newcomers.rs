@@ -1,4 +1,4 @@
-//! Who may become a member: nobody that does not understand the feature level in force.
+//! Who may become a member: nobody that does not understand the active feature level.
 //!
 //! A released node would end on the first command that it does not know, and each of its starts after that.
 //! While such nodes are members the level is not raised, so they may take in more of their kind.
@@ -24,8 +24,8 @@ pub const UPGRADE: &str =
 /// Where a node's feature level is known from.
 #[derive(Clone, Debug)]
 pub enum Newcomer {
-    /// The node itself has just told its level.
-    Told(u32),
+    /// The node itself has just reported its level.
+    Reported(u32),
     /// The node has to be asked. An operator may have named its address.
     Unasked(Option<Address>),
 }
@@ -43,7 +43,7 @@ pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<
     let turn = take_turn(node).await?;
     let is_member = member(node)?.engine.status().membership.contains(id);
     let level = match newcomer {
-        Newcomer::Told(level) => Some(level),
+        Newcomer::Reported(level) => Some(level),
         Newcomer::Unasked(_) if is_member => node.book.level_of(id),
         Newcomer::Unasked(_) if turn.level == 0 => None,
         Newcomer::Unasked(named) => identify(node, id, named).await.map(|identity| identity.level),
@@ -62,12 +62,12 @@ pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<
     }
 }
 
-/// `told`: the level that the node understands, if it is known.
-fn judge(in_force: u32, told: Option<u32>, is_member: bool) -> Verdict {
-    match told {
-        Some(level) if level < in_force => Verdict::TooOld,
+/// `reported`: the level that the node understands, if it is known.
+fn judge(active: u32, reported: Option<u32>, is_member: bool) -> Verdict {
+    match reported {
+        Some(level) if level < active => Verdict::TooOld,
         // A member that is off has received everything until now, so it understood the level once.
-        None if in_force > 0 && !is_member => Verdict::Unheard,
+        None if active > 0 && !is_member => Verdict::Unheard,
         _ => Verdict::Welcome,
     }
 }
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn nobody_comes_in_who_would_end_on_the_log() {
-        for (in_force, told, is_member, expected) in [
+        for (active, reported, is_member, expected) in [
             (0, Some(0), false, Verdict::Welcome),
             (0, None, false, Verdict::Welcome),
             (1, Some(0), false, Verdict::TooOld),
@@ -88,7 +88,7 @@ mod tests {
             (1, Some(0), true, Verdict::TooOld),
             (1, None, true, Verdict::Welcome),
         ] {
-            assert_eq!(judge(in_force, told, is_member), expected, "{in_force} {told:?} {is_member}");
+            assert_eq!(judge(active, reported, is_member), expected, "{active} {reported:?} {is_member}");
         }
     }
 }

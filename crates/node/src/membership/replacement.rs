@@ -1,6 +1,6 @@
-//! Refills the places of voters that are gone.
+//! Replaces voters that are gone.
 //!
-//! *A board that comes back with an empty card takes the place of the voter that it was.* This happens only
+//! *A board that comes back with an empty card replaces the voter that it was.* This happens only
 //! if all of these conditions hold:
 //! - a new node shows the same board hint as a voter;
 //! - that voter has been silent for the configured time;
@@ -10,9 +10,9 @@
 //! node is a blank board in sight. In a closed cluster, where a board must first be let in, it can also be a
 //! learner that is meant to stay one.
 //!
-//! *A learner that fell silent before it became a voter gives up its place.* In a closed cluster, every board
-//! that is let in gets a voter's place at once, as long as there are any. A board that was wiped while it was
-//! joining would keep that place forever. So it keeps the place only until another learner can take it, and
+//! *A learner that fell silent before it became a voter gives up its slot.* In a closed cluster, every board
+//! that is let in gets a voter's slot at once, as long as there are any. A board that was wiped while it was
+//! joining would keep that slot forever. So it keeps the slot only until another learner can take it, and
 //! then stays a learner: nothing is lost if it comes back.
 //!
 //! The leader does this one membership change at a time. Each change follows from the membership alone, so if
@@ -47,7 +47,7 @@ const QUIET_MS: u64 = 2_000;
 
 /// Runs until the node stops.
 pub async fn replace_failed_voters(node: Arc<Node>) {
-    let Some(patience) = node.config.replace_after else { return };
+    let Some(replace_after) = node.config.replace_after else { return };
     let mut leads_since = None;
     while !node.is_stopping() {
         tokio::time::sleep(Duration::from_millis(PERIOD_MS)).await;
@@ -59,7 +59,7 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
         }
         let led = leads_since.get_or_insert_with(Instant::now).elapsed();
         let next_change =
-            || (Look { node: &node, status: &member.engine.status(), led, patience }).next_change();
+            || (Look { node: &node, status: &member.engine.status(), led, replace_after }).next_change();
         let Some(change) = next_change() else { continue };
         let _turn = match newcomer(change) {
             None => None,
@@ -67,7 +67,7 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
                 Ok(turn) if turn.holds(&member.engine.status()) => Some(turn),
                 Ok(_) => continue,
                 Err(status) => {
-                    log::debug!(node:% = id, reason = status.message(); "it takes no place yet");
+                    log::debug!(node:% = id, reason = status.message(); "it replaces no voter yet");
                     continue;
                 }
             },
@@ -79,7 +79,7 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
         let Ok(answer) = member.engine.request(|reply| Request::Change { change, reply }) else { continue };
         let answer = timeout(Duration::from_millis(CHANGE_TIMEOUT_MS), answer).await;
         if let Ok(Ok(Reply::Changed(_))) = answer {
-            tell(change);
+            log_change(change);
         }
     }
 }
@@ -92,24 +92,24 @@ fn newcomer(change: Change) -> Option<NodeId> {
     }
 }
 
-fn tell(change: Change) {
+fn log_change(change: Change) {
     match change {
         Change::AddLearner(new, Intent::Replace(old)) => {
             log::info!(
                 old:% = old, new:% = new;
-                "a board came back as a new node and takes the place of the member that it was"
+                "a board came back as a new node and replaces the member that it was"
             );
         }
         Change::Promote(id) => {
             log::info!(
                 node:% = id;
-                "a learner takes the place of one that fell silent before it became a voter"
+                "a learner replaces one that fell silent before it became a voter"
             )
         }
         Change::AddLearner(id, _) => {
             log::info!(
                 node:% = id;
-                "silent since it was let in, and others are voters in its place: it stays a learner, until \
+                "silent since it was let in, and others are voters instead: it stays a learner, until \
                  `rusty-kv member promote` or `remove`"
             );
         }
@@ -123,7 +123,7 @@ struct Look<'a> {
     status: &'a EngineStatus,
     /// How long this node has led.
     led: Duration,
-    patience: Duration,
+    replace_after: Duration,
 }
 
 impl Look<'_> {
@@ -144,11 +144,11 @@ impl Look<'_> {
     }
 
     fn is_gone(&self, id: NodeId) -> bool {
-        self.silence(id) >= self.patience
+        self.silence(id) >= self.replace_after
     }
 
     fn lives(&self, id: NodeId) -> bool {
-        self.silence(id) < self.patience.min(Duration::from_millis(ALIVE_MS))
+        self.silence(id) < self.replace_after.min(Duration::from_millis(ALIVE_MS))
     }
 
     /// Whether a member understands what the cluster writes, as far as is known.
@@ -159,9 +159,9 @@ impl Look<'_> {
     /// Replaces a silent voter whose board now runs a new node.
     fn returned(&self) -> Option<Change> {
         let members = &self.status.membership;
-        // One that is too old must not keep others from their places.
-        let in_force = self.node.features.level();
-        let blank = pending_nodes(self.node).into_iter().filter(|other| other.level >= in_force);
+        // One that is too old must not keep others from their slots.
+        let active = self.node.features.level();
+        let blank = pending_nodes(self.node).into_iter().filter(|other| other.level >= active);
         let blank = blank.filter_map(|other| Some((other.id, other.board?)));
         let blank = blank.filter(|(id, _)| !members.contains(*id));
         let learners = members
@@ -179,7 +179,7 @@ impl Look<'_> {
         returned.min().map(|(old, new)| Change::AddLearner(new, Intent::Replace(old)))
     }
 
-    /// Passes on the voter's place of a learner that is gone.
+    /// Passes on the voter's slot of a learner that is gone.
     fn given_up(&self) -> Option<Change> {
         let wanted = || Some(state::trust(&*self.node.state.get()).ok()??.voters_wanted.into());
         pass_on(
@@ -191,7 +191,7 @@ impl Look<'_> {
     }
 
     /// Whether this learner may have been a voter that is silent now, and is then meant to take that voter's
-    /// place. The mere possibility counts, so no other member contradicts it.
+    /// slot. The mere possibility counts, so no other member contradicts it.
     fn has_returned(&self, id: NodeId) -> bool {
         let is_quiet = |old| self.silence(old) >= Duration::from_millis(QUIET_MS);
         let Some(hint) = board::of(self.node, id) else { return false };
@@ -199,7 +199,7 @@ impl Look<'_> {
     }
 }
 
-/// First another learner takes the place, then the learner that had it loses it. `wanted`: how many voters
+/// First another learner takes the slot, then the learner that had it loses it. `wanted`: how many voters
 /// the cluster should have; `None` in an open cluster.
 fn pass_on(
     members: &Membership,
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_goes_from_one_that_is_gone_to_one_that_is_there_and_to_nobody_else() {
+    fn slot_passes_from_a_silent_learner_to_a_live_one() {
         let [one, two, gone, spare] = [1, 2, 3, 4].map(NodeId);
         let next = |members: &Membership| pass_on(members, || Some(3), |id| id == gone, |id| id != gone);
         let mut members = Membership::of_voters([one, two]);
@@ -243,6 +243,6 @@ mod tests {
             members = members.after(expected).unwrap();
             assert!(members.learners.values().any(|intent| *intent == becomes));
         }
-        assert_eq!(next(&members), None, "one place, one change of hands");
+        assert_eq!(next(&members), None, "a slot is handed over once");
     }
 }

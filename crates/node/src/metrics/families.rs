@@ -52,7 +52,7 @@ pub enum Value {
     Durations(Tally),
 }
 
-/// A node at one moment.
+/// A node at one point in time.
 pub struct Look<'a> {
     node: &'a Node,
     /// `None` if the node belongs to no cluster.
@@ -178,21 +178,21 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_peer_lag_entries",
         kind: Kind::Gauge,
         labels: &["peer", "name"],
-        help: "Told by the leader: entries that a member's disk lacks.",
+        help: "Reported by the leader: entries that a member's disk lacks.",
         read: |look| look.peers(|status, peer| Some(status.last.index.saturating_sub(peer.durable?))),
     },
     Family {
         name: "rusty_kv_peer_silent_seconds",
         kind: Kind::Gauge,
         labels: &["peer", "name"],
-        help: "Told by the leader: time since a member was last heard.",
+        help: "Reported by the leader: time since a member was last heard.",
         read: |look| look.peers(|_, peer| Some(look.since_contact(peer).as_secs())),
     },
     Family {
         name: "rusty_kv_peer_suspect",
         kind: Kind::Gauge,
         labels: &["peer", "name"],
-        help: "Told by the leader: 1 if a member's disk has lost what it had acknowledged, so that it is not \
+        help: "Reported by the leader: 1 if a member's disk has lost what it had acknowledged, so that it is not \
                counted any more.",
         read: |look| look.peers(|_, peer| Some(peer.forgot.into())),
     },
@@ -272,7 +272,7 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_blobs_verified_total",
         kind: Kind::Counter,
         labels: &[],
-        help: "Large values that were read again from this node's disk, and were whole.",
+        help: "Large values that were read again from this node's disk, and were intact.",
         read: |look| one(look.node.scrub.verified()),
     },
     Family {
@@ -329,7 +329,7 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_bucket_deleted_values_total",
         kind: Kind::Counter,
         labels: &["bucket"],
-        help: "Values that the rules of a bucket have deleted since it got them. All nodes tell the same.",
+        help: "Values that the rules of a bucket have deleted since it got them. All nodes report the same.",
         read: |look| look.buckets(|usage| usage.retired_values),
     },
     Family {

@@ -19,10 +19,10 @@ const LIVE_POLL_MS: u64 = 10;
 /// or for its disk is alive.
 pub async fn live(node: &Node) -> Result<(), String> {
     let Some(member) = node.member() else { return Ok(()) };
-    let pulse = member.engine.pulse();
-    let before = pulse.step();
+    let watchdog = member.engine.watchdog();
+    let before = watchdog.step();
     let looked = async {
-        while pulse.step() == before {
+        while watchdog.step() == before {
             sleep(Duration::from_millis(LIVE_POLL_MS)).await;
         }
     };

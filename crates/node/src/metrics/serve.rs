@@ -1,7 +1,7 @@
 //! The listener for monitoring.
 //!
 //! Each connection serves one request, and everything is limited: a client that keeps a connection open
-//! occupies one place for a moment and never costs the node more.
+//! occupies one slot briefly and never costs the node more.
 
 use std::{convert::Infallible, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -40,15 +40,15 @@ pub async fn serve(node: Arc<Node>) {
 }
 
 async fn accept(node: Arc<Node>, listener: TcpListener, address: SocketAddr) {
-    log::info!(address:%; "metrics are told here");
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    log::info!(address:%; "serving metrics");
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let place = places.clone().acquire_owned().await.expect("nobody closes it");
+        let permit = permits.clone().acquire_owned().await.expect("nobody closes it");
         let (socket, _) = net::accept(|| listener.accept()).await;
         let node = node.clone();
         tokio::spawn(async move {
             let _ended = timeout(Duration::from_millis(CONNECTION_TIMEOUT_MS), converse(node, socket)).await;
-            drop(place);
+            drop(permit);
         });
     }
 }
@@ -68,7 +68,7 @@ async fn converse(node: Arc<Node>, socket: TcpStream) {
 
 async fn answer(node: &Arc<Node>, request: &Request<Incoming>) -> Response<String> {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
-        let mut refusal = told(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are answered here");
+        let mut refusal = plain_text(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are answered here");
         refusal.headers_mut().insert(ALLOW, "GET, HEAD".parse().expect("a header's value"));
         return refusal;
     }
@@ -76,18 +76,18 @@ async fn answer(node: &Arc<Node>, request: &Request<Incoming>) -> Response<Strin
         "/metrics" => with_type(StatusCode::OK, text::CONTENT_TYPE, text::of(node)),
         "/livez" => judged(health::live(node).await),
         "/readyz" => judged(health::ready(node).await),
-        _ => told(StatusCode::NOT_FOUND, "there are /metrics, /livez and /readyz"),
+        _ => plain_text(StatusCode::NOT_FOUND, "there are /metrics, /livez and /readyz"),
     }
 }
 
 fn judged(verdict: Result<(), String>) -> Response<String> {
     match verdict {
-        Ok(()) => told(StatusCode::OK, "ok"),
-        Err(why) => told(StatusCode::SERVICE_UNAVAILABLE, &why),
+        Ok(()) => plain_text(StatusCode::OK, "ok"),
+        Err(why) => plain_text(StatusCode::SERVICE_UNAVAILABLE, &why),
     }
 }
 
-fn told(status: StatusCode, line: &str) -> Response<String> {
+fn plain_text(status: StatusCode, line: &str) -> Response<String> {
     with_type(status, "text/plain; charset=utf-8", format!("{line}\n"))
 }
 

@@ -90,7 +90,7 @@ mod tests {
             written(Kind::Gauge, &[], vec![number(&[], 3)]),
             "# HELP n What it is.\n# TYPE n gauge\nn 3\n"
         );
-        assert_eq!(written(Kind::Gauge, &[], Vec::new()), "", "nothing is told of what is not known");
+        assert_eq!(written(Kind::Gauge, &[], Vec::new()), "", "unknown values are left out");
         let labelled = written(Kind::Counter, &["peer", "name"], vec![number(&["1", "a\"b\\c\nd"], 4)]);
         assert!(labelled.ends_with("\nn{peer=\"1\",name=\"a\\\"b\\\\c\\nd\"} 4\n"), "{labelled}");
 

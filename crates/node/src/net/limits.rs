@@ -72,7 +72,7 @@ impl ConnectionLimits {
         take(&self.unauthenticated)
     }
 
-    /// Takes one of the slots of an address. A connection holds it from the moment it is accepted.
+    /// Takes one of the slots of an address. A connection holds it from when it is accepted.
     pub fn at(&self, address: IpAddr) -> Option<Permit> {
         self.by_address.take(address)
     }
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_holds_so_many_places_and_gets_them_back() {
+    fn connections_per_address_are_limited() {
         let limits = ConnectionLimits::new(8, 2);
         let camera: IpAddr = "192.168.1.7".parse().unwrap();
         let held = [limits.at(camera).unwrap(), limits.at(camera).unwrap()];
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_takes_a_place_of_another_kind() {
+    fn each_kind_has_its_own_limit() {
         let limits = ConnectionLimits::new(1, 64);
         let _client = limits.client().unwrap();
         let _unauthenticated: Vec<_> =
@@ -145,11 +145,11 @@ mod tests {
         let limits = ConnectionLimits::new(1, 64);
         let _unauthenticated: Vec<_> =
             (0..UNAUTHENTICATED_MAX).map(|_| limits.unauthenticated().unwrap()).collect();
-        assert!(limits.client().is_some(), "whoever is in does not wait behind those who want to be");
+        assert!(limits.client().is_some(), "admitted clients do not wait for applicants");
     }
 
     #[test]
-    fn nodes_have_their_places_and_no_more() {
+    fn node_connections_are_limited() {
         let limits = ConnectionLimits::new(1, 64);
         let nodes: Vec<_> = (0..NODE_CONNECTIONS_MAX).map(|_| limits.node().unwrap()).collect();
         assert!(limits.node().is_none());

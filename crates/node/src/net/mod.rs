@@ -26,16 +26,16 @@ const BIND_PAUSE_MS: u64 = 1_000;
 /// port for a while, and the address may not be assigned to this machine yet. `key` of the configuration
 /// names the address, and the log says for `whom` it is.
 pub async fn bind(address: SocketAddr, key: &str, whom: &str) -> TcpListener {
-    let mut told = false;
+    let mut is_logged = false;
     loop {
         match TcpListener::bind(address).await {
             Ok(listener) => return listener,
-            Err(error) if !told => {
+            Err(error) if !is_logged => {
                 log::warn!(
                     address:%, error:%;
                     "cannot listen for {whom}; trying again in the background. {key} says where to"
                 );
-                told = true;
+                is_logged = true;
             }
             Err(_) => {}
         }

@@ -1,4 +1,4 @@
-//! The end of uploads in parts that nobody completes: their parts would take room on every disk for ever.
+//! The end of uploads in parts that nobody completes: their parts would take space on every disk for ever.
 //!
 //! Their age is judged by the time that also values expire by (`retention::clock`), which no wrong clock moves.
 //! Completing a large one takes hours on a card. So one that has changed within a day goes on.

@@ -1,11 +1,11 @@
 //! Writes at the leader for a client that cannot repeat its request.
 //!
 //! Invariants:
-//! - a write is repeated until its outcome is known or [`PATIENCE_MS`] have passed, whichever node leads
+//! - a write is repeated until its outcome is known or [`RETRY_TIMEOUT_MS`] have passed, whichever node leads
 //!   meanwhile, and is executed at most once: all attempts have the same stamp;
 //! - if the fate of one attempt is unknown, only an outcome makes it known, not a later refusal;
 //! - an attempt does not wait for a node that has been replaced as leader, whose disk may hang;
-//! - a blob is confirmed anew when the leader has changed or a collection came between. Until the write has
+//! - a blob is confirmed again when the leader has changed or a collection came between. Until the write has
 //!   ended, this node keeps its copy.
 
 use std::{future::pending, sync::Arc, time::Duration};
@@ -30,12 +30,12 @@ use crate::{
 };
 
 /// How long a write is repeated.
-const PATIENCE_MS: u64 = 30_000;
+const RETRY_TIMEOUT_MS: u64 = 30_000;
 const PAUSE_MS: u64 = 50;
 /// How long a former leader may still answer. A healthy one does, and its refusal leaves no doubt.
 const FORMER_LEADER_TIMEOUT_MS: u64 = 200;
-/// How long writes may be refused for want of room before the client is told.
-const REFUSED_PATIENCE: Duration = Duration::from_secs(2);
+/// How long writes may be refused for lack of space before the client gets the error.
+const NO_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Writes at the leader and returns the outcome. `blob`: what the operation refers to.
 pub async fn write(
@@ -43,7 +43,7 @@ pub async fn write(
     operation: Operation,
     mut blob: Option<Confirmed>,
 ) -> Result<Outcome, Error> {
-    let deadline = Instant::now() + Duration::from_millis(PATIENCE_MS);
+    let deadline = Instant::now() + Duration::from_millis(RETRY_TIMEOUT_MS);
     let mut session =
         node.relay.take().map_or_else(|| Session::open(member(node)?.engine.status().applied), Ok)?;
     let mut command = Command { session: Some(session.next()), operation };
@@ -66,16 +66,16 @@ pub async fn write(
         };
         match (error.outcome(), error.reason()) {
             (wire::Outcome::Unknown, _) => doubt = Some(error.clone()),
-            // Another session would not tell what became of the first attempt.
+            // Another session would not show what became of the first attempt.
             (wire::Outcome::NotExecuted, Reason::SessionExpired) if doubt.is_none() => {
                 session = Session::open(error.detail().session_index)?;
                 command.session = Some(session.next());
             }
             (wire::Outcome::NotExecuted, Reason::SessionExpired) => return Err(doubt.unwrap_or(error)),
-            // A new leader refuses writes until a quorum has told how much room it has.
+            // A new leader refuses writes until a quorum has reported its free space.
             (wire::Outcome::NotExecuted, Reason::NoRoom)
                 if doubt.is_none()
-                    && refused_since.get_or_insert_with(Instant::now).elapsed() >= REFUSED_PATIENCE =>
+                    && refused_since.get_or_insert_with(Instant::now).elapsed() >= NO_SPACE_TIMEOUT =>
             {
                 return Err(error);
             }

@@ -14,7 +14,7 @@ const CONNECT_TIMEOUT_MS: u64 = 1_000;
 /// A peer whose cable is pulled sends no reset; silence this long ends the connection.
 const KEEPALIVE_INTERVAL_MS: u64 = 2_000;
 const KEEPALIVE_TIMEOUT_MS: u64 = 3_000;
-/// One message between nodes: an append of 512 KiB, or a single larger entry, with room to spare.
+/// One message between nodes: an append of 512 KiB, or a single larger entry, with a margin.
 pub const PEER_MESSAGE_MAX_BYTES: usize = 8 << 20;
 /// Flow-control window of a connection for blobs.
 const BLOB_WINDOW_BYTES: u32 = 1 << 20;
@@ -25,7 +25,7 @@ pub struct DialError {
     pub address: String,
     pub reason: String,
     /// Something answered that is not a node of this cluster.
-    pub stranger: bool,
+    pub is_untrusted: bool,
 }
 
 /// A connection to the node that answers at an address.
@@ -36,14 +36,14 @@ pub struct Dialed {
 }
 
 /// Connects for messages.
-pub async fn dial(guard: &Tls, address: &Address) -> Result<Dialed, DialError> {
-    open(guard, address, |endpoint| endpoint).await
+pub async fn dial(tls: &Tls, address: &Address) -> Result<Dialed, DialError> {
+    open(tls, address, |endpoint| endpoint).await
 }
 
 /// Connects to this node only, for blobs. They have a connection of their own, so that a heartbeat never
-/// waits behind an image.
+/// waits behind a blob.
 pub async fn dial_for_blobs(
-    guard: &Tls,
+    tls: &Tls,
     address: &Address,
     id: NodeId,
 ) -> Result<RaftClient<Channel>, DialError> {
@@ -52,12 +52,12 @@ pub async fn dial_for_blobs(
             .initial_stream_window_size(BLOB_WINDOW_BYTES)
             .initial_connection_window_size(BLOB_WINDOW_BYTES)
     };
-    let dialed = open(guard, address, tune).await?;
+    let dialed = open(tls, address, tune).await?;
     match dialed.proven {
         Some(other) if other != id => Err(DialError {
             address: address.to_string(),
             reason: format!("node {other} answers there, not {id}"),
-            stranger: false,
+            is_untrusted: false,
         }),
         _ => Ok(dialed.client),
     }
@@ -77,14 +77,14 @@ pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, 
 }
 
 async fn open(
-    guard: &Tls,
+    tls: &Tls,
     address: &Address,
     tune: impl FnOnce(Endpoint) -> Endpoint,
 ) -> Result<Dialed, DialError> {
     let failed = |error: &(dyn Error + 'static)| DialError {
         address: address.to_string(),
         reason: dial::cause(error).to_string(),
-        stranger: is_of_tls(error),
+        is_untrusted: is_of_tls(error),
     };
     let endpoint = Endpoint::from_shared(address.uri())
         .map_err(|error| failed(&error))?
@@ -92,19 +92,19 @@ async fn open(
         .http2_keep_alive_interval(Duration::from_millis(KEEPALIVE_INTERVAL_MS))
         .keep_alive_timeout(Duration::from_millis(KEEPALIVE_TIMEOUT_MS))
         .keep_alive_while_idle(true);
-    let (channel, proven) = match guard.current() {
+    let (channel, proven) = match tls.current() {
         None => (dial::plain(tune(endpoint)).await.map_err(|error| failed(&error))?, None),
         Some(secured) => {
             let name = trust::server_name(&secured.cluster_id);
             let connected = dial::tls(tune(endpoint), secured.client.clone(), name).await;
             let (channel, proof) = connected
-                .inspect_err(|error| guard.refused_at(address, &dial::cause(error)))
+                .inspect_err(|error| tls.refused_at(address, &dial::cause(error)))
                 .map_err(|error| failed(&error))?;
             // The TLS configuration accepts only nodes of this cluster.
             let subject = trust::subject_of(&proof.chain[0]).map_err(|error| failed(&error))?;
             let Who::Node(id) = subject.who else {
                 let reason = "a client's certificate answers there".into();
-                return Err(DialError { address: address.to_string(), reason, stranger: true });
+                return Err(DialError { address: address.to_string(), reason, is_untrusted: true });
             };
             (channel, Some(NodeId(id)))
         }

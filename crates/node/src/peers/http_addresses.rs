@@ -28,7 +28,7 @@ fn own_hosts() -> impl Iterator<Item = String> {
     in_lan.map(|found| found.ip().to_string())
 }
 
-/// `host:port` of another member; `None` if it was not found, or if this node cannot tell.
+/// `host:port` of another member; `None` if it was not found, or if this node does not know.
 pub fn http_address_of(node: &Node, id: NodeId) -> Option<String> {
     let http = node.config.network.http.filter(|http| http.ip().is_unspecified())?;
     Some(Peer { host: host_of(node, id)?, port: http.port() }.to_string())

@@ -28,7 +28,7 @@ pub const WITHOUT_MDNS: &str = "mDNS does not work on point-to-point interfaces,
 
 /// Runs until the node stops, and then sends a goodbye, within a second.
 pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
-    let mut told = false;
+    let mut is_logged = false;
     let mut credentials = node.tls.watch();
     loop {
         let closed = credentials.borrow_and_update().is_some();
@@ -45,7 +45,7 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
         match Discovery::start(scope.clone()) {
             Ok(discovery) => {
                 let moved = tokio::select! {
-                    never = tell_of_tunnels(&node, &scope) => match never {},
+                    never = warn_of_tunnels(&node, &scope) => match never {},
                     ended = take_part(&node, &discovery, here(&node, listen)) => {
                         if let Err(error) = ended {
                             log::warn!(error:%; "mDNS stopped working; trying again");
@@ -59,10 +59,10 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
                     continue;
                 }
             }
-            Err(error) if !told => {
+            Err(error) if !is_logged => {
                 log::warn!(error:%; "mDNS is not available; trying again in the background, and --peers \
                                      HOST:PORT,... does without it");
-                told = true;
+                is_logged = true;
             }
             Err(_) => {}
         }
@@ -75,7 +75,7 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
 
 /// Warns the operator if mDNS does not work on an interface that the configuration names. The node would wait
 /// there for others in vain.
-async fn tell_of_tunnels(node: &Node, scope: &Scope) -> Infallible {
+async fn warn_of_tunnels(node: &Node, scope: &Scope) -> Infallible {
     let mut looks = tokio::time::interval(Duration::from_millis(TUNNELS_PERIOD_MS));
     while let Scope::Named(_) = scope {
         looks.tick().await;

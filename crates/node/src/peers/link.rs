@@ -33,7 +33,7 @@ pub struct Link {
     pub peer: NodeId,
     pub cluster_id: [u8; 16],
     pub node: Arc<Node>,
-    /// Is told of each new stream, so that the Raft core does not rely on messages that were under way on the
+    /// Is notified of each new stream, so that the Raft core does not rely on messages that were in flight on the
     /// old one.
     pub inbox: Arc<Inbox>,
 }

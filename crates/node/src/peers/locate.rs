@@ -22,10 +22,10 @@ use crate::{Node, address_book::Address, convert::Identity};
 const UNFORMED_PERIOD_MS: u64 = 200;
 const FORMED_PERIOD_MS: u64 = 250;
 /// Pause between two requests to an address that does not lead to a missing member.
-const FORMED_PATIENCE_MS: u64 = 500;
+const FORMED_TIMEOUT_MS: u64 = 500;
 const QUESTION_TIMEOUT_MS: u64 = 1_500;
 /// Addresses at which one node is asked who it is now.
-const PLACES_MAX: usize = 4;
+const ADDRESSES_MAX: usize = 4;
 /// A member that is silent for this long is searched for.
 const MISSING_AFTER_MS: u64 = 1_000;
 
@@ -58,8 +58,8 @@ pub async fn locate(node: Arc<Node>) {
 pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option<Identity> {
     let callers = node.book.callers(Duration::MAX).into_iter();
     let called_from = callers.filter(|(_, caller)| caller.id == id).map(|(address, _)| address);
-    let places = named.into_iter().chain(called_from).chain(node.book.addresses_of(id));
-    for address in places.take(PLACES_MAX) {
+    let candidates = named.into_iter().chain(called_from).chain(node.book.addresses_of(id));
+    for address in candidates.take(ADDRESSES_MAX) {
         let met = timeout(Duration::from_millis(QUESTION_TIMEOUT_MS), meet(node, &address)).await;
         if let Ok(Met::Node(identity)) = met {
             node.book.answered(&address, identity.clone());
@@ -74,8 +74,8 @@ pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option
 /// What answers at an address.
 enum Met {
     Nobody,
-    /// Belongs to another cluster, as far as this node can tell.
-    Stranger,
+    /// Belongs to another cluster, as far as this node knows.
+    Untrusted,
     Node(Identity),
 }
 
@@ -85,7 +85,7 @@ async fn ask(node: Arc<Node>, address: Address) {
         .unwrap_or(Met::Nobody)
     {
         Met::Nobody => node.book.silent(&address),
-        Met::Stranger => node.book.apart(&address),
+        Met::Untrusted => node.book.apart(&address),
         Met::Node(identity) => node.book.answered(&address, identity),
     }
 }
@@ -93,7 +93,7 @@ async fn ask(node: Arc<Node>, address: Address) {
 async fn meet(node: &Node, address: &Address) -> Met {
     let Dialed { mut client, proven } = match dial(&node.tls, address).await {
         Ok(dialed) => dialed,
-        Err(error) if error.stranger => return Met::Stranger,
+        Err(error) if error.is_untrusted => return Met::Untrusted,
         Err(_) => return Met::Nobody,
     };
     let me = crate::convert::identity_to_wire(&node.identity());
@@ -102,7 +102,7 @@ async fn meet(node: &Node, address: &Address) -> Met {
             answer.into_inner().me.and_then(|identity| crate::convert::identity_from_wire(identity).ok())
         }
         // A node that belongs to no cluster connects without TLS, and a closed cluster refuses that.
-        Err(_) if node.member().is_none() => return Met::Stranger,
+        Err(_) if node.member().is_none() => return Met::Untrusted,
         Err(refusal) => {
             // This counts only from a proven node; in an open cluster anybody could claim it.
             if proven.is_some()
@@ -114,7 +114,7 @@ async fn meet(node: &Node, address: &Address) -> Met {
         }
     };
     match answer.filter(|identity| proven.is_none_or(|proven| proven == identity.id)) {
-        Some(identity) if node.is_apart_from(&identity.cluster_name, identity.cluster_id) => Met::Stranger,
+        Some(identity) if node.is_apart_from(&identity.cluster_name, identity.cluster_id) => Met::Untrusted,
         Some(identity) => Met::Node(identity),
         None => Met::Nobody,
     }
@@ -133,7 +133,7 @@ fn due_when_formed(node: &Node) -> Vec<Address> {
     // not know where the leader listens, although it may have to fetch the whole state from there.
     let without_address = |leader: NodeId| leader != node.id && node.book.addresses_of(leader).is_empty();
     if status.leader.is_none_or(without_address) {
-        return node.book.to_ask(Duration::from_millis(FORMED_PATIENCE_MS), |identity| {
+        return node.book.to_ask(Duration::from_millis(FORMED_TIMEOUT_MS), |identity| {
             identity.is_none_or(|identity| identity.id != node.id)
         });
     }
@@ -144,7 +144,7 @@ fn due_when_formed(node: &Node) -> Vec<Address> {
     // An address of a member that is in contact need not be asked again; any other may belong to a missing
     // member by now.
     let well = |id| status.membership.contains(id) && !lost.contains(&id);
-    node.book.to_ask(Duration::from_millis(FORMED_PATIENCE_MS), |identity| {
+    node.book.to_ask(Duration::from_millis(FORMED_TIMEOUT_MS), |identity| {
         identity.is_none_or(|identity| identity.id != node.id && !well(identity.id))
     })
 }

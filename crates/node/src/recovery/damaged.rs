@@ -1,4 +1,4 @@
-//! The damaged node's side: before it starts, it fetches the state from the leader and puts it in force.
+//! The damaged node's side: before it starts, it fetches the state from the leader and installs it.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use crate::{
     supervision::{Phase, with_extended_timeout},
 };
 
-/// Pause between two rounds of questions. It is long enough for the service manager to be told what the node
+/// Pause between two rounds of questions. It is long enough for the service manager to learn what the node
 /// waits for, see [`with_extended_timeout`].
 const PAUSE_MS: u64 = 5_000;
 /// How long other nodes are looked for by mDNS in each pause.
@@ -33,7 +33,7 @@ const LOOK_MS: u64 = 2_000;
 /// A node that can start with its damaged state does so after this time. Its vote may be what the others lack
 /// for a majority. If the state could not be opened, the node tries that again: perhaps the disks of all boards
 /// had failed for a moment, and no leader can be elected while all of them wait for one.
-const PATIENCE_S: u64 = 60;
+const TIMEOUT_S: u64 = 60;
 const PAGE_TIMEOUT_MS: u64 = 30_000;
 /// Pause before a repair on a disk that needed many. It bounds the wear if something else is at fault.
 const WORN_PAUSE_S: u64 = 3_600;
@@ -57,8 +57,8 @@ pub struct Damaged {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recovered {
-    /// Another state is in force.
-    Anew,
+    /// Another state is installed.
+    Replaced,
     /// Nobody could give the state. The node is to start with what it has, if it can.
     NotNow,
 }
@@ -75,7 +75,7 @@ enum Obstacle {
 
 /// How this node reaches others without being a [`Node`](crate::Node) yet.
 struct Reach {
-    guard: Tls,
+    tls: Tls,
     book: Book,
     asker: Asker,
 }
@@ -85,7 +85,7 @@ impl Damaged {
     pub async fn recover(self, config: &Config) -> Result<Recovered, String> {
         log::error!(
             message_id = events::STATE_DAMAGED, reason = self.detail.as_str();
-            "the database on this disk is damaged, and the log is sound: fetching the state anew from the \
+            "the database on this disk is damaged, and the log is sound: fetching a new copy of the state from the \
              leader; this node keeps its id"
         );
         let reach = self.reach(config)?;
@@ -102,30 +102,30 @@ impl Damaged {
                 .await;
         }
         let begun = Instant::now();
-        let mut told = String::new();
+        let mut logged = String::new();
         loop {
             let fetching =
                 Phase::Waiting("the database is damaged: fetching the state from the leader".into());
             let (reason, pause) = match with_extended_timeout(fetching, self.attempt(&reach, config)).await {
                 Ok(mark) => {
-                    log::info!(mark:% = mark, seconds = begun.elapsed().as_secs(); "fetched the state anew");
+                    log::info!(mark:% = mark, seconds = begun.elapsed().as_secs(); "fetched a new copy of the state");
                     if let Some(repairs) = repairs::note(self.dir.path()) {
                         log::warn!(repairs; "this disk damages the database every few days; replace it");
                     }
-                    return Ok(Recovered::Anew);
+                    return Ok(Recovered::Replaced);
                 }
                 Err(Obstacle::Disk(reason)) => return Err(reason),
                 Err(Obstacle::Full) => (
-                    "the disk has no room for another copy; free some".to_owned(),
+                    "the disk has no space for another copy; free some".to_owned(),
                     Duration::from_secs(FULL_PAUSE_S),
                 ),
                 Err(Obstacle::Passing(reason)) => (reason, Duration::from_millis(PAUSE_MS)),
             };
-            if self.opens && begun.elapsed() + pause > Duration::from_secs(PATIENCE_S) {
+            if self.opens && begun.elapsed() + pause > Duration::from_secs(TIMEOUT_S) {
                 log::warn!(reason = reason.as_str(); "nobody gives the state; starting with the damaged one");
                 return Ok(Recovered::NotNow);
             }
-            if reason != told {
+            if reason != logged {
                 log::warn!(
                     reason = reason.as_str();
                     "the database is damaged, and no leader with a majority gives the state yet; waiting. \
@@ -135,9 +135,9 @@ impl Damaged {
             }
             let waiting =
                 format!("the database is damaged; waiting for a leader that gives the state: {reason}");
-            told = reason;
+            logged = reason;
             with_extended_timeout(Phase::Waiting(waiting), reach.look_around(config, pause)).await;
-            if !self.opens && begun.elapsed() > Duration::from_secs(PATIENCE_S) {
+            if !self.opens && begun.elapsed() > Duration::from_secs(TIMEOUT_S) {
                 log::info!("nobody gives the state; trying to open the damaged one again");
                 return Ok(Recovered::NotNow);
             }
@@ -154,15 +154,15 @@ impl Damaged {
             }
         }
         Memory::recall(self.dir.path(), &book);
-        let guard = Tls::open(self.dir.path(), formation.node).map_err(|error| error.to_string())?;
-        Ok(Reach { guard, book, asker: Asker { cluster_id: started.cluster_id, node: formation.node } })
+        let tls = Tls::open(self.dir.path(), formation.node).map_err(|error| error.to_string())?;
+        Ok(Reach { tls, book, asker: Asker { cluster_id: started.cluster_id, node: formation.node } })
     }
 
     /// Asks all known nodes once, and takes the state of the one that gives it. Returns the state's position.
     async fn attempt(&self, reach: &Reach, config: &Config) -> Result<LogId, Obstacle> {
         let mut reasons = Vec::new();
         for address in reach.book.to_ask(Duration::ZERO, |_| true) {
-            match ask(&reach.guard, &address, reach.asker, false).await {
+            match ask(&reach.tls, &address, reach.asker, false).await {
                 Ok((offer, parts)) => {
                     log::info!(from:% = offer.giver, mark:% = offer.mark; "the leader gives its state");
                     return self.take(offer, parts, config).await;
@@ -210,7 +210,7 @@ impl Damaged {
             }
         };
         assert_eq!(position.applied, offer.mark, "the last page sets the position");
-        // From here on the new state is in force. The next opening removes the damaged one.
+        // From here on the new state is active. The next opening removes the damaged one.
         self.log.persist(&[batch]).map_err(|error| Obstacle::Disk(error.to_string()))?;
         Ok(offer.mark)
     }
@@ -220,7 +220,7 @@ impl Reach {
     /// Waits, and notes the addresses of nodes that announce themselves by mDNS meanwhile.
     async fn look_around(&self, config: &Config, pause: Duration) {
         let network = &config.network;
-        let scope = if self.guard.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
+        let scope = if self.tls.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
         let waited = Instant::now() + pause;
         if let Some(scope) = scope.clone()
             && let Ok(seen) = discovery::find(scope, Duration::from_millis(LOOK_MS), |_| false).await

@@ -22,17 +22,17 @@ pub async fn watch_for_damage(node: Arc<Node>) {
     if damage(&node).await.is_some() {
         sleep(Duration::from_secs(IN_VAIN_PAUSE_S)).await;
     }
-    let (mut is_told, mut told) = (false, String::new());
+    let (mut is_reported, mut logged) = (false, String::new());
     loop {
         sleep(Duration::from_millis(LOOK_MS)).await;
         let Some(detail) = damage(&node).await else { continue };
-        if !is_told {
+        if !is_reported {
             log::error!(
                 message_id = events::STATE_DAMAGED, reason = detail.as_str();
-                "the database on this disk is damaged; this node ends to fetch its state anew from the \
+                "the database on this disk is damaged; this node ends to fetch a new copy of its state from the \
                  leader, as soon as the others can do without it"
             );
-            is_told = true;
+            is_reported = true;
         }
         match may_stop(&node).await {
             Ok(()) => {
@@ -40,9 +40,9 @@ pub async fn watch_for_damage(node: Arc<Node>) {
                 return node.fatal.report("the state", &error);
             }
             Err(reason) => {
-                if reason != told {
+                if reason != logged {
                     log::info!(reason = reason.as_str(); "this node goes on with a damaged database for now");
-                    told = reason;
+                    logged = reason;
                 }
                 sleep(Duration::from_secs(REFUSED_PAUSE_S)).await;
             }

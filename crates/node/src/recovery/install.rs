@@ -1,4 +1,4 @@
-//! Decides what the log must record so that a fetched state is in force.
+//! Decides what the log must record so that a fetched state is active.
 
 use raft::{Batch, HardState, Install, LogId, NodeId, Term};
 use storage::LogImage;
@@ -13,7 +13,7 @@ pub struct Offer {
     pub giver: NodeId,
 }
 
-/// The batch that puts the state of `generation` in force in the log that `image` shows. `reached`: the last
+/// The batch that activates the state of `generation` in the log that `image` shows. `reached`: the last
 /// entry that is known to have been committed and durable here.
 ///
 /// A copy that lacks something that this log was sure of is refused. No leader has such a copy, so whoever
@@ -66,7 +66,7 @@ mod tests {
         log
     }
 
-    fn healed(log: &MemLog, reached: LogId, mark: LogId, term: u64) -> Result<LogImage, String> {
+    fn recovered(log: &MemLog, reached: LogId, mark: LogId, term: u64) -> Result<LogImage, String> {
         let offer = Offer { mark, term: Term(term), giver: GIVER };
         let batch = batch(&log.load(0).unwrap(), reached, offer, 1)?;
         log.persist(&[batch]).unwrap();
@@ -75,23 +75,23 @@ mod tests {
 
     #[test]
     fn entries_after_the_copy_stay_because_others_may_count_on_them() {
-        let after = healed(&log(2, Some(OTHER)), id(1, 2), id(2, 4), 2).unwrap();
+        let after = recovered(&log(2, Some(OTHER)), id(1, 2), id(2, 4), 2).unwrap();
         assert_eq!((after.mark, after.last, after.generation), (id(2, 4), id(2, 6), 1));
         assert_eq!(after.hard, HardState { term: Term(2), vote: Some(OTHER) }, "a vote is never changed");
     }
 
     #[test]
     fn entries_of_another_history_go_and_the_leaders_term_comes_with_its_state() {
-        let after = healed(&log(2, Some(OTHER)), id(1, 3), id(3, 5), 4).unwrap();
+        let after = recovered(&log(2, Some(OTHER)), id(1, 3), id(3, 5), 4).unwrap();
         assert_eq!((after.mark, after.last), (id(3, 5), id(3, 5)));
         assert_eq!(after.hard, HardState { term: Term(4), vote: Some(GIVER) });
     }
 
     #[test]
     fn a_node_that_may_have_lost_its_vote_does_not_help_another_in_the_same_term() {
-        let after = healed(&log(4, None), id(1, 3), id(3, 9), 4).unwrap();
+        let after = recovered(&log(4, None), id(1, 3), id(3, 9), 4).unwrap();
         assert_eq!(after.hard, HardState { term: Term(4), vote: Some(GIVER) });
-        let after = healed(&log(7, None), id(1, 3), id(3, 9), 4).unwrap();
+        let after = recovered(&log(7, None), id(1, 3), id(3, 9), 4).unwrap();
         assert_eq!(after.hard, HardState { term: Term(7), vote: None }, "a later term is kept");
     }
 
@@ -101,7 +101,7 @@ mod tests {
         for (mark, term) in [(id(2, 4), 2), (id(1, 5), 2), (id(3, 9), 2)] {
             let log = log(2, None);
             let before = log.load(0).unwrap();
-            assert!(healed(&log, reached, mark, term).is_err(), "{mark}");
+            assert!(recovered(&log, reached, mark, term).is_err(), "{mark}");
             assert_eq!(log.load(0).unwrap(), before);
         }
     }

@@ -1,4 +1,4 @@
-//! A node whose disk has damaged the tables of its state gets the state anew from the leader, and keeps its
+//! A node whose disk has damaged the tables of its state gets a new copy of the state from the leader, and keeps its
 //! id.
 //!
 //! The state follows from the log, and others rely on the log alone. So if the log, the term, the vote and
@@ -8,12 +8,12 @@
 //!    node can go on, it asks the leader whether the others can do without it, and only then ends.
 //! 2. The next start finds the damage, starts no engine, and asks all known nodes for the state.
 //! 3. The leader gives a frozen copy, to one board at a time.
-//! 4. When the copy is complete, verified and durable, one batch in the log puts it in force.
-//! 5. The start begins anew. Only now the damaged tables are removed.
+//! 4. When the copy is complete, verified and durable, one batch in the log activates it.
+//! 5. The node starts again. Only now the damaged tables are removed.
 //!
 //! Invariants:
-//! - no state is removed before a whole one has taken its place. If all boards are damaged, by a common cause
-//!   or by chance, nobody has a whole copy to give, and all keep what they have;
+//! - no state is removed before an intact one has replaced it. If all boards are damaged, by a common cause
+//!   or by chance, nobody has an intact copy to give, and all keep what they have;
 //! - only a leader that a quorum confirms gives its state, and this node is silent meanwhile. So a majority
 //!   does without it, and no two boards can wait for each other's state;
 //! - the copy includes everything that was in the leader's log when this node asked, and with it everything

@@ -1,4 +1,4 @@
-//! Remembers when this board's state was fetched anew, because a card that damages it often is worn out.
+//! Remembers when this board's state was fetched again, because a card that damages it often is worn out.
 //!
 //! The file is only for people, so a failed write is only logged.
 
@@ -35,7 +35,7 @@ pub fn note(data_dir: &Path) -> Option<usize> {
     let times = recent(&before, now());
     let lines: String = times.iter().map(|time| format!("{time}\n")).collect();
     if let Err(error) = fs::write(&path, lines) {
-        log::warn!(path:% = path.display(), error:%; "could not write down that the state was fetched anew");
+        log::warn!(path:% = path.display(), error:%; "could not record that the state was fetched again");
     }
     (times.len() >= MANY).then_some(times.len())
 }

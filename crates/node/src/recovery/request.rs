@@ -27,15 +27,15 @@ pub struct Asker {
 
 /// Returns the offer and the pages that follow it, or why there is none, in words for the operator.
 pub async fn ask(
-    guard: &Tls,
+    tls: &Tls,
     address: &Address,
     asker: Asker,
     asks_only: bool,
 ) -> Result<(Offer, Streaming<wire::RenewStateResponse>), String> {
-    let told = |reason: &str| format!("{address}: {reason}");
-    let Dialed { mut client, .. } = timeout(Duration::from_millis(DIAL_TIMEOUT_MS), dial(guard, address))
+    let failed = |reason: &str| format!("{address}: {reason}");
+    let Dialed { mut client, .. } = timeout(Duration::from_millis(DIAL_TIMEOUT_MS), dial(tls, address))
         .await
-        .map_err(|_| told("no answer"))?
+        .map_err(|_| failed("no answer"))?
         .map_err(|error| error.to_string())?;
     let request = wire::RenewStateRequest {
         cluster_id: asker.cluster_id.to_vec().into(),
@@ -47,14 +47,17 @@ pub async fn ask(
         let first = parts.message().await?;
         Ok((first, parts))
     });
-    let (first, parts) = offered.await.map_err(|_| told("no answer"))?.map_err(|status: tonic::Status| {
-        match status.code() {
-            Code::Unimplemented => told("its version of rusty-kv cannot give its state; upgrade it"),
-            _ => told(status.message()),
-        }
-    })?;
-    let offer = first.and_then(|first| first.offer).ok_or_else(|| told("an answer without an offer"))?;
-    let mark =
-        offer.mark.map(crate::convert::log_id_from_wire).ok_or_else(|| told("a state without a position"))?;
+    let (first, parts) =
+        offered.await.map_err(|_| failed("no answer"))?.map_err(|status: tonic::Status| {
+            match status.code() {
+                Code::Unimplemented => failed("its version of rusty-kv cannot give its state; upgrade it"),
+                _ => failed(status.message()),
+            }
+        })?;
+    let offer = first.and_then(|first| first.offer).ok_or_else(|| failed("an answer without an offer"))?;
+    let mark = offer
+        .mark
+        .map(crate::convert::log_id_from_wire)
+        .ok_or_else(|| failed("a state without a position"))?;
     Ok((Offer { mark, term: Term(offer.term), giver: NodeId(offer.giver) }, parts))
 }

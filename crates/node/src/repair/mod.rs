@@ -1,8 +1,8 @@
 //! Serves and repairs values in the database that the disk has damaged, from the copies of peers.
 //!
 //! A read that meets such a value gets a peer's copy (`fetch`), so no caller has to know of damage. The value is
-//! noted, and [`keep_repaired`] has the apply thread write the copy in its place. Each value is repaired by
-//! itself, so this also works when every node has some damage. Damaged tables are a matter for `healing`.
+//! noted, and [`keep_repaired`] has the apply thread overwrite it with the copy. Each value is repaired by
+//! itself, so this also works when every node has some damage. Damaged tables are a matter for `recovery`.
 //!
 //! The noted values are listed in the file `damaged-values`, so that `status` still shows them after a restart.
 

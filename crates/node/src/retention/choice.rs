@@ -55,13 +55,13 @@ struct Known {
 }
 
 impl Lists {
-    /// `room_bytes`: how much has to go for the sake of the disks.
+    /// `needed_bytes`: how much has to go for the sake of the disks.
     pub fn next(
         &mut self,
         state: &dyn StateStore,
         buckets: &[Bucket],
         clock: &Clock,
-        room_bytes: u64,
+        needed_bytes: u64,
     ) -> Result<Option<Choice>, Error> {
         let listed = || buckets.iter().filter(|bucket| !bucket.is_being_listed && holds_values(bucket));
         self.0.retain(|name, _| listed().any(|bucket| bucket.name == *name));
@@ -70,8 +70,8 @@ impl Lists {
                 return Ok(Some(choice));
             }
         }
-        if room_bytes > 0
-            && let Some(choice) = self.for_room(state, listed(), room_bytes)?
+        if needed_bytes > 0
+            && let Some(choice) = self.for_space(state, listed(), needed_bytes)?
         {
             return Ok(Some(choice));
         }
@@ -112,11 +112,11 @@ impl Lists {
         Ok(choice)
     }
 
-    fn for_room<'a>(
+    fn for_space<'a>(
         &mut self,
         state: &dyn StateStore,
         listed: impl Iterator<Item = &'a Bucket>,
-        room_bytes: u64,
+        needed_bytes: u64,
     ) -> Result<Option<Choice>, Error> {
         let giving: Vec<&Bucket> = listed.filter(|bucket| gives_way(bucket)).collect();
         let most = (PAGES_MAX * RETIRED_MAX / giving.len().max(1)).clamp(1, RETIRED_MAX);
@@ -124,7 +124,7 @@ impl Lists {
         for bucket in giving {
             pages.push((bucket, self.known(bucket).oldest(state, &bucket.name, most)?));
         }
-        // Behind a page, its bucket may have older values than the others.
+        // After a page, its bucket may have older values than the others.
         let is_full = |page: &&[Aged]| page.len() >= most;
         let ends = pages.iter().map(|(_, page)| &page[..]).filter(is_full).filter_map(<[Aged]>::last);
         let end = ends.map(|last| last.revision).min().unwrap_or(Index::MAX);
@@ -136,7 +136,7 @@ impl Lists {
         oldest.sort_by_key(|value| value.revision);
         let mut bytes = 0_u64;
         let goes = oldest.iter().take_while(|value| {
-            let goes = bytes < room_bytes && value.revision <= end;
+            let goes = bytes < needed_bytes && value.revision <= end;
             bytes = bytes.saturating_add(value.size);
             goes
         });

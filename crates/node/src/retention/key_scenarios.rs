@@ -27,7 +27,7 @@ struct Ended {
 }
 
 /// The state that all nodes share, and the clock of each.
-struct Story {
+struct Scenario {
     start: Instant,
     now_ms: u64,
     /// Between two looks of a node.
@@ -47,10 +47,10 @@ struct Story {
     ended: Vec<Ended>,
 }
 
-impl Story {
-    fn begin() -> Story {
+impl Scenario {
+    fn begin() -> Scenario {
         let start = Instant::now();
-        let mut story = Story {
+        let mut scenario = Scenario {
             start,
             now_ms: 0,
             look_ms: SECOND_MS,
@@ -64,8 +64,8 @@ impl Story {
             keys: BTreeMap::new(),
             ended: Vec::new(),
         };
-        story.lead();
-        story
+        scenario.lead();
+        scenario
     }
 
     fn now(&self) -> Instant {
@@ -156,90 +156,90 @@ impl Numbers {
 
 #[test]
 fn a_key_ends_within_two_seconds_of_its_time_and_never_early_under_one_leader() {
-    let mut story = Story::begin();
-    story.pass(HOUR_MS + 700);
-    let idle = story.entries;
+    let mut scenario = Scenario::begin();
+    scenario.pass(HOUR_MS + 700);
+    let idle = scenario.entries;
     assert!(idle <= 1, "an idle cluster writes nothing");
     // A bucket has a rule by now, whose entries are rare.
     for rules_s in [None, pause_s(Some(30 * 86_400), false)] {
-        story.rules_s = rules_s;
+        scenario.rules_s = rules_s;
         for ttl_ms in [1, 59, 600, 86_400, 3, 2, 700].map(|seconds| seconds * SECOND_MS) {
-            story.set(ttl_ms);
-            story.pass(1_000_333);
+            scenario.set(ttl_ms);
+            scenario.pass(1_000_333);
         }
     }
-    story.pass(DAY_MS);
-    assert_eq!(story.ended.len(), 14);
+    scenario.pass(DAY_MS);
+    assert_eq!(scenario.ended.len(), 14);
     assert!(
-        story.ended.iter().all(|ended| ended.age_ms <= ended.ttl_ms + 2 * SECOND_MS),
+        scenario.ended.iter().all(|ended| ended.age_ms <= ended.ttl_ms + 2 * SECOND_MS),
         "{:?}",
-        story.ended
+        scenario.ended
     );
 }
 
 #[test]
 fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
-    let mut story = Story::begin();
-    story.look_ms = 60 * SECOND_MS;
-    story.set(30 * DAY_MS);
-    story.pass(10 * DAY_MS);
+    let mut scenario = Scenario::begin();
+    scenario.look_ms = 60 * SECOND_MS;
+    scenario.set(30 * DAY_MS);
+    scenario.pass(10 * DAY_MS);
     for node in 0..NODES {
-        story.restart(node);
+        scenario.restart(node);
     }
-    story.elect(1);
-    story.pass(21 * DAY_MS);
-    assert!(story.entries < 1_000, "{}", story.entries);
-    let [ended] = story.ended[..] else { panic!("{:?}", story.ended) };
-    assert!(ended.age_ms <= 30 * DAY_MS + HOUR_MS + 2 * story.look_ms, "{ended:?}");
-    story.look_ms = SECOND_MS;
+    scenario.elect(1);
+    scenario.pass(21 * DAY_MS);
+    assert!(scenario.entries < 1_000, "{}", scenario.entries);
+    let [ended] = scenario.ended[..] else { panic!("{:?}", scenario.ended) };
+    assert!(ended.age_ms <= 30 * DAY_MS + HOUR_MS + 2 * scenario.look_ms, "{ended:?}");
+    scenario.look_ms = SECOND_MS;
     // The others go on from where the leader was, as they have followed it. A key that is written long after the
     // last entry is no exception.
-    story.set(30 * DAY_MS);
-    story.pass(50 * 60 * SECOND_MS);
-    story.set(HOUR_MS);
+    scenario.set(30 * DAY_MS);
+    scenario.pass(50 * 60 * SECOND_MS);
+    scenario.set(HOUR_MS);
     for node in [2, 0, 1, 2] {
-        story.pass(10 * 60 * SECOND_MS);
-        story.elect(node);
+        scenario.pass(10 * 60 * SECOND_MS);
+        scenario.elect(node);
     }
-    story.pass(HOUR_MS);
-    let ended = story.ended[1];
+    scenario.pass(HOUR_MS);
+    let ended = scenario.ended[1];
     assert!(ended.age_ms <= ended.ttl_ms + 10 * SECOND_MS, "{ended:?}");
 }
 
 #[test]
 fn no_key_ends_early_whatever_becomes_of_the_leaders() {
     for seed in 0..100 {
-        let (mut story, mut numbers) = (Story::begin(), Numbers(seed));
+        let (mut scenario, mut numbers) = (Scenario::begin(), Numbers(seed));
         for _ in 0..400 {
             let node = numbers.below(NODES as u64) as usize;
             match numbers.below(12) {
                 0 => {
                     // The next leader commits what it has of the last one, or drops it.
                     if node.is_multiple_of(2) {
-                        story.settle();
+                        scenario.settle();
                     }
-                    story.pending.clear();
-                    story.elect(node);
+                    scenario.pending.clear();
+                    scenario.elect(node);
                 }
                 1 => {
-                    story.settle();
-                    story.restart(node);
+                    scenario.settle();
+                    scenario.restart(node);
                 }
                 // Nobody can write for up to a day.
-                2 => story.now_ms += numbers.below(DAY_MS),
-                3 => story.rules_s = [None, Some(60), Some(3_600)][numbers.below(3) as usize],
-                4 | 5 => story.set([1, 5, 90, 4_000, 500_000][numbers.below(5) as usize] * SECOND_MS),
+                2 => scenario.now_ms += numbers.below(DAY_MS),
+                3 => scenario.rules_s = [None, Some(60), Some(3_600)][numbers.below(3) as usize],
+                4 | 5 => scenario.set([1, 5, 90, 4_000, 500_000][numbers.below(5) as usize] * SECOND_MS),
                 // A node is too busy to look as often as it should.
-                6 if node != story.leader => assert_eq!(story.look(node), None),
+                6 if node != scenario.leader => assert_eq!(scenario.look(node), None),
                 7 => {
-                    let due = story.look(story.leader);
-                    story.pending.extend(due.map(|due| due.at));
+                    let due = scenario.look(scenario.leader);
+                    scenario.pending.extend(due.map(|due| due.at));
                 }
-                8 => story.settle(),
-                9 => story.pass(numbers.below(400_000)),
-                _ => story.pass(numbers.below(5_000)),
+                8 => scenario.settle(),
+                9 => scenario.pass(numbers.below(400_000)),
+                _ => scenario.pass(numbers.below(5_000)),
             }
         }
-        assert!(!story.ended.is_empty());
+        assert!(!scenario.ended.is_empty());
     }
 }

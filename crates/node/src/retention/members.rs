@@ -1,4 +1,4 @@
-//! How much room the disks of the voters have.
+//! The free space on the disks of the voters.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -15,10 +15,10 @@ use crate::{Member, Node, peers::dial_known};
 
 const ANSWER_TIMEOUT_MS: u64 = 1_000;
 /// An answer counts for so long if no newer one comes. A board that is off takes in nothing and needs no
-/// room.
+/// space.
 const KNOWN_FOR: Duration = Duration::from_secs(10);
 
-/// The connections to the other voters, and what they told last.
+/// The connections to the other voters, and what they reported last.
 #[derive(Default)]
 pub struct Members {
     clients: BTreeMap<NodeId, RaftClient<Channel>>,
@@ -27,13 +27,13 @@ pub struct Members {
 
 /// This node's disk.
 pub fn disk_of(node: &Node) -> Disk {
-    // Read first: the room that is read then includes what these entries have freed.
+    // Read first: the space that is read then includes what these entries have freed.
     let reclaimed = node.disk.reclaimed();
-    let room = *node.disk.space.borrow();
-    Disk { spare_bytes: room.spare_bytes(), used_bytes: room.used_bytes, reclaimed }
+    let space = *node.disk.space.borrow();
+    Disk { spare_bytes: space.spare_bytes(), used_bytes: space.used_bytes, reclaimed }
 }
 
-/// What another member tells of its disk.
+/// What another member reports about its disk.
 pub async fn disk_of_member(node: &Node, member: &Member, id: NodeId) -> Option<Disk> {
     ask(node, member.cluster_id, id, None).await.map(|(_, disk)| disk)
 }
@@ -60,7 +60,7 @@ impl Members {
             }
         }
         let is_voter = |id: &NodeId| voters().any(|voter| voter == *id);
-        self.disks.retain(|id, (told, _)| is_voter(id) && told.elapsed() < KNOWN_FOR);
+        self.disks.retain(|id, (reported, _)| is_voter(id) && reported.elapsed() < KNOWN_FOR);
         self.disks.values().map(|(_, disk)| *disk).chain([disk_of(node)]).collect()
     }
 }
@@ -76,8 +76,11 @@ async fn ask(
         None => dial_known(node, voter).await.ok()?,
     };
     let question = wire::TellRoomRequest { cluster_id: cluster_id.to_vec().into(), from: node.id.0 };
-    let told = client.tell_room(question).await.ok()?.into_inner();
-    let disk =
-        Disk { spare_bytes: told.spare_bytes, used_bytes: told.used_bytes, reclaimed: told.reclaimed_index };
+    let reported = client.tell_room(question).await.ok()?.into_inner();
+    let disk = Disk {
+        spare_bytes: reported.spare_bytes,
+        used_bytes: reported.used_bytes,
+        reclaimed: reported.reclaimed_index,
+    };
     Some((client, disk))
 }

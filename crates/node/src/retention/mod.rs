@@ -7,8 +7,8 @@
 //! - `clock`: the time by which values and uploads expire; `timekeeper` moves it, and keys with a time to live
 //!   end by it, too;
 //! - `choice`: what the rules delete next;
-//! - `room`: how much has to go before disks are full; `rate`: how fast data comes in; `members`: what the
-//!   other boards tell of their disks; `peak`: how much stays in any case;
+//! - `space`: how much has to go before disks are full; `rate`: how fast data comes in; `members`: what the
+//!   other boards report about their disks; `peak`: how much stays in any case;
 //! - `limit`: values that can never fit.
 
 mod choice;
@@ -68,7 +68,7 @@ const WORK_MAX: Duration = Duration::from_secs(3);
 /// It does not rest while disks are nearly full.
 const REST_FACTOR: u32 = 3;
 /// Between two lines in the log about values that went because disks are full.
-const TELL_EACH: Duration = Duration::from_secs(3_600);
+const LOG_PERIOD: Duration = Duration::from_secs(3_600);
 
 /// Applies the rules of buckets while this node is the leader. Runs as long as the node.
 pub async fn keep_buckets(node: Arc<Node>) {
@@ -105,8 +105,8 @@ struct Leading {
     lists: Lists,
     making: Making,
     members: Members,
-    /// Bytes that went because disks are full, and when that was last told.
-    for_room: (u64, Option<Instant>),
+    /// Bytes that went because disks are full, and when that was last logged.
+    for_space: (u64, Option<Instant>),
 }
 
 /// The state at an index.
@@ -180,7 +180,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// How much room the disks need. Nobody is asked unless there is a bucket that gives way.
+    /// How much space the disks need. Nobody is asked unless there is a bucket that gives way.
     async fn need(&mut self, node: &Arc<Node>, member: &Member) -> Need {
         let held_bytes = held_by_giving(&self.seen.buckets);
         if held_bytes == 0 {
@@ -215,7 +215,7 @@ impl Keeper {
                 log::debug!(values = choice.values, bytes = choice.bytes; "a bucket's rules deleted values");
             }
             if left > 0 {
-                self.tell(choice.bytes.min(left));
+                self.log_deleted(choice.bytes.min(left));
                 left = left.saturating_sub(choice.bytes);
             } else {
                 sleep(started.elapsed() * REST_FACTOR).await;
@@ -224,11 +224,11 @@ impl Keeper {
         Ok(false)
     }
 
-    async fn next(&mut self, node: &Node, room_bytes: u64) -> Result<Option<Choice>, Error> {
+    async fn next(&mut self, node: &Node, needed_bytes: u64) -> Result<Option<Choice>, Error> {
         let (state, clock, buckets) = (node.state.get(), node.timekeeper.clock(), self.seen.buckets.clone());
         let mut lists = std::mem::take(&mut self.leading.lists);
         let (lists, next) = blocking(move || {
-            let next = lists.next(&*state, &buckets, &clock, room_bytes)?;
+            let next = lists.next(&*state, &buckets, &clock, needed_bytes)?;
             Ok((lists, next))
         })
         .await?;
@@ -236,12 +236,12 @@ impl Keeper {
         Ok(next)
     }
 
-    fn tell(&mut self, bytes: u64) {
-        let (sum, told) = &mut self.leading.for_room;
+    fn log_deleted(&mut self, bytes: u64) {
+        let (sum, logged_at) = &mut self.leading.for_space;
         *sum += bytes;
-        if told.is_none_or(|told| told.elapsed() >= TELL_EACH) {
+        if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_PERIOD) {
             log::info!(bytes = *sum; "the disks are nearly full; buckets that allow it lose their oldest values");
-            (*sum, *told) = (0, Some(Instant::now()));
+            (*sum, *logged_at) = (0, Some(Instant::now()));
         }
     }
 }

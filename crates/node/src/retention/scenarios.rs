@@ -64,10 +64,10 @@ impl StateStore for Counted {
 }
 
 /// A cluster and its leader.
-struct Story {
+struct Scenario {
     state: Counted,
     start: Instant,
-    /// Seconds since the start, as a perfect clock tells them.
+    /// Seconds since the start, as a perfect clock counts them.
     now_s: u64,
     clock: Clock,
     lists: Lists,
@@ -75,12 +75,12 @@ struct Story {
     written: BTreeMap<String, u64>,
 }
 
-impl Story {
-    fn begin() -> Story {
+impl Scenario {
+    fn begin() -> Scenario {
         let start = Instant::now();
         let state = Counted { state: MemState::new(), scans: AtomicUsize::new(0) };
         let (clock, lists) = (Clock::new(start), Lists::default());
-        Story { state, start, now_s: 0, clock, lists, written: BTreeMap::new() }
+        Scenario { state, start, now_s: 0, clock, lists, written: BTreeMap::new() }
     }
 
     fn run(&self, operation: Operation) {
@@ -113,7 +113,7 @@ impl Story {
     }
 
     /// What the leader does in one look: it writes the time if that is due, and makes all changes.
-    fn look(&mut self, mut room_bytes: u64) -> Vec<Choice> {
+    fn look(&mut self, mut needed_bytes: u64) -> Vec<Choice> {
         let buckets = state::buckets(&self.state).unwrap();
         let keeps = buckets.iter().filter(|bucket| bucket.is_being_listed || holds_values(bucket));
         let pause = pause_s(keeps.filter_map(|bucket| bucket.rules.keep_s).min(), false);
@@ -127,9 +127,9 @@ impl Story {
         let mut made = Vec::new();
         loop {
             let buckets = state::buckets(&self.state).unwrap();
-            let next = self.lists.next(&self.state, &buckets, &self.clock, room_bytes).unwrap();
+            let next = self.lists.next(&self.state, &buckets, &self.clock, needed_bytes).unwrap();
             let Some(choice) = next else { return made };
-            room_bytes = room_bytes.saturating_sub(choice.bytes);
+            needed_bytes = needed_bytes.saturating_sub(choice.bytes);
             self.run(Operation::Bucket(choice.change.clone()));
             made.push(choice);
         }
@@ -174,15 +174,15 @@ fn give_way(max_bytes: Option<u64>) -> BucketRules {
 
 #[test]
 fn each_value_is_kept_for_its_time_and_little_longer_whatever_the_boards_clocks_say() {
-    let mut story = Story::begin();
-    story.make("cams");
-    story.set_rules("cams", keep(2 * HOUR_S));
+    let mut scenario = Scenario::begin();
+    scenario.make("cams");
+    scenario.set_rules("cams", keep(2 * HOUR_S));
     let mut ages = Vec::new();
     for number in 0..60 {
         // One board lives in 1970 and one in 2100.
         let date_s = [0, 4_100_000_000, number * 600][number as usize % 3];
-        story.write(&format!("cams/{number:03}"), 10, date_s);
-        ages.extend(story.pass(600));
+        scenario.write(&format!("cams/{number:03}"), 10, date_s);
+        ages.extend(scenario.pass(600));
     }
     assert!(ages.len() > 40, "{ages:?}");
     let step_s = 2 * HOUR_S / 24;
@@ -191,74 +191,74 @@ fn each_value_is_kept_for_its_time_and_little_longer_whatever_the_boards_clocks_
 
 #[test]
 fn nothing_goes_too_early_when_leaders_change_or_all_boards_were_off_for_a_month() {
-    let mut story = Story::begin();
-    story.make("cams");
-    story.set_rules("cams", keep(DAY_S));
-    story.write("cams/first", 10, 0);
-    assert!(story.pass(HOUR_S).is_empty());
+    let mut scenario = Scenario::begin();
+    scenario.make("cams");
+    scenario.set_rules("cams", keep(DAY_S));
+    scenario.write("cams/first", 10, 0);
+    assert!(scenario.pass(HOUR_S).is_empty());
     for _ in 0..10 {
-        story.restart(3);
-        assert!(story.pass(HOUR_S).is_empty());
+        scenario.restart(3);
+        assert!(scenario.pass(HOUR_S).is_empty());
     }
-    story.restart(30 * DAY_S);
-    story.write("cams/second", 10, 0);
-    assert!(story.pass(10 * HOUR_S).is_empty(), "nobody knows how long the boards were off");
-    assert_eq!(story.pass(20 * HOUR_S).len(), 2);
+    scenario.restart(30 * DAY_S);
+    scenario.write("cams/second", 10, 0);
+    assert!(scenario.pass(10 * HOUR_S).is_empty(), "nobody knows how long the boards were off");
+    assert_eq!(scenario.pass(20 * HOUR_S).len(), 2);
 }
 
 #[test]
 fn a_new_rule_takes_what_is_too_old_by_its_date_and_leaves_what_came_today() {
-    let mut story = Story::begin();
-    story.make("cams");
-    story.now_s = 100 * DAY_S;
+    let mut scenario = Scenario::begin();
+    scenario.make("cams");
+    scenario.now_s = 100 * DAY_S;
     for (name, days) in [("a", 40), ("b", 31), ("c", 29), ("d", 0)] {
-        story.write(&format!("cams/{name}"), 10, (100 - days) * DAY_S);
+        scenario.write(&format!("cams/{name}"), 10, (100 - days) * DAY_S);
     }
-    story.set_rules("cams", keep(30 * DAY_S));
-    story.pass(60);
-    assert_eq!(story.names(), ["cams/c", "cams/d"]);
-    story.set_rules("cams", keep(HOUR_S));
-    assert_eq!(story.pass(50 * 60).len(), 1, "the last one came less than an hour ago");
+    scenario.set_rules("cams", keep(30 * DAY_S));
+    scenario.pass(60);
+    assert_eq!(scenario.names(), ["cams/c", "cams/d"]);
+    scenario.set_rules("cams", keep(HOUR_S));
+    assert_eq!(scenario.pass(50 * 60).len(), 1, "the last one came less than an hour ago");
 }
 
 #[test]
 fn a_bucket_that_is_too_large_loses_its_oldest_values_and_no_others() {
-    let mut story = Story::begin();
+    let mut scenario = Scenario::begin();
     for name in ["cams", "docs"] {
-        story.make(name);
+        scenario.make(name);
     }
-    story.write("docs/old", 9_000, 0);
-    story.set_rules("cams", give_way(Some(10_000)));
-    story.set_rules("docs", BucketRules { max_bytes: Some(100), ..BucketRules::default() });
+    scenario.write("docs/old", 9_000, 0);
+    scenario.set_rules("cams", give_way(Some(10_000)));
+    scenario.set_rules("docs", BucketRules { max_bytes: Some(100), ..BucketRules::default() });
     for number in 0..40 {
         // A name says nothing about the age.
-        story.write(&format!("cams/{:02}", 99 - number), 1_000, 0);
-        story.look(0);
-        let used = state::bucket(&story.state, "cams").unwrap().unwrap().usage.unwrap();
+        scenario.write(&format!("cams/{:02}", 99 - number), 1_000, 0);
+        scenario.look(0);
+        let used = state::bucket(&scenario.state, "cams").unwrap().unwrap().usage.unwrap();
         assert!(used.bytes <= 10_000, "{used:?}");
     }
-    let left = story.names();
+    let left = scenario.names();
     assert_eq!(left.len(), 10 + 1);
     assert!(left.contains(&"docs/old".into()) && left.contains(&"cams/60".into()), "{left:?}");
 }
 
 #[test]
 fn full_disks_take_the_oldest_values_of_all_buckets_that_give_way() {
-    let mut story = Story::begin();
+    let mut scenario = Scenario::begin();
     for name in ["cams", "docs", "garden"] {
-        story.make(name);
+        scenario.make(name);
     }
     for number in 0..6 {
         for name in ["cams", "docs", "garden"] {
-            story.write(&format!("{name}/{number}"), 1_000, 0);
+            scenario.write(&format!("{name}/{number}"), 1_000, 0);
         }
     }
-    story.set_rules("cams", give_way(None));
-    story.set_rules("garden", give_way(None));
-    story.set_rules("docs", keep(DAY_S));
-    assert!(story.look(0).iter().all(|choice| choice.bytes == 0), "the lists are made first");
-    assert_eq!(story.look(4_500).iter().map(|choice| choice.bytes).sum::<u64>(), 5_000);
-    let left = story.names();
+    scenario.set_rules("cams", give_way(None));
+    scenario.set_rules("garden", give_way(None));
+    scenario.set_rules("docs", keep(DAY_S));
+    assert!(scenario.look(0).iter().all(|choice| choice.bytes == 0), "the lists are made first");
+    assert_eq!(scenario.look(4_500).iter().map(|choice| choice.bytes).sum::<u64>(), 5_000);
+    let left = scenario.names();
     for gone in ["cams/0", "garden/0", "cams/1", "garden/1", "cams/2"] {
         assert!(!left.contains(&gone.into()), "{left:?}");
     }
@@ -267,32 +267,32 @@ fn full_disks_take_the_oldest_values_of_all_buckets_that_give_way() {
 
 #[test]
 fn a_thousand_old_values_go_in_steps_and_each_once() {
-    let mut story = Story::begin();
-    story.make("cams");
-    story.set_rules("cams", give_way(None));
+    let mut scenario = Scenario::begin();
+    scenario.make("cams");
+    scenario.set_rules("cams", give_way(None));
     for number in 0..1_000 {
-        story.write(&format!("cams/{number:04}"), 10, 0);
+        scenario.write(&format!("cams/{number:04}"), 10, 0);
     }
-    let made = story.look(u64::MAX);
+    let made = scenario.look(u64::MAX);
     assert!(made.len() >= 4 && made.iter().all(|choice| choice.values <= 250), "{}", made.len());
-    let used = state::bucket(&story.state, "cams").unwrap().unwrap().usage.unwrap();
+    let used = state::bucket(&scenario.state, "cams").unwrap().unwrap().usage.unwrap();
     assert_eq!((used.values, used.retired_values, used.retired_bytes), (1, 999, 9_990), "the newest stays");
-    assert!(story.look(u64::MAX).is_empty());
+    assert!(scenario.look(u64::MAX).is_empty());
 }
 
 #[test]
 fn lists_are_read_only_when_something_may_have_to_go() {
-    let mut story = Story::begin();
-    story.make("cams");
-    story.set_rules("cams", keep(30 * DAY_S));
+    let mut scenario = Scenario::begin();
+    scenario.make("cams");
+    scenario.set_rules("cams", keep(30 * DAY_S));
     for number in 0..10 {
-        story.write(&format!("cams/{number}"), 10, 0);
+        scenario.write(&format!("cams/{number}"), 10, 0);
     }
-    story.pass(60);
-    let buckets = state::buckets(&story.state).unwrap();
-    let before = story.state.scans.load(Ordering::Relaxed);
+    scenario.pass(60);
+    let buckets = state::buckets(&scenario.state).unwrap();
+    let before = scenario.state.scans.load(Ordering::Relaxed);
     for _ in 0..100 {
-        assert_eq!(story.lists.next(&story.state, &buckets, &story.clock, 0).unwrap(), None);
+        assert_eq!(scenario.lists.next(&scenario.state, &buckets, &scenario.clock, 0).unwrap(), None);
     }
-    assert_eq!(story.state.scans.load(Ordering::Relaxed), before);
+    assert_eq!(scenario.state.scans.load(Ordering::Relaxed), before);
 }

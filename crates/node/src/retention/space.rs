@@ -1,11 +1,11 @@
 //! How much has to go so that no disk runs full.
 //!
 //! Below the low mark a cluster refuses new data. So the oldest values go before that: early enough for the
-//! rate at which data comes in, and for the time that it takes until a deleted value has given back its room
+//! rate at which data comes in, and for the time that it takes until a deleted value has given back its space
 //! on every board.
 //!
 //! Invariants:
-//! - what was deleted counts as free room from then on, until each member has reported that it is. So nothing
+//! - what was deleted counts as free space from then on, until each member has reported that it is. So nothing
 //!   more is deleted because a disk is slow, or because deleting does not help;
 //! - a board that holds much more than the others does not count: something else fills its disk, and all the
 //!   pictures in the world would not be enough for that;
@@ -20,9 +20,9 @@ use tokio::time::Instant;
 
 use super::planted::{Bug, is_planted};
 
-/// Room that is kept free beyond the low mark: half of the mark, but no more than this.
+/// Space that is kept free beyond the low mark: half of the mark, but no more than this.
 const MARGIN_MAX_BYTES: u64 = 512 << 20;
-/// Assumed at first for the time until deleted values have given back their room.
+/// Assumed at first for the time until deleted values have given back their space.
 const CYCLE: Duration = Duration::from_secs(4);
 /// Added to that time: the reports are a moment old, and so is what they lead to.
 const REPORTS_LATE: Duration = Duration::from_secs(2);
@@ -41,13 +41,13 @@ const CYCLE_MAX: Duration = Duration::from_secs(120);
 /// Deletions that are remembered one by one; older ones are counted together.
 const GONE_MAX: usize = 64;
 
-/// What a member has told about its disk.
+/// What a member has reported about its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disk {
     /// Free space above the low mark; negative below it.
     pub spare_bytes: i64,
     pub used_bytes: u64,
-    /// What was deleted up to this entry takes no room there any more.
+    /// What was deleted up to this entry takes no space there any more.
     pub reclaimed: Index,
 }
 
@@ -69,13 +69,13 @@ pub struct Load {
 pub struct Need {
     /// So much has to go.
     pub bytes: u64,
-    /// What was deleted should give back its room now.
+    /// What was deleted should give back its space now.
     pub collect: bool,
     /// It is time to look more often.
     pub is_near: bool,
 }
 
-/// Values that were deleted, and whose room is not free on all boards yet.
+/// Values that were deleted, and whose space is not free on all boards yet.
 #[derive(Debug)]
 struct Gone {
     /// The state had applied the last of these deletions at this index.
@@ -87,7 +87,7 @@ struct Gone {
 #[derive(Debug)]
 pub struct Making {
     gone: VecDeque<Gone>,
-    /// How long it took lately until deleted values had given back their room.
+    /// How long it took lately until deleted values had given back their space.
     cycle: Duration,
 }
 
@@ -140,7 +140,7 @@ impl Making {
         Need { bytes, collect, is_near: spare < 3 * mark }
     }
 
-    /// The spare room below which values go, and how much more goes then.
+    /// The spare space below which values go, and how much more goes then.
     fn marks(&self, load: Load, soon: i64) -> (i64, u64) {
         let cycle_s = self.cycle.as_secs().max(1);
         let reaction_s = (self.cycle + self.cycle / 2 + REPORTS_LATE).as_secs();
@@ -173,7 +173,7 @@ impl Making {
 fn counted(disks: &[Disk], held_bytes: u64) -> Vec<Disk> {
     let mut used: Vec<u64> = disks.iter().map(|disk| disk.used_bytes).collect();
     used.sort_unstable();
-    // Of two, nobody can tell which one is unusual.
+    // Of two, it is not clear which one is unusual.
     let usual = if used.len() > 2 { used[(used.len() - 1) / 2] } else { u64::MAX };
     let most = usual.saturating_add(held_bytes / EXTRA_USE_DIVISOR);
     disks.iter().filter(|disk| disk.used_bytes <= most).copied().collect()
@@ -194,7 +194,7 @@ mod tests {
         peak: u64,
         /// Where the log is. Each second has an entry.
         making: Making,
-        /// Deleted values: when they give back their room on each board, and their bytes.
+        /// Deleted values: when they give back their space on each board, and their bytes.
         garbage: VecDeque<([u64; 3], u64)>,
         refused: u64,
     }
@@ -207,12 +207,12 @@ mod tests {
             Boards { start, second: 0, disks: [disk; 3], held: 0, peak: 0, making, garbage, refused: 0 }
         }
 
-        /// `delays`: how long each board takes to give back room.
+        /// `delays`: how long each board takes to give back space.
         fn pass_a_second(&mut self, rate: u64, low_mark_bytes: u64, delays: [u64; 3]) {
             self.second += 1;
-            let told = self.disks;
-            let has_room = self.disks.iter().filter(|disk| disk.spare_bytes >= rate as i64).count() >= 2;
-            if has_room {
+            let reported = self.disks;
+            let has_space = self.disks.iter().filter(|disk| disk.spare_bytes >= rate as i64).count() >= 2;
+            if has_space {
                 self.held += rate;
                 for disk in &mut self.disks {
                     disk.spare_bytes -= rate as i64;
@@ -239,7 +239,7 @@ mod tests {
                 low_mark_bytes,
             };
             let now = self.start + Duration::from_secs(self.second);
-            let need = self.making.need(&told, load, 0, now);
+            let need = self.making.need(&reported, load, 0, now);
             if need.bytes > 0 {
                 self.held -= need.bytes;
                 self.garbage.push_back((delays.map(|delay| self.second + delay), need.bytes));
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_more_goes_while_a_board_gives_no_room_back() {
+    fn deletion_waits_until_space_is_reclaimed() {
         let mut boards = Boards::new(1_100 * MB);
         for _ in 0..1_000 {
             boards.pass_a_second(20 * MB, 512 * MB, [u64::MAX / 2; 3]);
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn room_is_asked_for_at_once_only_when_it_is_short_or_much() {
+    fn reclaim_is_urgent_only_when_space_is_short_or_much() {
         let start = Instant::now();
         let load = idle(1_000 * MB);
         let collects = |deleted: u64, spare: u64, collect| {

@@ -1,4 +1,4 @@
-//! Moves the time by which values expire, and tells it exactly to those who write a value with a time to live.
+//! Moves the time by which values expire, and gives the exact time to those who write a value with a time to live.
 //! The rules for that are in [`Clock`].
 //!
 //! The leader wakes when the next key ends, so a key ends within about a second of its time.

@@ -19,7 +19,7 @@ const SELF: libc::c_int = 0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    Whole,
+    Intact,
     Damaged,
     /// It is not here, or could not be read for a reason that says nothing about the disk.
     Unread,
@@ -29,7 +29,7 @@ pub enum Found {
 /// chunk that was read, and returns how long to wait before the next one.
 pub async fn check(node: &Node, blob: BlobRef, mut pace: impl FnMut(u64) -> Duration + Send) -> Found {
     let (files, hash) = (node.blobs.files.clone(), BlobHash(blob.hash));
-    let mut next = on_disk(hash, move || at_idle_priority(|| Reading::anew(&files, blob))).await;
+    let mut next = on_disk(hash, move || at_idle_priority(|| Reading::uncached(&files, blob))).await;
     loop {
         let mut reading = match next {
             Ok(Some(reading)) => reading,
@@ -50,7 +50,7 @@ pub async fn check(node: &Node, blob: BlobRef, mut pace: impl FnMut(u64) -> Dura
         next = match step.await {
             Ok((None, _)) => {
                 node.scrub.verified.fetch_add(1, Ordering::Relaxed);
-                return Found::Whole;
+                return Found::Intact;
             }
             Ok((Some(bytes), reading)) => {
                 let pause = pace(bytes);

@@ -1,6 +1,6 @@
 //! Reads all records of the state, so that RocksDB verifies their checksums.
 //!
-//! Reading is all that it takes: damaged values are noted for `repair`, and damaged tables for `healing`.
+//! Reading is all that it takes: damaged values are noted for `repair`, and damaged tables for `recovery`.
 
 use storage::{Error, Scan};
 use tokio::task::spawn_blocking;

@@ -4,7 +4,7 @@
 //! - [`verify_now`] reads everything at once, when an operator asks for it.
 //!
 //! A damaged blob counts as missing from then on, and the keeper of the blobs fetches another one. The damaged
-//! file stays until a whole one replaces it, so nothing is lost if no other node has the blob.
+//! file stays until an intact one replaces it, so nothing is lost if no other node has the blob.
 
 mod check;
 mod database;

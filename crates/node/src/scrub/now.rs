@@ -28,7 +28,7 @@ const REPORT_MS: u64 = 250;
 /// The keeper asks for a lost blob again in this time, so that a board that has just come back is asked, too.
 const LOST_CERTAIN_S: u64 = 25;
 /// Time without any progress after which a blob that is still missing is given up. The keeper goes on.
-const REPAIR_PATIENCE_S: u64 = 60;
+const REPAIR_TIMEOUT_S: u64 = 60;
 const REPAIR_POLL_MS: u64 = 500;
 /// Blobs looked up at a time.
 const PAGE_ITEMS: usize = 256;
@@ -106,7 +106,7 @@ impl<'a> Run<'a> {
     async fn verify_blobs(&mut self) -> Result<(), replica::Error> {
         let mut after = None;
         while let Some(page) = self.page(&mut after).await? {
-            self.now.images += page.len() as u64;
+            self.now.blobs += page.len() as u64;
             self.now.bytes += page.iter().map(|blob| blob.size).sum::<u64>();
             self.report();
         }
@@ -114,7 +114,7 @@ impl<'a> Run<'a> {
         while let Some(page) = self.page(&mut after).await? {
             for blob in page {
                 self.verify(blob).await;
-                self.now.read_images += 1;
+                self.now.read_blobs += 1;
             }
         }
         self.wait_for_repairs().await;
@@ -169,7 +169,7 @@ impl<'a> Run<'a> {
         })
         .await;
         match found {
-            Found::Whole => drop(self.unread.remove(&blob)),
+            Found::Intact => drop(self.unread.remove(&blob)),
             Found::Damaged => {
                 self.unread.remove(&blob);
                 self.now.damaged += 1;
@@ -227,14 +227,14 @@ impl<'a> Run<'a> {
             let now = (count, fetched.await.unwrap_or(0));
             if now != before {
                 (before, since) = (now, Instant::now());
-            } else if since.elapsed() > Duration::from_secs(REPAIR_PATIENCE_S) {
+            } else if since.elapsed() > Duration::from_secs(REPAIR_TIMEOUT_S) {
                 return;
             }
             sleep(Duration::from_millis(REPAIR_POLL_MS)).await;
         }
     }
 
-    /// The blobs of which there is no whole copy here yet.
+    /// The blobs of which there is no intact copy here yet.
     fn left(&self) -> Vec<BlobHash> {
         self.damaged.iter().chain(&self.unread).map(|blob| BlobHash(blob.hash)).collect()
     }

@@ -46,20 +46,20 @@ const STATE_END: &[u8] = &[u8::MAX];
 
 /// Runs as long as the node.
 pub async fn keep_verified(node: Arc<Node>) {
-    let place = node.config.data_dir.join("scrub");
-    let mut part = read_place(&place).unwrap_or(node.boot as u8);
+    let path = node.config.data_dir.join("scrub");
+    let mut part = read_position(&path).unwrap_or(node.boot as u8);
     sleep(Duration::from_secs(FIRST_S)).await;
     while !node.is_stopping() {
         let next_at = Instant::now() + Duration::from_secs(PART_S);
         if let Err(error) = verify_part(&node, part, next_at).await {
-            log::warn!(error:%; "the state does not tell which blobs to verify; trying again in an hour");
+            log::warn!(error:%; "cannot read from the state which blobs to verify; trying again in an hour");
         } else {
             if let Err(error) = verify_state(&node, part == 0).await {
                 log::warn!(error:%; "the state could not be verified; trying again in an hour");
             }
             part = part.wrapping_add(1);
-            let place: PathBuf = place.clone();
-            if let Ok(Err(error)) = spawn_blocking(move || write_place(&place, part)).await {
+            let path: PathBuf = path.clone();
+            if let Ok(Err(error)) = spawn_blocking(move || write_position(&path, part)).await {
                 log::warn!(error:%; "the next start will verify some blobs again, because the file `scrub` \
                                      cannot be written");
             }
@@ -120,14 +120,14 @@ fn pause_after(bytes: u64) -> Duration {
     Duration::from_micros(bytes * 1_000_000 / READ_MAX_BYTES_PER_S)
 }
 
-fn read_place(path: &Path) -> Option<u8> {
+fn read_position(path: &Path) -> Option<u8> {
     let text = std::fs::read_to_string(path).ok()?;
     u8::from_str_radix(text.trim(), 16).ok()
 }
 
 /// Overwrites the few bytes in place, which costs the card one block, and leaves the old or the new ones after
 /// a power cut.
-fn write_place(path: &Path, part: u8) -> std::io::Result<()> {
+fn write_position(path: &Path, part: u8) -> std::io::Result<()> {
     let file = File::options().create(true).truncate(false).write(true).open(path)?;
     file.write_all_at(format!("{part:02x}\n").as_bytes(), 0)
 }
@@ -157,12 +157,12 @@ mod tests {
     fn the_next_start_goes_on_where_this_one_was() {
         let path = std::env::temp_dir().join(format!("rusty-kv-scrub-{}", std::process::id()));
         for part in [0xfe, 0x07] {
-            write_place(&path, part).unwrap();
-            assert_eq!(read_place(&path), Some(part));
+            write_position(&path, part).unwrap();
+            assert_eq!(read_position(&path), Some(part));
         }
         std::fs::write(&path, [0; 3]).unwrap();
-        assert_eq!(read_place(&path), None);
+        assert_eq!(read_position(&path), None);
         std::fs::remove_file(&path).unwrap();
-        assert_eq!(read_place(&path), None);
+        assert_eq!(read_position(&path), None);
     }
 }

@@ -17,19 +17,19 @@ use tokio::{
 };
 
 use super::forecast::Forecast;
-use crate::engine::ROOM_PATIENCE;
+use crate::engine::SPACE_TIMEOUT;
 
 pub struct Disk {
     pub space: watch::Sender<SpaceReport>,
     /// A snapshot did not fit, and is not fetched again before more space is free.
     pub is_short_for_snapshot: AtomicBool,
-    /// Buckets lose their oldest values when disks are nearly full, so new data waits for the room.
+    /// Buckets lose their oldest values when disks are nearly full, so new data waits for the space.
     pub is_reclaiming: Arc<AtomicBool>,
     /// What those buckets keep, however full the disks are.
     pub protected_bytes: AtomicU64,
     log_bytes: AtomicU64,
     waits_ms: AtomicU64,
-    merged: AtomicU64,
+    compacted: AtomicU64,
     reclaimed: AtomicU64,
     forecast: Mutex<Forecast>,
     usage: Mutex<Option<DiskUsage>>,
@@ -44,42 +44,42 @@ impl Disk {
             protected_bytes: AtomicU64::new(0),
             log_bytes: AtomicU64::new(0),
             waits_ms: AtomicU64::new(0),
-            merged: AtomicU64::new(0),
+            compacted: AtomicU64::new(0),
             reclaimed: AtomicU64::new(0),
             forecast: Mutex::default(),
             usage: Mutex::default(),
         }
     }
 
-    /// Whether new data may come. Waits a while if room is coming.
+    /// Whether new data may come. Waits a while if space is being reclaimed.
     pub async fn takes_data(&self) -> bool {
         let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;
         if has_space(&self.space.borrow()) || !self.is_reclaiming.load(Ordering::Relaxed) {
             return has_space(&self.space.borrow());
         }
         let mut readings = self.space.subscribe();
-        timeout(ROOM_PATIENCE, readings.wait_for(has_space)).await.is_ok()
+        timeout(SPACE_TIMEOUT, readings.wait_for(has_space)).await.is_ok()
     }
 
-    /// Takes a new reading. `reclaimed`: what was deleted up to this entry took no room any more before it.
+    /// Takes a new reading. `reclaimed`: what was deleted up to this entry took no space any more before it.
     pub fn note_space(&self, space: SpaceReport, reclaimed: Index) {
         self.forecast.lock().unwrap().note(space.free_bytes, Instant::now());
         self.space.send_replace(space);
         self.reclaimed.store(reclaimed, Ordering::Release);
     }
 
-    /// What was deleted up to this entry takes no room any more in the present reading.
+    /// What was deleted up to this entry takes no space any more in the present reading.
     pub fn reclaimed(&self) -> Index {
         self.reclaimed.load(Ordering::Acquire)
     }
 
     /// The tables of the state have no deleted values any more that were there at this entry.
-    pub fn merged(&self) -> Index {
-        self.merged.load(Ordering::Relaxed)
+    pub fn compacted(&self) -> Index {
+        self.compacted.load(Ordering::Relaxed)
     }
 
     pub fn set_compacted(&self, through: Index) {
-        self.merged.store(through, Ordering::Relaxed);
+        self.compacted.store(through, Ordering::Relaxed);
     }
 
     /// Time until the free space reaches the low mark, if it goes on as in the last hours; `None` if that is

@@ -14,8 +14,8 @@
 //!   first entry, however long nobody could write. Otherwise a value that was written just before the entry
 //!   would be days old at once;
 //! - no later leader's exact time is ahead of one by which a value was dated, or that value would end early. The
-//!   nodes count from different moments. So a leader dates nothing before it has written a new time in its
-//!   term, from which on all of them count anew, and not while that time stands still.
+//!   nodes count from different times. So a leader dates nothing before it has written a new time in its
+//!   term, from which on all of them count again, and not while that time stands still.
 //!
 //! Clusters of earlier versions have a time of day here. They go on from there.
 
@@ -189,7 +189,7 @@ impl Clock {
         (self.since, self.runs_in, self.is_awaited) = (since, runs_in, false);
         // Keys that end every second must not displace the times that the rules need. Without one between two
         // others, values only seem younger.
-        let before = self.times.len().checked_sub(2).map(|place| self.times[place]);
+        let before = self.times.len().checked_sub(2).map(|index| self.times[index]);
         if before.is_some_and(|before| time - before < self.apart_s) {
             self.times.pop_back();
         }

@@ -10,20 +10,20 @@ use crate::clock;
 
 #[derive(Debug, Default)]
 pub struct Features {
-    in_force: AtomicU32,
+    active: AtomicU32,
     pub(crate) turn: Mutex<()>,
 }
 
 impl Features {
-    /// The level in force, as far as this node has heard. It may have been raised a moment ago.
+    /// The active level, as far as this node has heard. It may have been raised a moment ago.
     pub fn level(&self) -> u32 {
-        self.in_force.load(Ordering::Relaxed)
+        self.active.load(Ordering::Relaxed)
     }
 
     /// The level that the state has. It is remembered.
     pub(crate) fn look(&self, state: &dyn StateStore) -> Result<u32, replica::Error> {
         let level = state::level(state)?;
-        self.in_force.fetch_max(level, Ordering::Relaxed);
+        self.active.fetch_max(level, Ordering::Relaxed);
         Ok(level)
     }
 

@@ -1,7 +1,7 @@
 //! When a disk will be full, at the rate of the last hours.
 //!
 //! Nothing is kept over a restart, and nothing is said before an hour has passed: the log grows at first, and
-//! a flush or a merge of tables takes room for a while.
+//! a flush or a compaction takes space for a while.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -16,7 +16,7 @@ const FAR_AWAY_S: u64 = 5 * 365 * 86_400;
 
 #[derive(Debug, Default)]
 pub struct Forecast {
-    /// Free bytes at some moments, in order.
+    /// Free bytes at some times, in order.
     readings: VecDeque<(Instant, u64)>,
     latest: Option<(Instant, u64)>,
 }
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn a_steady_camera_tells_when_the_card_is_full() {
+    fn steady_rate_predicts_a_full_disk() {
         // 10 GB a day; 95 GB were free above the mark ten hours ago.
         let days = after(10, 10 * GB / 144).reaches_in_s(5 * GB).unwrap() as f64 / 86_400.0;
         assert!((9.0..9.2).contains(&days), "{days}");

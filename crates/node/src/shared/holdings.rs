@@ -83,7 +83,7 @@ impl Holdings {
             self.damaged.fetch_add(1, Ordering::Relaxed);
             log::error!(
                 message_id = events::BLOB_DAMAGED, blob:% = hash, error:%;
-                "the copy of a blob on this disk is damaged; another node's takes its place"
+                "the copy of a blob on this disk is damaged; fetching another node's copy"
             );
         }
         self.absent.notify_one();
@@ -130,7 +130,7 @@ impl Holdings {
             log::error!(
                 message_id = events::BLOB_LOST, blob:% = hash;
                 "no voter has this blob; `rusty-kv status` names its keys, which can only be deleted or \
-                 written anew"
+                 written again"
             );
         }
     }

@@ -13,12 +13,12 @@ use super::lost_blob::Named;
 #[derive(Default)]
 pub struct Scrub {
     pub(crate) verified: AtomicU64,
-    /// Tells the progress of the run that an operator has asked for.
+    /// Publishes the progress of the run that an operator has asked for.
     pub(crate) run: Mutex<Option<Arc<watch::Sender<Progress>>>>,
 }
 
 impl Scrub {
-    /// Blobs found whole since the start of the process.
+    /// Blobs found intact since the start of the process.
     pub fn verified(&self) -> u64 {
         self.verified.load(Ordering::Relaxed)
     }
@@ -28,15 +28,15 @@ impl Scrub {
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
     /// What there is to read.
-    pub images: u64,
+    pub blobs: u64,
     pub bytes: u64,
-    pub read_images: u64,
+    pub read_blobs: u64,
     pub read_bytes: u64,
     /// What was read of the state.
     pub database_bytes: u64,
     pub has_damaged_tables: bool,
     pub damaged: u64,
-    /// Those of the damaged ones of which there is a whole copy here again.
+    /// Those of the damaged ones of which there is an intact copy here again.
     pub repaired: u64,
     /// Blobs and values that are damaged or missing here at the end.
     pub not_repaired: u64,

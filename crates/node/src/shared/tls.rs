@@ -48,7 +48,7 @@ pub struct Tls {
     logged: Mutex<BTreeSet<IpAddr>>,
 }
 
-/// The credentials in force, with the TLS configurations made from them.
+/// The active credentials, with the TLS configurations made from them.
 pub struct Secured {
     pub cluster_id: [u8; 16],
     pub credentials: NodeCredentials,
@@ -62,7 +62,7 @@ pub struct Secured {
 
 impl std::fmt::Debug for Secured {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Secured").field("papers", &self.credentials).finish_non_exhaustive()
+        f.debug_struct("Secured").field("credentials", &self.credentials).finish_non_exhaustive()
     }
 }
 
@@ -70,7 +70,7 @@ impl Tls {
     /// Reads the credentials from the data directory, if there are any. Credentials of another node, which
     /// ran on this board before its disk lost its data, are set aside: the board has to join again.
     pub fn open(data_dir: &Path, id: NodeId) -> Result<Tls, CredentialsError> {
-        let guard = Tls {
+        let opened = Tls {
             path: data_dir.join("papers.toml"),
             secured: watch::Sender::new(None),
             time: Arc::default(),
@@ -81,33 +81,33 @@ impl Tls {
             refused: AtomicU64::new(0),
             logged: Mutex::default(),
         };
-        let credentials = NodeCredentials::read(&guard.path)?;
+        let credentials = NodeCredentials::read(&opened.path)?;
         let damaged = |why: trust::Error| CredentialsError::Damaged {
-            path: guard.path.display().to_string(),
+            path: opened.path.display().to_string(),
             why: why.to_string(),
         };
         if let Some(credentials) = &credentials
             && credentials.tls.subject().map_err(damaged)?.who != Who::Node(id.0)
         {
-            let set_aside = std::fs::rename(&guard.path, guard.path.with_extension("old"));
+            let set_aside = std::fs::rename(&opened.path, opened.path.with_extension("old"));
             set_aside
-                .map_err(|error| CredentialsError::File { path: guard.path.display().to_string(), error })?;
+                .map_err(|error| CredentialsError::File { path: opened.path.display().to_string(), error })?;
             log::warn!(
-                path:% = guard.path.display();
+                path:% = opened.path.display();
                 "these credentials are of the node that this board was before; it is a new one, and joins \
-                 anew"
+                 again"
             );
-            return Ok(guard);
+            return Ok(opened);
         }
         if let Some(credentials) = credentials {
-            guard.hears_time(credentials.time_s);
-            let secured = Secured { since: None, ..guard.secure(credentials).map_err(damaged)? };
-            guard.secured.send_replace(Some(Arc::new(secured)));
+            opened.hears_time(credentials.time_s);
+            let secured = Secured { since: None, ..opened.secure(credentials).map_err(damaged)? };
+            opened.secured.send_replace(Some(Arc::new(secured)));
         }
-        Ok(guard)
+        Ok(opened)
     }
 
-    /// The credentials in force; `None` outside a closed cluster.
+    /// The active credentials; `None` outside a closed cluster.
     pub fn current(&self) -> Option<Arc<Secured>> {
         self.secured.borrow().clone()
     }
@@ -121,13 +121,13 @@ impl Tls {
         self.secured.subscribe()
     }
 
-    /// Puts credentials in force once they are durable. Blocks on the disk.
+    /// Activates credentials once they are durable. Blocks on the disk.
     pub fn install(&self, credentials: NodeCredentials) -> Result<(), CredentialsError> {
         let secured = self.secure(credentials)?;
         secured.credentials.write(&self.path)?;
         self.hears_time(secured.credentials.time_s);
         let before = self.secured.send_replace(Some(Arc::new(secured)));
-        let now = self.current().expect("just put in force");
+        let now = self.current().expect("just installed");
         let now = &now.credentials.tls.authorities;
         let all_stay = before.is_none_or(|before| {
             before.credentials.tls.authorities.iter().all(|authority| now.contains(authority))

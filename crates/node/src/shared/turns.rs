@@ -25,7 +25,7 @@ pub struct Turn {
 }
 
 impl Turns {
-    /// `None` if another board has the turn. A board that asks again begins its turn anew.
+    /// `None` if another board has the turn. A board that asks again begins its turn again.
     pub fn take(&self, node: NodeId, now: Instant, lasts: Duration) -> Option<Turn> {
         let mut taken = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if taken.by.is_some_and(|(by, until)| by != node && now < until) {

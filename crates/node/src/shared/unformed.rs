@@ -12,7 +12,7 @@ pub struct Unformed {
     promised: Mutex<Option<Vec<NodeId>>>,
     /// The last member of a formed cluster that contacted this node.
     hello: Mutex<Option<Hello>>,
-    /// The cluster that an operator told this node to create or join.
+    /// The cluster that an operator asked this node to create or join.
     start: Mutex<Option<Started>>,
     waits_for: Mutex<String>,
     /// Interfaces that the configuration names and on which mDNS does not work.
@@ -60,7 +60,7 @@ impl Unformed {
         self.start.lock().unwrap().take()
     }
 
-    /// Sets the text that tells people what the node waits for. It is logged when it changes.
+    /// Sets the text that shows people what the node waits for. It is logged when it changes.
     pub fn wait_for(&self, what: String) {
         let mut waits_for = self.waits_for.lock().unwrap();
         if *waits_for != what {

@@ -88,7 +88,7 @@ impl Fetcher {
                         sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
                     }
                     Err(Failure::Wrong(reason)) => {
-                        log::warn!(from:% = wanted.fetch.from, reason; "a snapshot came damaged; begun anew");
+                        log::warn!(from:% = wanted.fetch.from, reason; "received a damaged snapshot; retrying");
                         sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
                     }
                     Err(Failure::NoSpace { left_bytes }) => {
@@ -101,7 +101,7 @@ impl Fetcher {
                             message_id = events::DISK_SHORT, free_bytes = left_bytes, low_mark_bytes, needed_bytes;
                             "what the cluster holds does not fit beside what this node held before; it lags \
                              until needed_bytes are free, or its disk \
-                             is wiped and it joins anew"
+                             is wiped and it joins again"
                         );
                         if let Err(error) = self.give_up(held).await {
                             return self.node.fatal.report("a snapshot", &error);
@@ -138,10 +138,10 @@ impl Fetcher {
 
     /// Returns once this much space is free, or after a day.
     async fn until_free(&self, bytes: u64) {
-        let mut room = self.node.disk.space.subscribe();
+        let mut space = self.node.disk.space.subscribe();
         self.node.disk.is_short_for_snapshot.store(true, Ordering::Relaxed);
-        let _ =
-            timeout(Duration::from_secs(FULL_PAUSE_S), room.wait_for(|room| room.free_bytes >= bytes)).await;
+        let _ = timeout(Duration::from_secs(FULL_PAUSE_S), space.wait_for(|space| space.free_bytes >= bytes))
+            .await;
         self.node.disk.is_short_for_snapshot.store(false, Ordering::Relaxed);
     }
 

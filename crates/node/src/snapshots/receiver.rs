@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 use super::{Digest, crc_of};
 
 /// Free space that a copy must leave on the disk. This is the disk's floor mark, but at least what the databases
-/// still hold in memory, and at most what they need for a merge.
+/// still hold in memory, and at most what they need for a compaction.
 pub const LEFT_FREE_BYTES: RangeInclusive<u64> = 64 << 20..=256 << 20;
 
 /// The state that the pages are written to, and what has arrived so far.
@@ -74,7 +74,7 @@ impl SnapshotReceiver {
         if let Some(end) = &page.end
             && (end.pairs, &end.hash[..]) != (self.digest.finish().0, &self.digest.finish().1[..])
         {
-            return Err(Untaken::Wrong("the whole does not have the hash that was promised"));
+            return Err(Untaken::Wrong("the copy does not have the hash that was promised"));
         }
         let (state, disk, is_last) = (self.state.clone(), self.disk.clone(), page.end.is_some());
         let written = spawn_blocking(move || {
@@ -86,10 +86,10 @@ impl SnapshotReceiver {
                 return Ok(Some(state::position(&*state)?));
             }
             // A small disk can fill up within the second between two regular checks.
-            let room = disk.read()?;
-            let least_bytes = room.floor_bytes.clamp(*LEFT_FREE_BYTES.start(), *LEFT_FREE_BYTES.end());
-            match room.free_bytes < least_bytes {
-                true => Err(Untaken::NoSpace { left_bytes: room.free_bytes }),
+            let space = disk.read()?;
+            let least_bytes = space.floor_bytes.clamp(*LEFT_FREE_BYTES.start(), *LEFT_FREE_BYTES.end());
+            match space.free_bytes < least_bytes {
+                true => Err(Untaken::NoSpace { left_bytes: space.free_bytes }),
                 false => Ok(None),
             }
         });

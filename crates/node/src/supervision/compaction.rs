@@ -1,8 +1,8 @@
-//! Gives the room of small values back that were deleted. The tables of the state have them or refer to them
-//! until they are merged, and RocksDB merges them by itself only when enough new ones have come.
+//! Reclaims the space of deleted small values. The tables of the state have them or refer to them
+//! until they are compacted, and RocksDB compacts them by itself only when enough new ones have come.
 //!
-//! A merge writes all tables anew. Deleting a large folder would bring about one merge after the other, so a merge
-//! waits for the end of the deletions, unless the disk is short of room.
+//! A compaction rewrites all tables. Deleting a large folder would cause one after the other, so a compaction
+//! waits for the end of the deletions, unless the disk is low on space.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,44 +13,44 @@ use crate::Node;
 const PERIOD_S: u64 = 1;
 /// Deletions count as ended after this time without one.
 const QUIET_S: u64 = 3;
-/// A merge begins after this time even if the deletions go on.
+/// A compaction begins after this time even if the deletions go on.
 const WAIT_MAX_S: u64 = 60;
 
-/// Merges tables of the state when that is worth the writing. Runs as long as the node.
+/// Compacts the tables of the state when that is worth the writing. Runs as long as the node.
 pub async fn compact_tables(node: Arc<Node>) {
     let mut timing = Timing::default();
     while !node.is_stopping() {
         sleep(Duration::from_secs(PERIOD_S)).await;
-        let (state, room) = (node.state.get(), *node.disk.space.borrow());
-        let merged = spawn_blocking(move || {
-            if !timing.is_time(state.has_reclaimable_space(&room), state.deferrable_bytes(&room)) {
+        let (state, space) = (node.state.get(), *node.disk.space.borrow());
+        let compacted = spawn_blocking(move || {
+            if !timing.is_time(state.has_reclaimable_space(&space), state.deferrable_bytes(&space)) {
                 return Ok((timing, None));
             }
             let applied = state.applied()?;
-            state.reclaim_space(&room)?;
+            state.reclaim_space(&space)?;
             Ok::<_, storage::Error>((Timing::default(), Some(applied.index)))
         });
         let through;
-        (timing, through) = match merged.await {
+        (timing, through) = match compacted.await {
             Ok(Ok(looked)) => looked,
             Ok(Err(error)) => return node.fatal.report("the state", &error),
             Err(_) => return,
         };
         if let Some(through) = through {
             node.disk.set_compacted(through);
-            log::info!(applied = through; "the room of deleted small values is free again");
+            log::info!(applied = through; "the space of deleted small values is free again");
         }
     }
 }
 
-/// Decides when the next merge begins.
+/// Decides when the next compaction begins.
 #[derive(Default)]
 struct Timing {
     /// What deleted values took at the last look.
     deleted_bytes: u64,
     /// The time until the deletions count as ended.
     quiet_in_s: u64,
-    /// For how long a merge has been worth the writing.
+    /// For how long a compaction has been worth the writing.
     waited_s: u64,
 }
 
@@ -70,7 +70,7 @@ impl Timing {
 mod tests {
     use super::*;
 
-    /// The second at which the merge begins. It is worth the writing from 10 bytes on.
+    /// The second at which the compaction begins. It is worth the writing from 10 bytes on.
     fn begins_at(deleted_bytes_at: impl Fn(u64) -> u64, is_short_from: u64) -> Option<u64> {
         let mut timing = Timing::default();
         (1..1_000).find(|second| {
@@ -80,25 +80,25 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_waits_for_the_end_of_a_long_deletion() {
+    fn compaction_waits_for_the_end_of_a_long_deletion() {
         assert_eq!(begins_at(|second| second.min(30), u64::MAX), Some(30 + QUIET_S));
         let with_stalls = |second: u64| second.min(30) / QUIET_S * QUIET_S;
         assert_eq!(begins_at(with_stalls, u64::MAX), Some(30 + QUIET_S));
     }
 
     #[test]
-    fn deletions_without_an_end_do_not_keep_their_room() {
+    fn endless_deletions_are_compacted_too() {
         assert_eq!(begins_at(|second| second, u64::MAX), Some(9 + WAIT_MAX_S));
     }
 
     #[test]
-    fn a_disk_that_is_short_of_room_does_not_wait() {
+    fn full_disk_does_not_wait() {
         assert_eq!(begins_at(|second| second, 0), Some(10));
         assert_eq!(begins_at(|second| second, 20), Some(20));
     }
 
     #[test]
-    fn nothing_is_merged_for_little() {
+    fn little_garbage_is_not_compacted() {
         assert_eq!(begins_at(|second| second.min(9), u64::MAX), None);
         assert_eq!(begins_at(|second| second.min(9), 0), None);
     }

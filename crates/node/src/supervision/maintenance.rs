@@ -12,30 +12,30 @@ use tokio::task::spawn_blocking;
 
 use crate::{Node, address_book::Memory, events, fatal::Fatal, shared::disk::disk_space_of};
 
-const ROOM_PERIOD_MS: u64 = 1_000;
-/// Changes come in bursts: all members are found within moments.
+const SPACE_PERIOD_MS: u64 = 1_000;
+/// Changes come in bursts: all members are found within seconds.
 const MEMORY_PAUSE_MS: u64 = 300;
 
 /// Reads the free space each second, and asks both stores whether they still work.
 pub async fn watch_disk(
     node: Arc<Node>,
-    room: SpaceMonitor,
+    monitor: SpaceMonitor,
     reserve: Reserve,
     log: Arc<dyn LogStore>,
     fatal: Fatal,
 ) {
-    let shared = Arc::new((room, reserve, log));
+    let shared = Arc::new((monitor, reserve, log));
     let mut before = None;
     loop {
         let (disk, state) = (shared.clone(), node.state.get());
         // Known before the free space is read, which then includes what these have freed.
-        let (swept, merged) = (node.blobs.swept(), node.disk.merged());
+        let (swept, compacted) = (node.blobs.swept(), node.disk.compacted());
         let looked = spawn_blocking(move || {
             disk.2.check()?;
             state.check()?;
             let report = disk.0.read()?;
             keep_reserve(&disk.1, report.state);
-            let reclaimed = if state.has_reclaimable_space(&report) { swept.min(merged) } else { swept };
+            let reclaimed = if state.has_reclaimable_space(&report) { swept.min(compacted) } else { swept };
             Ok::<_, storage::Error>((report, reclaimed))
         });
         match looked.await {
@@ -46,10 +46,10 @@ pub async fn watch_disk(
                     match report.state {
                         SpaceState::Enough if before.is_none() => {}
                         SpaceState::Enough => {
-                            log::info!(free_bytes = report.free_bytes; "the disk has room again")
+                            log::info!(free_bytes = report.free_bytes; "the disk has free space again")
                         }
                         _ => {
-                            log::warn!(message_id = events::DISK_SHORT, free_bytes = report.free_bytes, low_mark_bytes = report.low_mark_bytes; "the disk is short of room; new data is refused")
+                            log::warn!(message_id = events::DISK_SHORT, free_bytes = report.free_bytes, low_mark_bytes = report.low_mark_bytes; "the disk is low on space; new data is refused")
                         }
                     }
                     before = Some(report.state);
@@ -68,7 +68,7 @@ pub async fn watch_disk(
             Ok(Err(error)) => return fatal.report("the disk", &error),
             Err(_) => return,
         }
-        tokio::time::sleep(Duration::from_millis(ROOM_PERIOD_MS)).await;
+        tokio::time::sleep(Duration::from_millis(SPACE_PERIOD_MS)).await;
     }
 }
 
@@ -76,13 +76,13 @@ pub async fn watch_disk(
 pub async fn watch_role(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
     let mut statuses = member.engine.watch();
-    let mut told = None;
+    let mut logged = None;
     let mut led_by = None;
     loop {
         let status = statuses.borrow_and_update().clone();
         let now = (status.role == RoleName::Leader, status.leader, status.term);
-        if told != Some(now)
-            && (status.leader.is_some() || told.is_some_and(|(_, leader, _)| leader.is_some()))
+        if logged != Some(now)
+            && (status.leader.is_some() || logged.is_some_and(|(_, leader, _)| leader.is_some()))
         {
             match status.leader {
                 Some(leader) if leader == node.id => {
@@ -95,7 +95,7 @@ pub async fn watch_role(node: Arc<Node>) {
                     log::info!(message_id = events::LEADERLESS, term = status.term.0; "no leader is known")
                 }
             }
-            told = Some(now);
+            logged = Some(now);
         }
         if status.leader.is_some() && status.leader != led_by {
             if led_by.is_some() {

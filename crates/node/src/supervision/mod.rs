@@ -35,13 +35,13 @@ use sd_notify::NotifyState;
 /// cannot be reached finds out by itself.
 pub fn notify(phase: &Phase, state: Option<NotifyState<'_>>) {
     let status = phase.to_string();
-    let told: Vec<_> = state.into_iter().chain([NotifyState::Status(&status)]).collect();
-    let _ = sd_notify::notify(&told);
+    let states: Vec<_> = state.into_iter().chain([NotifyState::Status(&status)]).collect();
+    let _ = sd_notify::notify(&states);
 }
 
 /// Reports that the configuration is being reloaded, which lasts until the next READY.
 pub fn reloading() {
-    // Since version 253, systemd uses the time to tell which request this answers.
+    // Since version 253, systemd uses the time to identify which request this answers.
     let _ =
         NotifyState::monotonic_usec_now().and_then(|now| sd_notify::notify(&[NotifyState::Reloading, now]));
 }

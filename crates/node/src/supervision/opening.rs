@@ -10,11 +10,11 @@ use super::{Phase, notify};
 const LOOK_MS: u64 = 2_000;
 /// The extension is requested again at each check, so it only has to outlast a pause of this process.
 const EXTENSION_S: u32 = 60;
-/// Enough to verify all images on a card of 256 GB. A step that takes longer is considered hung, and the
+/// Enough to verify all blobs on a card of 256 GB. A step that takes longer is considered hung, and the
 /// service manager may end the process.
 const STEP_MAX_S: u64 = 3 * 60 * 60;
 
-/// Runs `step` and returns its result. If it takes long, the service manager is told the phase
+/// Runs `step` and returns its result. If it takes long, the service manager gets the phase
 /// and asked for more time.
 pub async fn with_extended_timeout<F: Future>(phase: Phase, step: F) -> F::Output {
     let mut step = std::pin::pin!(step);

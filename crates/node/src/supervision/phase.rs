@@ -128,7 +128,7 @@ impl fmt::Display for Phase {
                 Ok(())
             }
             Phase::HandingOver => write!(out, "stopping: another node takes the lead"),
-            Phase::Finishing => write!(out, "stopping: requests under way end"),
+            Phase::Finishing => write!(out, "stopping: finishing the requests in flight"),
             Phase::Flushing => write!(out, "stopping: the state is written to the disk"),
         }
     }
@@ -145,9 +145,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_phase_is_told_in_one_line() {
+    fn each_phase_is_one_line() {
         let names = |names: &[&str]| names.iter().map(|name| name.to_string()).collect::<Vec<_>>();
-        for (phase, told) in [
+        for (phase, expected) in [
             (Phase::Outside("sees 1 of 3 nodes".into()), "in no cluster yet: sees 1 of 3 nodes"),
             (Phase::Leaderless { silent: vec![], voters: 3 }, "no leader yet: an election is running"),
             (
@@ -172,7 +172,7 @@ mod tests {
                 "leader of 3 members; no answer from pi3; pi2 is 5000 entries behind",
             ),
         ] {
-            assert_eq!(phase.to_string(), told);
+            assert_eq!(phase.to_string(), expected);
         }
     }
 }

@@ -23,7 +23,7 @@ const BLOCK_BYTES: u64 = 512;
 /// Runs as long as the node.
 pub async fn keep_usage_measured(node: Arc<Node>) {
     let mut readings = node.disk.space.subscribe();
-    while readings.wait_for(|room| room.state != SpaceState::Enough).await.is_ok() {
+    while readings.wait_for(|space| space.state != SpaceState::Enough).await.is_ok() {
         let (data_dir, start) = (node.config.data_dir.clone(), Instant::now());
         let Ok(usage) = spawn_blocking(move || measure(&data_dir)).await else { return };
         node.disk.set_usage(usage.ok());

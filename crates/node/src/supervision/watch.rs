@@ -13,7 +13,7 @@ use super::{Phase, notify, stall::Stall};
 use crate::{Node, engine::Engine, events};
 
 /// Longest time for one step of a thread, unless a watchdog sets another.
-const PATIENCE_S: u64 = 30;
+const STALL_TIMEOUT_S: u64 = 30;
 /// The phase is reported at most this often.
 const LOOK_MS: u64 = 1_000;
 /// The watchdog is fed several times in each of its periods, so that one late check causes no restart.
@@ -26,13 +26,13 @@ const FEEDS_PER_PERIOD: u32 = 4;
 /// within the 30 s of the packaged unit.
 pub async fn watch(node: Arc<Node>) {
     let period = sd_notify::watchdog_enabled();
-    let patience = period.unwrap_or(Duration::from_secs(PATIENCE_S));
-    let feed_every = patience / FEEDS_PER_PERIOD;
+    let limit = period.unwrap_or(Duration::from_secs(STALL_TIMEOUT_S));
+    let feed_every = limit / FEEDS_PER_PERIOD;
     let mut looks = interval(Duration::from_millis(LOOK_MS).min(feed_every));
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut threads = Threads::new(Instant::now());
     let mut fed: Option<Instant> = None;
-    let (mut told, mut stalled_before) = (String::new(), None);
+    let (mut reported, mut stalled_before) = (String::new(), None);
     loop {
         looks.tick().await;
         let now = Instant::now();
@@ -41,20 +41,20 @@ pub async fn watch(node: Arc<Node>) {
         }
         let phase = Phase::of(&node);
         let text = phase.to_string();
-        if text != told {
+        if text != reported {
             notify(&phase, None);
-            told = text;
+            reported = text;
         }
         let stalled = node.member().and_then(|member| {
             let steps = threads.look(now, &member.engine);
             node.disk.set_waits(steps.sync);
-            steps.stalled(patience)
+            steps.stalled(limit)
         });
         if stalled != stalled_before {
             match stalled {
                 Some(part) => {
                     log::error!(
-                        message_id = events::STALLED, part, seconds = patience.as_secs();
+                        message_id = events::STALLED, part, seconds = limit.as_secs();
                         "a part of this node does not get on; a watchdog would now restart it"
                     )
                 }
@@ -87,8 +87,8 @@ impl Threads {
 
     fn look(&mut self, now: Instant, engine: &Engine) -> Steps {
         Steps {
-            engine: self.engine.look(now, engine.pulse().step()),
-            sync: self.sync.look(now, engine.sync_pulse().step()),
+            engine: self.engine.look(now, engine.watchdog().step()),
+            sync: self.sync.look(now, engine.sync_watchdog().step()),
         }
     }
 }
@@ -101,10 +101,10 @@ struct Steps {
 
 impl Steps {
     /// The name that people know for the part that makes no progress.
-    fn stalled(&self, patience: Duration) -> Option<&'static str> {
+    fn stalled(&self, limit: Duration) -> Option<&'static str> {
         match () {
-            () if self.engine >= patience => Some("consensus"),
-            () if self.sync >= patience => Some("disk"),
+            () if self.engine >= limit => Some("consensus"),
+            () if self.sync >= limit => Some("disk"),
             () => None,
         }
     }

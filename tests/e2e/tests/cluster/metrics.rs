@@ -197,7 +197,7 @@ async fn metrics_listener_limits() {
     // The node belongs to no cluster, and reports that.
     cluster.nodes[0].args.truncate(2);
     cluster.start();
-    cluster.nodes[0].logged("metrics are told here", 60).await;
+    cluster.nodes[0].logged("serving metrics", 60).await;
     assert_eq!(node.metrics().await.has("rusty_kv_member"), 0.0);
     assert_eq!(node.request("GET /livez").await.status, 200);
     let outside = node.request("GET /readyz").await;

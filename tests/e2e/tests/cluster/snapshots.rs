@@ -88,7 +88,7 @@ async fn snapshot_survives_leader_kill() {
     cluster.nodes[sender].kill();
     cluster.nodes[absent].signal(Signal::CONT);
     cluster.nodes[absent].logged("a snapshot could not be fetched yet", 30).await;
-    cluster.nodes[absent].logged("a snapshot is in force", 60).await;
+    cluster.nodes[absent].logged("a snapshot is installed", 60).await;
     println!(
         "the snapshot was installed {:.1?} after the start, although its sender was killed",
         start.elapsed()
@@ -117,7 +117,7 @@ async fn snapshot_survives_leader_kill() {
     }
     println!(
         "snapshots installed: {}",
-        cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum::<usize>()
+        cluster.nodes.iter().map(|node| node.count_logged("a snapshot is installed")).sum::<usize>()
     );
 }
 
@@ -152,7 +152,7 @@ async fn snapshot_waits_for_free_space() {
     assert!(cluster.nodes[small].is_running());
     assert_eq!(cluster.nodes[small].count_logged("fetching a snapshot"), 1);
     disk.free_up();
-    cluster.nodes[small].logged("a snapshot is in force", 90).await;
+    cluster.nodes[small].logged("a snapshot is installed", 90).await;
     cluster.converged().await;
 }
 
@@ -172,7 +172,7 @@ async fn new_node_joins_after_compaction() {
     cluster.wait_pending(1).await;
     cluster.cli(&["member", "add", "node2"], 0);
     assert!(
-        cluster.nodes[1].count_logged("a snapshot is in force") > 0,
+        cluster.nodes[1].count_logged("a snapshot is installed") > 0,
         "there is no other way to what is gone from the log"
     );
     // A snapshot remains after the process that fetched it has ended.

@@ -83,7 +83,7 @@ async fn stopping_leader_hands_over() {
     let steps = [
         "STOPPING=1",
         "STATUS=stopping: another node takes the lead",
-        "STATUS=stopping: requests under way end",
+        "STATUS=stopping: finishing the requests in flight",
         "STATUS=stopping: the state is written to the disk",
     ];
     assert_eq!(messages.into_iter().filter(|line| line != "WATCHDOG=1").collect::<Vec<_>>(), steps);

@@ -156,7 +156,7 @@ async fn damage_everywhere_deletes_nothing() {
     cluster.assert_no_panics();
 }
 
-const FETCHED: &str = "fetched the state anew";
+const FETCHED: &str = "fetched a new copy of the state";
 
 /// Stores more than the logs keep.
 async fn fill(cluster: &Cluster) {

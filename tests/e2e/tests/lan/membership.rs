@@ -49,7 +49,7 @@ fn changes_during_partitions() {
         let accepted = churn.settle().await;
         end_changes(&mut cluster, &mut churn, &mut renewed).await;
         let snapshots: usize =
-            cluster.nodes.iter().map(|node| node.count_logged("a snapshot is in force")).sum();
+            cluster.nodes.iter().map(|node| node.count_logged("a snapshot is installed")).sum();
         println!(
             "{accepted:?}; {in_change} partitions during a change, {renewed} boards rejoined as new nodes, {snapshots} snapshots installed"
         );

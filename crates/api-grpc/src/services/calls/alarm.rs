@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     const SOON: Duration = Duration::from_millis(200);
-    const PATIENCE: Duration = Duration::from_secs(10);
+    const TIMEOUT: Duration = Duration::from_secs(10);
 
     #[tokio::test]
     async fn it_is_brought_forward_and_rings_once_however_often_it_is_set() {
@@ -52,9 +52,9 @@ mod tests {
         let mut alarm = Alarm::new();
         assert!(!alarm.has_rung(&mut cx), "it is not set");
         let begun = Instant::now();
-        alarm.ring_within(2 * PATIENCE, &mut cx);
+        alarm.ring_within(2 * TIMEOUT, &mut cx);
         while !alarm.has_rung(&mut cx) {
-            assert!(begun.elapsed() < PATIENCE, "it is put off again and again");
+            assert!(begun.elapsed() < TIMEOUT, "it is put off again and again");
             alarm.ring_within(SOON, &mut cx);
             sleep(Duration::from_millis(1)).await;
         }

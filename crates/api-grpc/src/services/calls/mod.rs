@@ -6,11 +6,11 @@
 //! frame.
 //!
 //! Invariants:
-//! - every call is answered once, with its tag; a stream ends only with no call under way, unless the client
+//! - every call is answered once, with its tag; a stream ends only with no call in flight, unless the client
 //!   has disconnected;
-//! - while [`CALLS_MAX`] calls, or [`WRITES_MAX_BYTES`] of writes, are under way, the stream is not read, and
+//! - while [`CALLS_MAX`] calls, or [`WRITES_MAX_BYTES`] of writes, are in flight, the stream is not read, and
 //!   flow control holds the client back. A client that does not read its answers reaches this limit sooner or
-//!   later, because an answer that it has not taken is a call under way;
+//!   later, because an answer that it has not taken is a call in flight;
 //! - a read uses a read index that is requested after the read arrived: one for all reads that arrived
 //!   together;
 //! - a write without a reply by its deadline has an unknown outcome; a reply that comes later is dropped.
@@ -52,7 +52,7 @@ use self::{
 };
 use super::messages;
 
-/// Calls under way on one stream, including answers that the client has not taken.
+/// Calls in flight on one stream, including answers that the client has not taken.
 const CALLS_MAX: usize = 1_024;
 /// Keys and values on one stream that wait for their commit. The write that exceeds this limit is the last
 /// one read.
@@ -138,7 +138,7 @@ impl Calls {
         }
     }
 
-    fn under_way(&self) -> usize {
+    fn in_flight(&self) -> usize {
         self.writes.len() + self.reads.len() + self.answers.len()
     }
 
@@ -149,7 +149,7 @@ impl Calls {
             requests: Vec::new(),
             reads: Vec::new(),
         };
-        while self.under_way() + arrivals.reads.len() < CALLS_MAX && self.writes_bytes < WRITES_MAX_BYTES {
+        while self.in_flight() + arrivals.reads.len() < CALLS_MAX && self.writes_bytes < WRITES_MAX_BYTES {
             let Some(requests) = &mut self.requests else { break };
             match Pin::new(requests).poll_next(cx) {
                 Poll::Pending => break,
@@ -246,14 +246,14 @@ impl Calls {
     }
 
     /// Ends calls whose deadline has passed and repeats refused reads. The alarm is set only while calls are
-    /// under way.
+    /// in flight.
     fn pass_time(&mut self, cx: &mut Context<'_>) {
         if self.alarm.has_rung(cx) {
             self.expire(Instant::now());
             let again = self.reads.take_refused();
             self.hand_over(Vec::new(), again);
         }
-        if self.under_way() > 0 {
+        if self.in_flight() > 0 {
             let pause = if self.reads.has_refused() { READ_RETRY_PAUSE } else { SWEEP_PERIOD };
             self.alarm.ring_within(pause, cx);
         }
@@ -271,7 +271,7 @@ impl Calls {
     }
 
     fn has_ended(&mut self, cx: &mut Context<'_>) -> bool {
-        self.under_way() == 0 && (self.requests.is_none() || self.farewell.as_mut().poll(cx).is_ready())
+        self.in_flight() == 0 && (self.requests.is_none() || self.farewell.as_mut().poll(cx).is_ready())
     }
 }
 
@@ -282,7 +282,7 @@ impl Stream for Calls {
         let calls = self.get_mut();
         if calls.answers.is_empty() {
             // The engine wakes this task with the first reply, and has more to give. So they leave together.
-            if !calls.has_gathered && calls.under_way() > 1 && !calls.replies.is_empty() {
+            if !calls.has_gathered && calls.in_flight() > 1 && !calls.replies.is_empty() {
                 calls.has_gathered = true;
                 cx.waker().wake_by_ref();
                 return Poll::Pending;

@@ -17,7 +17,7 @@ pub struct Leases {
 #[derive(Debug)]
 struct Holder {
     name: String,
-    patience: Duration,
+    lease: Duration,
     heard: Instant,
     is_given_up: bool,
 }
@@ -43,7 +43,7 @@ impl Leases {
         let now = now();
         let new = |lock: Lock| Holder {
             name: lock.name,
-            patience: Duration::from_secs(lock.silence_s.into()),
+            lease: Duration::from_secs(lock.silence_s.into()),
             heard: now,
             is_given_up: false,
         };
@@ -70,7 +70,7 @@ impl Leases {
     pub fn give_up(&mut self, now: Instant) -> Vec<Silent> {
         let mut silent = Vec::new();
         for (fence, holder) in &mut self.holders {
-            holder.is_given_up |= now.saturating_duration_since(holder.heard) > holder.patience;
+            holder.is_given_up |= now.saturating_duration_since(holder.heard) > holder.lease;
             if holder.is_given_up {
                 silent.push(Silent { name: holder.name.clone(), fence: *fence, term: self.term });
             }
@@ -99,30 +99,30 @@ mod tests {
     #[test]
     fn only_the_locks_of_silent_holders_are_given_up_and_then_for_good() {
         let (start, at) = (Instant::now(), |s| Duration::from_secs(s));
-        let mut hearing = Leases::default();
-        hearing.see(1, vec![lock(5), lock(6)], || start);
-        assert!(hearing.hear(1, 6, start + at(4)));
-        assert_eq!(hearing.give_up(start + at(10)), [], "the last moment still belongs to the holder");
-        assert_eq!(fences(&hearing.give_up(start + at(11))), [5]);
-        assert!(!hearing.hear(1, 5, start + at(11)), "it may be free at any moment");
-        assert_eq!(fences(&hearing.give_up(start + at(12))), [5], "until an entry has freed it");
-        hearing.see(1, vec![lock(6)], || start + at(12));
-        assert_eq!(fences(&hearing.give_up(start + at(14))), []);
-        assert_eq!(fences(&hearing.give_up(start + at(15))), [6]);
+        let mut leases = Leases::default();
+        leases.see(1, vec![lock(5), lock(6)], || start);
+        assert!(leases.hear(1, 6, start + at(4)));
+        assert_eq!(leases.give_up(start + at(10)), [], "the last instant still belongs to the holder");
+        assert_eq!(fences(&leases.give_up(start + at(11))), [5]);
+        assert!(!leases.hear(1, 5, start + at(11)), "it may be free at any moment");
+        assert_eq!(fences(&leases.give_up(start + at(12))), [5], "until an entry has freed it");
+        leases.see(1, vec![lock(6)], || start + at(12));
+        assert_eq!(fences(&leases.give_up(start + at(14))), []);
+        assert_eq!(fences(&leases.give_up(start + at(15))), [6]);
     }
 
     #[test]
-    fn a_new_leader_begins_all_times_anew_even_if_it_led_before() {
+    fn new_term_restarts_all_leases() {
         let (start, at) = (Instant::now(), |s| Duration::from_secs(s));
-        let mut hearing = Leases::default();
-        hearing.see(1, vec![lock(5)], || start);
-        assert_eq!(fences(&hearing.give_up(start + at(60))), [5]);
+        let mut leases = Leases::default();
+        leases.see(1, vec![lock(5)], || start);
+        assert_eq!(fences(&leases.give_up(start + at(60))), [5]);
         // Another node has led meanwhile, and renewed the lock.
-        assert!(hearing.hear(3, 5, start + at(60)), "it is not lost, although this node gave it up once");
-        hearing.see(3, vec![lock(5)], || start + at(60));
-        assert!(hearing.hear(3, 5, start + at(61)));
-        assert_eq!(hearing.give_up(start + at(71)), []);
+        assert!(leases.hear(3, 5, start + at(60)), "it is not lost, although this node gave it up once");
+        leases.see(3, vec![lock(5)], || start + at(60));
+        assert!(leases.hear(3, 5, start + at(61)));
+        assert_eq!(leases.give_up(start + at(71)), []);
         let expected = Silent { name: "lock 5".into(), fence: 5, term: 3 };
-        assert_eq!(hearing.give_up(start + at(72)), [expected]);
+        assert_eq!(leases.give_up(start + at(72)), [expected]);
     }
 }

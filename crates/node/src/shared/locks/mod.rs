@@ -10,6 +10,6 @@ use self::{leases::Leases, queue::Queue};
 /// What a leader remembers of those who hold locks and wait for them.
 #[derive(Debug, Default)]
 pub struct Locks {
-    pub(crate) hearing: Mutex<Leases>,
+    pub(crate) leases: Mutex<Leases>,
     pub(crate) queue: Mutex<Queue>,
 }

@@ -1,6 +1,6 @@
 //! Who waits for which lock, in the order of their arrival at the leader.
 //!
-//! A caller waits for a limited time and then asks again. It keeps its place if it is back soon. Meanwhile, a
+//! A caller waits for a limited time and then asks again. It keeps its position if it is back soon. Meanwhile, a
 //! lock that becomes free goes to the next one who is here.
 
 use std::{
@@ -11,22 +11,22 @@ use std::{
 
 use tokio::{sync::Notify, time::Instant};
 
-/// Places in all queues together.
-const PLACES_MAX: usize = 1_000;
-/// How long the place of a caller is kept that has gone.
-const PLACE_KEPT: Duration = Duration::from_secs(5);
+/// Waiters in all queues together.
+const WAITERS_MAX: usize = 1_000;
+/// How long a caller that has gone keeps its position.
+const POSITION_KEPT: Duration = Duration::from_secs(5);
 
 pub type HolderId = [u8; 16];
 
 #[derive(Debug, Default)]
 pub struct Queue {
     /// No queue is empty.
-    places: HashMap<String, VecDeque<Place>>,
+    waiters: HashMap<String, VecDeque<Waiter>>,
     calls: u64,
 }
 
 #[derive(Debug)]
-struct Place {
+struct Waiter {
     holder: HolderId,
     caller: Caller,
 }
@@ -47,17 +47,17 @@ pub struct Ticket {
 }
 
 impl Queue {
-    /// Gives a caller a place, or the one that it had. `None` if too many wait.
+    /// Adds a caller to the queue, or gives it back its position. `None` if too many wait.
     pub fn join(&mut self, name: &str, holder: HolderId) -> Option<Ticket> {
         self.calls += 1;
         let (call, turn) = (self.calls, Arc::new(Notify::new()));
         let caller = Caller::Here { call, turn: turn.clone() };
-        let taken = self.places.values().map(VecDeque::len).sum::<usize>();
-        let places = self.places.get_mut(name);
-        match places.and_then(|places| places.iter_mut().find(|place| place.holder == holder)) {
-            Some(place) => place.caller = caller,
-            None if taken >= PLACES_MAX => return None,
-            None => self.places.entry(name.into()).or_default().push_back(Place { holder, caller }),
+        let taken = self.waiters.values().map(VecDeque::len).sum::<usize>();
+        let waiters = self.waiters.get_mut(name);
+        match waiters.and_then(|waiters| waiters.iter_mut().find(|waiter| waiter.holder == holder)) {
+            Some(waiter) => waiter.caller = caller,
+            None if taken >= WAITERS_MAX => return None,
+            None => self.waiters.entry(name.into()).or_default().push_back(Waiter { holder, caller }),
         }
         Some(Ticket { name: name.into(), call, turn })
     }
@@ -68,29 +68,32 @@ impl Queue {
     }
 
     /// Whether a holder that does not wait may take the lock: nobody else who is here waits for it, or only
-    /// those who came later than this holder, who has a place from an earlier call.
+    /// those who came later than this holder, who has a position from an earlier call.
     pub fn may_go_first(&self, name: &str, holder: HolderId) -> bool {
-        let is_here = |place: &&Place| matches!(place.caller, Caller::Here { .. });
-        let next = |places: &VecDeque<Place>| {
-            places.iter().find(|place| place.holder == holder || is_here(place)).map(|place| place.holder)
+        let is_here = |waiter: &&Waiter| matches!(waiter.caller, Caller::Here { .. });
+        let next = |waiters: &VecDeque<Waiter>| {
+            waiters
+                .iter()
+                .find(|waiter| waiter.holder == holder || is_here(waiter))
+                .map(|waiter| waiter.holder)
         };
-        self.places.get(name).and_then(next).is_none_or(|next| next == holder)
+        self.waiters.get(name).and_then(next).is_none_or(|next| next == holder)
     }
 
-    /// The caller no longer waits. `is_served`: it needs its place no more.
+    /// The caller no longer waits. `is_served`: it gives up its position.
     pub fn leave(&mut self, ticket: &Ticket, is_served: bool, now: Instant) {
-        let Some(places) = self.places.get_mut(&ticket.name) else { return };
+        let Some(waiters) = self.waiters.get_mut(&ticket.name) else { return };
         let is_of_call =
-            |place: &Place| matches!(place.caller, Caller::Here { call, .. } if call == ticket.call);
-        // If the same holder has asked again meanwhile, the place belongs to that call.
-        let Some(at) = places.iter().position(is_of_call) else { return };
+            |waiter: &Waiter| matches!(waiter.caller, Caller::Here { call, .. } if call == ticket.call);
+        // If the same holder has asked again meanwhile, the position belongs to that call.
+        let Some(at) = waiters.iter().position(is_of_call) else { return };
         if is_served {
-            places.remove(at);
-            if places.is_empty() {
-                self.places.remove(&ticket.name);
+            waiters.remove(at);
+            if waiters.is_empty() {
+                self.waiters.remove(&ticket.name);
             }
         } else {
-            places[at].caller = Caller::Gone(now);
+            waiters[at].caller = Caller::Gone(now);
             // It may have gone just when it was its turn.
             self.wake(&ticket.name);
         }
@@ -105,31 +108,31 @@ impl Queue {
 
     /// The same for all locks that are free.
     pub fn wake_free(&self, is_free: impl Fn(&str) -> bool) {
-        self.places.keys().filter(|name| is_free(name)).for_each(|name| self.wake(name));
+        self.waiters.keys().filter(|name| is_free(name)).for_each(|name| self.wake(name));
     }
 
     pub fn wake_all(&self) {
-        for place in self.places.values().flatten() {
-            if let Caller::Here { turn, .. } = &place.caller {
+        for waiter in self.waiters.values().flatten() {
+            if let Caller::Here { turn, .. } = &waiter.caller {
                 turn.notify_one();
             }
         }
     }
 
-    /// Gives up the places of those who have not come back.
+    /// Removes the callers that have not come back.
     pub fn forget(&mut self, now: Instant) {
-        let is_kept = |place: &Place| match place.caller {
+        let is_kept = |waiter: &Waiter| match waiter.caller {
             Caller::Here { .. } => true,
-            Caller::Gone(since) => now.saturating_duration_since(since) < PLACE_KEPT,
+            Caller::Gone(since) => now.saturating_duration_since(since) < POSITION_KEPT,
         };
-        self.places.retain(|_, places| {
-            places.retain(is_kept);
-            !places.is_empty()
+        self.waiters.retain(|_, waiters| {
+            waiters.retain(is_kept);
+            !waiters.is_empty()
         });
     }
 
     fn first(&self, name: &str) -> Option<(u64, &Arc<Notify>)> {
-        self.places.get(name)?.iter().find_map(|place| match &place.caller {
+        self.waiters.get(name)?.iter().find_map(|waiter| match &waiter.caller {
             Caller::Here { call, turn } => Some((*call, turn)),
             Caller::Gone(_) => None,
         })
@@ -180,16 +183,16 @@ mod tests {
     }
 
     #[test]
-    fn places_are_limited_and_forgotten() {
+    fn waiters_are_limited_and_forgotten() {
         let (mut queue, now) = (Queue::default(), Instant::now());
         let holder = |number: usize| [(number >> 8) as u8, number as u8].repeat(8).try_into().unwrap();
-        let tickets: Vec<Ticket> = (0..PLACES_MAX).map(|n| queue.join("a", holder(n)).unwrap()).collect();
-        assert!(queue.join("b", holder(PLACES_MAX)).is_none());
-        assert!(queue.join("a", holder(7)).is_some(), "it has a place");
+        let tickets: Vec<Ticket> = (0..WAITERS_MAX).map(|n| queue.join("a", holder(n)).unwrap()).collect();
+        assert!(queue.join("b", holder(WAITERS_MAX)).is_none());
+        assert!(queue.join("a", holder(7)).is_some(), "it is queued");
         queue.leave(&tickets[0], false, now);
         queue.forget(now);
-        assert!(queue.join("b", holder(PLACES_MAX)).is_none(), "the place is still kept");
-        queue.forget(now + PLACE_KEPT);
-        assert!(queue.join("b", holder(PLACES_MAX)).is_some());
+        assert!(queue.join("b", holder(WAITERS_MAX)).is_none(), "the position is still kept");
+        queue.forget(now + POSITION_KEPT);
+        assert!(queue.join("b", holder(WAITERS_MAX)).is_some());
     }
 }
