@@ -101,6 +101,6 @@ fn alone(node: &Node, member: &Member, answered: bool) -> Error {
 
 /// The cluster's name with the start of its id, as two clusters may have the same name.
 fn name(node: &Node, member: &Member) -> String {
-    let id: String = member.cluster_id[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+    let id = hex::encode(&member.cluster_id[..4]);
     format!("cluster \"{}\" ({id})", node.config.cluster_name)
 }

@@ -159,7 +159,7 @@ fn damaged(hash: BlobHash, detail: String) -> storage::Error {
 
 #[cfg(test)]
 mod tests {
-    use std::{fs, time::Duration};
+    use std::time::Duration;
 
     use tokio::{runtime, time::timeout};
 
@@ -175,8 +175,8 @@ mod tests {
 
     #[test]
     fn a_reader_that_pauses_occupies_no_thread() {
-        let dir = std::env::temp_dir().join(format!("rusty-kv-serve-{}", std::process::id()));
-        let blobs = Blobs::open(&dir).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let blobs = Blobs::open(dir.path()).unwrap();
         // More than is queued.
         let value: Vec<u8> = (0..3 * CHUNKS_QUEUED * CHUNK_BYTES).map(|at| (at / 1_000) as u8).collect();
         let mut writer = blobs.create().unwrap();
@@ -190,6 +190,5 @@ mod tests {
             assert!(other.expect("the only thread is free") == value[1..], "other bytes");
             assert!(all(pausing).await == value, "other bytes after the pause");
         });
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -122,14 +122,13 @@ impl StateStore for Stalling<MemState> {
 fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     let ids = [NodeId(1), NodeId(2), NodeId(3)];
     let stall = Arc::new(Stall::default());
-    let dir = std::env::temp_dir().join(format!("rusty-kv-stall-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut engines = BTreeMap::new();
     let mut mail = Vec::new();
     for id in ids {
         let (outbound, new_peers) = Outbound::new();
         mail.push(new_peers);
-        engines.insert(id, Arc::new(engine(id, &ids, &dir, outbound, stall.clone())));
+        engines.insert(id, Arc::new(engine(id, &ids, dir.path(), outbound, stall.clone())));
     }
     for mut new_peers in mail {
         let (engines, stall) = (engines.clone(), stall.clone());
@@ -165,7 +164,6 @@ fn heartbeats_keep_their_rhythm_while_every_storage_call_stalls() {
     assert!(engines.values().all(|engine| engine.status().term == term), "nobody campaigned");
     stall.is_on.store(false, Ordering::Relaxed);
     engines.values().for_each(|engine| engine.stop());
-    std::fs::remove_dir_all(dir).unwrap();
 }
 
 fn engine(

@@ -32,17 +32,16 @@ mod tests {
 
     #[test]
     fn a_threads_writes_are_counted_by_its_name() {
-        let dir = std::env::temp_dir().join(format!("rusty-kv-written-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
         let io = |bytes| format!("wchar: 7\ncancelled_write_bytes: 1\nwrite_bytes: {bytes}\n");
         for (name, io) in
             [("apply:1", io(4_096)), ("apply:2", io(8_192)), ("persist", io(512)), ("old", "".into())]
         {
-            fs::create_dir_all(dir.join(name)).unwrap();
-            fs::write(dir.join(name).join("comm"), format!("{name}\n")).unwrap();
-            fs::write(dir.join(name).join("io"), io).unwrap();
+            fs::create_dir_all(dir.path().join(name)).unwrap();
+            fs::write(dir.path().join(name).join("comm"), format!("{name}\n")).unwrap();
+            fs::write(dir.path().join(name).join("io"), io).unwrap();
         }
-        let counts = ["apply", "persist", "old", "nobody"].map(|prefix| by_threads_in(&dir, prefix));
-        fs::remove_dir_all(&dir).unwrap();
+        let counts = ["apply", "persist", "old", "nobody"].map(|prefix| by_threads_in(dir.path(), prefix));
         assert_eq!(counts, [Some(12_288), Some(512), None, None]);
     }
 }

@@ -155,7 +155,8 @@ mod tests {
 
     #[test]
     fn the_next_start_goes_on_where_this_one_was() {
-        let path = std::env::temp_dir().join(format!("rusty-kv-scrub-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("scrub");
         for part in [0xfe, 0x07] {
             write_position(&path, part).unwrap();
             assert_eq!(read_position(&path), Some(part));
