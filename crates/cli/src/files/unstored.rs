@@ -122,4 +122,20 @@ mod tests {
         std::fs::remove_file(&file.path).unwrap();
         assert_eq!(held(), [false; 3]);
     }
+
+    #[test]
+    fn unreadable_folder_keeps_every_key_until_it_is_readable() {
+        // Permissions do not stop root, but a link to itself does.
+        let dir = tempfile::tempdir().unwrap();
+        let link = dir.path().join("link");
+        std::os::unix::fs::symlink("link", &link).unwrap();
+        let unstored = Unstored::default();
+        unstored.add_unreadable(&link.join("lost+found"));
+        assert_eq!(unstored.successor_of(b"old/1.jpg", 9), None);
+        unstored.add_unreadable(&link.join("new"));
+        assert_eq!(unstored.successor_of(b"old/1.jpg", 9), Some(link.join("new")));
+        std::fs::remove_file(&link).unwrap();
+        std::fs::create_dir_all(link.join("new")).unwrap();
+        assert_eq!(unstored.successor_of(b"old/1.jpg", 9), None);
+    }
 }
