@@ -1,10 +1,10 @@
 //! How a node without state forms a cluster, and with which nodes.
 
+use std::net::IpAddr;
 use std::num::NonZeroU8;
 
 use discovery::Peer;
 
-use super::network::is_loopback;
 use super::options::{EXPECT, MDNS, PEERS};
 use super::settings::{Setting, Settings};
 
@@ -98,4 +98,10 @@ fn peers(settings: &mut Settings, port: Option<u16>) -> Option<Vec<Peer>> {
         return None;
     }
     (peers.len() == written.len()).then_some(peers)
+}
+
+/// Whether this address means the machine that dials it, whichever machine that is.
+pub(super) fn is_loopback(peer: &Peer) -> bool {
+    peer.host.eq_ignore_ascii_case("localhost")
+        || peer.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

@@ -5,13 +5,13 @@
 //!   would start and no other could reach it.
 //! - A node that listens on loopback only announces itself only there.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
-use discovery::{Peer, Scope};
+use discovery::Scope;
 
 use super::fault::Source;
-use super::formation::Formation;
+use super::formation::{Formation, is_loopback};
 use super::options::{
     EXPECT, FTP, FTP_PASSIVE_PORTS, HTTP, INSECURE, INTERFACES, MDNS, METRICS, PEERS, ports,
 };
@@ -115,10 +115,4 @@ fn asks_beyond_this_machine(
         )),
         _ => None,
     }
-}
-
-/// Whether this address means the machine that dials it, whichever machine that is.
-pub(super) fn is_loopback(peer: &Peer) -> bool {
-    peer.host.eq_ignore_ascii_case("localhost")
-        || peer.host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

@@ -20,20 +20,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use raft::{HardState, LogId, NodeId};
-
-use crate::{Error, codec, durable, latch::Latch};
-
-/// The contents of the anchor.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AnchorRecord {
-    /// `None` until the cluster has started.
-    pub cluster_id: Option<[u8; 16]>,
-    pub node: NodeId,
-    pub hard: HardState,
-    /// The newest entry recorded as committed and durable on this node.
-    pub reached: LogId,
-}
+use crate::{AnchorRecord, Error, codec, durable, latch::Latch};
 
 /// The open anchor file. It has one writer.
 #[derive(Debug)]
@@ -49,13 +36,6 @@ pub struct Anchor {
 
 const SLOT_BYTES: usize = 4096;
 const SLOTS: usize = 2;
-
-impl AnchorRecord {
-    /// The record of a node that has done nothing yet.
-    pub fn blank(node: NodeId) -> AnchorRecord {
-        AnchorRecord { cluster_id: None, node, hard: HardState::default(), reached: LogId::ZERO }
-    }
-}
 
 impl Anchor {
     /// Creates a new anchor file at `path`, durably, replacing any other.
@@ -160,7 +140,7 @@ fn is_newer(number: u64, other: u64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use raft::Term;
+    use raft::{HardState, LogId, NodeId, Term};
 
     use super::*;
     use crate::testing::Scratch;

@@ -24,6 +24,7 @@
 //! may block for seconds, so the caller provides the thread.
 
 mod anchor;
+mod anchor_record;
 mod blobs;
 mod codec;
 pub mod contract;
@@ -44,7 +45,8 @@ mod state_store;
 mod suspicion;
 pub mod testing;
 
-pub use anchor::{Anchor, AnchorRecord};
+pub use anchor::Anchor;
+pub use anchor_record::AnchorRecord;
 pub use blobs::{BlobHash, BlobReader, BlobWriter, Blobs, Hold, NotAHash, SYNC_STEP_BYTES};
 pub use codec::{MembershipRecord, entry_crc};
 pub use data_dir::{DataDir, Opened};
