@@ -44,6 +44,23 @@ fn listing_does_not_read_large_values() {
 }
 
 #[test]
+fn reverse_listing_mirrors_the_forward_one() {
+    let db = newest_fixture();
+    for name in ["cams/a", "cams/b/1", "cams/b/2", "cams/b0", "cams/c"] {
+        run(&db, store(name, large(1)));
+    }
+    for prefix in ["", "cams/", "cams/b/", "other"] {
+        let all = state::heads(&db, prefix.as_bytes(), b"", 9, usize::MAX).unwrap();
+        for before in [None, Some(""), Some("cams/b/2"), Some("cams/b/3"), Some("z")] {
+            let before = before.map(str::as_bytes);
+            let expected = all.iter().rev().filter(|(key, _)| before.is_none_or(|before| &key[..] < before));
+            let found = state::heads_reverse(&db, prefix.as_bytes(), before, 2, usize::MAX).unwrap();
+            assert!(found.iter().eq(expected.take(2)), "{prefix:?} before {before:?}");
+        }
+    }
+}
+
+#[test]
 fn a_large_value_goes_with_its_key() {
     let db = newest_fixture();
     for name in ["cams/a", "cams/b"] {
