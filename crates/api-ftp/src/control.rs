@@ -12,15 +12,15 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use super::{
+use crate::{
     command::{Command, Decoder},
-    refusal::Refusal,
+    error::FtpError,
 };
 
 const READ_BYTES: usize = 4 << 10;
 /// A client that sends commands faster than this is read more slowly.
 const RATE_MAX_BYTES_PER_S: u64 = 128 << 10;
-/// Commands that wait for the end of a transfer. More abort it, because an ABOR behind them would go unseen.
+/// Commands that wait for the end of a transfer. More abort it, because an ABOR after them would go unseen.
 const QUEUED_MAX: usize = 1_024;
 /// How long a client may read nothing of a reply, a listing or a download.
 const SEND_TIMEOUT_MS: u64 = 60_000;
@@ -45,6 +45,17 @@ impl Reply {
                 format!("{code}-{first}\r\n{inner}{code} {last}\r\n")
             }
             _ => format!("{code} {}\r\n", self.text.trim_end()),
+        }
+    }
+}
+
+impl From<FtpError> for Reply {
+    /// Errors of the cluster may name nodes and files, so only the log has them.
+    fn from(error: FtpError) -> Reply {
+        match error.code {
+            451 => Reply::new(451, "Local error; try again"),
+            452 => Reply::new(452, "Insufficient storage space"),
+            code => Reply::new(code, error.why),
         }
     }
 }
@@ -87,8 +98,8 @@ impl Control {
     /// abort: some cameras close it while their picture is still in flight.
     pub async fn abortable<T>(
         &mut self,
-        work: impl Future<Output = Result<T, Refusal>>,
-    ) -> Result<T, Refusal> {
+        work: impl Future<Output = Result<T, FtpError>>,
+    ) -> Result<T, FtpError> {
         let aborted = async {
             while !self.has_abort() {
                 match self.is_closed {
@@ -99,14 +110,14 @@ impl Control {
         };
         tokio::select! {
             biased;
-            () = aborted => Err(Refusal::aborted()),
+            () = aborted => Err(FtpError::aborted()),
             done = work => done,
         }
     }
 
     /// An error if anything that has reached this board by now aborts the transfer. Asks the kernel, because
     /// the runtime may learn of the two connections in any order.
-    pub fn check_not_aborted(&mut self) -> Result<(), Refusal> {
+    pub fn check_not_aborted(&mut self) -> Result<(), FtpError> {
         let mut buffer = [0; READ_BYTES];
         // The bound is for a line without an end.
         for _ in 0..QUEUED_MAX {
@@ -118,7 +129,7 @@ impl Control {
                 read => self.take(&buffer[..read.unwrap_or(0)]),
             }
         }
-        if self.has_abort() || self.decoder.has_partial_abort() { Err(Refusal::aborted()) } else { Ok(()) }
+        if self.has_abort() || self.decoder.has_partial_abort() { Err(FtpError::aborted()) } else { Ok(()) }
     }
 
     /// Whether the client waits for a reply, or has said that it leaves.

@@ -12,7 +12,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{refusal::Refusal, session::Session};
+use crate::{error::FtpError, session::Session};
 
 /// From the command for a transfer until the client has connected.
 const CONNECT_TIMEOUT_MS: u64 = 30_000;
@@ -26,10 +26,10 @@ pub struct DataPort {
 impl DataPort {
     /// Listens at the address of the control connection, and returns the port too. Takes the ports in turn,
     /// so that a late connection for one transfer does not reach the next.
-    pub async fn passive(session: &Session, mut address: SocketAddr) -> Result<(DataPort, u16), Refusal> {
-        let ports = &session.door.node.config().network.ftp_passive_ports;
+    pub async fn passive(session: &Session, mut address: SocketAddr) -> Result<(DataPort, u16), FtpError> {
+        let ports = &session.server.store.node().config().network.ftp_passive_ports;
         address.set_ip(address.ip().to_canonical());
-        let first = session.door.ports.fetch_add(1, Ordering::Relaxed) % ports.len();
+        let first = session.server.ports.fetch_add(1, Ordering::Relaxed) % ports.len();
         for port in ports.clone().cycle().skip(first).take(ports.len()) {
             address.set_port(port);
             if let Ok(listener) = TcpListener::bind(address).await {
@@ -37,10 +37,10 @@ impl DataPort {
             }
         }
         log::warn!("no port is free for an FTP client; network.ftp_passive_ports can name more");
-        Err(Refusal::new(425, "no port is free for a data connection"))
+        Err(FtpError::new(425, "no port is free for a data connection"))
     }
 
-    pub async fn open(self) -> Result<TcpStream, Refusal> {
+    pub async fn open(self) -> Result<TcpStream, FtpError> {
         let accepted = async {
             loop {
                 let (socket, from) = self.listener.accept().await?;
@@ -51,7 +51,7 @@ impl DataPort {
         };
         match timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), accepted).await {
             Ok(Ok(socket)) => Ok(socket),
-            _ => Err(Refusal::new(425, "no data connection came; a firewall may block the passive ports")),
+            _ => Err(FtpError::new(425, "no data connection came; a firewall may block the passive ports")),
         }
     }
 }

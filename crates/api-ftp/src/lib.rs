@@ -1,36 +1,36 @@
 //! The FTP listener, for cameras that speak nothing else. The files are the keys of the access key that a
 //! client logs in with.
 //!
-//! - `command`: the parser; `control`, `data`: the two connections; `dialogue`: executes the commands;
+//! - `command`: the parser; `control`, `data`: the two connections; `connection`: executes the commands;
 //! - `login`: who comes in; `session`: what commands share; `paths`: what keys are called; `own`: what a
 //!   session has stored itself;
-//! - `looking` (facts, downloads), `listing` and its `lines`, `storing` (uploads), `changing` (names and
+//! - `lookup` (facts, downloads), `listing` and its `lines`, `upload` (uploads), `modify` (names and
 //!   folders);
-//! - `shape`: whether a picture is whole; `refusal`: why something fails.
+//! - `shape`: whether a picture is complete; `error`: why something fails.
 //!
 //! Invariants:
 //! - nobody is served without an access key, and beyond this board only with one whose secret may cross the
 //!   network in clear. There is no TLS;
 //! - no path leads out of the prefix of an access key;
-//! - a file that was aborted or did not arrive whole is not stored, as far as FTP lets anybody know: the end
+//! - a file that was aborted or is incomplete is not stored, as far as FTP lets anybody know: the end
 //!   of a file is the end of its connection;
 //! - a write to the cluster that has begun is never cancelled, so the reply says what became of the file.
 
-mod changing;
 mod command;
+mod connection;
 mod control;
 mod data;
-mod dialogue;
+mod error;
 mod lines;
 mod listing;
 mod login;
-mod looking;
+mod lookup;
+mod modify;
 mod own;
 mod paths;
-mod refusal;
 mod session;
 mod shape;
-mod storing;
+mod upload;
 
 use std::sync::Arc;
 
@@ -39,13 +39,13 @@ use node::{
     net::{self, ConnectionLimits},
 };
 
-use crate::session::{Door, Session};
+use crate::session::{Server, Session};
 
 const CONNECTIONS_MAX: usize = 64;
 /// From one address. This board itself is not counted by address.
 const CONNECTIONS_PER_ADDRESS_MAX: usize = 16;
 
-/// Serves FTP at the configured address until the node stops, and ends once the files under way have come or
+/// Serves FTP at the configured address until the node stops, and ends once the transfers in progress have
 /// gone.
 pub async fn serve(node: Arc<Node>) {
     let Some(address) = node.config().network.ftp else { return };
@@ -54,12 +54,12 @@ pub async fn serve(node: Arc<Node>) {
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over FTP");
-    let door = Arc::new(Door::new(node.clone()));
+    let server = Arc::new(Server::new(node.clone()));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
     net::serve(listener, limits, node.stopped(), |socket, from| {
-        let session = Session::new(door.clone(), from);
+        let session = Session::new(server.clone(), from);
         // Errors of a connection concern only its client.
-        async move { drop(dialogue::run(session, socket).await) }
+        async move { drop(connection::run(session, socket).await) }
     })
     .await;
 }

@@ -1,15 +1,13 @@
 //! The lines of listings. Times are in UTC. Pure.
 
-use api_http::Moment;
-use replica::WallTime;
+use store::WallTime;
+use time::{OffsetDateTime, macros::format_description};
 
-use super::{
+use crate::{
     command::Format,
     listing::{Facts, Listing},
 };
 
-const MONTHS: [&str; 12] =
-    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 /// The last second that a year of four digits can show.
 const LAST_S: u64 = 253_402_300_799;
 
@@ -27,10 +25,12 @@ pub fn line(format: Format, name: &str, facts: &Facts, now: WallTime) -> String 
         }
         Format::Long => {
             let mode = if facts.is_folder { "drwxr-xr-x" } else { "-rw-r--r--" };
-            let Moment { year, month, day, hour, minute, .. } = utc(facts.written);
-            let time =
-                if year == utc(now).year { format!("{hour:02}:{minute:02}") } else { year.to_string() };
-            let date = format!("{} {day:02} {time}", MONTHS[usize::from(month) - 1]);
+            let written = utc(facts.written);
+            let date = match written.year() == utc(now).year() {
+                true => written.format(format_description!("[month repr:short] [day] [hour]:[minute]")),
+                false => written.format(format_description!("[month repr:short] [day] [year]")),
+            };
+            let date = date.expect("the date is complete");
             format!("{mode} {:>12} {:>12} {:>12} {size:>14} {date:>12} {name}", 1, 0, 0)
         }
     }
@@ -38,11 +38,14 @@ pub fn line(format: Format, name: &str, facts: &Facts, now: WallTime) -> String 
 
 /// `20261220093812` (RFC 3659, section 2.3).
 pub fn timestamp(time: WallTime) -> String {
-    utc(time).text().replace(['-', 'T', ':'], "")
+    utc(time)
+        .format(format_description!("[year][month][day][hour][minute][second]"))
+        .expect("the date is complete")
 }
 
-fn utc(time: WallTime) -> Moment {
-    Moment::of_unix((time.ms / 1_000).min(LAST_S) as i64).expect("the year has four digits")
+fn utc(time: WallTime) -> OffsetDateTime {
+    OffsetDateTime::from_unix_timestamp((time.ms / 1_000).min(LAST_S) as i64)
+        .expect("the year has four digits")
 }
 
 #[cfg(test)]

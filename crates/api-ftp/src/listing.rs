@@ -1,23 +1,15 @@
-//! What lies in a folder, and what a client is told of it.
+//! The entries of a folder.
 
 use std::collections::BTreeMap;
 
-use api_http::Visitor;
-use replica::{
-    WallTime,
-    state::{self, Head},
-};
-use storage::StateStore;
+use store::{Head, View, WallTime, visible};
 
-use super::{own::OwnFile, paths::is_name};
+use crate::{own::OwnFile, paths::is_name};
 
 /// A listing is built in memory, so a longer one ends here.
 const LISTED_MAX: usize = 20_000;
-/// What is read at a time. Small values are read with their keys.
-const SCAN_ITEMS: usize = 256;
-const SCAN_BYTES: usize = 1 << 20;
 
-/// What a client is told of a file or a folder.
+/// What a listing shows of a file or a folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Facts {
     pub is_folder: bool,
@@ -50,29 +42,20 @@ impl From<&OwnFile> for Facts {
 }
 
 /// The files and folders in a folder, which ends with a slash; all buckets if it is empty.
-pub fn read(store: &dyn StateStore, visitor: &Visitor, folder: &[u8]) -> Result<Listing, replica::Error> {
-    let mut listing = Listing::new();
+pub fn read(view: View<'_>, folder: &[u8]) -> store::Result<Listing> {
     if folder.is_empty() {
-        for bucket in state::buckets(store)?.into_iter().filter(|bucket| visitor.knows_bucket(&bucket.name)) {
-            listing.insert((bucket.name, true), Facts::folder(bucket.made));
-        }
-        return Ok(listing);
+        return Ok(view
+            .buckets()?
+            .into_iter()
+            .map(|bucket| ((bucket.name, true), Facts::folder(bucket.made)))
+            .collect());
     }
-    let Some(readable) = visitor.readable(folder) else { return Ok(listing) };
-    if !state::has_bucket(store, folder)? {
-        return Ok(listing);
-    }
-    let mut from = readable.to_vec();
-    while listing.len() < LISTED_MAX {
-        let page = state::heads(store, readable, &from, SCAN_ITEMS, SCAN_BYTES)?;
-        if page.is_empty() {
+    let mut listing = Listing::new();
+    for entry in visible(view.list_dir(folder, b"/"))?.into_iter().flatten() {
+        let entry = entry?;
+        show(&mut listing, folder, &entry.key, Facts::from(&entry.head));
+        if listing.len() == LISTED_MAX {
             break;
-        }
-        for (key, head) in page {
-            if key >= from {
-                show(&mut listing, folder, &key, Facts::from(&head));
-                from = behind(folder, &key);
-            }
         }
     }
     Ok(listing)
@@ -89,58 +72,16 @@ pub fn show(listing: &mut Listing, folder: &[u8], key: &[u8], facts: Facts) {
     }
 }
 
-/// The first key after this one that is shown as something else.
-fn behind(folder: &[u8], key: &[u8]) -> Vec<u8> {
-    match key[folder.len()..].iter().position(|byte| *byte == b'/') {
-        Some(slash) => [&key[..folder.len() + slash], &[b'/' + 1]].concat(),
-        None => [key, &[0]].concat(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use raft::{Entry, LogId, Payload, Term};
-    use replica::{
-        About, Command, Condition, Key, Operation, Value,
-        state::{AccessKey, AccessRole, BucketChange},
-    };
-    use storage::MemState;
+    use store::{AccessRole, fixture::Fixture};
 
     use super::*;
 
-    fn visitor(prefix: &str) -> Visitor {
-        let key = AccessKey {
-            id: "id".into(),
-            secret: "secret".into(),
-            name: "camera".into(),
-            role: AccessRole::Read,
-            prefix: prefix.into(),
-            allow_http: true,
-            made: WallTime::default(),
-        };
-        Visitor { key, is_signed: false }
-    }
-
-    /// What is in a folder, with slashes behind the folders.
+    /// What is in a folder, with a slash after each folder.
     fn listed(keys: &[&str], prefix: &str, folder: &str) -> Vec<String> {
-        let store = MemState::new();
-        let operation = |key: &&str| Operation::Store {
-            key: Key::new(*key).unwrap(),
-            value: Value::Inline(b"value".to_vec()),
-            condition: Condition::Always,
-            about: About::written(WallTime { ms: 1, is_certain: true }),
-            in_bucket: false,
-        };
-        let bucket = Operation::Bucket(BucketChange::Make { name: "cams".into(), at: WallTime::default() });
-        let entries: Vec<Entry> = (1..)
-            .zip([bucket].into_iter().chain(keys.iter().map(operation)))
-            .map(|(index, operation)| Entry {
-                id: LogId::new(Term(1), index),
-                payload: Payload::Command(Command { session: None, operation }.encode().into()),
-            })
-            .collect();
-        state::apply(&store, &entries).unwrap();
-        let listing = read(&store, &visitor(prefix), folder.as_bytes()).unwrap();
+        let fixture = Fixture::named(keys.iter().copied()).with_access_key(AccessRole::Read, prefix);
+        let listing = read(fixture.view(), folder.as_bytes()).unwrap();
         let name = |((name, is_folder), facts): ((String, bool), Facts)| {
             assert_eq!((facts.written.ms, facts.size), (1, if is_folder { 0 } else { 5 }));
             if is_folder { format!("{name}/") } else { name }
@@ -170,7 +111,7 @@ mod tests {
 
     #[test]
     fn a_large_folder_below_is_one_step() {
-        let many: Vec<String> = (0..3 * SCAN_ITEMS).map(|number| format!("cams/a/{number}")).collect();
+        let many: Vec<String> = (0..1_000).map(|number| format!("cams/a/{number}")).collect();
         let keys: Vec<&str> = many.iter().map(String::as_str).chain(["cams/b"]).collect();
         assert_eq!(listed(&keys, "cams/", "cams/"), ["a/", "b"]);
     }

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use replica::WallTime;
+use store::WallTime;
 use tokio::time::Instant;
 
 const OWN_FOR_MS: u64 = 600_000;

@@ -6,12 +6,12 @@
 //! Invariants:
 //! - no path leads out of this folder: `..` in it leads to itself;
 //! - names with control characters are neither taken nor shown, because a line of a listing is a file. Nor
-//!   are those with U+FFFD: the parser puts it in the place of whatever is not UTF-8, so two names could
+//!   are those with U+FFFD: the parser substitutes it for whatever is not UTF-8, so two names could
 //!   become one.
 
-use replica::Key;
+use store::Key;
 
-/// Longest key, without its bucket, that programs for S3 can name.
+/// Longest key, without its bucket, that S3 clients can name.
 const NAME_MAX_BYTES: usize = 1_024;
 /// Longest absolute path. It keeps the working directory from growing without end.
 const PATH_MAX_BYTES: usize = 4 << 10;
@@ -22,7 +22,7 @@ pub struct Root(Vec<u8>);
 
 /// What a path stands for: a file, a folder, or nothing yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Spot {
+pub struct Path {
     key: Vec<u8>,
     /// Absolute, as the client sees it. If it is `/`, `key` is that folder.
     path: String,
@@ -36,7 +36,7 @@ impl Root {
     }
 
     /// `cwd`: where a relative path begins. `None` if a name in the path cannot be that of a file.
-    pub fn spot(&self, cwd: &str, path: &str) -> Option<Spot> {
+    pub fn resolve(&self, cwd: &str, path: &str) -> Option<Path> {
         let start = if path.starts_with('/') { "" } else { cwd };
         let mut names = Vec::new();
         for name in start.split('/').chain(path.split('/')) {
@@ -49,11 +49,11 @@ impl Root {
         }
         let path = names.join("/");
         let key = [&self.0[..], path.as_bytes()].concat();
-        (path.len() < PATH_MAX_BYTES).then(|| Spot { key, path: format!("/{path}") })
+        (path.len() < PATH_MAX_BYTES).then(|| Path { key, path: format!("/{path}") })
     }
 }
 
-impl Spot {
+impl Path {
     pub fn path(&self) -> &str {
         &self.path
     }
@@ -78,7 +78,7 @@ impl Spot {
         }
     }
 
-    /// The name of the bucket, if it is that of a whole one.
+    /// The bucket's name, if the path names a bucket.
     pub fn bucket(&self) -> Option<&str> {
         self.name().filter(|_| !self.key.contains(&b'/'))
     }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     fn key(prefix: &str, path: &str) -> Option<String> {
-        let file = Root::of(prefix.as_bytes()).spot("/", path)?.file()?;
+        let file = Root::of(prefix.as_bytes()).resolve("/", path)?.file()?;
         Some(String::from_utf8(file.as_bytes().to_vec()).unwrap())
     }
 
@@ -116,7 +116,7 @@ mod tests {
         for (path, absolute) in
             [("", "/a/b"), ("c", "/a/b/c"), ("../c/", "/a/c"), ("/c", "/c"), ("../../..", "/")]
         {
-            assert_eq!(Root::of(b"cams/").spot("/a/b", path).unwrap().path(), absolute);
+            assert_eq!(Root::of(b"cams/").resolve("/a/b", path).unwrap().path(), absolute);
         }
     }
 
@@ -142,14 +142,14 @@ mod tests {
 
     #[test]
     fn buckets_are_folders_and_no_files() {
-        let spot = |prefix: &[u8], path| Root::of(prefix).spot("/", path).unwrap();
-        let cams = spot(b"", "/cams");
+        let target = |prefix: &[u8], path| Root::of(prefix).resolve("/", path).unwrap();
+        let cams = target(b"", "/cams");
         assert_eq!((cams.bucket(), cams.file(), cams.folder()), (Some("cams"), None, b"cams/".to_vec()));
-        let root = spot(b"", "/");
+        let root = target(b"", "/");
         assert_eq!((root.bucket(), root.name(), root.file(), root.folder()), (None, None, None, Vec::new()));
-        let front = spot(b"cams/", "/front");
+        let front = target(b"cams/", "/front");
         assert_eq!((front.bucket(), front.name()), (None, Some("front")));
         assert_eq!(front.folder(), b"cams/front/");
-        assert_eq!(spot(b"cams/", "/").folder(), b"cams/");
+        assert_eq!(target(b"cams/", "/").folder(), b"cams/");
     }
 }

@@ -1,20 +1,20 @@
-//! Whether a file arrived whole.
+//! Whether a file is complete.
 //!
 //! In FTP, the end of a file is the end of its connection, and a camera that gives up closes that in the
-//! same way. Two things tell more: whether the client is still there to hear that its file was stored, and
-//! whether a JPEG has its end. Half of one is not stored, so that it neither replaces a whole one nor is in
+//! same way. There are two more signs: whether the client is still there to hear that its file was stored, and
+//! whether a JPEG has its end. Half of one is not stored, so that it neither replaces a complete one nor is in
 //! its way when the camera tries again.
 
-use replica::Condition;
+use store::Condition;
 
-use super::refusal::Refusal;
+use crate::error::FtpError;
 
 const BEGINNING: u8 = 0xd8;
 const SCAN: u8 = 0xda;
 const END: u8 = 0xd9;
 
 /// What has come of a file. A JPEG is a row of segments, each with a marker and its length, up to the first
-/// scan. In the bytes behind that, the marker of the end stands for nothing else.
+/// scan. In the bytes after that, the marker of the end stands for nothing else.
 #[derive(Debug, Default)]
 pub struct Shape {
     part: Part,
@@ -31,7 +31,7 @@ enum Part {
     Segments,
     /// Whether the last byte may begin a marker.
     Scans(bool),
-    WholePicture,
+    CompletePicture,
     Other,
 }
 
@@ -39,12 +39,12 @@ impl Shape {
     pub fn note(&mut self, mut bytes: &[u8]) {
         while let Some((first, rest)) = bytes.split_first() {
             match self.part {
-                Part::WholePicture | Part::Other => return,
+                Part::CompletePicture | Part::Other => return,
                 Part::Scans(begins_marker) => {
                     let has_end = begins_marker && *first == END
                         || bytes.windows(2).any(|marker| marker == [0xff, END]);
                     let goes_on = Part::Scans(bytes.ends_with(&[0xff]));
-                    self.part = if has_end { Part::WholePicture } else { goes_on };
+                    self.part = if has_end { Part::CompletePicture } else { goes_on };
                     return;
                 }
                 _ if self.skipped > 0 => {
@@ -67,7 +67,7 @@ impl Shape {
             (Part::Beginning, [0xff, BEGINNING]) => Part::Segments,
             (Part::Beginning, _) => Part::Other,
             (_, [0xff, SCAN]) => Part::Scans(false),
-            (_, [0xff, END]) => Part::WholePicture,
+            (_, [0xff, END]) => Part::CompletePicture,
             // A marker may have more than one such byte before it.
             (_, [0xff, 0xff]) => return self.segment.truncate(1),
             (_, [0xff, _] | [0xff, _, _]) => return,
@@ -81,17 +81,17 @@ impl Shape {
         self.segment.clear();
     }
 
-    pub fn is_whole_picture(&self) -> bool {
-        self.part == Part::WholePicture
+    pub fn is_complete_picture(&self) -> bool {
+        self.part == Part::CompletePicture
     }
 
     /// The condition under which the file is stored, if it would be stored under `wanted`. `is_client_here`:
     /// the client waits for the answer, or has said goodbye.
-    pub fn judge(&self, wanted: Condition, is_client_here: bool) -> Result<Condition, Refusal> {
+    pub fn judge(&self, wanted: Condition, is_client_here: bool) -> Result<Condition, FtpError> {
         let is_empty = self.part == Part::Beginning && self.segment.is_empty();
-        let broken_off = |why: &'static str| Err(Refusal::new(426, why));
+        let broken_off = |why: &'static str| Err(FtpError::new(426, why));
         match self.part {
-            Part::WholePicture => Ok(wanted),
+            Part::CompletePicture => Ok(wanted),
             Part::Segments | Part::Scans(_) => broken_off("the picture has no end; nothing was stored"),
             _ if !is_client_here => broken_off(
                 "the client was gone when its file ended; it may be incomplete, and was not stored",
@@ -111,28 +111,28 @@ mod tests {
     const PICTURE: &[u8] =
         b"\xff\xd8\xff\xe1\0\x08\xff\xd8\xff\xd9..\xff\xff\xdb\0\x03.\xff\xda\0\x02.\xff\0..\xff\xd9";
 
-    /// What becomes of a file that comes in pieces of this length.
-    fn judged(file: &[u8], pieces: usize, wanted: Condition, is_client_here: bool) -> Option<Condition> {
+    /// What becomes of a file that comes in chunks of this length.
+    fn judged(file: &[u8], chunks: usize, wanted: Condition, is_client_here: bool) -> Option<Condition> {
         let mut shape = Shape::default();
-        file.chunks(pieces).for_each(|piece| shape.note(piece));
+        file.chunks(chunks).for_each(|chunk| shape.note(chunk));
         shape.judge(wanted, is_client_here).ok()
     }
 
     #[test]
     fn half_a_picture_is_not_stored() {
-        for pieces in 1..=PICTURE.len() {
+        for chunks in 1..=PICTURE.len() {
             for length in 2..PICTURE.len() {
-                let half = judged(&PICTURE[..length], pieces, Condition::Always, true);
-                assert_eq!(half, None, "{length} bytes by {pieces}");
+                let half = judged(&PICTURE[..length], chunks, Condition::Always, true);
+                assert_eq!(half, None, "{length} bytes by {chunks}");
             }
-            assert_eq!(judged(PICTURE, pieces, Condition::Always, true), Some(Condition::Always));
-            let followed = [PICTURE, b"\0\0 a film of the moment before"].concat();
-            assert_eq!(judged(&followed, pieces, Condition::Absent, true), Some(Condition::Absent));
+            assert_eq!(judged(PICTURE, chunks, Condition::Always, true), Some(Condition::Always));
+            let followed = [PICTURE, b"\0\0 a motion photo's video"].concat();
+            assert_eq!(judged(&followed, chunks, Condition::Absent, true), Some(Condition::Absent));
         }
     }
 
     #[test]
-    fn of_a_client_that_has_left_only_a_whole_picture_is_stored() {
+    fn departed_client_stores_only_complete_pictures() {
         for (file, is_stored) in [(PICTURE, true), (b"\xff\xfb sound", false), (b"text", false), (b"", false)]
         {
             assert_eq!(judged(file, 9, Condition::Always, false).is_some(), is_stored, "{file:?}");
@@ -147,7 +147,7 @@ mod tests {
         assert_eq!(
             judged(b"", 1, Condition::Absent, true),
             None,
-            "the file would be in the way of a whole one"
+            "the file would be in the way of a complete one"
         );
     }
 }

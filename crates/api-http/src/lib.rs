@@ -1,25 +1,24 @@
-//! The HTTP listener, for cameras, browsers, backup programs and everything else that does not speak gRPC:
-//! plain requests and the API of S3, over http and https on one port.
+//! The HTTP listener, for cameras, browsers, backup tools and everything else that does not speak gRPC: plain
+//! requests and the S3 API, over http and https on one port. It parses requests, calls the [`store`], and maps its
+//! errors.
 //!
-//! - `listener`: connections and their limits;
-//! - `visitor`: who asks, and what that access key may do;
-//! - `failures`: what callers are told when a request was not carried out; `keys`: limits and order of keys;
-//! - `plain`: requests with a user name and a password, and pictures that are posted;
-//! - `page`: the page that people open in a browser; `folders`: what lies in a folder;
-//! - `s3`: the calls of S3.
+//! - `listener`: connections, their limits, and authentication; `body`: request bodies; [`parse`]: pure parsers;
+//! - `plain`: requests with a user name and a password, and posted pictures;
+//! - `page`: the web page; [`thumbnails`]: its small pictures;
+//! - `s3`: the S3 calls; `errors`: how failures are reported.
 //!
 //! Nobody is served without an access key.
 
-mod failures;
-mod folders;
-mod keys;
+mod body;
+mod errors;
+mod rate_timeout;
+mod responses;
+
 mod listener;
 mod page;
 pub mod parse;
 mod plain;
 mod s3;
-mod visitor;
+pub mod thumbnails;
 
-pub use folders::Moment;
 pub use listener::serve;
-pub use visitor::{Access, Visitor};

@@ -47,7 +47,6 @@ pub mod startup;
 pub mod status;
 pub mod stream;
 pub mod supervision;
-pub mod thumbnails;
 pub mod web_access;
 
 mod node;

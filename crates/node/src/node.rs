@@ -19,7 +19,6 @@ use crate::{
         guesses::Guesses, holdings::Holdings, last_backup::LastBackup, locks::Locks, relay::Relay,
         removal::Removal, scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns, unformed::Unformed,
     },
-    thumbnails::Thumbnails,
 };
 
 /// Version shown to people and peers.
@@ -55,7 +54,6 @@ pub struct Node {
     pub(crate) features: Features,
     pub(crate) relay: Relay,
     pub(crate) locks: Locks,
-    pub(crate) thumbnails: Thumbnails,
     pub(crate) timekeeper: Timekeeper,
     pub(crate) scrub: Scrub,
     pub(crate) damage: Damage,
@@ -110,7 +108,6 @@ impl Node {
             features: Features::default(),
             relay: Relay::default(),
             locks: Locks::default(),
-            thumbnails: Thumbnails::default(),
             timekeeper: Timekeeper::default(),
             scrub: Scrub::default(),
             damage: Damage::default(),
@@ -160,10 +157,6 @@ impl Node {
 
     pub fn timekeeper(&self) -> &Timekeeper {
         &self.timekeeper
-    }
-
-    pub fn thumbnails(&self) -> &Thumbnails {
-        &self.thumbnails
     }
 
     /// The state as this node has applied it. It may be stale unless a read barrier came first.

@@ -26,11 +26,11 @@ const LAYERS: &[(&str, &str)] = &[
     ("config", "discovery"),
     ("thumbnails", ""),
     ("node", "raft storage replica proto discovery trust dial config"),
-    ("store", "raft storage replica proto trust config thumbnails node"),
+    ("store", "raft storage replica proto trust thumbnails node"),
     // The protocols are siblings: none uses another.
     ("api-grpc", "raft storage replica proto discovery trust dial config node store"),
-    ("api-http", "raft replica proto config thumbnails node store"),
-    ("api-ftp", "raft replica proto config node store"),
+    ("api-http", "raft proto thumbnails node store"),
+    ("api-ftp", "proto node store"),
     (
         "rusty-kvd",
         "raft storage storage-rocks replica discovery config thumbnails node store api-grpc api-http api-ftp",

@@ -7,7 +7,10 @@ use node::{
     error::{not_executed, rejected},
 };
 use proto::v1::{self as wire, Reason};
-use replica::state::{AccessKey, AccessRole};
+use replica::state::ACCESS_KEYS_MAX;
+use store::{AccessKey, AccessRole, Handle};
+
+use super::messages::failure;
 
 /// Longest name of an access key, which is for people.
 const KEY_NAME_MAX_BYTES: usize = 128;
@@ -19,6 +22,22 @@ const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 /// 238 random bits, in characters that need no escaping in a URL or a shell.
 const SECRET_CHARS: usize = 40;
 const SECRET_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+
+/// Makes an access key, and stores it.
+pub async fn add_key(store: &Handle, asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
+    let key = new_key(asked)?;
+    match store.add_access_key(key.clone()).await {
+        Ok(true) => Ok(key),
+        Ok(false) => Err(not_executed(Reason::Busy, "another access key has this id; try again")),
+        Err(store::Error::TooMany) => {
+            let message = format!(
+                "a cluster has at most {ACCESS_KEYS_MAX} access keys; revoke one first: `rusty-kv key list`"
+            );
+            Err(rejected(Reason::Overloaded, message))
+        }
+        Err(error) => Err(failure(error)),
+    }
+}
 
 /// Makes an access key with a random id and secret.
 pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {

@@ -2,19 +2,20 @@
 
 use std::{pin::Pin, sync::Arc};
 
-use node::Node;
+use node::{Node, caller::Caller};
 use proto::v1::{self as wire, keys_server};
+use store::Store;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
 #[derive(Clone)]
 pub struct KeysService {
-    node: Arc<Node>,
+    store: Store,
 }
 
 impl KeysService {
     pub fn new(node: Arc<Node>) -> KeysService {
-        KeysService { node }
+        KeysService { store: Store::new(node) }
     }
 }
 
@@ -26,13 +27,13 @@ impl keys_server::Keys for KeysService {
         &self,
         request: Request<wire::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        super::watch::watch(&self.node, request).await
+        super::watch::watch(self.store.handle(Caller::of(&request)), request.into_inner()).await
     }
 
     async fn transact(
         &self,
         request: Request<wire::TransactRequest>,
     ) -> Result<Response<wire::TransactResponse>, Status> {
-        super::transact::transact(&self.node, request).await
+        super::transact::transact(self.store.handle(Caller::of(&request)), request.into_inner()).await
     }
 }

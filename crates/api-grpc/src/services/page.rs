@@ -5,64 +5,30 @@
 use std::sync::Arc;
 
 use node::{
-    Error, Node,
+    Node,
     caller::Caller,
     convert::shown,
-    error::{not_executed, rejected},
-    membership::features::understood,
-    objects,
+    error::rejected,
     peers::http_addresses,
-    requests::{blocking, fate_unknown, read_barrier},
     web_access::{links::link, pass::LINK_S},
 };
 use proto::v1::{self as wire, Reason, page_server};
-use replica::{
-    Operation,
-    state::{self, AccessChange, AccessKey, AccessRole, ObjectOutcome, Outcome},
-};
+use store::{AccessKey, AccessRole, Store};
 use tonic::{Request, Response, Status};
-use trust::Role;
 
-use super::access_keys::new_key;
+use super::{access_keys::add_key, messages::failure};
 
 /// The name of the access key for those who do not choose one.
 const KEY_NAME: &str = "page";
 
 #[derive(Clone)]
 pub struct PageService {
-    node: Arc<Node>,
+    store: Store,
 }
 
 impl PageService {
     pub fn new(node: Arc<Node>) -> PageService {
-        PageService { node }
-    }
-
-    async fn keys(&self) -> Result<Vec<AccessKey>, Error> {
-        read_barrier(&self.node).await?;
-        let state = self.node.state();
-        blocking(move || state::access_keys(&*state)).await
-    }
-
-    /// The access key that is there for the page. Makes it if there is none.
-    async fn own_key(&self) -> Result<AccessKey, Error> {
-        if let Some(key) = self.keys().await?.into_iter().find(is_own) {
-            return Ok(key);
-        }
-        let key = new_key(wire::NewAccessKeyRequest { name: KEY_NAME.into(), ..Default::default() })?;
-        let add = Operation::Access(AccessChange::Add(key.clone()));
-        match objects::write(&self.node, add, None).await? {
-            Outcome::Object(ObjectOutcome::Changed) => Ok(key),
-            Outcome::Object(ObjectOutcome::TooMany) => Err(rejected(
-                Reason::Overloaded,
-                "there are too many access keys to make one for the page; `rusty-kv key revoke ID` removes \
-                 one",
-            )),
-            Outcome::Object(_) => {
-                Err(not_executed(Reason::Busy, "another access key has this id; try again"))
-            }
-            _ => Err(fate_unknown()),
-        }
+        PageService { store: Store::new(node) }
     }
 }
 
@@ -72,9 +38,9 @@ impl page_server::Page for PageService {
         &self,
         request: Request<wire::NewLinkRequest>,
     ) -> Result<Response<wire::NewLinkResponse>, Status> {
-        Caller::of(&request).may(Role::Admin, None)?;
-        understood(&self.node, 1).await?;
-        let addresses = http_addresses(&self.node);
+        let store = self.store.handle(Caller::of(&request));
+        let mut keys = store.access_keys().await.map_err(failure)?.into_iter();
+        let addresses = http_addresses(store.node());
         if addresses.is_empty() {
             return Err(rejected(
                 Reason::Malformed,
@@ -84,8 +50,14 @@ impl page_server::Page for PageService {
         }
         let id = request.into_inner().key_id;
         let key = match id.is_empty() {
-            true => self.own_key().await?,
-            false => self.keys().await?.into_iter().find(|key| key.id == id).ok_or_else(|| {
+            true => match keys.find(is_own) {
+                Some(key) => key,
+                None => {
+                    let asked = wire::NewAccessKeyRequest { name: KEY_NAME.into(), ..Default::default() };
+                    add_key(&store, asked).await?
+                }
+            },
+            false => keys.find(|key| key.id == id).ok_or_else(|| {
                 rejected(Reason::Malformed, "there is no such access key; `rusty-kv key list` shows the ids")
             })?,
         };
@@ -98,7 +70,7 @@ impl page_server::Page for PageService {
         }
         let mut links = Vec::new();
         for address in addresses {
-            links.push(link(&self.node, &key, &address).await?);
+            links.push(link(store.node(), &key, &address).await?);
         }
         Ok(Response::new(wire::NewLinkResponse { links, valid_s: LINK_S, key: Some(shown(&key)) }))
     }
@@ -112,6 +84,7 @@ fn is_own(key: &AccessKey) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::services::access_keys::new_key;
 
     #[test]
     fn only_a_key_that_was_made_for_the_page_is_used_for_it() {

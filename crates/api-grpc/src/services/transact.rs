@@ -1,71 +1,23 @@
-//! `Keys.Transact`: changes several keys at once, if all conditions hold. The state decides that
-//! (`replica::state::Transaction`).
-//!
-//! A value with a time to live is dated here, at the leader: every member then deletes it at the same entry.
+//! `Keys.Transact`: changes several keys at once, if all conditions hold.
 
-use std::sync::Arc;
-
-use node::{
-    Node,
-    caller::Caller,
-    error::rejected,
-    membership::features::understood,
-    requests::{fate_unknown, member, not_leader, write},
-    retention,
-};
+use node::error::rejected;
 use proto::v1::{self as wire, Reason};
-use replica::{
-    About, Command, Key, Operation,
-    state::{Check, Outcome, Transaction, TransactionWrite, Unsound},
-};
-use tonic::{Request, Response, Status};
-use trust::Role;
+use store::{Check, Handle, Key, TransactionWrite};
+use tonic::{Response, Status};
 
-use super::messages;
+use super::messages::{self, failure};
 
 pub async fn transact(
-    node: &Arc<Node>,
-    request: Request<wire::TransactRequest>,
+    store: Handle,
+    request: wire::TransactRequest,
 ) -> Result<Response<wire::TransactResponse>, Status> {
-    let caller = Caller::of(&request);
-    let wire::TransactRequest { conditions, writes, session } = request.into_inner();
-    caller.may_somewhere(Role::Write)?;
-    for written in &writes {
-        caller.may(Role::Write, Some(&written.key))?;
-    }
-    for condition in &conditions {
-        caller.may(Role::Read, Some(&condition.key))?;
-    }
-    let leader = member(node)?.engine.status().leader;
-    if leader != Some(node.id()) {
-        return Err(not_leader(node, leader).into());
-    }
-    understood(node, 3).await?;
-    let shortest_s = writes.iter().map(|write| write.ttl_s).filter(|ttl_s| *ttl_s > 0).min();
-    let now = match shortest_s {
-        Some(_) => retention::date(node).await?,
-        None => 0,
-    };
-    let about = About::written(node.features().time_of_write().unwrap_or_default());
-    let conditions = conditions.into_iter().map(condition).collect::<Result<_, _>>()?;
-    let writes = writes.into_iter().map(|write| change(write, now)).collect::<Result<_, _>>()?;
-    let transaction = Transaction::new(conditions, writes, about).map_err(unsound)?;
-    let operation = Operation::Transact(transaction);
-    let command = Command { session: node::convert::stamp(session), operation };
-    let outcome = messages::accepted(write(node, command, None).await?)?;
-    if let Some(ttl_s) = shortest_s {
-        node.timekeeper().ends(now.saturating_add(ttl_s));
-    }
-    match outcome {
-        Outcome::Committed { revision } => {
-            Ok(Response::new(wire::TransactResponse { revision, false_condition: 0 }))
-        }
-        Outcome::Untrue { condition } => {
-            Ok(Response::new(wire::TransactResponse { revision: 0, false_condition: condition.into() }))
-        }
-        // The stamp was used for another kind of write before.
-        _ => Err(fate_unknown().into()),
-    }
+    let conditions = request.conditions.into_iter().map(condition).collect::<Result<_, _>>()?;
+    let writes = request.writes.into_iter().map(change).collect::<Result<_, _>>()?;
+    let store = store.at_leader(node::convert::stamp(request.session));
+    Ok(Response::new(match store.transact(conditions, writes).await.map_err(failure)? {
+        Ok(revision) => wire::TransactResponse { revision, false_condition: 0 },
+        Err(false_condition) => wire::TransactResponse { revision: 0, false_condition },
+    }))
 }
 
 fn condition(condition: wire::transact_request::Condition) -> Result<(Key, Check), Status> {
@@ -80,11 +32,10 @@ fn condition(condition: wire::transact_request::Condition) -> Result<(Key, Check
     Ok((messages::key(&condition.key)?, check))
 }
 
-/// `now`: the expiry time, if something has a time to live.
-fn change(write: wire::transact_request::Write, now: u64) -> Result<(Key, TransactionWrite), Status> {
+fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite), Status> {
     let change = match write.value {
         Some(value) => {
-            let expires = (write.ttl_s > 0).then(|| now.saturating_add(write.ttl_s));
+            let expires = (write.ttl_s > 0).then_some(write.ttl_s);
             TransactionWrite::Put { value: value.into(), expires }
         }
         None if write.ttl_s > 0 => {
@@ -93,12 +44,4 @@ fn change(write: wire::transact_request::Write, now: u64) -> Result<(Key, Transa
         None => TransactionWrite::Delete,
     };
     Ok((messages::key(&write.key)?, change))
-}
-
-fn unsound(unsound: Unsound) -> Status {
-    let reason = match unsound {
-        Unsound::TooLarge | Unsound::ValueTooLarge => Reason::ValueSize,
-        Unsound::Empty | Unsound::TooMany | Unsound::KeyTwice => Reason::Malformed,
-    };
-    rejected(reason, unsound.to_string()).into()
 }

@@ -6,7 +6,7 @@
 //!
 //! A watch also ends
 //! - when the node stops, is removed, or hears no leader for a while: other nodes may know more;
-//! - after an hour: the caller connects again, and is then checked by the rules in force at that time.
+//! - after an hour: the caller connects again, and is then checked by the rules that apply then.
 
 mod listing;
 
@@ -19,24 +19,24 @@ use std::{
 
 use node::{
     Error, Node,
-    caller::Caller,
     changes::{Batch, Missed, Refusal, WATCHERS_MAX, Watcher},
     error::{not_executed, rejected, too_old},
-    membership::features::understood,
-    requests::{member, not_leader, read_barrier},
+    requests::{member, not_leader},
 };
 use proto::v1::{self as wire, Reason};
 use raft::Index;
+use store::Handle;
 use tokio::{
     sync::mpsc::{self, Permit},
     time::{Instant, sleep, sleep_until},
 };
 use tokio_stream::Stream;
-use tonic::{Request, Response, Status};
-use trust::Role;
+use tonic::{Response, Status};
 
-/// How often a watcher whose keys do not change is told how far it is, and the node looks whether it is still
-/// fit to tell anything.
+use super::messages::failure;
+
+/// How often a watcher whose keys do not change gets a progress message, and the node checks that it
+/// still has a leader.
 const PROGRESS_MS: u64 = 5_000;
 /// After this many such looks in a row without a leader, the watch ends.
 const LOOKS_WITHOUT_LEADER: u32 = 2;
@@ -46,18 +46,12 @@ const AGE_MS: u64 = 3_600_000;
 
 type Changes = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
 
-pub async fn watch(
-    node: &Arc<Node>,
-    request: Request<wire::WatchRequest>,
-) -> Result<Response<Changes>, Status> {
-    Caller::of(&request).may(Role::Read, Some(&request.get_ref().prefix))?;
-    let wire::WatchRequest { prefix, after, listed } = request.into_inner();
-    member(node)?;
-    understood(node, 3).await?;
-    read_barrier(node).await?;
+pub async fn watch(store: Handle, request: wire::WatchRequest) -> Result<Response<Changes>, Status> {
+    let wire::WatchRequest { prefix, after, listed } = request;
+    let (node, changes) = (store.node(), store.changes(&prefix).await.map_err(failure)?);
     let lists = after == Some(0);
     let begin = if lists { listed.as_ref().map(|listed| listed.revision) } else { after };
-    let newest = node.changes().through();
+    let newest = changes.through();
     if begin.is_some_and(|begin| begin > newest) {
         return Err(rejected(
             Reason::Malformed,
@@ -65,7 +59,7 @@ pub async fn watch(
         )
         .into());
     }
-    let watcher = node.changes().watch(prefix.clone(), begin).map_err(|refusal| match refusal {
+    let watcher = changes.watch(prefix.clone(), begin).map_err(|refusal| match refusal {
         Refusal::Missed(missed) => missed_by(node, missed),
         Refusal::TooMany => not_executed(
             Reason::Overloaded,
@@ -75,7 +69,7 @@ pub async fn watch(
     let (messages, read) = mpsc::channel(1);
     let end = Arc::new(Mutex::new(None));
     let answer = Answer { messages: read, end: end.clone() };
-    let watch = Watch { node: node.clone(), watcher, messages };
+    let watch = Watch { node: node.clone(), store, watcher, messages };
     tokio::spawn(async move {
         let ended = watch.run(lists.then(|| listing::Listing::new(prefix, listed))).await;
         if let End::Error(status) = ended {
@@ -111,6 +105,7 @@ fn stopping() -> Error {
 
 struct Watch {
     node: Arc<Node>,
+    store: Handle,
     watcher: Watcher,
     messages: mpsc::Sender<wire::WatchResponse>,
 }
@@ -127,19 +122,19 @@ impl Watch {
         }
     }
 
-    /// Tells the changes as they come.
+    /// Sends the changes as they come.
     async fn follow(&self) -> Result<End, End> {
         let old = Instant::now() + Duration::from_millis(AGE_MS);
-        let mut told = 0;
+        let mut sent = 0;
         let mut without_leader = 0;
         loop {
             // What is read only now is as new as possible, and takes no memory while the client is busy.
-            let place = self.place().await?;
+            let permit = self.permit().await?;
             let batch = self.read(Index::MAX)?;
             let is_last = batch.is_last;
-            if !batch.changes.is_empty() || is_last && batch.complete > told {
-                told = told.max(batch.complete);
-                place.send(message(batch));
+            if !batch.changes.is_empty() || is_last && batch.complete > sent {
+                sent = sent.max(batch.complete);
+                permit.send(message(batch));
             }
             if !is_last {
                 continue;
@@ -154,27 +149,27 @@ impl Watch {
                     }
                 }
                 () = self.messages.closed() => return Ok(End::Quiet),
-                () = self.node.stopped() => return Ok(self.part(told, stopping().into())),
-                () = sleep_until(old) => return Ok(self.part(told, End::Quiet)),
+                () = self.node.stopped() => return Ok(self.part(sent, stopping().into())),
+                () = sleep_until(old) => return Ok(self.part(sent, End::Quiet)),
             }
         }
     }
 
-    /// Tells how far the watch came, so that it can go on elsewhere.
-    fn part(&self, told: Index, end: End) -> End {
-        if let (Ok(place), Ok(batch)) = (self.messages.try_reserve(), self.watcher.read(Index::MAX))
-            && batch.complete > told
+    /// Reports how far the watch came, so that it can go on elsewhere.
+    fn part(&self, sent: Index, end: End) -> End {
+        if let (Ok(permit), Ok(batch)) = (self.messages.try_reserve(), self.watcher.read(Index::MAX))
+            && batch.complete > sent
         {
-            place.send(message(batch));
+            permit.send(message(batch));
         }
         end
     }
 
     /// Waits until the client has taken the last message but one.
-    async fn place(&self) -> Result<Permit<'_, wire::WatchResponse>, End> {
+    async fn permit(&self) -> Result<Permit<'_, wire::WatchResponse>, End> {
         loop {
             tokio::select! {
-                place = self.messages.reserve() => return place.map_err(|_| End::Quiet),
+                permit = self.messages.reserve() => return permit.map_err(|_| End::Quiet),
                 () = self.node.stopped() => return Err(stopping().into()),
                 () = sleep(Duration::from_millis(UNREAD_MS)) => {
                     self.watcher.check().map_err(|missed| missed_by(&self.node, missed))?;

@@ -1,4 +1,4 @@
-//! Browsers at the door: they log in once, and show a pass from then on.
+//! Browser sessions: a browser logs in once, and sends a pass from then on.
 //!
 //! - A pass opens files for reading, and the calls of the page. Only these change anything, and only for the
 //!   page itself: browsers send cookies by themselves, but also say which page asks.
@@ -8,24 +8,18 @@ use hyper::{
     HeaderMap, Method, Request, Response,
     header::{AUTHORIZATION, CACHE_CONTROL, HeaderValue, ORIGIN, SET_COOKIE, VARY},
 };
-use node::{
-    requests::{blocking, read_barrier},
-    web_access::{
-        authority,
-        pass::{Pass, no_cookie},
-    },
+use node::web_access::{
+    authority,
+    pass::{Pass, no_cookie},
 };
-use replica::state::{self, AccessKey, AccessRole};
 use s3s::{Body, S3Error};
+use store::{Access, AccessKey, Keyring, Principal};
 
-use super::{
-    arrival::Arrival,
-    door::{Door, Visit, unproven},
-};
+use super::server::{Client, Server, unproven};
 use crate::{
-    Access, Visitor,
-    failures::refused,
-    page::{Refusal, Why, for_own_page, json},
+    body::RequestBody,
+    errors::to_s3,
+    page::{PageError, Why, for_own_page, json},
     parse::claim::is_from_foreign_page,
     plain,
 };
@@ -38,24 +32,24 @@ struct Session {
     pass: Pass,
 }
 
-impl Door {
+impl Server {
     /// Answers a call of the page.
     pub async fn call(
         &self,
-        visit: Visit,
+        client: Client,
         password: Option<(String, String)>,
-        request: Request<Arrival>,
+        request: Request<RequestBody>,
     ) -> Response<Body> {
-        let answered = self.answer_call(visit, password, request).await;
+        let answered = self.answer_call(client, password, request).await;
         answered.unwrap_or_else(|refusal| refusal.answer())
     }
 
     async fn answer_call(
         &self,
-        visit: Visit,
+        client: Client,
         password: Option<(String, String)>,
-        request: Request<Arrival>,
-    ) -> Result<Response<Body>, Refusal> {
+        request: Request<RequestBody>,
+    ) -> Result<Response<Body>, PageError> {
         let (request, _) = request.into_parts();
         let (headers, reads) = (&request.headers, request.method == Method::GET);
         if !reads && is_from_foreign_page(headers) {
@@ -63,80 +57,84 @@ impl Door {
         }
         if !reads && request.uri.path() == "/-/logout" {
             let mut answer = json(&());
-            answer.headers_mut().insert(SET_COOKIE, no_cookie(visit.is_encrypted));
+            answer.headers_mut().insert(SET_COOKIE, no_cookie(client.is_encrypted));
             return Ok(answer);
         }
         self.is_open().await?;
         let is_state = reads && request.uri.path() == "/-/state";
-        match read_barrier(&self.node).await {
-            // Whoever was let in before may see why nothing else works now.
-            Err(_) if is_state => {}
-            reached => reached?,
-        }
+        let keyring = match self.store.keyring().await {
+            // Whoever is logged in may see why nothing else works now.
+            Err(_) if is_state => self.store.local_keyring(),
+            keyring => keyring?,
+        };
         if !reads && request.uri.path() == "/-/login" {
-            return self.log_in(visit, password, headers).await;
+            return self.log_in(&keyring, client, password, headers).await;
         }
         let (key, pass) = match password {
-            Some((id, secret)) => (self.key(visit, id, &secret).await?, None),
-            None => self.session(visit, headers).await.map(|session| (session.key, Some(session.pass)))?,
+            Some((id, secret)) => (self.key(&keyring, client, &id, &secret).await?, None),
+            None => self
+                .session(&keyring, client, headers)
+                .await
+                .map(|session| (session.key, Some(session.pass)))?,
         };
         let says_who_asks = headers.contains_key(ORIGIN) || headers.contains_key(SEC_FETCH_SITE);
         if !reads && pass.is_some() && !says_who_asks {
             return Err(foreign());
         }
-        let visitor = Visitor { key, is_signed: false };
         if is_state {
-            let now_s = authority::time(&self.node).await?.0;
-            let onwards = pass.map(|pass| pass.onwards(&visitor.key, now_s));
-            return self.page.state(&self.node, &visitor, onwards.as_ref());
+            let now_s = authority::time(self.store.node()).await?.0;
+            let onwards = pass.map(|pass| pass.onwards(&key, now_s));
+            return self.page.state(self.store.node(), key, onwards.as_ref());
         }
-        self.page.call(&self.node, &visitor, &request).await
+        self.page.call(&keyring.handle(key), &request).await
     }
 
     /// Begins a session for whoever sends the id and the secret of an access key, or the pass of a link.
     async fn log_in(
         &self,
-        visit: Visit,
+        keyring: &Keyring,
+        client: Client,
         password: Option<(String, String)>,
         headers: &HeaderMap,
-    ) -> Result<Response<Body>, Refusal> {
-        let now_s = authority::time(&self.node).await?.0;
+    ) -> Result<Response<Body>, PageError> {
+        let now_s = authority::time(self.store.node()).await?.0;
         let (key, pass) = match password {
             Some((id, secret)) => {
-                let key = self.key(visit, id, &secret).await?;
+                let key = self.key(keyring, client, &id, &secret).await?;
                 let pass = Pass::session(&key, now_s);
                 (key, pass)
             }
             None => {
                 let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
                 let link = given.and_then(|given| given.strip_prefix("Bearer ")).and_then(Pass::read);
-                let Some(link) = link else { return Err(self.stranger(visit).await?) };
-                let Session { key, pass } = self.admit(visit, link).await?;
+                let Some(link) = link else { return Err(not_logged_in(keyring, client).await?) };
+                let Session { key, pass } = self.admit(keyring, client, link).await?;
                 let pass = pass.used(&key);
                 (key, pass)
             }
         };
-        let visitor = Visitor { key, is_signed: false };
-        if visitor.key.role == AccessRole::Add {
-            return Err(visitor.refusal(Access::Read).into());
-        }
+        Principal::Key(key).check_any(Access::Read)?;
         let mut answer = json(&());
-        answer.headers_mut().insert(SET_COOKIE, pass.cookie(visit.is_encrypted, now_s));
+        answer.headers_mut().insert(SET_COOKIE, pass.cookie(client.is_encrypted, now_s));
         Ok(answer)
     }
 
     /// Gives a file to a browser that is logged in. Everybody else is asked for a password.
-    pub async fn show(&self, visit: Visit, request: Request<Arrival>) -> Result<Response<Body>, S3Error> {
+    pub async fn show(
+        &self,
+        client: Client,
+        request: Request<RequestBody>,
+    ) -> Result<Response<Body>, S3Error> {
         let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-        if !reads || Pass::of(request.headers(), visit.is_encrypted).is_none() {
-            return Err(unproven(visit, &self.keys().await?));
+        if !reads || Pass::of(request.headers(), client.is_encrypted).is_none() {
+            return Err(unproven(client, &self.keys().await?));
         }
-        read_barrier(&self.node).await.map_err(refused)?;
-        let Ok(Session { key, .. }) = self.session(visit, request.headers()).await else {
-            return Err(unproven(visit, &self.keys().await?));
+        let keyring = self.store.keyring().await.map_err(to_s3)?;
+        let Ok(Session { key, .. }) = self.session(&keyring, client, request.headers()).await else {
+            return Err(unproven(client, &self.keys().await?));
         };
-        let visitor = Visitor { key, is_signed: false };
-        let mut answer = plain::answer(&self.node, &self.s3, visitor, request).await?;
+
+        let mut answer = plain::answer(&self.s3, keyring.handle(key), request).await?;
         let headers = answer.headers_mut();
         for_own_page(headers);
         // The browser asks again each time, so nobody sees a file from its memory after logging out.
@@ -145,46 +143,50 @@ impl Door {
         Ok(answer)
     }
 
-    async fn session(&self, visit: Visit, headers: &HeaderMap) -> Result<Session, Refusal> {
-        match Pass::of(headers, visit.is_encrypted) {
-            Some(pass) => self.admit(visit, pass).await,
-            None => Err(self.stranger(visit).await?),
+    async fn session(
+        &self,
+        keyring: &Keyring,
+        client: Client,
+        headers: &HeaderMap,
+    ) -> Result<Session, PageError> {
+        match Pass::of(headers, client.is_encrypted) {
+            Some(pass) => self.admit(keyring, client, pass).await,
+            None => Err(not_logged_in(keyring, client).await?),
         }
     }
 
-    async fn admit(&self, visit: Visit, pass: Pass) -> Result<Session, Refusal> {
-        let now_s = authority::time(&self.node).await?.0;
-        let (state, id) = (self.node.state(), pass.key_id.clone());
-        let key = blocking(move || state::access_key(&*state, &id)).await?;
+    async fn admit(&self, keyring: &Keyring, client: Client, pass: Pass) -> Result<Session, PageError> {
+        let now_s = authority::time(self.store.node()).await?.0;
+        let key = keyring.find(&pass.key_id).await?;
         let Some(key) = key.filter(|key| pass.is_good(key, now_s)) else {
-            return Err(Refusal::new(
+            return Err(PageError::new(
                 Why::Ended,
                 "you are logged out: the session or the link has ended, or its access key was revoked",
             ));
         };
-        if !visit.is_private() && !key.allow_http {
+        if !client.is_private() && !key.allow_http {
             return Err(use_https());
         }
         Ok(Session { key, pass })
     }
+}
 
-    /// What somebody is told who has shown nothing.
-    async fn stranger(&self, visit: Visit) -> Result<Refusal, Refusal> {
-        let keys = self.known_keys().await?;
-        if keys.is_empty() {
-            return Ok(Refusal::new(Why::Login, "there is no access key yet"));
-        }
-        if !visit.is_private() && !keys.iter().any(|key| key.allow_http) {
-            return Ok(use_https());
-        }
-        Ok(Refusal::new(Why::Login, "log in to see the pictures"))
+/// The error for a client that has sent no credentials.
+async fn not_logged_in(keyring: &Keyring, client: Client) -> Result<PageError, PageError> {
+    let keys = keyring.all().await?;
+    if keys.is_empty() {
+        return Ok(PageError::new(Why::Login, "there is no access key yet"));
     }
+    if !client.is_private() && !keys.iter().any(|key| key.allow_http) {
+        return Ok(use_https());
+    }
+    Ok(PageError::new(Why::Login, "log in to see the pictures"))
 }
 
-fn foreign() -> Refusal {
-    Refusal::new(Why::Forbidden, "a page of somebody else may not change anything here")
+fn foreign() -> PageError {
+    PageError::new(Why::Forbidden, "a page of somebody else may not change anything here")
 }
 
-fn use_https() -> Refusal {
-    Refusal::new(Why::Https, "over http, others in the network could read what you log in with; use https")
+fn use_https() -> PageError {
+    PageError::new(Why::Https, "over http, others in the network could read what you log in with; use https")
 }

@@ -5,18 +5,15 @@
 //! - a connection beyond a limit is closed at once, so that its client tries again or goes to another node;
 //! - a client must send its first byte and finish its TLS handshake in [`HELLO_TIMEOUT_MS`], and the head of
 //!   each request within [`HEAD_TIMEOUT_MS`] after the previous answer;
-//! - it must neither send a body too slowly (`arrival`) nor stop reading (`line`).
+//! - it must neither send a body too slowly (`body`) nor stop reading (`socket`).
 //!
 //! Memory does not depend on the size of what is sent: bytes are read from a socket only when somebody takes
 //! them.
 
-mod arrival;
 mod browser;
-mod door;
-mod guesses;
-mod line;
-mod patience;
-mod refusals;
+mod server;
+mod socket;
+mod throttle;
 
 use std::{convert::Infallible, io, net::IpAddr, sync::Arc, time::Duration};
 
@@ -34,13 +31,9 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use self::{
-    door::{Door, Visit},
-    line::Line,
+    server::{Client, Server},
+    socket::TimedSocket,
 };
-
-pub use arrival::Arrival;
-pub use door::pass_to_s3;
-pub use refusals::told;
 
 const CONNECTIONS_MAX: usize = 128;
 /// From one address. This board itself is not counted by address.
@@ -52,7 +45,7 @@ const HEAD_MAX_BYTES: usize = 32 << 10;
 /// The first byte of every TLS connection: a record of the handshake (RFC 8446, section 5.1).
 const TLS_HANDSHAKE: u8 = 0x16;
 
-/// Serves HTTP at the configured address until the node stops, and ends once the requests under way are
+/// Serves HTTP at the configured address until the node stops, and ends once the requests in flight are
 /// answered.
 pub async fn serve(node: Arc<Node>) {
     let Some(address) = node.config().network.http else { return };
@@ -61,11 +54,11 @@ pub async fn serve(node: Arc<Node>) {
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over http and https");
-    let door = Arc::new(Door::new(node.clone()));
+    let server = Arc::new(Server::new(node.clone()));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
-    let watching = door.clone();
-    let watch = tokio::spawn(async move { watching.page.watch(&watching.node).await });
-    net::serve(listener, limits, node.stopped(), |socket, from| converse(door.clone(), socket, from)).await;
+    let watching = server.clone();
+    let watch = tokio::spawn(async move { watching.page.watch(watching.store.node()).await });
+    net::serve(listener, limits, node.stopped(), |socket, from| converse(server.clone(), socket, from)).await;
     // It ends with the node, too.
     let _ = watch.await;
 }
@@ -75,14 +68,14 @@ trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
 
-async fn converse(door: Arc<Door>, socket: TcpStream, from: IpAddr) {
-    let hello = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), hello(&door, socket));
+async fn converse(server: Arc<Server>, socket: TcpStream, from: IpAddr) {
+    let hello = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), hello(&server, socket));
     let Ok(Ok((wire, is_encrypted))) = hello.await else { return };
-    let node = door.node.clone();
-    let visit = Visit { from, is_encrypted };
+    let node = server.store.node().clone();
+    let client = Client { from, is_encrypted };
     let service = service_fn(move |request| {
-        let door = door.clone();
-        async move { Ok::<_, Infallible>(door.answer(visit, request).await) }
+        let server = server.clone();
+        async move { Ok::<_, Infallible>(server.answer(client, request).await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -101,16 +94,16 @@ async fn converse(door: Arc<Door>, socket: TcpStream, from: IpAddr) {
 }
 
 /// Waits for the client's first byte, and for the end of the handshake if that is how it begins.
-async fn hello(door: &Door, socket: TcpStream) -> io::Result<(Box<dyn Wire>, bool)> {
+async fn hello(server: &Server, socket: TcpStream) -> io::Result<(Box<dyn Wire>, bool)> {
     let mut first = [0];
     if socket.peek(&mut first).await? == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    let line = Line::new(socket);
+    let line = TimedSocket::new(socket);
     if first != [TLS_HANDSHAKE] {
         return Ok((Box::new(line), false));
     }
-    let config = door.https.config(&door.node).await.map_err(|status| {
+    let config = server.https.config(server.store.node()).await.map_err(|status| {
         log::debug!(reason = status.message(); "no certificate for https");
         io::Error::other(status)
     })?;

@@ -1,53 +1,54 @@
-//! The page for people: what browsers show of `http://pi1.local:50080/`.
+//! The web page: what browsers show for `http://pi1.local:50080/`.
 //!
-//! - `shell`: its files, which everybody gets; `files/index.html` begins with what tests can rely on;
-//! - `refusal`: what the page is told instead of an answer;
-//! - `looks`: calls that show folders and files; `changes`: calls that change something;
-//! - `thumbnails`: small pictures; `boards`: the state of the cluster; `room`: the board with the least room;
-//! - `answers`: the form of calls and answers.
+//! - `shell`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
+//! - `browse`: calls that show folders and files; `changes`: calls that change something;
+//! - `thumbnails`: small pictures; `cluster`: the state of the cluster; `space`: the board with the least free space;
+//! - `params`, `json`, `error`: the form of calls and responses.
 //!
-//! The page asks by calls below `/-/`, and gets JSON. A call reads a bounded part of the state, however much
-//! there is. The caller of [`Page::call`] knows who asks, and has made a read barrier.
+//! The page makes calls below `/-/`, and gets JSON. A call reads a bounded part of the state, however large that is.
 
-mod answers;
-mod boards;
+mod browse;
 mod changes;
-mod looks;
-mod refusal;
-mod room;
+mod cluster;
+mod error;
+mod json;
+mod params;
 mod shell;
+mod space;
 mod thumbnails;
 
 use std::{sync::Arc, time::Duration};
 
 use hyper::{Method, Response, http::request::Parts};
-use node::{Node, objects::KEPT, web_access::pass::Pass};
+use node::{Node, web_access::pass::Pass};
 use s3s::Body;
 use serde::Serialize;
+use store::{Access, AccessKey, Handle, KEPT, Principal};
 use tokio::{sync::Semaphore, time::timeout};
 
 use self::{
-    answers::Asked,
-    boards::{Cluster, Since},
-    refusal::busy,
-    room::Rooms,
+    cluster::{Cluster, Since},
+    error::busy,
+    params::Params,
+    space::FreeSpace,
 };
-use super::{Access, Visitor};
+use crate::thumbnails::Thumbnails;
 
-pub use answers::{for_own_page, json};
-pub use refusal::{Refusal, Why};
+pub use error::{PageError, Why};
+pub use json::{for_own_page, json};
 pub use shell::answer as shell;
 
 /// Calls that read the state at a time. Each can take a few megabytes, if pictures are small and many.
-const LOOKS_MAX: usize = 4;
+const READS_MAX: usize = 4;
 /// How long a call waits for its turn.
-const TURN_TIMEOUT_MS: u64 = 10_000;
+const PERMIT_TIMEOUT_MS: u64 = 10_000;
 
 /// What the page's calls share.
 pub struct Page {
-    looks: Semaphore,
+    reads: Semaphore,
     since: Since,
-    rooms: Rooms,
+    space: FreeSpace,
+    thumbnails: Arc<Thumbnails>,
 }
 
 /// What the page knows of the cluster and of its viewer.
@@ -72,64 +73,64 @@ struct Viewer {
 
 impl Page {
     pub fn new() -> Page {
-        Page { looks: Semaphore::new(LOOKS_MAX), since: Since::default(), rooms: Rooms::default() }
+        Page {
+            reads: Semaphore::new(READS_MAX),
+            since: Since::default(),
+            space: FreeSpace::default(),
+            thumbnails: Arc::default(),
+        }
     }
 
-    /// Notes when boards come and go, and how much room they have, until the node stops.
+    /// Notes when boards come and go, and how much free space they have, until the node stops.
     pub async fn watch(&self, node: &Arc<Node>) {
-        tokio::join!(self.since.watch(node), self.rooms.watch(node));
+        tokio::join!(self.since.watch(node), self.space.watch(node));
     }
 
     /// `pass`: for another board.
     pub fn state(
         &self,
         node: &Node,
-        visitor: &Visitor,
+        key: AccessKey,
         pass: Option<&Pass>,
-    ) -> Result<Response<Body>, Refusal> {
-        let cluster = self.since.cluster(node, &self.rooms);
+    ) -> Result<Response<Body>, PageError> {
+        let cluster = self.since.cluster(node, &self.space);
         let cluster =
-            cluster.ok_or_else(|| Refusal::new(Why::Away, "this board belongs to no cluster yet"))?;
-        let own = &visitor.key.prefix;
+            cluster.ok_or_else(|| PageError::new(Why::Away, "this board belongs to no cluster yet"))?;
+        let principal = Principal::Key(key.clone());
         let viewer = Viewer {
-            name: visitor.key.name.clone(),
-            prefix: String::from_utf8_lossy(own).into_owned(),
-            may_delete: visitor.may(Access::Change, own),
-            may_keep: visitor.may(Access::Add, KEPT.as_bytes()),
+            name: key.name,
+            prefix: String::from_utf8_lossy(&key.prefix).into_owned(),
+            may_delete: principal.check_any(Access::Change).is_ok(),
+            may_keep: principal.may(Access::Add, KEPT.as_bytes()),
         };
         Ok(json(&State { cluster, viewer, pass: pass.map(Pass::text) }))
     }
 
     /// Answers everything that needs a quorum and an access key.
-    pub async fn call(
-        &self,
-        node: &Arc<Node>,
-        visitor: &Visitor,
-        request: &Parts,
-    ) -> Result<Response<Body>, Refusal> {
-        let asked = Asked::of(&request.uri);
+    pub async fn call(&self, store: &Handle, request: &Parts) -> Result<Response<Body>, PageError> {
+        let params = Params::of(&request.uri);
         match (&request.method, request.uri.path()) {
             (&Method::GET, "/-/thumbnail") => {
-                thumbnails::answer(node, visitor, &asked, &request.headers).await
+                thumbnails::answer(&self.thumbnails, store, &params, &request.headers).await
             }
             (&Method::GET, path) => {
-                let turn = timeout(Duration::from_millis(TURN_TIMEOUT_MS), self.looks.acquire()).await;
-                let _turn = turn.map_err(|_| busy())?;
+                let permit = timeout(Duration::from_millis(PERMIT_TIMEOUT_MS), self.reads.acquire()).await;
+                let _permit = permit.map_err(|_| busy())?;
                 match path {
-                    "/-/cameras" => looks::cameras(node, visitor, &asked).await,
-                    "/-/days" => looks::days(node, visitor, &asked).await,
-                    "/-/day" => looks::day(node, visitor, &asked).await,
-                    "/-/folder" => looks::folder(node, visitor, &asked).await,
-                    "/-/file" => looks::file(node, visitor, &asked).await,
-                    _ => Err(Refusal::wrong()),
+                    "/-/cameras" => browse::cameras(store, &params).await,
+                    "/-/days" => browse::days(store, &params).await,
+                    "/-/day" => browse::day(store, &params).await,
+                    "/-/folder" => browse::folder(store, &params).await,
+                    "/-/file" => browse::file(store, &params).await,
+                    _ => Err(PageError::wrong()),
                 }
             }
             (&Method::POST, "/-/delete") => {
-                changes::delete(node, visitor, &asked.text("key")?, asked.number("revision")?).await?;
+                changes::delete(store, params.key()?, params.number("revision")?).await?;
                 Ok(json(&()))
             }
-            (&Method::POST, "/-/keep") => Ok(json(&changes::keep(node, visitor, &asked.text("key")?).await?)),
-            _ => Err(Refusal::wrong()),
+            (&Method::POST, "/-/keep") => Ok(json(&changes::keep(store, &params.text("key")?).await?)),
+            _ => Err(PageError::wrong()),
         }
     }
 }

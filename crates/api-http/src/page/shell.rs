@@ -3,7 +3,7 @@
 //! The page runs no scripts but these: each answer has a new number, by which the browser knows them. A
 //! stored file could not run in the page even if it got into it.
 
-use crate::parse::address::{decoded, encoded};
+use crate::parse::percent::{decoded, encoded};
 use hyper::{
     HeaderMap, Method, Request, Response, StatusCode,
     header::{
@@ -34,7 +34,7 @@ const FILES: [(&str, &str, &str); 13] = [
     ("times.js", SCRIPT, include_str!("files/times.js")),
 ];
 
-/// The page itself for a browser that asks for `/`, its files, and the way to the page from the address of a
+/// The page itself for a browser that asks for `/`, its files, and the redirect to the page from the URL of a
 /// folder. `None` for all other requests.
 pub fn answer<B>(request: &Request<B>) -> Option<Response<Body>> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
@@ -53,18 +53,18 @@ pub fn answer<B>(request: &Request<B>) -> Option<Response<Body>> {
     let folder = folder(path)?;
     let mut answer = Response::new(Body::empty());
     *answer.status_mut() = StatusCode::SEE_OTHER;
-    let address = HeaderValue::try_from(format!("/?folder={}", encoded(&folder)));
-    answer.headers_mut().insert(LOCATION, address.expect("an encoded path is ASCII"));
+    let url = HeaderValue::try_from(format!("/?folder={}", encoded(&folder)));
+    answer.headers_mut().insert(LOCATION, url.expect("an encoded path is ASCII"));
     Some(answer)
 }
 
-/// Browsers say so when somebody opens an address in them. Programs take whatever comes.
+/// Browsers say so when somebody opens a URL in them. Programs take whatever comes.
 fn wants_page(headers: &HeaderMap) -> bool {
     let accepted = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
     accepted.is_some_and(|accepted| accepted.contains("text/html"))
 }
 
-/// The folder or bucket that an address stands for.
+/// The folder or bucket that a URL stands for.
 fn folder(path: &str) -> Option<String> {
     let path = decoded(path.strip_prefix('/')?)?;
     let is_own = path.starts_with("-/");
@@ -125,7 +125,7 @@ mod tests {
 
     const BROWSER: &str = "text/html,application/xhtml+xml,*/*;q=0.8";
 
-    fn asked(method: Method, path: &str, accept: &str) -> Option<Response<Body>> {
+    fn get(method: Method, path: &str, accept: &str) -> Option<Response<Body>> {
         let request = Request::builder().method(method).uri(path).header(ACCEPT, accept);
         answer(&request.body(()).unwrap())
     }
@@ -136,17 +136,17 @@ mod tests {
 
     #[test]
     fn browsers_get_the_page_and_programs_what_they_got_before() {
-        assert!(text(asked(Method::GET, "/?folder=cams/", BROWSER).unwrap()).starts_with("<!doctype html>"));
-        assert!(asked(Method::GET, "/", "*/*").is_none());
-        assert!(asked(Method::POST, "/", BROWSER).is_none());
-        assert!(asked(Method::GET, "/cams/front/1.jpg", BROWSER).is_none());
-        assert!(asked(Method::GET, "/-/thumbnail?key=a", BROWSER).is_none());
+        assert!(text(get(Method::GET, "/?folder=cams/", BROWSER).unwrap()).starts_with("<!doctype html>"));
+        assert!(get(Method::GET, "/", "*/*").is_none());
+        assert!(get(Method::POST, "/", BROWSER).is_none());
+        assert!(get(Method::GET, "/cams/front/1.jpg", BROWSER).is_none());
+        assert!(get(Method::GET, "/-/thumbnail?key=a", BROWSER).is_none());
     }
 
     #[test]
-    fn the_address_of_a_folder_leads_to_the_page() {
+    fn folder_url_redirects_to_the_page() {
         let leads_to = |path| {
-            let answer = asked(Method::GET, path, BROWSER)?;
+            let answer = get(Method::GET, path, BROWSER)?;
             Some(answer.headers()[LOCATION].to_str().unwrap().to_owned())
         };
         assert_eq!(leads_to("/cams").as_deref(), Some("/?folder=cams/"));
@@ -196,10 +196,10 @@ mod tests {
                 assert!(FILES.iter().any(|(known, ..)| *known == name), "{part}");
             }
         }
-        let first = asked(Method::GET, "/-/page/main.js", "*/*").unwrap();
+        let first = get(Method::GET, "/-/page/main.js", "*/*").unwrap();
         let etag = first.headers()[ETAG].clone();
         let again = Request::builder().uri("/-/page/main.js").header(IF_NONE_MATCH, etag).body(()).unwrap();
         assert_eq!(answer(&again).unwrap().status(), StatusCode::NOT_MODIFIED);
-        assert_eq!(asked(Method::GET, "/-/page/other.js", "*/*").unwrap().status(), StatusCode::NOT_FOUND);
+        assert_eq!(get(Method::GET, "/-/page/other.js", "*/*").unwrap().status(), StatusCode::NOT_FOUND);
     }
 }

@@ -9,36 +9,30 @@ use hyper::{
     HeaderMap, Response, StatusCode,
     header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, HeaderValue, IF_NONE_MATCH, VARY},
 };
-use node::{
-    Node,
-    thumbnails::{ThumbnailError, thumbnail},
-};
 use s3s::Body;
+use store::Handle;
 
 use super::{
-    answers::{Asked, for_own_page},
-    changes::record,
-    refusal::{Refusal, Why, busy},
+    error::{PageError, Why, busy},
+    json::for_own_page,
+    params::Params,
 };
-use crate::{Access, Visitor};
+use crate::thumbnails::{ThumbnailError, Thumbnails};
 
 const KEEP: &str = "private, max-age=31536000, immutable";
 /// As long as the node itself remembers it.
 const KEEP_ERROR: &str = "private, max-age=600";
 
 pub async fn answer(
-    node: &Arc<Node>,
-    visitor: &Visitor,
-    asked: &Asked<'_>,
+    thumbnails: &Arc<Thumbnails>,
+    store: &Handle,
+    params: &Params<'_>,
     headers: &HeaderMap,
-) -> Result<Response<Body>, Refusal> {
-    let (key, revision) = (asked.text("key")?, asked.number("revision")?);
-    if !visitor.may(Access::Read, key.as_bytes()) {
-        return Err(visitor.refusal(Access::Read).into());
-    }
-    let record = record(node, &key).await?;
-    if record.modified != revision {
-        return Err(Refusal::new(Why::Changed, "this picture was replaced meanwhile"));
+) -> Result<Response<Body>, PageError> {
+    let (key, revision) = (params.key()?, params.number("revision")?);
+    let object = store.get(&key).await?;
+    if object.record.modified != revision {
+        return Err(PageError::new(Why::Changed, "this picture was replaced meanwhile"));
     }
     let etag = format!("\"{revision}\"");
     if headers.get(IF_NONE_MATCH).is_some_and(|known| *known == *etag) {
@@ -46,14 +40,14 @@ pub async fn answer(
         *answer.status_mut() = StatusCode::NOT_MODIFIED;
         return Ok(lasting(answer, &etag));
     }
-    match thumbnail(node, &record).await {
+    match thumbnails.get(store, object).await {
         Ok(jpeg) => {
             let mut answer = Response::new(Body::from(jpeg));
             answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("image/jpeg"));
             Ok(lasting(answer, &etag))
         }
         Err(ThumbnailError::Busy) => Err(busy().into()),
-        Err(error) => Ok(kept(Refusal::new(Why::Picture, error.to_string()).answer(), KEEP_ERROR)),
+        Err(error) => Ok(kept(PageError::new(Why::Picture, error.to_string()).answer(), KEEP_ERROR)),
     }
 }
 

@@ -6,13 +6,13 @@ use http::{
     header::{AUTHORIZATION, HOST, ORIGIN},
 };
 
-use crate::parse::signature::is_in_address;
+use crate::parse::signature::is_in_url;
 
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
 
 #[derive(Clone, PartialEq, Eq)]
 pub enum Claim {
-    /// A signature, in a header or in the address. The calls of S3 check it.
+    /// A signature, in a header or in the URL. The S3 calls check it.
     Signed,
     /// The id of an access key as user name, and its secret as password.
     Password {
@@ -23,9 +23,9 @@ pub enum Claim {
 }
 
 impl Claim {
-    /// Browsers send the password that they know along with a signed address. The signature counts.
+    /// Browsers send the password that they know along with a signed URL. The signature counts.
     pub fn of(uri: &Uri, headers: &HeaderMap) -> Claim {
-        if is_in_address(uri) {
+        if is_in_url(uri) {
             return Claim::Signed;
         }
         let Some((scheme, rest)) =
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_is_known_in_a_header_and_in_an_address() {
+    fn signature_in_header_or_url() {
         assert!(
             claim("/", "AWS4-HMAC-SHA256 Credential=id/20261220/us-east-1/s3/aws4_request") == Claim::Signed
         );

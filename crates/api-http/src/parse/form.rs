@@ -8,7 +8,7 @@
 
 use bytes::{Buf as _, Bytes, BytesMut};
 
-use crate::parse::kinds::is_image;
+use store::media_type::is_image;
 
 /// Longest head of a part, with the empty line at its end. A form with a longer one is malformed.
 pub const HEAD_MAX_BYTES: usize = 8 << 10;
@@ -37,14 +37,14 @@ enum At {
     Begin(About),
     File,
     /// After the last boundary.
-    Behind,
+    Epilogue,
 }
 
 /// What comes next in a part.
 enum Ahead {
     Bytes(usize),
     Boundary,
-    /// More bytes must arrive to tell.
+    /// Deciding takes more bytes.
     Unknown,
 }
 
@@ -110,13 +110,13 @@ impl Form {
     /// Whether the form may end with the bytes taken so far. Its last boundary may lack the two dashes.
     pub fn may_end(&self) -> bool {
         let is_between = self.at == At::Head && self.held.trim_ascii().is_empty();
-        self.has_file && (is_between || self.at == At::Behind)
+        self.has_file && (is_between || self.at == At::Epilogue)
     }
 
     /// To be called until it needs more bytes.
     pub fn step(&mut self) -> Result<Step, Malformed> {
         loop {
-            if self.at == At::Behind {
+            if self.at == At::Epilogue {
                 return if self.has_file { Ok(Step::End) } else { Err(Malformed::NoFile) };
             }
             if self.at == At::Head {
@@ -124,7 +124,7 @@ impl Form {
                     None => return Ok(Step::More),
                     Some(Head::File(about)) => At::Begin(about),
                     Some(Head::Other) => At::Other,
-                    Some(Head::None) => At::Behind,
+                    Some(Head::None) => At::Epilogue,
                 };
                 continue;
             }
@@ -200,7 +200,7 @@ fn parameter<'a>(header: &'a str, name: &str) -> Option<&'a str> {
     loop {
         let (key, after) = rest.split_once('=')?;
         let after = after.trim_start();
-        let (value, behind) = match after.strip_prefix('"') {
+        let (value, after) = match after.strip_prefix('"') {
             Some(quoted) => {
                 let end = closing_quote(quoted)?;
                 (&quoted[..end], &quoted[end + 1..])
@@ -210,7 +210,7 @@ fn parameter<'a>(header: &'a str, name: &str) -> Option<&'a str> {
         if key.trim().eq_ignore_ascii_case(name) {
             return Some(value.trim());
         }
-        rest = behind.trim_start().strip_prefix(';')?;
+        rest = after.trim_start().strip_prefix(';')?;
     }
 }
 
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_form_that_breaks_off_has_no_whole_file() {
+    fn truncated_form_has_no_file() {
         let end = FORM.len() - b"--\r\n".len();
         for length in 0..end {
             assert_eq!(read(&FORM[..length], 7), Ok(None), "{length}");
@@ -329,7 +329,7 @@ mod tests {
             assert_eq!(read(&[("1.jpg", "1"), ("", ""), ("2.jpg", "2")]), Err(Malformed::SecondFile));
             assert_eq!(read(&[("", ""), ("1.jpg", "")]), Err(Malformed::NoFile));
         }
-        // The second file need not arrive whole.
+        // The second file need not arrive completely.
         let begun = part("1.jpg", "1") + &part("2.jpg", "more than could be a boundary");
         assert_eq!(read(&begun.as_bytes()[..begun.len() - 9], 7), Err(Malformed::SecondFile));
     }

@@ -6,11 +6,11 @@ use http::{
     header::{HeaderName, HeaderValue},
 };
 
-use crate::parse::kinds::CURL_TYPE;
+use store::media_type::CURL_TYPE;
 
 const OF_THE_CLIENT: &str = "x-amz-meta-";
 const ENCODING: &str = "content-encoding";
-/// Those that a client may give a file, and that the address of a download may replace.
+/// Those that a client may give a file, and that the URL of a download may replace.
 pub const KEPT: [&str; 6] =
     ["cache-control", "content-disposition", ENCODING, "content-language", "content-type", "expires"];
 

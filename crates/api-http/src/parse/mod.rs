@@ -1,9 +1,9 @@
 //! What HTTP clients send, as far as the node reads it itself. `hyper` reads the heads of requests, and `s3s`
 //! the calls of S3.
 //!
-//! - [`form`]: files in posted forms; [`pieces`]: bodies that come in pieces with a length each;
+//! - [`form`]: files in posted forms; [`chunks`]: bodies that come in chunks with a length each;
 //! - [`claim`]: who a request says that it is from; [`signature`]: what its signature covers;
-//! - [`address`]: text in addresses; [`kinds`]: what kind of file something is;
+//! - [`percent`]: text in URLs; [`media_type`]: what kind of file something is;
 //! - [`headers`]: the headers that are kept with a file;
 //! - [`host`], [`query`], [`lifecycle`]: what `s3s` would misread in an S3 request.
 //!
@@ -12,13 +12,13 @@
 //! - memory has a limit that does not depend on the length of the input;
 //! - the result is the same wherever the network has cut the input.
 
-pub mod address;
 pub mod claim;
 pub mod form;
 pub mod headers;
 pub mod host;
-pub mod kinds;
+pub mod percent;
+pub use store::media_type;
+pub mod chunks;
 pub mod lifecycle;
-pub mod pieces;
 pub mod query;
 pub mod signature;

@@ -5,7 +5,7 @@
 
 use http::Uri;
 
-use crate::parse::address::decoded;
+use crate::parse::percent::decoded;
 
 /// Parameters of signatures of version 2. Those of version 4 begin with `X-`.
 const SIGNATURE: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];

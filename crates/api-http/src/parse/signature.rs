@@ -2,7 +2,7 @@
 //! signature is right.
 //!
 //! `s3s` checks the headers that the client has signed and then believes the others as well. So whoever was
-//! given an address to upload one object could have made it a copy of any other.
+//! given a URL to upload one object could have made it a copy of any other.
 
 use http::{
     HeaderMap, Uri,
@@ -15,14 +15,14 @@ const AROUND_THE_BODY: [&str; 4] =
 
 /// Whether the signature covers all headers with a meaning, and ends some time. Version 4 covers what the
 /// client names, the host must be among it. Version 2 always covers such headers, but ends only in an
-/// address; `aws s3 presign` still makes such addresses.
+/// URL; `aws s3 presign` still makes such URLs.
 ///
 /// What is judged here must be what `s3s` has checked. It decodes the names of parameters, and chooses among
 /// several signatures. No client needs either.
-pub fn is_signed_whole(uri: &Uri, headers: &HeaderMap) -> bool {
-    let in_address = is_in_address(uri);
+pub fn is_fully_signed(uri: &Uri, headers: &HeaderMap) -> bool {
+    let in_url = is_in_url(uri);
     let in_header = headers.get_all(AUTHORIZATION).iter().any(|value| value.as_bytes().starts_with(b"AWS"));
-    if in_address == in_header || parameters(uri).any(|(name, _)| name.contains('%')) {
+    if in_url == in_header || parameters(uri).any(|(name, _)| name.contains('%')) {
         return false;
     }
     if has_parameter(uri, "Signature") {
@@ -34,8 +34,8 @@ pub fn is_signed_whole(uri: &Uri, headers: &HeaderMap) -> bool {
     is_signed("host") && headers.keys().map(HeaderName::as_str).filter(matters).all(is_signed)
 }
 
-/// Whether the address has a signature, of version 4 or 2.
-pub fn is_in_address(uri: &Uri) -> bool {
+/// Whether the URL has a signature, of version 4 or 2.
+pub fn is_in_url(uri: &Uri) -> bool {
     has_parameter(uri, "X-Amz-Signature") || has_parameter(uri, "Signature")
 }
 
@@ -45,7 +45,7 @@ pub fn is_among(signed: &str, name: &str) -> bool {
     signed.split(';').any(|known| known == name)
 }
 
-/// The names of the headers that the client says it has signed, in the address if that has the signature, or
+/// The names of the headers that the client says it has signed, in the URL if that has the signature, or
 /// else in a header. Signatures of version 2 have none.
 pub fn signed_headers(uri: &Uri, headers: &HeaderMap) -> Option<String> {
     if has_parameter(uri, "X-Amz-Signature") {
@@ -70,20 +70,20 @@ fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
 mod tests {
     use super::*;
 
-    fn is_whole(uri: &str, headers: &[(&'static str, &str)]) -> bool {
+    fn is_covered(uri: &str, headers: &[(&'static str, &str)]) -> bool {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
             map.insert(*name, value.parse().unwrap());
         }
-        is_signed_whole(&uri.parse().unwrap(), &map)
+        is_fully_signed(&uri.parse().unwrap(), &map)
     }
 
     #[test]
-    fn an_address_to_upload_one_object_copies_no_other() {
-        let address = "/cams/1.jpg?X-Amz-Signature=00&X-Amz-SignedHeaders=host%3Bx-amz-acl";
-        assert!(is_whole(address, &[("range", "bytes=0-1"), ("x-amz-acl", "private")]));
-        assert!(is_whole(address, &[("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]));
-        assert!(!is_whole(address, &[("x-amz-copy-source", "secrets/diary")]));
+    fn presigned_upload_cannot_copy() {
+        let url = "/cams/1.jpg?X-Amz-Signature=00&X-Amz-SignedHeaders=host%3Bx-amz-acl";
+        assert!(is_covered(url, &[("range", "bytes=0-1"), ("x-amz-acl", "private")]));
+        assert!(is_covered(url, &[("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]));
+        assert!(!is_covered(url, &[("x-amz-copy-source", "secrets/diary")]));
     }
 
     #[test]
@@ -91,9 +91,9 @@ mod tests {
         let by =
             |names: &str| format!("AWS4-HMAC-SHA256 Credential=a/b, SignedHeaders={names}, Signature=00");
         let date = ("x-amz-date", "20261220T120000Z");
-        assert!(is_whole("/cams", &[("authorization", &by("host;x-amz-date")), date]));
-        assert!(!is_whole("/cams", &[("authorization", &by("host")), date]));
-        assert!(!is_whole("/cams", &[("authorization", &by("x-amz-date")), date]));
+        assert!(is_covered("/cams", &[("authorization", &by("host;x-amz-date")), date]));
+        assert!(!is_covered("/cams", &[("authorization", &by("host")), date]));
+        assert!(!is_covered("/cams", &[("authorization", &by("x-amz-date")), date]));
     }
 
     #[test]
@@ -103,19 +103,19 @@ mod tests {
             format!("{algorithm} Credential=a/b, SignedHeaders={names}, Signature=00")
         };
         let invented = by("AWS4-HMAC-SHA256", "host;x-amz-copy-source");
-        for address in [
+        for url in [
             "/cams/1.jpg?X-Amz-Signature=00&X%2DAmz-SignedHeaders=host",
             "/cams/1.jpg?X-Amz-Signature=00&X-Amz-SignedHeaders=host",
             "/cams/1.jpg?X%2DAmz-Signature=00&X-Amz-SignedHeaders=host",
         ] {
-            assert!(!is_whole(address, &[("authorization", &invented), source]), "{address}");
+            assert!(!is_covered(url, &[("authorization", &invented), source]), "{url}");
         }
         for authorization in [
             by("AWS4-HMAC-SHA256", "host;X-Amz-Copy-Source"),
             by("AWS4-SignedHeaders=host;x-amz-copy-source,", "host"),
         ] {
             assert!(
-                !is_whole("/cams/1.jpg", &[("authorization", &authorization), source]),
+                !is_covered("/cams/1.jpg", &[("authorization", &authorization), source]),
                 "{authorization}"
             );
         }
@@ -124,10 +124,10 @@ mod tests {
     #[test]
     fn signatures_without_an_end_are_refused() {
         let forever = ("authorization", "AWS id:signature");
-        assert!(!is_whole("/cams", &[forever]));
-        assert!(!is_whole("/cams?X-Amz-SignedHeaders=host%3Bx-amz-date", &[forever, ("x-amz-date", "1")]));
-        assert!(!is_whole("/cams?AWSAccessKeyId=id&Expires=1&Signature=s", &[forever]));
-        assert!(!is_whole("/cams?AWSAccessKeyId=id&Signature=s&X-Amz-SignedHeaders=host", &[]));
-        assert!(is_whole("/cams?AWSAccessKeyId=id&Expires=1&Signature=s", &[]));
+        assert!(!is_covered("/cams", &[forever]));
+        assert!(!is_covered("/cams?X-Amz-SignedHeaders=host%3Bx-amz-date", &[forever, ("x-amz-date", "1")]));
+        assert!(!is_covered("/cams?AWSAccessKeyId=id&Expires=1&Signature=s", &[forever]));
+        assert!(!is_covered("/cams?AWSAccessKeyId=id&Signature=s&X-Amz-SignedHeaders=host", &[]));
+        assert!(is_covered("/cams?AWSAccessKeyId=id&Expires=1&Signature=s", &[]));
     }
 }

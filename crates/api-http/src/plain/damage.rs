@@ -1,13 +1,15 @@
 //! Pictures that `curl -d` has damaged: from a file it takes out all line ends and zero bytes.
 //!
-//! `curl --data-binary` sends a file as it is and names the same type, so only the bytes can tell. JPEG, PNG
+//! `curl --data-binary` sends a file as it is and names the same type, so only the bytes show it. JPEG, PNG
 //! and GIF have some of these bytes near their beginning, and a picture without them cannot be read.
 
-use crate::parse::kinds::{CURL_TYPE, ending};
 use hyper::{HeaderMap, Request, header::CONTENT_TYPE};
 use s3s::{S3Error, s3_error};
 
-use crate::listener::Arrival;
+use crate::{
+    body::RequestBody,
+    parse::media_type::{CURL_TYPE, extension},
+};
 
 /// How much of a picture is looked at. The longest name of a first segment of a JPEG ends after 35 bytes, with a
 /// zero.
@@ -17,7 +19,7 @@ const TAKEN_OUT: [u8; 3] = *b"\0\r\n";
 const COMMENT: u8 = 0xfe;
 
 /// An error if the body is such a picture. Nothing is taken from the body.
-pub async fn refuse(request: &mut Request<Arrival>) -> Result<(), S3Error> {
+pub async fn refuse(request: &mut Request<RequestBody>) -> Result<(), S3Error> {
     if !is_from_curl(request.headers()) || !is_damaged(&request.body_mut().beginning(BEGINNING_BYTES).await) {
         return Ok(());
     }
@@ -33,7 +35,7 @@ fn is_from_curl(headers: &HeaderMap) -> bool {
 }
 
 fn is_damaged(begins: &[u8]) -> bool {
-    let is_picture = ["jpg", "png", "gif"].contains(&ending(None, None, begins).as_str());
+    let is_picture = ["jpg", "png", "gif"].contains(&extension(None, None, begins).as_str());
     is_picture
         && begins.len() == BEGINNING_BYTES
         && begins[3] != COMMENT
@@ -58,9 +60,9 @@ mod tests {
 
     #[test]
     fn a_picture_is_damaged_once_curl_has_taken_bytes_out() {
-        for whole in pictures() {
-            let left: Vec<u8> = whole.iter().copied().filter(|byte| !TAKEN_OUT.contains(byte)).collect();
-            assert!(!is_damaged(&whole[..BEGINNING_BYTES]), "{whole:x?}");
+        for intact in pictures() {
+            let left: Vec<u8> = intact.iter().copied().filter(|byte| !TAKEN_OUT.contains(byte)).collect();
+            assert!(!is_damaged(&intact[..BEGINNING_BYTES]), "{intact:x?}");
             assert!(is_damaged(&left[..BEGINNING_BYTES]), "{left:x?}");
         }
     }

@@ -1,42 +1,30 @@
-//! `POST /BUCKET/PATH/`: stores a picture under a name that tells when it came.
+//! `POST /BUCKET/PATH/`: stores a picture under its time of arrival.
 //!
 //! Invariants:
-//! - a picture that did not arrive whole is not stored, nor is one of several in a form: their sender would
+//! - an incomplete picture is not stored, nor is one of several in a form: their sender would
 //!   take the others for stored, too;
 //! - no key is replaced: if two pictures come at the same time, the second is `...-2`.
-
-use std::sync::Arc;
 
 use bytes::Bytes;
 use hyper::{
     HeaderMap, Request, Response, StatusCode,
     header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, LOCATION},
 };
-use node::{
-    Node, clock,
-    objects::{self, Intake, Received},
-    requests::blocking,
-    retention::Limit,
-};
-use replica::{
-    About, Condition, Key, Operation, Value, WallTime,
-    state::{self, ObjectOutcome, Outcome},
-};
 use s3s::{Body, S3Error, s3_error};
-use storage::BlobHash;
+use store::{
+    About, Condition, Error, Handle, Key, Upload, Uploaded, WallTime, keys::OBJECT_KEY_MAX_BYTES, now,
+};
 
 use super::{damage, names::stem};
 use crate::{
-    Access, Visitor,
-    failures::refused,
-    keys::OBJECT_KEY_MAX_BYTES,
-    listener::{Arrival, told},
+    body::RequestBody,
+    errors::to_s3,
     parse::{
-        address::{decoded, encoded},
         form::{Form, Malformed, Step, boundary},
-        kinds::{ENDING_MAX_BYTES, ending, known_type},
+        media_type::{EXTENSION_MAX_BYTES, extension, known_type},
+        percent::{decoded, encoded},
     },
-    s3::{declined, no_bucket},
+    responses::text_response,
 };
 
 /// How many pictures can have the same time in one folder.
@@ -45,38 +33,32 @@ const TYPE_MAX_BYTES: usize = 100;
 /// Assumed for all of a form but its file.
 const FORM_EXTRA_BYTES: u64 = 1 << 20;
 /// Longest name of a picture in its folder.
-const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100.".len() + ENDING_MAX_BYTES;
+const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100.".len() + EXTENSION_MAX_BYTES;
 
-pub async fn store(
-    node: &Arc<Node>,
-    visitor: &Visitor,
-    mut request: Request<Arrival>,
-) -> Result<Response<Body>, S3Error> {
-    let came = clock::now();
+pub async fn store(store: &Handle, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
+    let came = now();
     let folder = folder(request.uri().path())?;
     let stem = format!("{folder}{}", stem(came));
-    if !visitor.may(Access::Add, stem.as_bytes()) {
-        return Err(visitor.refusal(Access::Add));
-    }
-    check_bucket(node, &folder).await?;
+    let stem_key = key(&stem)?;
+    // The bucket is checked before the picture is received, and again when it is stored.
+    store.existing(&stem_key).await.map_err(to_s3)?;
     damage::refuse(&mut request).await?;
     let (head, body) = request.into_parts();
     let mut picture = Picture::open(&head.headers, body).await?;
     let Some(first) = picture.next().await? else {
         return Err(s3_error!(InvalidRequest, "the picture is empty; nothing was stored"));
     };
-    let ending = ending(picture.content_type.as_deref(), picture.name.as_deref(), &first);
-    let limit = Limit::of(node, stem.as_bytes(), picture.least_size(&head.headers)).await.map_err(refused)?;
-    let received = receive(Intake::new(node, limit), first, &mut picture).await?;
-    let about = about(came, &received, picture.content_type.as_deref());
-    let key = keep(node, &stem, &ending, about, received).await?;
-    let mut answer = told(StatusCode::CREATED, &format!("stored as /{key}"));
-    let address = HeaderValue::try_from(format!("/{}", encoded(&key))).expect("an encoded path is ASCII");
-    answer.headers_mut().insert(LOCATION, address);
+    let extension = extension(picture.content_type.as_deref(), picture.name.as_deref(), &first);
+    let upload = store.upload(&stem_key, picture.least_size(&head.headers)).await.map_err(to_s3)?;
+    let uploaded = receive(upload, first, &mut picture).await?;
+    let key = keep(store, &stem, &extension, about(came, picture.content_type.as_deref()), uploaded).await?;
+    let mut answer = text_response(StatusCode::CREATED, &format!("stored as /{key}"));
+    let url = HeaderValue::try_from(format!("/{}", encoded(&key))).expect("an encoded path is ASCII");
+    answer.headers_mut().insert(LOCATION, url);
     Ok(answer)
 }
 
-/// The beginning of the keys in the folder that an address names. An error if nobody could read them, because
+/// The beginning of the keys in the folder that a URL names. An error if nobody could read them, because
 /// they are too long.
 fn folder(path: &str) -> Result<String, S3Error> {
     let folder = decoded(path.strip_prefix('/').unwrap_or(path)).filter(|folder| folder.ends_with('/'));
@@ -93,24 +75,11 @@ fn folder(path: &str) -> Result<String, S3Error> {
     Ok(folder)
 }
 
-/// Asked before the picture is received, and again when it is stored.
-async fn check_bucket(node: &Arc<Node>, folder: &str) -> Result<(), S3Error> {
-    let (state, keys) = (node.state(), folder.to_owned());
-    match blocking(move || state::has_bucket(&*state, keys.as_bytes())).await.map_err(refused)? {
-        true => Ok(()),
-        false => Err(no_bucket(bucket(folder))),
-    }
-}
-
-fn bucket(key: &str) -> &str {
-    key.split('/').next().unwrap_or_default()
-}
-
 /// A picture on its way in, by itself or in a form.
 struct Picture {
     name: Option<String>,
     content_type: Option<String>,
-    body: Arrival,
+    body: RequestBody,
     form: Option<Form>,
 }
 
@@ -121,7 +90,7 @@ impl Picture {
         length.checked_sub(if self.form.is_some() { FORM_EXTRA_BYTES } else { 0 })
     }
 
-    async fn open(headers: &HeaderMap, body: Arrival) -> Result<Picture, S3Error> {
+    async fn open(headers: &HeaderMap, body: RequestBody) -> Result<Picture, S3Error> {
         let given = headers.get(CONTENT_TYPE).and_then(|given| given.to_str().ok());
         let Some(boundary) = given.and_then(boundary) else {
             return Ok(Picture { name: None, content_type: given.map(str::to_owned), body, form: None });
@@ -135,7 +104,7 @@ impl Picture {
         Ok(picture)
     }
 
-    /// The next bytes; `None` at the end of a picture that is whole.
+    /// The next bytes; `None` at the end of a complete picture.
     async fn next(&mut self) -> Result<Option<Bytes>, S3Error> {
         loop {
             let bytes = if self.form.is_none() {
@@ -180,79 +149,48 @@ impl Picture {
     }
 }
 
-fn broken_off() -> S3Error {
-    s3_error!(IncompleteBody, "the picture did not arrive whole, or came too slowly; nothing was stored")
+fn key(name: &str) -> Result<Key, S3Error> {
+    Key::new(name).map_err(|_| s3_error!(KeyTooLongError, "this URL is too long"))
 }
 
-async fn receive(mut intake: Intake, first: Bytes, picture: &mut Picture) -> Result<Received, S3Error> {
+fn broken_off() -> S3Error {
+    s3_error!(IncompleteBody, "the picture is incomplete, or came too slowly; nothing was stored")
+}
+
+async fn receive(mut upload: Upload, first: Bytes, picture: &mut Picture) -> Result<Uploaded, S3Error> {
     let mut bytes = Some(first);
     while let Some(part) = bytes {
-        intake.write(part).await.map_err(refused)?;
+        upload.write(part).await.map_err(to_s3)?;
         bytes = picture.next().await?;
     }
-    intake.finish().await.map_err(refused)
+    upload.finish(None).await.map_err(to_s3)
 }
 
-fn about(came: WallTime, received: &Received, content_type: Option<&str>) -> About {
+fn about(came: WallTime, content_type: Option<&str>) -> About {
     let is_short = |given: &&str| given.len() <= TYPE_MAX_BYTES;
     let content_type = known_type(content_type).filter(is_short);
     let headers = content_type.map(|given| ("content-type".to_owned(), given.to_owned()));
-    About { written: came, etag: received.etag(), headers: headers.into_iter().collect() }
+    About { headers: headers.into_iter().collect(), ..About::written(came) }
 }
 
 /// Writes the picture under the first free name, and returns it.
 async fn keep(
-    node: &Arc<Node>,
+    store: &Handle,
     stem: &str,
-    ending: &str,
+    extension: &str,
     about: About,
-    mut received: Received,
+    mut uploaded: Uploaded,
 ) -> Result<String, S3Error> {
     for number in 1..=SAME_TIME_MAX {
-        let name = if number == 1 { format!("{stem}.{ending}") } else { format!("{stem}-{number}.{ending}") };
-        let operation = Operation::Store {
-            key: Key::new(name.as_str())
-                .map_err(|_| s3_error!(KeyTooLongError, "this address is too long"))?,
-            value: received.value.clone(),
-            condition: Condition::Absent,
-            about: about.clone(),
-            in_bucket: true,
-        };
-        // The write releases the file, and it may be needed again.
-        let _hold = match &received.value {
-            Value::Blob { hash, .. } => Some(node.blobs().files.hold(&BlobHash(*hash))),
-            _ => None,
-        };
-        let written = objects::write(node, operation, received.blob.take()).await;
-        match written.map_err(refused)? {
-            Outcome::Done(_) => return Ok(name),
-            Outcome::ConditionFalse(_) => {
-                received = again(node, received).await.map_err(refused)?;
-            }
-            Outcome::Object(ObjectOutcome::NoBucket) => return Err(no_bucket(bucket(stem))),
-            full @ Outcome::Object(ObjectOutcome::BucketFull) => return Err(declined(full)),
-            _ => {
-                return Err(s3_error!(
-                    InternalError,
-                    "nobody knows whether the picture was stored; look for it"
-                ));
-            }
+        let name =
+            if number == 1 { format!("{stem}.{extension}") } else { format!("{stem}-{number}.{extension}") };
+        match store.put(key(&name)?, &mut uploaded, Condition::Absent, about.clone()).await {
+            Ok(_) => return Ok(name),
+            Err(Error::ConditionFalse(_)) => {}
+            Err(error) => return Err(to_s3(error)),
         }
     }
     Err(s3_error!(SlowDown, "too many pictures came at the same time; send it again"))
-}
-
-/// The same value for another write. A quorum has to confirm a large one for each.
-async fn again(node: &Arc<Node>, received: Received) -> Result<Received, node::Error> {
-    if matches!(received.value, Value::Inline(_)) {
-        return Ok(received);
-    }
-    let mut bytes = objects::outgoing(node, &received.value, 0, received.size).await?;
-    let mut intake = Intake::new(node, Limit::default());
-    while let Some(part) = bytes.recv().await {
-        intake.write(part?).await?;
-    }
-    intake.finish().await
 }
 
 #[cfg(test)]
@@ -264,7 +202,7 @@ mod tests {
     #[test]
     fn a_picture_is_posted_to_a_folder_of_a_bucket() {
         assert_eq!(folder("/cams/").unwrap(), "cams/");
-        assert_eq!(folder("/cams/front%20door/").unwrap(), "cams/front door/");
+        assert_eq!(folder("/cams/back%20yard/").unwrap(), "cams/back yard/");
         for wrong in ["/", "//", "/cams", "/cams/1.jpg", "/cams/%ff/"] {
             assert!(folder(wrong).is_err(), "{wrong}");
         }

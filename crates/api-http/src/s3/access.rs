@@ -3,29 +3,23 @@
 //! Invariants:
 //! - nobody comes in without an access key of the state, as it was when the request came;
 //! - every header that S3 gives a meaning is covered by the signature (`crate::parse::signature`);
-//! - a header that demands a promise which this store does not keep is refused, not ignored.
-
-use std::sync::Arc;
+//! - a header that demands a promise which this store does not keep is rejected, not ignored.
 
 use hyper::header::HeaderName;
-use node::{Node, requests::blocking};
-use replica::{
-    Key,
-    state::{self, AccessKey},
-};
 use s3s::{
-    S3Request, S3Result,
+    S3Result,
     access::{S3Access, S3AccessContext},
     auth::{S3Auth, SecretKey},
     s3_error,
 };
+use store::{Access, AccessKey, Handle, Key, Keyring, Store, keys::OBJECT_KEY_MAX_BYTES};
 
-use super::{checks::uncheckable, errors::refused, lifecycle, routing};
-use crate::{Access, Visitor, keys::OBJECT_KEY_MAX_BYTES, parse::signature::is_signed_whole};
+use super::{checksums::uncheckable, lifecycle, routing};
+use crate::{errors::to_s3, parse::signature::is_fully_signed};
 
-/// Beginnings of headers whose wish would be broken silently: encryption, protection from being deleted,
+/// Header prefixes that we reject instead of ignoring: encryption, protection from being deleted,
 /// appending, and conditions that only some kinds of buckets have.
-const UNKEPT_PROMISES: [&str; 6] = [
+const REJECTED_HEADERS: [&str; 6] = [
     "x-amz-server-side-encryption",
     "x-amz-copy-source-server-side-encryption",
     "x-amz-object-lock-",
@@ -35,62 +29,57 @@ const UNKEPT_PROMISES: [&str; 6] = [
 ];
 
 /// The access keys in the state, as `s3s` asks for them.
-pub struct Gate(pub Arc<Node>);
+pub struct Gate(pub Store);
 
-impl Gate {
-    async fn key(&self, id: &str) -> S3Result<AccessKey> {
-        let (state, id) = (self.0.state(), id.to_owned());
-        let key = blocking(move || state::access_key(&*state, &id)).await.map_err(refused)?;
-        key.ok_or_else(|| s3_error!(InvalidAccessKeyId, "there is no such access key, or it was revoked"))
-    }
+async fn find_key(keyring: &Keyring, id: &str) -> S3Result<AccessKey> {
+    let key = keyring.find(id).await.map_err(to_s3)?;
+    key.ok_or_else(|| s3_error!(InvalidAccessKeyId, "there is no such access key, or it was revoked"))
 }
 
-#[tonic::async_trait]
+#[async_trait::async_trait]
 impl S3Auth for Gate {
     async fn get_secret_key(&self, id: &str) -> S3Result<SecretKey> {
-        Ok(self.key(id).await?.secret.into())
+        // The listener has waited for a read barrier, and `check` looks the key up again with its keyring.
+        Ok(find_key(&self.0.local_keyring(), id).await?.secret.into())
     }
 }
 
-#[tonic::async_trait]
+#[async_trait::async_trait]
 impl S3Access for Gate {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
         if let Some(id) = request.credentials().map(|proven| proven.access_key.clone()) {
-            if !is_signed_whole(request.uri(), request.headers()) {
+            if !is_fully_signed(request.uri(), request.headers()) {
                 return Err(s3_error!(
                     AccessDenied,
                     "a signature of version 4 must cover the host and every x-amz header"
                 ));
             }
-            let key = self.key(&id).await?;
-            request.extensions_mut().insert(Visitor { key, is_signed: true });
+            if let Some(keyring) = request.extensions_mut().remove::<Keyring>() {
+                let store = keyring.handle(find_key(&keyring, &id).await?);
+                request.extensions_mut().insert(store);
+            }
         }
-        if request.extensions_mut().get::<Visitor>().is_none() {
+        if request.extensions_mut().get::<Handle>().is_none() {
             return Err(s3_error!(AccessDenied, "an access key is needed"));
         }
         routing::check(&self.0, request).await?;
         lifecycle::check_inspected(request)?;
-        // Forms are read whole before anybody asks whether they are allowed, so they are not.
+        // Forms are read in full before anybody asks whether they are allowed, so they are not.
         let is_form = request.s3_op().name() == "PostObject";
-        let is_unkept =
-            |name: &HeaderName| UNKEPT_PROMISES.iter().any(|start| name.as_str().starts_with(start));
+        let is_rejected =
+            |name: &HeaderName| REJECTED_HEADERS.iter().any(|start| name.as_str().starts_with(start));
         if let Some(name) = uncheckable(request.headers()) {
             return Err(s3_error!(
                 NotImplemented,
                 "{name} cannot be checked here; use CRC32, CRC32C, CRC64NVME, SHA1 or SHA256"
             ));
         }
-        match request.headers().keys().find(|name| is_unkept(name)) {
+        match request.headers().keys().find(|name| is_rejected(name)) {
             Some(name) => Err(s3_error!(NotImplemented, "the header {name} is not supported")),
             None if is_form => Err(s3_error!(NotImplemented, "form uploads are not supported")),
             None => Ok(()),
         }
     }
-}
-
-/// Who sent the request. [`Gate::check`] has let nobody else in.
-pub fn visitor<T>(request: &S3Request<T>) -> &Visitor {
-    request.extensions.get().expect("a request without a visitor was refused")
 }
 
 /// The key of an object. Whatever its name contains is plain text, `../` and empty segments too.
@@ -104,11 +93,8 @@ pub fn object_key(bucket: &str, name: &str) -> S3Result<Key> {
     Key::new(format!("{bucket}/{name}")).map_err(|_| s3_error!(KeyTooLongError))
 }
 
-pub fn may(visitor: &Visitor, access: Access, key: &Key) -> S3Result<()> {
-    match visitor.may(access, key.as_bytes()) {
-        true => Ok(()),
-        false => Err(visitor.refusal(access)),
-    }
+pub fn may(store: &Handle, access: Access, key: &Key) -> S3Result<()> {
+    store.principal().check(access, key.as_bytes()).map_err(to_s3)
 }
 
 /// There are no versions. The word "null" names the object of a bucket that never had any.

@@ -2,7 +2,7 @@
 //! bytes.
 //!
 //! They are kept from `s3s` and given back to the calls, which read them as they came. What a signature
-//! covers has to stay in its place. Programs that sign these headers send one ETag and one range.
+//! covers has to stay where it is. Programs that sign these headers send one ETag and one range.
 
 use crate::parse::signature::{is_among, signed_headers};
 use hyper::{HeaderMap, header::Entry};

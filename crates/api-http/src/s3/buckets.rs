@@ -1,10 +1,5 @@
 //! Calls for buckets.
 
-use node::{clock, objects, requests::blocking};
-use replica::{
-    Operation,
-    state::{self, Bucket, BucketChange, ObjectOutcome, Outcome},
-};
 use s3s::{
     S3Request, S3Response, S3Result,
     dto::{
@@ -14,17 +9,12 @@ use s3s::{
     },
     s3_error,
 };
+use store::{Bucket, Error, Handle};
 
-use super::{
-    Door,
-    access::visitor,
-    conditions::date,
-    errors::{declined, refused},
-    text::readable,
-};
-use crate::{Access, Visitor};
+use super::{conditions::date, text::readable};
+use crate::errors::to_s3;
 
-/// Clients may name any region and are told this one.
+/// Clients may name any region; responses name this one.
 const REGION: &str = "us-east-1";
 
 /// Whom everything belongs to, as S3 wants to name somebody.
@@ -34,14 +24,12 @@ pub fn owner() -> Owner {
 
 /// All buckets that the caller may know of. There are too few of them to show them in pages.
 pub async fn list(
-    door: &Door,
+    store: &Handle,
     request: S3Request<ListBucketsInput>,
 ) -> S3Result<S3Response<ListBucketsOutput>> {
-    let state = door.node.state();
-    let all = blocking(move || state::buckets(&*state)).await.map_err(refused)?;
+    let all = store.buckets().await.map_err(to_s3)?;
     let prefix = request.input.prefix.clone().unwrap_or_default();
-    let is_shown =
-        |bucket: &Bucket| visitor(&request).knows_bucket(&bucket.name) && bucket.name.starts_with(&prefix);
+    let is_shown = |bucket: &Bucket| bucket.name.starts_with(&prefix);
     let shown = all.into_iter().filter(is_shown).map(|bucket| dto::Bucket {
         name: Some(bucket.name),
         creation_date: Some(date(bucket.made)),
@@ -56,78 +44,59 @@ pub async fn list(
 }
 
 pub async fn head(
-    door: &Door,
+    store: &Handle,
     request: S3Request<HeadBucketInput>,
 ) -> S3Result<S3Response<HeadBucketOutput>> {
-    known(door, visitor(&request), &request.input.bucket).await?;
+    known(store, &request.input.bucket).await?;
     Ok(S3Response::new(HeadBucketOutput { bucket_region: Some(REGION.into()), ..Default::default() }))
 }
 
 /// Creating a bucket that exists changes nothing. Backup programs do it each time, also with access keys that
 /// may not create any.
 pub async fn create(
-    door: &Door,
+    store: &Handle,
     request: S3Request<CreateBucketInput>,
 ) -> S3Result<S3Response<CreateBucketOutput>> {
     let name = request.input.bucket.clone();
     let created = S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")) });
-    if known(door, visitor(&request), &name).await.is_ok() {
+    if known(store, &name).await.is_ok() {
         return Ok(created);
     }
-    may_change_all(visitor(&request), &name)?;
-    let change = BucketChange::Make { name, at: clock::now() };
-    match objects::write(&door.node, Operation::Bucket(change), None).await.map_err(refused)? {
-        Outcome::Object(ObjectOutcome::Changed | ObjectOutcome::Unchanged) => Ok(created),
-        Outcome::Object(ObjectOutcome::TooMany) => {
-            Err(s3_error!(TooManyBuckets, "the cluster has as many buckets as allowed"))
-        }
-        other => Err(declined(other)),
+    match store.create_bucket(&name).await {
+        Ok(_) => Ok(created),
+        Err(Error::TooMany) => Err(s3_error!(TooManyBuckets, "the cluster has as many buckets as allowed")),
+        Err(error) => Err(to_s3(error)),
     }
 }
 
 /// Deletes a bucket that has no keys, also none that S3 does not show.
 pub async fn delete(
-    door: &Door,
+    store: &Handle,
     request: S3Request<DeleteBucketInput>,
 ) -> S3Result<S3Response<DeleteBucketOutput>> {
-    let name = request.input.bucket.clone();
-    may_change_all(visitor(&request), &name)?;
-    let change = Operation::Bucket(BucketChange::Remove { name });
-    match objects::write(&door.node, change, None).await.map_err(refused)? {
-        Outcome::Object(ObjectOutcome::Changed) => Ok(S3Response::new(DeleteBucketOutput::default())),
-        other => Err(declined(other)),
-    }
+    store.delete_bucket(&request.input.bucket).await.map_err(to_s3)?;
+    Ok(S3Response::new(DeleteBucketOutput::default()))
 }
 
-/// The default region is told as nothing.
+/// The default region is reported as an empty location.
 pub async fn location(
-    door: &Door,
+    store: &Handle,
     request: S3Request<GetBucketLocationInput>,
 ) -> S3Result<S3Response<GetBucketLocationOutput>> {
-    known(door, visitor(&request), &request.input.bucket).await?;
+    known(store, &request.input.bucket).await?;
     Ok(S3Response::new(GetBucketLocationOutput::default()))
 }
 
 /// A bucket without a status never had versions.
 pub async fn versioning(
-    door: &Door,
+    store: &Handle,
     request: S3Request<GetBucketVersioningInput>,
 ) -> S3Result<S3Response<GetBucketVersioningOutput>> {
-    known(door, visitor(&request), &request.input.bucket).await?;
+    known(store, &request.input.bucket).await?;
     Ok(S3Response::new(GetBucketVersioningOutput::default()))
 }
 
 /// An error unless the bucket exists and the caller may know it.
-pub async fn known(door: &Door, visitor: &Visitor, name: &str) -> S3Result<()> {
-    if !visitor.knows_bucket(name) {
-        return Err(visitor.refusal_elsewhere());
-    }
-    door.check_bucket(name).await
-}
-
-pub fn may_change_all(visitor: &Visitor, name: &str) -> S3Result<()> {
-    match visitor.may(Access::Change, format!("{name}/").as_bytes()) {
-        true => Ok(()),
-        false => Err(visitor.refusal(Access::Change)),
-    }
+pub async fn known(store: &Handle, name: &str) -> S3Result<Bucket> {
+    store.bucket(name).await.map_err(to_s3)
 }

@@ -9,20 +9,15 @@ use std::time::{Duration, SystemTime};
 
 use hyper::HeaderMap;
 use md5::{Digest as _, Md5};
-use node::requests::read_barrier;
-use replica::{
-    About, Condition, Etag, Key, Value, WallTime,
-    state::{Head, HeadValue, Record},
-};
 use s3s::{
     S3Error, S3ErrorCode, S3Result,
     dto::{ETag, ETagCondition, Timestamp, TimestampFormat},
     s3_error,
 };
-use storage::BlobHash;
+use store::{About, Access, Condition, Etag, Handle, Head, HeadValue, Key, Record, Value, WallTime};
 
-use super::{Door, access::may, errors::refused};
-use crate::{Access, Visitor};
+use super::access::may;
+use crate::errors::to_s3;
 
 /// The last millisecond that dates of four digits can show.
 const LAST_MS: u64 = 253_402_300_799_999;
@@ -31,7 +26,7 @@ pub fn etag(record: &Record) -> ETag {
     stored(record.about.as_ref()).unwrap_or_else(|| of_value(&record.value))
 }
 
-/// `None` if only the value tells it, and was not read.
+/// `None` if it depends on the value, which was not read.
 pub fn listed_etag(head: &Head) -> Option<ETag> {
     stored(head.about.as_ref()).or_else(|| match &head.value {
         HeadValue::Whole(value) => Some(of_value(value)),
@@ -42,20 +37,16 @@ pub fn listed_etag(head: &Head) -> Option<ETag> {
 fn stored(about: Option<&About>) -> Option<ETag> {
     match about?.etag {
         Etag::OfValue => None,
-        Etag::Md5(md5) => Some(ETag::Strong(hex(&md5))),
-        Etag::Parts { md5, count } => Some(ETag::Strong(format!("{}-{count}", hex(&md5)))),
+        Etag::Md5(md5) => Some(ETag::Strong(hex::encode(md5))),
+        Etag::Parts { md5, count } => Some(ETag::Strong(format!("{}-{count}", hex::encode(md5)))),
     }
 }
 
 fn of_value(value: &Value) -> ETag {
     ETag::Strong(match value {
-        Value::Inline(bytes) => hex(&<[u8; 16]>::from(Md5::digest(bytes))),
-        Value::Blob { hash, .. } | Value::Parts { hash, .. } => BlobHash(*hash).to_string(),
+        Value::Inline(bytes) => hex::encode(Md5::digest(bytes)),
+        Value::Blob { hash, .. } | Value::Parts { hash, .. } => hex::encode(hash),
     })
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// When the value was written. Of one that was written below feature level 1, nothing is known, and it is
@@ -159,53 +150,40 @@ pub enum Demand {
 
 impl Demand {
     /// What the client demands, and what its access key does: some may only store new objects.
-    pub fn of(headers: &HeaderMap, visitor: &Visitor, key: &Key) -> S3Result<Demand> {
-        may(visitor, Access::Add, key)?;
-        let may_change = visitor.may(Access::Change, key.as_bytes());
+    pub fn of(headers: &HeaderMap, store: &Handle, key: &Key) -> S3Result<Demand> {
+        may(store, Access::Add, key)?;
+        let may_change = may(store, Access::Change, key);
         match (etags(headers, "if-match")?, etags(headers, "if-none-match")?) {
-            (None, None) if may_change => Ok(Demand::Nothing),
+            (None, None) if may_change.is_ok() => Ok(Demand::Nothing),
             (None, None) => Ok(Demand::Absent(S3ErrorCode::AccessDenied)),
             (None, Some(listed)) if listed.contains(&ETagCondition::Any) => {
                 Ok(Demand::Absent(S3ErrorCode::PreconditionFailed))
             }
-            (Some(listed), None) if may_change => Ok(Demand::Same(listed)),
-            (Some(_), None) => Err(visitor.refusal(Access::Change)),
+            (Some(listed), None) => may_change.map(|()| Demand::Same(listed)),
             _ => Err(s3_error!(NotImplemented, "If-None-Match is only supported with *")),
         }
     }
-}
 
-impl Door {
-    /// The condition under which a write does what is demanded, by the object as it is now.
+    /// The condition under which a write meets the demand, given the object as it is now.
     ///
-    /// The state decides on it when the write is applied. What is found here alone would let two clients both
-    /// see the old object and both replace it.
-    pub async fn condition(&self, bucket: &str, key: &Key, demand: &Demand) -> S3Result<Condition> {
-        if *demand == Demand::Nothing {
-            return self.check_bucket(bucket).await.map(|()| Condition::Always);
+    /// The state evaluates it when the write is applied. A check here alone would let two clients both see the old
+    /// object and both replace it.
+    pub async fn condition(&self, store: &Handle, bucket: &str, key: &Key) -> S3Result<Condition> {
+        match self {
+            Demand::Nothing => store.bucket(bucket).await.map(|_| Condition::Always).map_err(to_s3),
+            Demand::Absent(code) => match store.existing(key).await.map_err(to_s3)? {
+                None => Ok(Condition::Absent),
+                Some(_) if *code == S3ErrorCode::AccessDenied => Err(s3_error!(
+                    AccessDenied,
+                    "there is such an object already, and this access key only adds files (role add)"
+                )),
+                Some(_) => Err(S3Error::with_message(code.clone(), "there is such an object already")),
+            },
+            Demand::Same(wanted) => match store.find(key).await.map_err(to_s3)?.record {
+                record if names(wanted, &etag(&record)) => Ok(Condition::Revision(record.modified)),
+                _ => Err(s3_error!(PreconditionFailed, "the object has another ETag")),
+            },
         }
-        match (demand, self.find(bucket, key).await?) {
-            (Demand::Absent(S3ErrorCode::AccessDenied), Some(_)) => Err(s3_error!(
-                AccessDenied,
-                "there is such an object already, and this access key only adds files (role add)"
-            )),
-            (Demand::Absent(otherwise), Some(_)) => {
-                Err(S3Error::with_message(otherwise.clone(), "there is such an object already"))
-            }
-            (Demand::Same(_), None) => Err(s3_error!(NoSuchKey, "there is no such object")),
-            (Demand::Same(wanted), Some(record)) if !names(wanted, &etag(&record)) => {
-                Err(s3_error!(PreconditionFailed, "the object has another ETag"))
-            }
-            (_, Some(record)) => Ok(Condition::Revision(record.modified)),
-            (_, None) => Ok(Condition::Absent),
-        }
-    }
-
-    /// The same after a condition did not hold: an error if the demand is not met, otherwise what to try
-    /// next.
-    pub async fn condition_now(&self, bucket: &str, key: &Key, demand: &Demand) -> S3Result<Condition> {
-        read_barrier(&self.node).await.map_err(refused)?;
-        self.condition(bucket, key, demand).await
     }
 }
 
@@ -249,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_has_the_object_is_told_so() {
+    fn cached_object_is_not_modified() {
         assert_eq!(judge(&[], true), Verdict::Fine);
         assert_eq!(judge(&[("if-none-match", "\"abc\"")], true), Verdict::NotModified);
         assert_eq!(judge(&[("if-none-match", "\"abd\"")], true), Verdict::Fine);

@@ -1,13 +1,9 @@
-//! What clients of S3 are told when something does not work, beside what all clients are told (`failures`).
+//! Errors that only S3 calls have. `crate::errors` has those of the store.
 
 use hyper::StatusCode;
-use node::bucket_name::check_bucket_name;
-use replica::state::{ObjectOutcome, Outcome};
 use s3s::{Body, HttpResponse, S3Error, StdError, s3_error};
 
-use crate::failures::{fate_unknown, with_status};
-
-pub use crate::failures::refused;
+use crate::errors::with_status;
 
 /// The XML of an error is shorter. Anything longer is left as it is.
 const ERROR_MAX_BYTES: usize = 4 << 10;
@@ -16,7 +12,7 @@ const MEANINGS: [(&str, &str); 11] = [
     ("SignatureDoesNotMatch", "the secret is wrong, or the request was changed on its way"),
     ("InvalidRange", "the object has no such bytes"),
     ("InvalidBucketName", "a bucket cannot have this name: it has 3 to 63 characters of a-z, 0-9, . and -"),
-    ("InvalidURI", "the address cannot be read"),
+    ("InvalidURI", "the URL cannot be read"),
     ("KeyTooLongError", "the key of the object is too long"),
     ("IncompleteBody", "the body is not as long as announced"),
     ("MissingContentLength", "the request does not say how long its body is"),
@@ -47,39 +43,6 @@ fn with_message(xml: &str) -> Option<String> {
     Some(format!("{before}</Code><Message>{meaning}</Message>{after}"))
 }
 
-/// The error for a bucket that does not exist.
-pub fn no_bucket(name: &str) -> S3Error {
-    match check_bucket_name(name) {
-        Ok(()) => {
-            s3_error!(NoSuchBucket, "there is no bucket {name}; `rusty-kv bucket create {name}` makes it")
-        }
-        Err(_) => s3_error!(NoSuchBucket, "there is no such bucket, and none can have this name"),
-    }
-}
-
-/// The error for an outcome that is not what the request was for.
-pub fn declined(outcome: Outcome) -> S3Error {
-    match outcome {
-        Outcome::Object(ObjectOutcome::NoBucket) => s3_error!(NoSuchBucket, "there is no such bucket"),
-        Outcome::Object(ObjectOutcome::NoUpload) => s3_error!(NoSuchUpload, "there is no such upload"),
-        Outcome::Object(ObjectOutcome::BucketNotEmpty) => {
-            s3_error!(BucketNotEmpty, "the bucket has keys, of which S3 may not show all")
-        }
-        // A code that clients repeat would keep them busy for ever.
-        Outcome::Object(ObjectOutcome::TooMany) => {
-            s3_error!(InvalidRequest, "the cluster has as many of these as allowed; remove some")
-        }
-        // As on full disks: most clients do not repeat a request after this status.
-        Outcome::Object(ObjectOutcome::BucketFull) => with_status(
-            StatusCode::INSUFFICIENT_STORAGE,
-            "InsufficientStorage",
-            "the bucket would be larger than its rules allow; delete something, or allow it more",
-        ),
-        Outcome::ConditionFalse(_) => s3_error!(PreconditionFailed, "the object is not as demanded"),
-        _ => fate_unknown(),
-    }
-}
-
 /// An object whose revision changed and whose ETag did not, or a key that came and went. S3 has this code for
 /// it, after which clients look again.
 pub fn conflict() -> S3Error {
@@ -87,7 +50,7 @@ pub fn conflict() -> S3Error {
 }
 
 /// The body of a request did not arrive as the client announced it. `s3s` keeps the types of these errors to
-/// itself, so their text has to tell.
+/// itself, so they are recognized by their text.
 pub fn broken_body(error: &StdError) -> S3Error {
     let text = error.to_string();
     if text.contains("Sha256Mismatch") {
@@ -99,7 +62,7 @@ pub fn broken_body(error: &StdError) -> S3Error {
     } else if text.contains("SignatureMismatch") {
         s3_error!(SignatureDoesNotMatch, "the bytes received do not have the signature sent")
     } else {
-        s3_error!(IncompleteBody, "the body broke off, or is not as long or not in such pieces as announced")
+        s3_error!(IncompleteBody, "the body broke off, or is not as long or not in such chunks as announced")
     }
 }
 
@@ -109,23 +72,16 @@ mod tests {
 
     #[test]
     fn an_error_without_a_message_gets_one() {
-        let told = |error: S3Error| {
+        let text = |error: S3Error| {
             let answer = explained(error.to_http_response().unwrap());
             String::from_utf8(answer.into_body().bytes().unwrap().to_vec()).unwrap()
         };
-        let wrong = told(s3_error!(SignatureDoesNotMatch));
+        let wrong = text(s3_error!(SignatureDoesNotMatch));
         assert!(wrong.contains("<Code>SignatureDoesNotMatch</Code><Message>the secret is wrong"), "{wrong}");
         assert!(wrong.ends_with("</Message></Error>"), "{wrong}");
-        let unknown = told(s3_error!(InvalidPolicyDocument));
+        let unknown = text(s3_error!(InvalidPolicyDocument));
         assert!(unknown.contains("<Message>the request cannot"), "{unknown}");
-        let own = told(s3_error!(InvalidRange, "the object has no part 7"));
+        let own = text(s3_error!(InvalidRange, "the object has no part 7"));
         assert!(own.contains("<Message>the object has no part 7</Message></Error>"), "{own}");
-    }
-
-    #[test]
-    fn a_missing_bucket_is_made_by_a_command_if_it_can_be() {
-        let told = |name| no_bucket(name).message().unwrap().to_owned();
-        assert!(told("cams").contains("`rusty-kv bucket create cams`"));
-        assert!(!told("a b; c").contains("create"));
     }
 }

@@ -1,4 +1,4 @@
-//! Bodies that clients send in pieces of their own, made small on their way to `s3s` (`crate::parse::pieces`).
+//! Bodies that clients send in chunks of their own, made small on their way to `s3s` (`crate::parse::chunks`).
 
 use std::{
     collections::VecDeque,
@@ -6,26 +6,26 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use crate::parse::pieces::Pieces;
+use crate::parse::chunks::Chunks;
 use bytes::Bytes;
 use s3s::{Body, HttpRequest, StdError, dto::StreamingBlob, stream::ByteStream};
 use tokio_stream::Stream;
 
 /// The request, with a body that needs little memory.
-pub fn in_small_pieces(request: HttpRequest) -> HttpRequest {
+pub fn in_small_chunks(request: HttpRequest) -> HttpRequest {
     let payload = request.headers().get("x-amz-content-sha256").and_then(|value| value.to_str().ok());
     let is_signed = match payload {
         Some("STREAMING-UNSIGNED-PAYLOAD-TRAILER") => false,
         Some(payload) if payload.starts_with("STREAMING-") => true,
         _ => return request,
     };
-    let cut = |body| Cut { body, pieces: Pieces::new(is_signed), ready: VecDeque::new() };
+    let cut = |body| Cut { body, chunks: Chunks::new(is_signed), ready: VecDeque::new() };
     request.map(|body| StreamingBlob::new(cut(body)).into())
 }
 
 struct Cut {
     body: Body,
-    pieces: Pieces,
+    chunks: Chunks,
     ready: VecDeque<Bytes>,
 }
 
@@ -39,7 +39,7 @@ impl Stream for Cut {
                 return Poll::Ready(Some(Ok(bytes)));
             }
             match ready!(Pin::new(&mut cut.body).poll_next(cx)) {
-                Some(Ok(bytes)) => cut.pieces.take(bytes, &mut cut.ready)?,
+                Some(Ok(bytes)) => cut.chunks.take(bytes, &mut cut.ready)?,
                 other => return Poll::Ready(other),
             }
         }

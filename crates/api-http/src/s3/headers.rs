@@ -4,17 +4,17 @@ use hyper::{
     HeaderMap,
     header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS},
 };
-use replica::{About, HEADERS_MAX_BYTES};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use store::{About, HEADERS_MAX_BYTES};
 
 pub use crate::parse::headers::{KEPT, is_kept, map};
 
-/// Room for the checksum that is kept with the headers of the client.
+/// Space for the checksum that is kept with the headers of the client.
 const CHECKSUM_MAX_BYTES: usize = 256;
 /// Beginning of the headers with checksums.
 pub const CHECKSUM: &str = "x-amz-checksum-";
 const UNKNOWN_TYPE: &str = "application/octet-stream";
-/// Types by the ending of a key, for objects that came without one.
+/// Types by the extension of a key, for objects that came without one.
 const TYPES: [(&str, &str); 30] = [
     ("avif", "image/avif"),
     ("bmp", "image/bmp"),
@@ -60,7 +60,7 @@ pub fn kept(headers: &HeaderMap, is_signed: bool) -> S3Result<Vec<(String, Strin
 }
 
 /// The headers to send with an object. A stored page or SVG must not act with its viewer's login, so browsers
-/// are told to believe the type and to run nothing.
+/// are instructed to trust the type and to run nothing.
 pub fn served(about: Option<&About>, key: &str, with_checksum: bool) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(type_of(key)));
@@ -81,8 +81,8 @@ pub fn checksum(about: &About) -> impl Iterator<Item = &(String, String)> {
 }
 
 fn type_of(key: &str) -> &'static str {
-    let ending = key.rsplit_once('.').map_or("", |(_, ending)| ending);
-    let known = TYPES.iter().find(|(known, _)| known.eq_ignore_ascii_case(ending));
+    let extension = key.rsplit_once('.').map_or("", |(_, extension)| extension);
+    let known = TYPES.iter().find(|(known, _)| known.eq_ignore_ascii_case(extension));
     known.map_or(UNKNOWN_TYPE, |(_, content_type)| content_type)
 }
 

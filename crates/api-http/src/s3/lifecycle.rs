@@ -6,16 +6,6 @@
 //! A configuration replaces the one before, so one that is not understood in full is rejected.
 
 use hyper::Method;
-use node::{
-    clock,
-    membership::features::understood,
-    objects::{self, KEPT_BUCKET},
-    requests::blocking,
-};
-use replica::{
-    Operation, WallTime,
-    state::{self, Bucket, BucketChange, BucketRules, ObjectOutcome, Outcome, Record, WhenFull},
-};
 use s3s::{
     HttpRequest, S3Request, S3Response, S3Result,
     access::S3AccessContext,
@@ -27,14 +17,13 @@ use s3s::{
     },
     s3_error,
 };
+use store::{BucketRules, Handle, Record, WallTime, WhenFull};
 
 use super::{
-    Door,
-    access::visitor,
-    buckets::{known, may_change_all},
+    buckets::known,
     conditions::{date, written},
-    errors::{declined, no_bucket, refused},
 };
+use crate::errors::to_s3;
 
 const DAY_S: u64 = 86_400;
 const RULE_ID: &str = "keep";
@@ -72,12 +61,11 @@ pub fn check_inspected(request: &mut S3AccessContext<'_>) -> S3Result<()> {
 }
 
 pub async fn get(
-    door: &Door,
+    store: &Handle,
     request: S3Request<GetBucketLifecycleConfigurationInput>,
 ) -> S3Result<S3Response<GetBucketLifecycleConfigurationOutput>> {
     let name = &request.input.bucket;
-    known(door, visitor(&request), name).await?;
-    let Some(keep_s) = bucket(door, name).await?.rules.keep_s else {
+    let Some(keep_s) = known(store, name).await?.rules.keep_s else {
         return Err(s3_error!(
             NoSuchLifecycleConfiguration,
             "this bucket keeps its objects until somebody deletes them"
@@ -88,57 +76,25 @@ pub async fn get(
 }
 
 pub async fn put(
-    door: &Door,
+    store: &Handle,
     request: S3Request<PutBucketLifecycleConfigurationInput>,
 ) -> S3Result<S3Response<PutBucketLifecycleConfigurationOutput>> {
     let name = request.input.bucket.clone();
-    may_change_all(visitor(&request), &name)?;
+    store.check_bucket_owner(&name).map_err(to_s3)?;
     let asked = request.input.lifecycle_configuration.unwrap_or_default().rules;
     if asked.is_empty() {
         return Err(s3_error!(MalformedXML, "a configuration has at least one rule"));
     }
-    let keep_s = shortest_keep_s(&asked)?;
-    if keep_s.is_some() && name == KEPT_BUCKET {
-        return Err(s3_error!(
-            InvalidRequest,
-            "this bucket has what people want to keep; no rule deletes there"
-        ));
-    }
-    set(door, name, keep_s).await?;
+    store.set_retention(&name, shortest_keep_s(&asked)?).await.map_err(to_s3)?;
     Ok(S3Response::new(PutBucketLifecycleConfigurationOutput::default()))
 }
 
 pub async fn delete(
-    door: &Door,
+    store: &Handle,
     request: S3Request<DeleteBucketLifecycleInput>,
 ) -> S3Result<S3Response<DeleteBucketLifecycleOutput>> {
-    let name = request.input.bucket.clone();
-    may_change_all(visitor(&request), &name)?;
-    set(door, name, None).await?;
+    store.set_retention(&request.input.bucket, None).await.map_err(to_s3)?;
     Ok(S3Response::new(DeleteBucketLifecycleOutput::default()))
-}
-
-async fn bucket(door: &Door, name: &str) -> S3Result<Bucket> {
-    let (state, asked) = (door.node.state(), name.to_owned());
-    let found = blocking(move || state::bucket(&*state, &asked)).await.map_err(refused)?;
-    found.ok_or_else(|| no_bucket(name))
-}
-
-async fn set(door: &Door, name: String, keep_s: Option<u64>) -> S3Result<()> {
-    let before = bucket(door, &name).await?.rules;
-    let rules = BucketRules { keep_s, ..before };
-    if rules == before {
-        return Ok(());
-    }
-    // The error itself names members, which callers over HTTP are not told.
-    understood(&door.node, 2).await.map_err(|_| {
-        s3_error!(ServiceUnavailable, "a member is off, or of a version without such rules; try again")
-    })?;
-    let change = BucketChange::SetRules { name, rules, now: clock::now() };
-    match objects::write(&door.node, Operation::Bucket(change), None).await.map_err(refused)? {
-        Outcome::Object(ObjectOutcome::Changed | ObjectOutcome::Unchanged) => Ok(()),
-        other => Err(declined(other)),
-    }
 }
 
 /// What `x-amz-expiration` says of an object: the date before which no rule deletes it. `None` if there is no
@@ -227,8 +183,8 @@ fn unsupported(rule: &LifecycleRule) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use replica::{About, Value};
     use s3s::dto::{AbortIncompleteMultipartUpload, Transition};
+    use store::{About, Value};
 
     use super::*;
 
@@ -276,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_date_is_told_only_if_no_rule_can_delete_the_object_before() {
+    fn expiry_date_only_if_certain() {
         let rules = BucketRules { keep_s: Some(2 * DAY_S), ..BucketRules::default() };
         let record = |is_certain| Record {
             created: 1,
@@ -286,8 +242,8 @@ mod tests {
             about: Some(About::written(WallTime { ms: 1_797_768_000_500, is_certain })),
             ordinal: 0,
         };
-        let told = "expiry-date=\"Tue, 22 Dec 2026 12:00:00 GMT\", rule-id=\"keep\"";
-        assert_eq!(expiration(&rules, &record(true)).as_deref(), Some(told));
+        let text = "expiry-date=\"Tue, 22 Dec 2026 12:00:00 GMT\", rule-id=\"keep\"";
+        assert_eq!(expiration(&rules, &record(true)).as_deref(), Some(text));
         assert_eq!(expiration(&rules, &record(false)), None, "the clock was not synchronized");
         assert_eq!(expiration(&rules, &Record { about: None, ..record(true) }), None);
         assert_eq!(expiration(&BucketRules::default(), &record(true)), None);

@@ -1,7 +1,6 @@
 //! The two calls that show what is in a bucket. They differ in how a client asks for the next page.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use node::requests::blocking;
 use s3s::{
     S3Request, S3Response, S3Result,
     dto::{
@@ -10,23 +9,21 @@ use s3s::{
     },
     s3_error,
 };
+use store::Handle;
 
 use super::{
-    Door,
-    access::visitor,
     buckets::owner,
     conditions::date,
-    errors::refused,
-    listing::{Entry, Page, Question, page, resume},
+    listing::{Entry, Page, Query, page, resume},
     text::Text,
 };
-use crate::{Access, Visitor};
+use crate::errors::to_s3;
 
 /// Entries of one page, of whatever S3 lists.
 pub const PAGE_ITEMS_MAX: i32 = 1_000;
 
 pub async fn first_version(
-    door: &Door,
+    store: &Handle,
     request: S3Request<ListObjectsInput>,
 ) -> S3Result<S3Response<ListObjectsOutput>> {
     let input = &request.input;
@@ -34,8 +31,7 @@ pub async fn first_version(
     let delimiter = input.delimiter.clone().unwrap_or_default();
     let bucket = format!("{}/", input.bucket);
     let (max, text) = (items_max(input.max_keys)?, Text::of(input.encoding_type.as_ref()));
-    let question = Question {
-        readable: readable_of(visitor(&request), &bucket, &prefix)?,
+    let query = Query {
         from: resume(input.marker.as_deref().unwrap_or_default(), &prefix, &delimiter),
         max: max as usize,
         bucket,
@@ -43,7 +39,7 @@ pub async fn first_version(
         delimiter,
         text,
     };
-    let found = look(door, &input.bucket, question).await?;
+    let found = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
     let is_truncated = found.next.is_some();
     let next_marker = next_marker(&found, input.delimiter.as_deref());
     let (contents, common_prefixes) = shown(found, text, true);
@@ -63,7 +59,7 @@ pub async fn first_version(
 }
 
 pub async fn second_version(
-    door: &Door,
+    store: &Handle,
     request: S3Request<ListObjectsV2Input>,
 ) -> S3Result<S3Response<ListObjectsV2Output>> {
     let input = &request.input;
@@ -77,16 +73,8 @@ pub async fn second_version(
     };
     let bucket = format!("{}/", input.bucket);
     let (max, text) = (items_max(input.max_keys)?, Text::of(input.encoding_type.as_ref()));
-    let question = Question {
-        readable: readable_of(visitor(&request), &bucket, &prefix)?,
-        max: max as usize,
-        bucket,
-        prefix,
-        delimiter,
-        from,
-        text,
-    };
-    let found = look(door, &input.bucket, question).await?;
+    let query = Query { max: max as usize, bucket, prefix, delimiter, from, text };
+    let found = store.view(move |view| page(view, &query)).await.map_err(to_s3)?;
     let (count, next) = (found.entries.len(), found.next.as_ref().map(|next| URL_SAFE_NO_PAD.encode(next)));
     let (contents, common_prefixes) = shown(found, text, input.fetch_owner.unwrap_or_default());
     Ok(S3Response::new(ListObjectsV2Output {
@@ -114,26 +102,12 @@ pub fn items_max(asked: Option<i32>) -> S3Result<i32> {
     }
 }
 
-/// Where the next page of the first version begins. As in S3, it is only told with a delimiter. Otherwise it
+/// Where the next page of the first version begins. As in S3, it is only sent with a delimiter. Otherwise it
 /// is the last key of the page, and clients know how to read that one.
 fn next_marker(page: &Page, delimiter: Option<&str>) -> Option<String> {
-    let is_told = page.next.is_some() && delimiter.is_some_and(|delimiter| !delimiter.is_empty());
-    let last = page.entries.last().filter(|_| is_told);
+    let is_sent = page.next.is_some() && delimiter.is_some_and(|delimiter| !delimiter.is_empty());
+    let last = page.entries.last().filter(|_| is_sent);
     last.map(|(Entry::Object { key, .. } | Entry::Folder(key))| key.clone())
-}
-
-/// Beginning of the keys that the caller may read, among those of a bucket that begin with this prefix.
-/// `bucket`: with its slash.
-pub fn readable_of(visitor: &Visitor, bucket: &str, prefix: &str) -> S3Result<Vec<u8>> {
-    let whole = format!("{bucket}{prefix}");
-    let readable = visitor.readable(whole.as_bytes()).map(<[u8]>::to_vec);
-    readable.ok_or_else(|| visitor.refusal(Access::Read))
-}
-
-async fn look(door: &Door, bucket: &str, question: Question) -> S3Result<Page> {
-    door.check_bucket(bucket).await?;
-    let state = door.node.state();
-    blocking(move || page(&*state, &question)).await.map_err(refused)
 }
 
 fn shown(page: Page, text: Text, with_owner: bool) -> (Vec<Object>, Vec<CommonPrefix>) {

@@ -1,11 +1,5 @@
 //! Calls that store and delete objects.
 
-use node::{
-    clock::now,
-    objects::{self, Intake},
-    retention::Limit,
-};
-use replica::{About, Condition, Key, Operation, state::Outcome};
 use s3s::{
     S3Error, S3Request, S3Response, S3Result,
     dto::{
@@ -14,19 +8,19 @@ use s3s::{
     },
     s3_error,
 };
+use store::{About, Access, Condition, Handle, Key, now};
 use tokio::task::JoinSet;
 
 use super::{
-    Door,
-    access::{may, no_version, object_key, visitor},
+    access::{may, no_version, object_key},
     buckets::known,
-    checks::{Promise, receive},
-    conditions::{Demand, etags, hex},
-    errors::{conflict, declined, refused},
+    checksums::{Promise, receive},
+    conditions::{Demand, etags},
+    errors::conflict,
     headers::{kept, map},
     text::readable,
 };
-use crate::{Access, Visitor};
+use crate::errors::to_s3;
 
 /// How often a write is tried whose object changes all the time.
 pub const TRIES_MAX: usize = 5;
@@ -35,56 +29,55 @@ const DELETED_MAX: usize = 1_000;
 /// How many of them are deleted at a time.
 const AT_A_TIME: usize = 16;
 
-pub async fn put(door: &Door, request: S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
+pub async fn put(
+    store: &Handle,
+    request: S3Request<PutObjectInput>,
+) -> S3Result<S3Response<PutObjectOutput>> {
     let (bucket, headers) = (&request.input.bucket, &request.headers);
     let key = object_key(bucket, &request.input.key)?;
-    let demand = Demand::of(headers, visitor(&request), &key)?;
-    let mut own = kept(headers, visitor(&request).is_signed)?;
+    let demand = Demand::of(headers, store, &key)?;
+    let mut own = kept(headers, request.credentials.is_some())?;
     // Looked at before the bytes come, so that none are sent in vain.
-    let condition = door.condition(bucket, &key, &demand).await?;
+    let condition = demand.condition(store, bucket, &key).await?;
     let promise = Promise::of(headers, request.trailing_headers.clone())?;
-    let limit = Limit::of(&door.node, key.as_bytes(), promise.length).await.map_err(refused)?;
-    let (received, sums) = receive(Intake::new(&door.node, limit), request.input.body, promise).await?;
+    let upload = store.upload(&key, promise.length).await.map_err(to_s3)?;
+    let (mut uploaded, sums) = receive(upload, request.input.body, promise).await?;
     own.extend(sums.iter().cloned());
-    let about = About { written: now(), etag: received.etag(), headers: own };
-    let operation =
-        Operation::Store { key: key.clone(), value: received.value, condition, about, in_bucket: true };
-    match objects::write(&door.node, operation, received.blob).await.map_err(refused)? {
-        Outcome::Done(_) => {}
-        Outcome::ConditionFalse(_) => {
-            door.condition_now(bucket, &key, &demand).await?;
+    let about = About { headers: own, ..About::written(now()) };
+    match store.put(key.clone(), &mut uploaded, condition, about).await {
+        Err(store::Error::ConditionFalse(_)) => {
+            demand.condition(store, bucket, &key).await?;
             return Err(conflict());
         }
-        other => return Err(declined(other)),
-    }
-    let output = PutObjectOutput { e_tag: Some(ETag::Strong(hex(&received.md5))), ..Default::default() };
+        stored => stored.map_err(to_s3)?,
+    };
+    let output =
+        PutObjectOutput { e_tag: Some(ETag::Strong(hex::encode(uploaded.md5()))), ..Default::default() };
     Ok(S3Response::with_headers(output, map(&sums)))
 }
 
 /// Deleting an object that does not exist is no error, unless it is demanded to be a certain one.
 pub async fn delete(
-    door: &Door,
+    store: &Handle,
     request: S3Request<DeleteObjectInput>,
 ) -> S3Result<S3Response<DeleteObjectOutput>> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
     let demand = etags(&request.headers, "if-match")?.map_or(Demand::Nothing, Demand::Same);
     let key = object_key(&input.bucket, &input.key)?;
-    may(visitor(&request), Access::Change, &key)?;
-    let condition = door.condition(&input.bucket, &key, &demand).await?;
-    remove(door, &input.bucket, key, &demand, condition).await?;
+    remove(store, &input.bucket, key, &demand).await?;
     Ok(S3Response::new(DeleteObjectOutput::default()))
 }
 
 pub async fn delete_many(
-    door: &Door,
+    store: &Handle,
     request: S3Request<DeleteObjectsInput>,
 ) -> S3Result<S3Response<DeleteObjectsOutput>> {
     let DeleteObjectsInput { bucket, delete, .. } = request.input.clone();
     if delete.objects.len() > DELETED_MAX {
         return Err(s3_error!(MalformedXML, "a request deletes at most {DELETED_MAX} objects"));
     }
-    known(door, visitor(&request), &bucket).await?;
+    known(store, &bucket).await?;
     let (mut deleted, mut errors) = (Vec::new(), Vec::new());
     let mut note = |(key, result): (String, S3Result)| match result {
         Ok(()) => deleted.push(DeletedObject { key: Some(readable(key)), ..Default::default() }),
@@ -97,9 +90,9 @@ pub async fn delete_many(
         {
             note(done.map_err(S3Error::internal_error)?);
         }
-        let (door, visitor, bucket) = (door.clone(), visitor(&request).clone(), bucket.clone());
+        let (store, bucket) = (store.clone(), bucket.clone());
         tasks.spawn(async move {
-            let result = delete_one(&door, &visitor, &bucket, &object).await;
+            let result = delete_one(&store, &bucket, &object).await;
             (object.key, result)
         });
     }
@@ -115,29 +108,28 @@ pub async fn delete_many(
 }
 
 /// Deletes one of many, whose bucket exists.
-async fn delete_one(door: &Door, visitor: &Visitor, bucket: &str, object: &ObjectIdentifier) -> S3Result {
+async fn delete_one(store: &Handle, bucket: &str, object: &ObjectIdentifier) -> S3Result {
     no_version(object.version_id.as_deref())?;
     if object.size.is_some() || object.last_modified_time.is_some() {
         return Err(s3_error!(NotImplemented, "only an ETag can be a condition"));
     }
     let key = object_key(bucket, &object.key)?;
-    may(visitor, Access::Change, &key)?;
-    match object.e_tag.clone().map(|etag| Demand::Same(vec![ETagCondition::ETag(etag)])) {
-        None => remove(door, bucket, key, &Demand::Nothing, Condition::Always).await,
-        Some(demand) => {
-            let condition = door.condition(bucket, &key, &demand).await?;
-            remove(door, bucket, key, &demand, condition).await
-        }
-    }
+    let demand =
+        object.e_tag.clone().map_or(Demand::Nothing, |etag| Demand::Same(vec![ETagCondition::ETag(etag)]));
+    remove(store, bucket, key, &demand).await
 }
 
-async fn remove(door: &Door, bucket: &str, key: Key, demand: &Demand, mut condition: Condition) -> S3Result {
+async fn remove(store: &Handle, bucket: &str, key: Key, demand: &Demand) -> S3Result {
+    may(store, Access::Change, &key)?;
     for _ in 0..TRIES_MAX {
-        let operation = Operation::Delete { key: key.clone(), condition };
-        match objects::write(&door.node, operation, None).await.map_err(refused)? {
-            Outcome::Done(_) | Outcome::Absent => return Ok(()),
-            Outcome::ConditionFalse(_) => condition = door.condition_now(bucket, &key, demand).await?,
-            other => return Err(declined(other)),
+        let condition = match demand {
+            Demand::Nothing => Condition::Always,
+            _ => demand.condition(store, bucket, &key).await?,
+        };
+        match store.delete(key.clone(), condition).await {
+            Ok(_) | Err(store::Error::NotFound) => return Ok(()),
+            Err(store::Error::ConditionFalse(_)) => {}
+            Err(error) => return Err(to_s3(error)),
         }
     }
     Err(conflict())

@@ -1,21 +1,8 @@
 //! Calls that begin an upload in parts, add parts to it, or give it up.
 //!
 //! Access keys that only store new objects may do all of this, for keys that do not exist. What they cannot
-//! do is to complete an upload in the place of an object.
+//! do is to complete an upload over an object.
 
-use std::sync::Arc;
-
-use node::{
-    Node,
-    clock::now,
-    objects::{self, Intake, Received, outgoing},
-    requests::blocking,
-    retention::Limit,
-};
-use replica::{
-    About, Key, Operation, Value,
-    state::{self, ObjectOutcome, Outcome, PARTS_MAX, Upload, UploadChange},
-};
 use s3s::{
     S3Request, S3Response, S3Result,
     dto::{
@@ -25,21 +12,21 @@ use s3s::{
     },
     s3_error,
 };
+use store::{About, Access, Handle, Multipart, PARTS_MAX, Uploaded, now};
+use tokio_stream::StreamExt as _;
 
 use super::{
-    Door,
-    access::{may, object_key, visitor},
-    checks::{Promise, receive},
-    conditions::{Conditions, Demand, date, hex},
-    copying::Source,
-    errors::{declined, refused},
+    access::{may, object_key},
+    checksums::{Promise, receive},
+    conditions::{Conditions, Demand, date},
+    copy::{source, source_key},
     headers::{kept, map},
     text::Text,
 };
-use crate::Access;
+use crate::errors::to_s3;
 
 pub async fn begin(
-    door: &Door,
+    store: &Handle,
     request: S3Request<CreateMultipartUploadInput>,
 ) -> S3Result<S3Response<CreateMultipartUploadOutput>> {
     let input = &request.input;
@@ -47,99 +34,87 @@ pub async fn begin(
     if !Text::Plain.can_hold(&input.key) {
         return Err(s3_error!(
             InvalidArgument,
-            "a key with control characters cannot be uploaded in parts; upload it whole, or rename it"
+            "a key with control characters cannot be uploaded in parts; upload it in one request, or rename it"
         ));
     }
     let key = object_key(&input.bucket, &input.key)?;
-    let demand = Demand::of(&request.headers, visitor(&request), &key)?;
-    let headers = kept(&request.headers, visitor(&request).is_signed)?;
-    door.condition(&input.bucket, &key, &demand).await?;
-    let ids = door.upload_ids().await?;
+    let demand = Demand::of(&request.headers, store, &key)?;
+    let headers = kept(&request.headers, request.credentials.is_some())?;
+    demand.condition(store, &input.bucket, &key).await?;
+
     let about = About { headers, ..About::written(now()) };
-    let change = Operation::Upload(UploadChange::Begin { key, about });
-    match objects::write(&door.node, change, None).await.map_err(refused)? {
-        Outcome::Object(ObjectOutcome::Begun { upload }) => {
-            Ok(S3Response::new(CreateMultipartUploadOutput {
-                bucket: Some(input.bucket.clone()),
-                key: Some(input.key.clone()),
-                upload_id: Some(ids.id(upload)),
-                ..Default::default()
-            }))
-        }
-        other => Err(declined(other)),
-    }
+    let id = store.begin_multipart(key, about).await.map_err(to_s3)?;
+    Ok(S3Response::new(CreateMultipartUploadOutput {
+        bucket: Some(input.bucket.clone()),
+        key: Some(input.key.clone()),
+        upload_id: Some(id),
+        ..Default::default()
+    }))
 }
 
-pub async fn put(door: &Door, request: S3Request<UploadPartInput>) -> S3Result<S3Response<UploadPartOutput>> {
+pub async fn put(
+    store: &Handle,
+    request: S3Request<UploadPartInput>,
+) -> S3Result<S3Response<UploadPartOutput>> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
-    may(visitor(&request), Access::Add, &key)?;
+
+    may(store, Access::Add, &key)?;
     let number = number(input.part_number)?;
-    let upload = door.upload(&input.upload_id, &key).await?.id;
+    let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
     let promise = Promise::of(&request.headers, request.trailing_headers.clone())?;
-    let limit = Limit::of_part(&door.node, key.as_bytes(), (upload, number), promise.length)
-        .await
-        .map_err(refused)?;
-    let (received, sums) = receive(Intake::for_part(&door.node, limit), request.input.body, promise).await?;
-    let etag = add(&door.node, upload, number, received).await?;
+    let part = store.upload_part(&upload, number, promise.length).await.map_err(to_s3)?;
+    let (received, sums) = receive(part, request.input.body, promise).await?;
+    let etag = add(store, &upload, number, received).await?;
     let output = UploadPartOutput { e_tag: Some(etag), ..Default::default() };
     Ok(S3Response::with_headers(output, map(&sums)))
 }
 
 /// Makes a part of a range of another object. It gets bytes of its own, because it begins and ends anywhere.
 pub async fn copy(
-    door: &Door,
+    store: &Handle,
     request: S3Request<UploadPartCopyInput>,
 ) -> S3Result<S3Response<UploadPartCopyOutput>> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
-    may(visitor(&request), Access::Add, &key)?;
+
+    may(store, Access::Add, &key)?;
     let number = number(input.part_number)?;
-    let upload = door.upload(&input.upload_id, &key).await?.id;
-    let source = Source::of(&input.copy_source, visitor(&request))?;
+    let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
+    let from = source_key(store, &input.copy_source)?;
     let conditions = Conditions::of(&request.headers, "x-amz-copy-source-")?;
-    let record = door.source(&source, &conditions).await?;
-    let (start, length) = copied(input.copy_source_range.as_deref(), record.meta().size)?;
-    let _place = door.place().await?;
-    let limit =
-        Limit::of_part(&door.node, key.as_bytes(), (upload, number), Some(length)).await.map_err(refused)?;
-    let mut intake = Intake::for_part(&door.node, limit);
-    let mut chunks = outgoing(&door.node, &record.value, start, length).await.map_err(refused)?;
-    while let Some(chunk) = chunks.recv().await {
-        intake.write(chunk.map_err(refused)?).await.map_err(refused)?;
-    }
-    let received = intake.finish().await.map_err(refused)?;
-    if received.size != length {
-        return Err(s3_error!(ServiceUnavailable, "the object to copy could not be read whole; try again"));
-    }
-    let etag = add(&door.node, upload, number, received).await?;
+    let source = source(store, &from, &key, &conditions).await?;
+    let (start, length) = copied(input.copy_source_range.as_deref(), source.record.value.size())?;
+    let copying = async {
+        let mut part = store.upload_part(&upload, number, Some(length)).await?;
+        let mut chunks = store.download(&source, start, length).await?;
+        while let Some(chunk) = chunks.next().await {
+            part.write(chunk?).await?;
+        }
+        part.finish(None).await
+    };
+    let received = copying.await.map_err(to_s3)?;
+    let etag = add(store, &upload, number, received).await?;
     let result = CopyPartResult { e_tag: Some(etag), last_modified: Some(date(now())), ..Default::default() };
     Ok(S3Response::new(UploadPartCopyOutput { copy_part_result: Some(result), ..Default::default() }))
 }
 
 pub async fn abort(
-    door: &Door,
+    store: &Handle,
     request: S3Request<AbortMultipartUploadInput>,
 ) -> S3Result<S3Response<AbortMultipartUploadOutput>> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
-    may(visitor(&request), Access::Add, &key)?;
-    let upload = door.upload(&input.upload_id, &key).await?.id;
-    let change = Operation::Upload(UploadChange::Abort { upload });
-    match objects::write(&door.node, change, None).await.map_err(refused)? {
-        Outcome::Object(ObjectOutcome::Changed) => Ok(S3Response::new(AbortMultipartUploadOutput::default())),
-        other => Err(declined(other)),
-    }
+
+    let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
+    store.abort_multipart(&upload).await.map_err(to_s3)?;
+    Ok(S3Response::new(AbortMultipartUploadOutput::default()))
 }
 
-/// Adds a part to an upload, in the place of an earlier one of this number. Returns its ETag.
-async fn add(node: &Arc<Node>, upload: u64, number: u16, received: Received) -> S3Result<ETag> {
-    let Value::Blob { hash, size } = received.value else { unreachable!("a part is always a blob") };
-    let change = UploadChange::Part { upload, number, hash, size, md5: received.md5, at: now() };
-    match objects::write(node, Operation::Upload(change), received.blob).await.map_err(refused)? {
-        Outcome::Object(ObjectOutcome::Changed) => Ok(ETag::Strong(hex(&received.md5))),
-        other => Err(declined(other)),
-    }
+/// Adds a part to an upload, and returns its ETag.
+async fn add(store: &Handle, upload: &Multipart, number: u16, part: Uploaded) -> S3Result<ETag> {
+    let etag = ETag::Strong(hex::encode(part.md5()));
+    store.put_part(upload, number, part).await.map(|()| etag).map_err(to_s3)
 }
 
 fn number(number: i32) -> S3Result<u16> {
@@ -154,17 +129,6 @@ fn copied(range: Option<&str>, size: u64) -> S3Result<(u64, u64)> {
         Some(Ok(Range::Int { first, last: Some(last) })) if last < size => Ok((first, last - first + 1)),
         Some(Ok(_)) => Err(s3_error!(InvalidRange, "the range to copy is not in the object")),
         Some(Err(_)) => Err(s3_error!(InvalidArgument, "the range to copy has the form bytes=FIRST-LAST")),
-    }
-}
-
-impl Door {
-    /// The upload that a client names, if it is open and is for this key.
-    pub async fn upload(&self, id: &str, key: &Key) -> S3Result<Upload> {
-        let missing = || s3_error!(NoSuchUpload, "there is no such upload");
-        let number = self.upload_ids().await?.number(id).ok_or_else(missing)?;
-        let state = self.node.state();
-        let upload = blocking(move || state::upload(&*state, number)).await.map_err(refused)?;
-        upload.filter(|upload| upload.key == *key).ok_or_else(missing)
     }
 }
 

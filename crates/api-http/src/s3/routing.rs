@@ -5,15 +5,16 @@
 //! path-style client of `cams.pi1.lan` would then store its files under other keys.
 
 use hyper::header::{CONTENT_LENGTH, HOST, HeaderName};
-use node::{Node, bucket_name::check_bucket_name, requests::blocking};
-use replica::state;
 use s3s::{S3Error, S3Result, access::S3AccessContext, s3_error};
+use store::{Store, check_bucket_name};
 
-use super::errors::refused;
-use crate::parse::{
-    host::{Endpoint, splits},
-    query::unexpected,
-    signature::is_in_address,
+use crate::{
+    errors::to_s3,
+    parse::{
+        host::{Endpoint, splits},
+        query::unexpected,
+        signature::is_in_url,
+    },
 };
 
 /// Prefixes of headers that describe an object. A request for a new bucket without a body has none.
@@ -26,11 +27,11 @@ const OBJECT_HEADERS: [&str; 6] = [
     "x-amz-trailer",
 ];
 
-pub async fn check(node: &Node, request: &mut S3AccessContext<'_>) -> S3Result<()> {
+pub async fn check(store: &Store, request: &mut S3AccessContext<'_>) -> S3Result<()> {
     // Whoever sends a password has written the URL by hand.
     let is_signed = request.credentials().is_some();
     if is_signed {
-        check_host(node, request).await?;
+        check_host(store, request).await?;
     }
     let (call, headers) = (request.s3_op().name(), request.headers());
     let is_about_object =
@@ -46,21 +47,21 @@ pub async fn check(node: &Node, request: &mut S3AccessContext<'_>) -> S3Result<(
     }
 }
 
-async fn check_host(node: &Node, request: &mut S3AccessContext<'_>) -> S3Result<()> {
+async fn check_host(store: &Store, request: &mut S3AccessContext<'_>) -> S3Result<()> {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let hostname = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let own = [node.config().node_name.as_str(), hostname.split('.').next().unwrap_or_default()];
+    let own = [store.node().config().node_name.as_str(), hostname.split('.').next().unwrap_or_default()];
     // Nobody hands out a URL for making a bucket. It is for an upload, whose file is empty.
     let is_subdomain = host.matches('.').count() >= 2 && host.contains(char::is_alphabetic);
-    if is_subdomain && request.s3_op().name() == "CreateBucket" && is_in_address(request.uri()) {
+    if is_subdomain && request.s3_op().name() == "CreateBucket" && is_in_url(request.uri()) {
         return Err(not_path_style());
     }
     for (bucket, endpoint) in splits(host, &own) {
-        let is_rejected = match (endpoint, exists(node, &bucket).await?) {
+        let is_rejected = match (endpoint, exists(store, &bucket).await?) {
             (Endpoint::Own | Endpoint::Private, true) => true,
             // A mistyped bucket or an alias of this board; a bucket, or a host that has the name of one.
             (Endpoint::Own, false) | (Endpoint::Public, true) => {
-                check_bucket_name(&bucket).is_ok() && is_ambiguous(node, request).await?
+                check_bucket_name(&bucket).is_ok() && is_ambiguous(store, request).await?
             }
             (Endpoint::Private | Endpoint::Public, false) => false,
         };
@@ -73,19 +74,18 @@ async fn check_host(node: &Node, request: &mut S3AccessContext<'_>) -> S3Result<
 
 /// Whether the call could succeed although it was meant for an object or a listing. Other calls fail unless
 /// their path begins with a bucket.
-async fn is_ambiguous(node: &Node, request: &mut S3AccessContext<'_>) -> S3Result<bool> {
+async fn is_ambiguous(store: &Store, request: &mut S3AccessContext<'_>) -> S3Result<bool> {
     let bucket = request.s3_path().get_bucket_name().unwrap_or_default().to_owned();
     Ok(match request.s3_op().name() {
         "ListBuckets" | "DeleteBucket" => true,
         // Backup programs create their bucket each time.
-        "CreateBucket" => !exists(node, &bucket).await?,
+        "CreateBucket" => !exists(store, &bucket).await?,
         _ => false,
     })
 }
 
-async fn exists(node: &Node, bucket: &str) -> S3Result<bool> {
-    let (state, name) = (node.state(), bucket.to_owned());
-    Ok(blocking(move || state::bucket(&*state, &name)).await.map_err(refused)?.is_some())
+async fn exists(store: &Store, bucket: &str) -> S3Result<bool> {
+    store.local_keyring().has_bucket(bucket).await.map_err(to_s3)
 }
 
 fn not_path_style() -> S3Error {

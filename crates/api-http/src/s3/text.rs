@@ -3,13 +3,16 @@
 //! XML 1.0 can hold most control characters in no form. One of them makes the whole answer unreadable, and a
 //! carriage return arrives as a line feed. So most clients want keys encoded.
 
+use percent_encoding::{AsciiSet, utf8_percent_encode};
 use s3s::dto::EncodingType;
+
+use crate::parse::percent::ESCAPED;
 
 /// How the keys of one answer are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Text {
     Plain,
-    /// As in an address.
+    /// As in a URL.
     Encoded,
 }
 
@@ -31,20 +34,12 @@ impl Text {
         if self == Text::Plain {
             return readable(key);
         }
-        let mut encoded = String::with_capacity(key.len());
-        for byte in key.bytes() {
-            match byte {
-                b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'/' => {
-                    encoded.push(byte.into())
-                }
-                _ => encoded.push_str(&format!("%{byte:02X}")),
-            }
-        }
-        encoded
+        const IN_KEYS: &AsciiSet = &ESCAPED.add(b'~');
+        utf8_percent_encode(&key, IN_KEYS).to_string()
     }
 }
 
-/// The text with a sign in the place of each character that XML cannot hold.
+/// The text with U+FFFD for each character that XML cannot hold.
 pub fn readable(text: String) -> String {
     match text.chars().all(is_plain) {
         true => text,

@@ -1,10 +1,5 @@
 //! Calls that show uploads which are not completed, and their parts.
 
-use node::requests::blocking;
-use replica::{
-    WallTime,
-    state::{self, Upload},
-};
 use s3s::{
     S3Request, S3Response, S3Result,
     dto::{
@@ -12,35 +7,35 @@ use s3s::{
         ListPartsOutput, MultipartUpload, Part,
     },
 };
+use store::{Access, Handle, Multipart, WallTime, keys::common_prefix};
 
 use super::{
-    Door,
-    access::{may, object_key, visitor},
+    access::object_key,
     buckets::owner,
-    conditions::{date, hex},
-    errors::refused,
-    listing::{folder, resume},
-    lists::{items_max, readable_of},
+    conditions::date,
+    listing::resume,
+    lists::items_max,
     text::{Text, readable},
 };
-use crate::Access;
+use crate::errors::to_s3;
 
-pub async fn parts(door: &Door, request: S3Request<ListPartsInput>) -> S3Result<S3Response<ListPartsOutput>> {
+pub async fn parts(
+    store: &Handle,
+    request: S3Request<ListPartsInput>,
+) -> S3Result<S3Response<ListPartsOutput>> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
-    may(visitor(&request), Access::Read, &key)?;
-    let list = door.upload(&input.upload_id, &key).await?.id;
+    let upload = store.multipart(Access::Read, &input.upload_id, &key).await.map_err(to_s3)?;
     let (max, after) = (items_max(input.max_parts)?, input.part_number_marker.unwrap_or_default());
-    let state = door.node.state();
     let (first, wanted) = (after.clamp(0, u16::MAX.into()) as u16, max as usize + 1);
-    let found = blocking(move || state::parts(&*state, list, first, wanted)).await.map_err(refused)?;
+    let found = store.parts(&upload, first, wanted).await.map_err(to_s3)?;
     let parts: Vec<Part> = found
         .iter()
         .take(max as usize)
         .map(|part| Part {
             part_number: Some(part.number.into()),
             size: Some(part.size as i64),
-            e_tag: Some(ETag::Strong(hex(&part.md5))),
+            e_tag: Some(ETag::Strong(hex::encode(part.md5))),
             last_modified: Some(date(part.at)),
             ..Default::default()
         })
@@ -60,20 +55,17 @@ pub async fn parts(door: &Door, request: S3Request<ListPartsInput>) -> S3Result<
 }
 
 pub async fn list(
-    door: &Door,
+    store: &Handle,
     request: S3Request<ListMultipartUploadsInput>,
 ) -> S3Result<S3Response<ListMultipartUploadsOutput>> {
     let input = &request.input;
     let prefix = input.prefix.clone().unwrap_or_default();
     let delimiter = input.delimiter.clone().unwrap_or_default();
     let bucket = format!("{}/", input.bucket);
-    let readable_keys = readable_of(visitor(&request), &bucket, &prefix)?;
-    door.check_bucket(&input.bucket).await?;
-    let state = door.node.state();
-    let open = blocking(move || state::uploads(&*state)).await.map_err(refused)?;
-    let open = open.into_iter().filter(|upload| upload.key.as_bytes().starts_with(&readable_keys));
-    let open = open.filter_map(|upload| Open::of(upload, &bucket)).collect();
-    let (ids, marker) = (door.upload_ids().await?, input.key_marker.as_deref().unwrap_or_default());
+    let open = store.multiparts(format!("{bucket}{prefix}")).await.map_err(to_s3)?;
+    let open = open.into_iter().filter_map(|upload| Open::of(upload, &bucket)).collect();
+    let (ids, marker) =
+        (store.upload_ids().await.map_err(to_s3)?, input.key_marker.as_deref().unwrap_or_default());
     let last = input.upload_id_marker.as_deref().and_then(|id| ids.number(id));
     let max = items_max(input.max_uploads)?;
     let page = page(open, &prefix, &delimiter, (marker, last), max as usize);
@@ -115,7 +107,7 @@ struct Open {
 }
 
 impl Open {
-    fn of(upload: Upload, bucket: &str) -> Option<Open> {
+    fn of(upload: Multipart, bucket: &str) -> Option<Open> {
         let key = upload.key.as_bytes().strip_prefix(bucket.as_bytes())?;
         Some(Open { key: String::from_utf8(key.to_vec()).ok()?, id: upload.id, began: upload.about.written })
     }
@@ -142,7 +134,7 @@ fn page(mut open: Vec<Open>, prefix: &str, delimiter: &str, after: (&str, Option
     let mut page = Page::default();
     let mut last = None;
     for upload in open.into_iter().filter(is_next) {
-        let folder = folder(upload.key.as_bytes(), prefix, delimiter);
+        let folder = common_prefix(upload.key.as_bytes(), prefix.as_bytes(), delimiter.as_bytes());
         let folder = folder.map(|folder| upload.key[..folder.len()].to_owned());
         if folder.is_some() && folder.as_ref() == page.folders.last() {
             continue;

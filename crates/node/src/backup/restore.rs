@@ -66,7 +66,7 @@ pub async fn restore(
             Some(left_s) => Some(retention::date(node).await?.saturating_add(left_s)),
             None => None,
         };
-        match objects::write(node, operation(&wanted, condition, expires)?, blob.take()).await? {
+        match objects::write(node, operation(&wanted, condition, expires)?, blob.take().as_mut()).await? {
             Outcome::Done(_) | Outcome::Committed { .. } => {
                 if let Some(at) = expires {
                     node.timekeeper.ends(at);

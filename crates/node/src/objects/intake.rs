@@ -3,13 +3,16 @@
 //! Small values stay in memory and become part of the log. Larger ones go to the disks of this node and of its
 //! peers while they come in, so memory use does not grow with their size.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::{Bytes, BytesMut};
 use md5::{Digest as _, Md5};
 use proto::v1::Reason;
 use replica::{
-    BlobAcks, Etag, INLINE_VALUE_MAX_BYTES, Value,
+    BlobAcks, Etag, Failure, INLINE_VALUE_MAX_BYTES, Value,
     state::{APART_MIN_BYTES, BlobRef},
 };
 use storage::{BlobHash, Hold};
@@ -18,22 +21,24 @@ use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 use crate::{
     Error, Node,
     blobs::{CHUNK_BYTES, Upload, UploadError, is_here, upload_failed},
-    error::not_executed,
-    requests::member,
+    error::{not_executed, rejected},
+    requests::{member, refused, try_permit},
     retention::Limit,
 };
 
-/// How long a value waits until one of the uploads under way has ended. The client sends nothing meanwhile.
+/// How long a value waits until one of the uploads in progress has ended. The client sends nothing meanwhile.
 const TURN_TIMEOUT_MS: u64 = 30_000;
 
 pub struct Intake {
     node: Arc<Node>,
     limit: Limit,
     received_bytes: u64,
-    md5: Md5,
+    /// `None` at the leader, whose client sends a BLAKE3 hash instead.
+    md5: Option<Md5>,
     /// Bytes that are not sent on yet: at most a chunk, or a small value.
     waiting: BytesMut,
-    large: Option<(Upload, OwnedSemaphorePermit)>,
+    large: Option<Upload>,
+    permit: Option<OwnedSemaphorePermit>,
     is_always_blob: bool,
 }
 
@@ -41,7 +46,7 @@ pub struct Intake {
 pub struct Received {
     pub value: Value,
     pub size: u64,
-    pub md5: [u8; 16],
+    pub md5: Option<[u8; 16]>,
     /// Present if the value is a blob; the write that refers to it needs this.
     pub blob: Option<Confirmed>,
 }
@@ -51,7 +56,7 @@ impl Received {
     pub fn etag(&self) -> Etag {
         match &self.value {
             Value::Inline(bytes) if bytes.len() < APART_MIN_BYTES => Etag::OfValue,
-            _ => Etag::Md5(self.md5),
+            _ => self.md5.map_or(Etag::OfValue, Etag::Md5),
         }
     }
 }
@@ -67,6 +72,19 @@ pub struct Confirmed {
 }
 
 impl Confirmed {
+    /// For a copy of a stored value; `None` if it is no blob. The write has a quorum confirm it.
+    pub fn of_value(node: &Node, value: &Value) -> Option<Confirmed> {
+        let &Value::Blob { hash, size } = value else { return None };
+        let hash = BlobHash(hash);
+        Some(Confirmed {
+            hash,
+            size,
+            acks: None,
+            _hold: node.blobs.files.hold(&hash),
+            unnamed: Unreferenced(None),
+        })
+    }
+
     /// For a blob that may lie on this disk already; `None` if it does not. The write has a quorum confirm it.
     pub async fn on_disk(node: &Arc<Node>, blob: BlobRef) -> Option<Confirmed> {
         let hash = BlobHash(blob.hash);
@@ -110,11 +128,30 @@ impl Intake {
             node: node.clone(),
             limit,
             received_bytes: 0,
-            md5: Md5::new(),
+            md5: Some(Md5::new()),
             waiting: BytesMut::new(),
             large: None,
+            permit: None,
             is_always_blob: false,
         }
+    }
+
+    /// For a client that retries by itself: it does not wait for a permit or for disk space, and fails when this
+    /// node stops leading.
+    pub fn at_leader(node: &Arc<Node>, limit: Limit) -> Result<Intake, Error> {
+        let permit = try_permit(&node.blobs.uploads, "uploads")?;
+        if member(node)?.engine.status().refusing && !node.disk.is_reclaiming.load(Ordering::Relaxed) {
+            return Err(refused(node, Failure::NoSpace));
+        }
+        Ok(Intake { md5: None, permit: Some(permit), ..Intake::new(node, limit) })
+    }
+
+    pub fn size(&self) -> u64 {
+        self.received_bytes
+    }
+
+    fn is_at_leader(&self) -> bool {
+        self.md5.is_none()
     }
 
     /// For a part of a larger value: it becomes a blob, however small it is.
@@ -126,12 +163,20 @@ impl Intake {
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         self.received_bytes += bytes.len() as u64;
         self.limit.check(self.received_bytes)?;
-        self.md5.update(&bytes);
+        if let Some(md5) = &mut self.md5 {
+            md5.update(&bytes);
+        }
         while !bytes.is_empty() {
-            let room = if self.large.is_some() { CHUNK_BYTES } else { INLINE_VALUE_MAX_BYTES };
-            let part = bytes.split_to(bytes.len().min(room - self.waiting.len()));
+            // gRPC's chunks have a good size already, so they are not copied.
+            if self.is_at_leader()
+                && let Some(upload) = &mut self.large
+            {
+                return upload.write(bytes).await.map_err(|error| upload_failed(&self.node, error));
+            }
+            let capacity = if self.large.is_some() { CHUNK_BYTES } else { INLINE_VALUE_MAX_BYTES };
+            let part = bytes.split_to(bytes.len().min(capacity - self.waiting.len()));
             self.waiting.extend_from_slice(&part);
-            if self.waiting.len() == room && (self.large.is_some() || !bytes.is_empty()) {
+            if self.waiting.len() == capacity && (self.large.is_some() || !bytes.is_empty()) {
                 self.send_on().await?;
             }
         }
@@ -139,38 +184,51 @@ impl Intake {
     }
 
     async fn send_on(&mut self) -> Result<(), Error> {
-        if self.large.is_none() {
+        if self.permit.is_none() {
             let turn = self.node.blobs.uploads.clone().acquire_owned();
             let Ok(Ok(turn)) = timeout(Duration::from_millis(TURN_TIMEOUT_MS), turn).await else {
-                let message = "as many uploads as allowed are under way; try again";
+                let message = "as many uploads as allowed are in progress; try again";
                 return Err(not_executed(Reason::Overloaded, message));
             };
+            self.permit = Some(turn);
+        }
+        if self.large.is_none() {
             let member = member(&self.node)?;
             let status = member.engine.status();
-            self.large = Some((Upload::open(self.node.clone(), member.cluster_id, &status, false), turn));
+            self.large =
+                Some(Upload::open(self.node.clone(), member.cluster_id, &status, self.is_at_leader()));
         }
-        let (upload, _) = self.large.as_mut().expect("opened above");
+        let upload = self.large.as_mut().expect("opened above");
         let chunk = self.waiting.split().freeze();
         upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))
     }
 
     /// Returns once a quorum holds the value, if it is a large one.
-    pub async fn finish(mut self) -> Result<Received, Error> {
+    pub async fn finish(self) -> Result<Received, Error> {
+        self.finish_with(None).await
+    }
+
+    /// `promised`: the BLAKE3 hash that the bytes must have. Required at the leader.
+    pub async fn finish_with(mut self, promised: Option<[u8; 32]>) -> Result<Received, Error> {
         let is_large = self.large.is_some() || self.is_always_blob;
         if is_large && !self.waiting.is_empty() || self.is_always_blob && self.large.is_none() {
             self.send_on().await?;
         }
-        let md5 = self.md5.finalize().into();
-        let Some((upload, _turn)) = self.large else {
+        let is_at_leader = self.is_at_leader();
+        let md5 = self.md5.map(|md5| md5.finalize().into());
+        let Some(upload) = self.large else {
+            if promised.is_some_and(|hash| blake3::hash(&self.waiting) != hash) {
+                return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent"));
+            }
             let (value, size) = (self.waiting.to_vec(), self.waiting.len() as u64);
             return Ok(Received { value: Value::Inline(value), size, md5, blob: None });
         };
-        let (hash, size) = (upload.hash(), upload.size());
+        let (hash, size) = (promised.map_or_else(|| upload.hash(), BlobHash), upload.size());
         let (hold, unnamed) = (self.node.blobs.files.hold(&hash), Unreferenced::new(&self.node));
         let acks = match upload.finish(hash).await {
             Ok((_, acks)) => Some(acks),
             // It is durable here, and is offered to the others again when it is written.
-            Err(UploadError::Deposed) => None,
+            Err(UploadError::Deposed) if !is_at_leader => None,
             Err(error) => return Err(upload_failed(&self.node, error)),
         };
         let blob = Confirmed { hash, size, acks, _hold: hold, unnamed };

@@ -12,7 +12,7 @@ mod relay;
 pub use expiry::expire_uploads;
 pub use intake::{Confirmed, Intake, Received, Unreferenced};
 pub use outgoing::{Outgoing, outgoing, outgoing_blobs};
-pub use relay::write;
+pub use relay::{write, write_here};
 
 /// The bucket of what people want to keep. No rule deletes anything there.
 pub const KEPT_BUCKET: &str = "kept";

@@ -41,7 +41,7 @@ const NO_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn write(
     node: &Arc<Node>,
     operation: Operation,
-    mut blob: Option<Confirmed>,
+    mut blob: Option<&mut Confirmed>,
 ) -> Result<Outcome, Error> {
     let deadline = Instant::now() + Duration::from_millis(RETRY_TIMEOUT_MS);
     let mut session =
@@ -50,14 +50,10 @@ pub async fn write(
     let mut doubt = None;
     let mut refused_since = None;
     loop {
-        let attempt = async { propose(node, &command, acks(node, &mut blob).await?).await };
+        let attempt = async { propose(node, &command, acks(node, blob.as_deref_mut()).await?).await };
         let error = match timeout_at(deadline, attempt).await {
             Ok(Ok(outcome)) => {
-                if let (Some(blob), Outcome::Done(_) | Outcome::Object(ObjectOutcome::Changed)) =
-                    (&mut blob, outcome)
-                {
-                    blob.unnamed.is_named();
-                }
+                note_referenced(blob, outcome);
                 node.relay.keep(session);
                 return Ok(outcome);
             }
@@ -89,8 +85,25 @@ pub async fn write(
     }
 }
 
+/// Writes once, if this node leads. For a client that follows redirects and retries by itself.
+pub async fn write_here(
+    node: &Arc<Node>,
+    command: Command,
+    mut blob: Option<&mut Confirmed>,
+) -> Result<Outcome, Error> {
+    let outcome = requests::write(node, command, acks(node, blob.as_deref_mut()).await?).await?;
+    note_referenced(blob, outcome);
+    Ok(outcome)
+}
+
+fn note_referenced(blob: Option<&mut Confirmed>, outcome: Outcome) {
+    if let (Some(blob), Outcome::Done(_) | Outcome::Object(ObjectOutcome::Changed)) = (blob, outcome) {
+        blob.unnamed.is_named();
+    }
+}
+
 /// The acknowledgements that the first attempt needs are those of the upload.
-async fn acks(node: &Arc<Node>, blob: &mut Option<Confirmed>) -> Result<Option<BlobAcks>, Error> {
+async fn acks(node: &Arc<Node>, blob: Option<&mut Confirmed>) -> Result<Option<BlobAcks>, Error> {
     let Some(blob) = blob else { return Ok(None) };
     match blob.acks.take() {
         Some(acks) => Ok(Some(acks)),

@@ -9,9 +9,10 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use api_http::thumbnails::decoder;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use discovery::Scope;
-use node::{peers::lan::WITHOUT_MDNS, thumbnails::decoder};
+use node::peers::lan::WITHOUT_MDNS;
 
 use crate::process::{describe_config, describe_data, logging, offline, owner, run};
 use config::{Config, ConfigError, GivenFlag, KEYS, Key, Kind, Request, Surroundings};

@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use e2e::web::AccessKey;
-use e2e::{Cluster, Discovery};
+use e2e::{Cluster, Discovery, free_ports};
 use rustix::net::{SendFlags, send, sockopt::set_socket_linger};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -175,4 +175,64 @@ async fn session_survives_failed_commands() {
     ftp.expect(226);
     ftp.expect(221);
     cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn role_add_changes_only_its_own_files() {
+    let (cluster, owner) = one_node("ftp-own").await;
+    let key = cluster.access_key("adder", &["--role", "add", "--prefix", "cams/"]).await;
+    let (mut owner, mut ftp) = (Ftp::login(&cluster, &owner), Ftp::login(&cluster, &key));
+    owner.upload("STOR theirs", ORIGINAL);
+    ftp.upload("STOR a.tmp", b"first");
+    ftp.upload("STOR a.tmp", b"second");
+    for (to, code) in [("RNTO theirs", 550), ("RNTO a", 250)] {
+        ftp.command("RNFR a.tmp", 350);
+        ftp.command(to, code);
+    }
+    assert_eq!(owner.download("RETR a"), b"second");
+    ftp.command("DELE theirs", 550);
+    ftp.command("DELE a", 250);
+
+    ftp.upload("STOR b", b"mine");
+    owner.upload("STOR b", ORIGINAL);
+    ftp.command("RNFR b", 350);
+    ftp.command("RNTO stolen", 550);
+    ftp.command("DELE b", 450);
+    assert_eq!(owner.download("NLST"), b"b\r\ntheirs\r\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn http_and_ftp_requests_are_counted_once() {
+    let mut cluster = Cluster::new("ftp-metrics", 1, Discovery::Alone).serving_http().serving_ftp();
+    let [port] = free_ports();
+    cluster.nodes[0].env.push(("RUSTY_KV_NETWORK_METRICS".into(), format!("127.0.0.1:{port}")));
+    let cluster = cluster.formed().await;
+    cluster.bucket("cams").await;
+    let key = cluster.access_key("camera", &["--prefix", "cams/"]).await;
+    let counts = || {
+        let (mut socket, mut text) = (connect(port), String::new());
+        socket.write_all(b"GET /metrics HTTP/1.1\r\nHost: node\r\n\r\n").unwrap();
+        socket.read_to_string(&mut text).unwrap();
+        ["read", "upload", "write"].map(|request| {
+            let series = format!("rusty_kv_request_duration_seconds_count{{request=\"{request}\"}} ");
+            text.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse::<f64>().unwrap()
+        })
+    };
+    let before = counts();
+
+    let http = &cluster.endpoints(&key)[0];
+    http.put("cams/a", ORIGINAL).await.unwrap().expect("200");
+    http.get("cams/a").await.unwrap().expect("200");
+    let mut ftp = Ftp::login(&cluster, &key);
+    ftp.upload("STOR b", ORIGINAL);
+    ftp.download("RETR b");
+    ftp.download("LIST");
+    ftp.command("DELE b", 250);
+
+    let after = counts();
+    let [reads, uploads, writes] = [0, 1, 2].map(|index| after[index] - before[index]);
+    assert_eq!((reads, uploads), (2.0, 2.0));
+    assert!((3.0..6.0).contains(&writes), "{writes} writes; the node may add one of its own");
 }

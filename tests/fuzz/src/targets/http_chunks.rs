@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use api_http::parse::pieces::{Broken, Pieces, SIGNED_PIECE_MAX_BYTES};
+use api_http::parse::chunks::{Broken, Chunks, SIGNED_CHUNK_MAX_BYTES};
 use bytes::Bytes;
 
 use crate::script::Script;
@@ -21,7 +21,7 @@ pub fn http_chunks(bytes: &[u8]) {
     let before = Reading::of(body).expect("what was passed on can be read");
     if is_signed {
         assert!(whole == body && cut == body, "signed bytes were changed");
-        assert!(before.longest <= SIGNED_PIECE_MAX_BYTES, "a chunk of {} bytes", before.longest);
+        assert!(before.longest <= SIGNED_CHUNK_MAX_BYTES, "a chunk of {} bytes", before.longest);
     }
     for (passed_on, block) in [(whole, body.len()), (cut, block)] {
         let after = Reading::of(passed_on).expect("what was passed on can be read");
@@ -31,9 +31,9 @@ pub fn http_chunks(bytes: &[u8]) {
 }
 
 fn passed_on(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, Broken> {
-    let (mut pieces, mut out) = (Pieces::new(is_signed), VecDeque::new());
+    let (mut chunks, mut out) = (Chunks::new(is_signed), VecDeque::new());
     for block in body.chunks(block) {
-        pieces.take(Bytes::copy_from_slice(block), &mut out)?;
+        chunks.take(Bytes::copy_from_slice(block), &mut out)?;
     }
     Ok(out.into_iter().flatten().collect())
 }

@@ -2,7 +2,7 @@
 
 use api_http::parse::{
     form::{About, BOUNDARY_MAX_BYTES, Form, HEAD_MAX_BYTES, Malformed, Step, boundary},
-    headers, kinds,
+    headers, media_type,
 };
 
 use crate::script::Script;
@@ -49,9 +49,12 @@ pub fn http_form(bytes: &[u8]) {
         let kept: Vec<_> =
             about.content_type.iter().map(|given| ("content-type".into(), given.clone())).collect();
         assert_eq!(headers::map(&kept).len(), kept.len(), "a type that cannot be sent: {kept:?}");
-        let ending = kinds::ending(about.content_type.as_deref(), about.name.as_deref(), file);
-        let is_plain = ending.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9'));
-        assert!(is_plain && (1..=kinds::ENDING_MAX_BYTES).contains(&ending.len()), "{ending:?}");
+        let extension = media_type::extension(about.content_type.as_deref(), about.name.as_deref(), file);
+        let is_plain = extension.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9'));
+        assert!(
+            is_plain && (1..=media_type::EXTENSION_MAX_BYTES).contains(&extension.len()),
+            "{extension:?}"
+        );
     }
 }
 

@@ -1,10 +1,9 @@
 //! The head of a request: its address and headers.
 
 use api_http::parse::{
-    address,
     claim::{Claim, is_from_foreign_page},
-    headers,
-    signature::{is_among, is_signed_whole, signed_headers},
+    headers, percent,
+    signature::{is_among, is_fully_signed, signed_headers},
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use http::{
@@ -12,7 +11,7 @@ use http::{
     header::{AUTHORIZATION, HOST, ORIGIN},
 };
 
-/// The first line is an address, and each further one a header.
+/// The first line is a URL, and each further one a header.
 pub fn http_head(bytes: &[u8]) {
     let mut lines = bytes.split(|byte| *byte == b'\n');
     let first = lines.next().unwrap_or_default();
@@ -34,9 +33,9 @@ pub fn http_head(bytes: &[u8]) {
 
 /// Every text has an address that stands for it.
 fn path(bytes: &[u8]) {
-    let Some(text) = str::from_utf8(bytes).ok().and_then(address::decoded) else { return };
-    let encoded = format!("/{}", address::encoded(&text));
-    assert_eq!(address::decoded(&encoded[1..]), Some(text), "it stands for another text");
+    let Some(text) = str::from_utf8(bytes).ok().and_then(percent::decoded) else { return };
+    let encoded = format!("/{}", percent::encoded(&text));
+    assert_eq!(percent::decoded(&encoded[1..]), Some(text), "it stands for another text");
     let uri = Uri::try_from(encoded.as_str()).expect("an encoded path is an address");
     assert_eq!((uri.path(), uri.query(), uri.host()), (encoded.as_str(), None, None));
 }
@@ -52,7 +51,7 @@ fn caller(uri: &Uri, headers: &HeaderMap) {
 
 /// A request whose signature covers all that matters is taken for signed, and nobody can add to it.
 fn signature(uri: &Uri, mut headers: HeaderMap) {
-    if !is_signed_whole(uri, &headers) {
+    if !is_fully_signed(uri, &headers) {
         return;
     }
     assert!(Claim::of(uri, &headers) == Claim::Signed, "a signed request of somebody else");
@@ -62,7 +61,7 @@ fn signature(uri: &Uri, mut headers: HeaderMap) {
         return;
     };
     headers.insert(ADDED, HeaderValue::from_static("secrets/diary"));
-    assert!(!is_signed_whole(uri, &headers), "a header was added to what {signed} covers");
+    assert!(!is_fully_signed(uri, &headers), "a header was added to what {signed} covers");
 }
 
 /// A page that may change something is one of the host that was asked.

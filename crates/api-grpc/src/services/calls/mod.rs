@@ -36,8 +36,11 @@ use node::{
         READ_RETRY_PAUSE, WRITE_TIMEOUT, count_write, fate_unknown, member, refused, unconfirmed_write,
     },
 };
-use proto::v1::{CallRequest, CallResponse, Reason, call_request::Call, call_response::Answer};
+use proto::v1::{
+    CallRequest, CallResponse, DeleteResponse, Reason, SetResponse, call_request::Call, call_response::Answer,
+};
 use replica::{Command, Reply, WallTime, state::Outcome};
+use store::batch;
 use tokio::{
     sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
     time::{Instant, sleep},
@@ -50,7 +53,7 @@ use self::{
     alarm::Alarm,
     reads::{Read, Reads},
 };
-use super::messages;
+use super::messages::{self, Put};
 
 /// Calls in flight on one stream, including answers that the client has not taken.
 const CALLS_MAX: usize = 1_024;
@@ -170,12 +173,16 @@ impl Calls {
                 let bytes = request.key.len() + request.value.len();
                 let write = Write { tag, kind: Kind::Set, bytes, begun: arrivals.now };
                 let written = *arrivals.written.get_or_init(|| self.node.features().time_of_write());
-                messages::set(request, written).map(|command| self.write(write, command, arrivals))
+                messages::set(request).map(|(Put { key, condition, session }, value)| {
+                    self.write(write, batch::set(key, value, condition, session, written), arrivals)
+                })
             }
             Some(Call::Delete(request)) => {
                 let bytes = request.key.len();
                 let write = Write { tag, kind: Kind::Delete, bytes, begun: arrivals.now };
-                messages::delete(request).map(|command| self.write(write, command, arrivals))
+                messages::delete(request).map(|Put { key, condition, session }| {
+                    self.write(write, batch::delete(key, condition, session), arrivals)
+                })
             }
             Some(Call::Get(request)) => messages::key(&request.key).map(|key| {
                 arrivals.reads.push(Read { tag, key, begun: arrivals.now, refusal: None });
@@ -307,11 +314,11 @@ fn wrote(node: &Node, kind: Kind, reply: Reply) -> Answer {
     match (reply, kind) {
         (Reply::Written(Outcome::Expired { index }), _) => Answer::Error(session_expired(index).into()),
         (Reply::Unknown, _) => Answer::Error(fate_unknown().into()),
-        (Reply::Written(outcome), Kind::Set) => match messages::accepted(outcome) {
-            Ok(outcome) => Answer::Set(messages::was_set(outcome)),
-            Err(error) => Answer::Error(error.into()),
+        (Reply::Written(outcome), kind) => match (messages::written(batch::result(outcome)), kind) {
+            (Ok((result, meta)), Kind::Set) => Answer::Set(SetResponse { result, meta }),
+            (Ok((result, meta)), Kind::Delete) => Answer::Delete(DeleteResponse { result, meta }),
+            (Err(error), _) => Answer::Error(error.into()),
         },
-        (Reply::Written(outcome), Kind::Delete) => Answer::Delete(messages::was_deleted(outcome)),
         (Reply::NotExecuted(failure), _) => Answer::Error(refused(node, failure).into()),
         _ => unreachable!("a write is not answered as anything else"),
     }

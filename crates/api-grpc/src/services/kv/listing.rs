@@ -3,31 +3,27 @@
 //! Each page is linearizable, but the whole listing is no snapshot. The memory that a listing takes does not
 //! grow with its length.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use node::{
-    Error, Node, clock,
-    requests::{blocking, read_barrier},
+    Error, clock,
     stream::{Source, Unread},
 };
 use proto::v1 as wire;
-use replica::{
-    Value,
-    state::{self, Head, HeadValue},
-};
+use store::{Handle, Head, HeadValue, Value, keys::successor};
+
+use crate::services::messages::failure;
 
 const PAGE_ITEMS: usize = 512;
 /// Keys and small values that are read for one page. The record that exceeds this limit is the last one.
 const PAGE_BYTES: usize = 256 << 10;
 
 /// Sends the keys that the request asks for, as fast as the client reads them.
-pub async fn list(node: Arc<Node>, request: wire::ListRequest, pages: Source<wire::ListResponse>) {
+pub async fn list(store: Handle, request: wire::ListRequest, pages: Source<wire::ListResponse>) {
     let mut after = request.after.clone();
     let mut left = if request.limit == 0 { u64::MAX } else { request.limit };
     while left > 0 {
         let wanted = PAGE_ITEMS.min(usize::try_from(left).unwrap_or(usize::MAX));
-        let items = match page(&node, request.prefix.clone(), after, wanted, request.hashes).await {
+        let items = match page(store.clone(), request.prefix.clone(), after, wanted, request.hashes).await {
             Ok(items) => items,
             Err(status) => {
                 let _: Result<(), Unread> = pages.give(Err(status)).await;
@@ -44,22 +40,22 @@ pub async fn list(node: Arc<Node>, request: wire::ListRequest, pages: Source<wir
     }
 }
 
+/// `store` has not read yet, so each page has a read barrier of its own.
 async fn page(
-    node: &Arc<Node>,
+    store: Handle,
     prefix: Bytes,
     after: Bytes,
     max_items: usize,
     has_hashes: bool,
 ) -> Result<Vec<wire::list_response::Item>, Error> {
-    read_barrier(node).await?;
-    let store = node.state();
-    blocking(move || {
-        // No key lies between a key and the same one followed by a zero.
-        let from = if after.is_empty() { Vec::new() } else { [&after[..], &[0]].concat() };
-        let heads = state::heads(&*store, &prefix, &from, max_items, PAGE_BYTES)?;
-        Ok(heads.into_iter().map(|(key, head)| item(key, &head, has_hashes)).collect())
-    })
-    .await
+    store
+        .view(move |view| {
+            let from = if after.is_empty() { Vec::new() } else { successor(&after) };
+            let heads = view.list(&prefix, &from, max_items, PAGE_BYTES)?;
+            Ok(heads.into_iter().map(|(key, head)| item(key, &head, has_hashes)).collect())
+        })
+        .await
+        .map_err(failure)
 }
 
 fn item(key: Vec<u8>, head: &Head, has_hash: bool) -> wire::list_response::Item {
@@ -80,7 +76,7 @@ fn item(key: Vec<u8>, head: &Head, has_hash: bool) -> wire::list_response::Item 
 
 #[cfg(test)]
 mod tests {
-    use replica::{About, WallTime, state::Record};
+    use store::{About, Record, WallTime};
 
     use super::*;
 
@@ -90,16 +86,16 @@ mod tests {
     }
 
     #[test]
-    fn hashes_are_told_only_to_those_who_ask_and_of_small_values_too() {
+    fn hashes_only_on_request() {
         let small = head(Value::Inline(b"v".to_vec()), None);
         assert!(item(b"k".to_vec(), &small, false).hash.is_empty());
         assert_eq!(item(b"k".to_vec(), &small, true).hash, blake3::hash(b"v").as_bytes()[..]);
         let apart = Head { value: HeadValue::Hash([9; 32]), ..small.clone() };
         assert_eq!(item(b"k".to_vec(), &apart, true).hash, [9; 32][..]);
         let large = head(Value::Blob { hash: [7; 32], size: 100_000 }, None);
-        let told = item(b"k".to_vec(), &large, true);
-        assert_eq!(told.hash, [7; 32][..]);
-        assert_eq!(told.meta.unwrap().hash, [7; 32][..]);
+        let listed = item(b"k".to_vec(), &large, true);
+        assert_eq!(listed.hash, [7; 32][..]);
+        assert_eq!(listed.meta.unwrap().hash, [7; 32][..]);
     }
 
     #[test]
@@ -107,7 +103,7 @@ mod tests {
         let value = || Value::Inline(Vec::new());
         assert_eq!(item(b"k".to_vec(), &head(value(), None), false).written, None);
         let written = WallTime { ms: 1_798_761_599_000, is_certain: false };
-        let told = item(b"k".to_vec(), &head(value(), Some(written)), false).written;
-        assert_eq!(told, Some(wire::WallTime { ms: written.ms, certain: false }));
+        let listed = item(b"k".to_vec(), &head(value(), Some(written)), false).written;
+        assert_eq!(listed, Some(wire::WallTime { ms: written.ms, certain: false }));
     }
 }

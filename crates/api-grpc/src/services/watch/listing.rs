@@ -1,46 +1,46 @@
 //! The keys as they are, for watches that begin with them.
 //!
-//! Keys change while they are listed, page by page. After each page, the changes that came meanwhile are told
+//! Keys change while they are listed, page by page. After each page, the changes that came meanwhile are sent
 //! of all keys sent so far. So at each mark ([`wire::Listed`]) the client knows these keys as they were at
 //! one revision, the node keeps nothing in mind but that mark, and the next node can go on from there.
 
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use node::{changes::present, requests::blocking};
+use node::changes::present;
 use proto::v1::{self as wire, ChangeType, KeyChange};
 use raft::Index;
-use replica::state;
-use storage::StateStore;
+use store::{View, keys::successor};
 
 use super::{End, Watch};
+use crate::services::messages::failure;
 
 const PAGE_ITEMS: usize = 512;
 /// Keys and small values that are read for one page. The record that exceeds this limit is the last one.
 const PAGE_BYTES: usize = 64 << 10;
 
-/// A listing that is under way.
+/// A listing in progress.
 pub struct Listing {
     prefix: Bytes,
     /// The last key that was sent.
-    told: Option<Bytes>,
+    sent: Option<Bytes>,
 }
 
-/// Some keys as they are at one moment.
+/// Some keys as they are at one revision.
 struct Page {
     keys: Vec<KeyChange>,
-    /// This moment is not before the first of these revisions, and not after the second.
+    /// That revision is not before the first of these revisions, and not after the second.
     between: (Index, Index),
 }
 
 impl Listing {
     pub fn new(prefix: Bytes, listed: Option<wire::Listed>) -> Listing {
-        Listing { prefix, told: listed.map(|listed| listed.key) }
+        Listing { prefix, sent: listed.map(|listed| listed.key) }
     }
 }
 
 impl Watch {
-    /// Tells all keys as they are.
+    /// Sends all keys as they are.
     pub(super) async fn list(&self, mut listing: Listing) -> Result<(), End> {
         loop {
             let page = self.page(&listing).await?;
@@ -57,41 +57,40 @@ impl Watch {
                     break;
                 }
                 let changes = std::mem::take(&mut changes);
-                self.place().await?.send(wire::WatchResponse { changes, ..Default::default() });
+                self.permit().await?.send(wire::WatchResponse { changes, ..Default::default() });
             }
-            let place = self.place().await?;
+            let permit = self.permit().await?;
             let Some(key) = last else {
-                place.send(wire::WatchResponse { changes, complete: until, current: true, listed: None });
+                permit.send(wire::WatchResponse { changes, complete: until, current: true, listed: None });
                 return Ok(());
             };
-            listing.told = Some(key.clone());
+            listing.sent = Some(key.clone());
             let listed = Some(wire::Listed { key, revision: until });
-            place.send(wire::WatchResponse { changes, listed, ..Default::default() });
+            permit.send(wire::WatchResponse { changes, listed, ..Default::default() });
         }
     }
 
     async fn page(&self, listing: &Listing) -> Result<Page, End> {
         let _turn = self.node.changes().page().await;
-        let store = self.node.state();
+
         let prefix = listing.prefix.clone();
-        // No key lies between a key and the same one followed by a zero.
-        let from = listing.told.as_ref().map(|told| [&told[..], &[0]].concat()).unwrap_or_default();
-        Ok(blocking(move || read(&*store, &prefix, &from)).await?)
+        let from = listing.sent.as_deref().map(successor).unwrap_or_default();
+        Ok(self.store.view(move |view| read(view, &prefix, &from)).await.map_err(failure)?)
     }
 }
 
-fn read(store: &dyn StateStore, prefix: &[u8], from: &[u8]) -> Result<Page, replica::Error> {
-    let before = store.applied()?.index;
-    let records = state::records(store, prefix, from, PAGE_ITEMS, PAGE_BYTES)?;
-    let after = store.applied()?.index;
+fn read(view: View<'_>, prefix: &[u8], from: &[u8]) -> store::Result<Page> {
+    let before = view.revision()?;
+    let records = view.records(prefix, from, PAGE_ITEMS, PAGE_BYTES)?;
+    let after = view.revision()?;
     let keys = records.into_iter().map(|(key, record)| present(key, record)).collect();
     Ok(Page { keys, between: (before, after) })
 }
 
-/// Tells which changes are news to a client that gets a page.
+/// Decides which changes are news to a client that gets a page.
 struct News {
     /// The last key of the pages before.
-    told: Option<Bytes>,
+    sent: Option<Bytes>,
     /// The last key of the page; `None` if no page follows.
     last: Option<Bytes>,
     before: Index,
@@ -102,7 +101,7 @@ struct News {
 impl News {
     fn since(listing: &Listing, page: &Page) -> News {
         News {
-            told: listing.told.clone(),
+            sent: listing.sent.clone(),
             last: page.keys.last().map(|last| last.key.clone()),
             before: page.between.0,
             known: page.keys.iter().map(|known| (known.key.clone(), known.revision)).collect(),
@@ -110,7 +109,7 @@ impl News {
     }
 
     fn has(&mut self, change: &KeyChange) -> bool {
-        if self.told.as_ref().is_some_and(|told| change.key <= *told) {
+        if self.sent.as_ref().is_some_and(|sent| change.key <= *sent) {
             return true;
         }
         let comes_later = self.last.as_ref().is_some_and(|last| change.key > *last);
@@ -121,7 +120,7 @@ impl News {
         match self.known.get(&change.key) {
             Some(known) => change.revision > *known,
             // Either it was written after the page was read, or the page shows that it was deleted again, and
-            // then that is told, too.
+            // then that is sent, too.
             None if change.r#type() == ChangeType::Put => {
                 self.known.insert(change.key.clone(), change.revision);
                 true
@@ -175,8 +174,8 @@ mod tests {
             self.changes.push(KeyChange { r#type: kind.into(), key, revision, ..Default::default() });
         }
 
-        fn page(&self, told: Option<&Bytes>) -> Vec<KeyChange> {
-            let rest = self.keys.iter().filter(|(key, _)| told.is_none_or(|told| *key > told));
+        fn page(&self, sent: Option<&Bytes>) -> Vec<KeyChange> {
+            let rest = self.keys.iter().filter(|(key, _)| sent.is_none_or(|sent| *key > sent));
             let present = |(key, revision): (&Bytes, &Index)| KeyChange {
                 r#type: ChangeType::Put.into(),
                 key: key.clone(),
@@ -187,13 +186,13 @@ mod tests {
         }
     }
 
-    /// What a client knows that believes everything it is told. A change that it is told twice, or too late,
+    /// What a client knows that believes everything it receives. A change that it receives twice, or too late,
     /// shows.
-    fn tell(client: &mut BTreeMap<Bytes, Index>, seen: &mut Vec<(Bytes, Index)>, change: &KeyChange) {
-        let told = (change.key.clone(), change.revision);
-        assert!(!seen.contains(&told), "told twice: {told:?}");
-        assert!(client.get(&change.key).is_none_or(|known| *known < change.revision), "told too late");
-        seen.push(told);
+    fn deliver(client: &mut BTreeMap<Bytes, Index>, seen: &mut Vec<(Bytes, Index)>, change: &KeyChange) {
+        let sent = (change.key.clone(), change.revision);
+        assert!(!seen.contains(&sent), "sent twice: {sent:?}");
+        assert!(client.get(&change.key).is_none_or(|known| *known < change.revision), "sent too late");
+        seen.push(sent);
         match change.r#type() {
             ChangeType::Put => drop(client.insert(change.key.clone(), change.revision)),
             _ => assert!(client.remove(&change.key).is_some(), "the client never had {:?}", change.key),
@@ -201,30 +200,30 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_change_while_they_are_listed_are_told_once_and_none_is_missed() {
+    fn changes_during_a_listing_are_sent_exactly_once() {
         for seed in 0..3_000 {
             let (mut numbers, mut world) = (Numbers(seed), World::default());
             (0..numbers.below(30)).for_each(|_| world.change(&mut numbers));
-            let mut listing = Listing { prefix: Bytes::new(), told: None };
+            let mut listing = Listing { prefix: Bytes::new(), sent: None };
             let (mut client, mut seen) = (BTreeMap::new(), Vec::new());
             let mut from = world.revision();
             loop {
                 (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
                 let before = world.revision();
                 (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
-                let keys = world.page(listing.told.as_ref());
+                let keys = world.page(listing.sent.as_ref());
                 (0..numbers.below(4)).for_each(|_| world.change(&mut numbers));
                 let until = world.revision();
                 let page = Page { keys, between: (before, until) };
                 let mut news = News::since(&listing, &page);
                 let changes = &world.changes[from as usize..until as usize];
-                page.keys.iter().for_each(|key| tell(&mut client, &mut seen, key));
+                page.keys.iter().for_each(|key| deliver(&mut client, &mut seen, key));
                 for change in changes.iter().filter(|change| news.has(change)) {
-                    tell(&mut client, &mut seen, change);
+                    deliver(&mut client, &mut seen, change);
                 }
                 from = until;
                 let Some(last) = page.keys.last() else { break };
-                listing.told = Some(last.key.clone());
+                listing.sent = Some(last.key.clone());
                 let known = world.keys.range(..=last.key.clone());
                 assert!(known.eq(client.range(..=last.key.clone())), "seed {seed}");
                 assert!(client.range(last.key.clone()..).count() <= 1, "the rest comes later");

@@ -3,10 +3,10 @@
 
 import { address } from './dom.js';
 
-const PATIENCE_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 const PAUSES_MS = [500, 1_000, 2_000, 4_000];
 // The node has said that the browser is not logged in, or must not be.
-const STRANGER = ['login', 'ended', 'https'];
+const LOGGED_OUT = ['login', 'ended', 'https'];
 // The node has done nothing, and may do it later.
 const LATER = ['silent', 'away', 'busy'];
 
@@ -19,11 +19,11 @@ export class Refused extends Error {
 
 // `refused` for a refusal, `answered` for everything else.
 export const events = new EventTarget();
-const tell = (type, detail) => events.dispatchEvent(new CustomEvent(type, { detail }));
+const emit = (type, detail) => events.dispatchEvent(new CustomEvent(type, { detail }));
 
-export async function call(method, path, query, { headers = {}, patience = PATIENCE_MS } = {}) {
+export async function call(method, path, query, { headers = {}, timeout = TIMEOUT_MS } = {}) {
   const stop = new AbortController();
-  const timer = setTimeout(() => stop.abort(), patience);
+  const timer = setTimeout(() => stop.abort(), timeout);
   let answer = null;
   let text;
   try {
@@ -36,15 +36,15 @@ export async function call(method, path, query, { headers = {}, patience = PATIE
     clearTimeout(timer);
   }
   if (answer?.ok) {
-    tell('answered');
+    emit('answered');
     return text;
   }
   const refused = new Refused(text);
-  tell('refused', refused);
+  emit('refused', refused);
   throw refused;
 }
 
-// Why an image has not come, which it does not tell by itself. Nothing if it would come now.
+// Why an image has not come, which it does not report by itself. Nothing if it would come now.
 export async function whyNot(source, method = 'GET') {
   const answer = await fetch(source, { method }).catch(() => null);
   if (!answer) return { why: 'silent' };
@@ -63,7 +63,7 @@ export async function read(path, query) {
     try {
       return await call('GET', path, query);
     } catch (refused) {
-      if (STRANGER.includes(refused.why)) await loggedIn();
+      if (LOGGED_OUT.includes(refused.why)) await loggedIn();
       else if (!LATER.includes(refused.why)) throw refused;
       else await pause(PAUSES_MS[Math.min(tries, PAUSES_MS.length - 1)]);
     }
@@ -82,7 +82,7 @@ const loggedIn = () =>
 // `authorization`: that of a password or of a link.
 export async function logIn(authorization) {
   await call('POST', '/-/login', {}, { headers: { authorization } });
-  tell('login');
+  emit('login');
 }
 
 // A password may have any characters.

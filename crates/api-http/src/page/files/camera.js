@@ -22,13 +22,13 @@ function headed(root, level, kind = '') {
   };
 }
 
-export function days(place, folder) {
+export function days(view, folder) {
   const note = el('p', { class: 'note' });
   const body = el('div');
   const below = el('div');
-  place.root.append(el('h1', { tabindex: '-1' }, name(title(folder))), note, body, below);
-  place.entitle(title(folder));
-  // Names may tell the time in UTC. Then the files of one name's day belong to two days here.
+  view.root.append(el('h1', { tabindex: '-1' }, name(title(folder))), note, body, below);
+  view.entitle(title(folder));
+  // Names may have timestamps in UTC. Then the files of one name's day belong to two days here.
   const shown = new Set();
   // In a large folder, each form of names has days of its own.
   const forms = new Map();
@@ -71,9 +71,9 @@ export function days(place, folder) {
     hasOthers ||= found.has_others;
     if (found.is_mixed) note.textContent = TOO_LARGE + (hasOthers ? OTHERS : '');
     if (isFirst && !found.days.length && !found.files.length && found.next === null) {
-      place.root.replaceChildren();
+      view.root.replaceChildren();
       if (found.is_mixed) note.textContent = `${TOO_LARGE} They are listed by name.`;
-      byName(place, folder, undefined, note);
+      byName(view, folder, undefined, note);
       return false;
     }
     const addFew = isFirst && headed(body, 'h2');
@@ -88,32 +88,32 @@ export function days(place, folder) {
     return next !== null;
   }
   const button = endless(more, 'Earlier days');
-  place.root.append(
+  view.root.append(
     button,
     el('p', {}, el('a', { href: toFolder(folder, { order: 'up' }) }, 'All files by name')),
   );
 }
 
-export function day(place, folder, asked) {
+export function day(view, folder, asked) {
   const day = asked.get('day');
   const form = asked.get('form') ?? undefined;
   const since = midnight(day);
-  if (Number.isNaN(since.getTime())) return days(place, folder);
-  const behind = new Date(since);
-  behind.setDate(behind.getDate() + 1);
+  if (Number.isNaN(since.getTime())) return days(view, folder);
+  const nextDay = new Date(since);
+  nextDay.setDate(nextDay.getDate() + 1);
   const time = asked.get('until');
-  const until = time ? new Date(`${day}T${time}:59`) : behind;
+  const until = time ? new Date(`${day}T${time}:59`) : nextDay;
   const query = { in: folder, form, since: withOffset(since), until: withOffset(until) };
 
   const beside = el('nav', { class: 'beside', 'aria-label': 'Other days' });
   const body = el('div');
-  place.root.append(
+  view.root.append(
     el('p', { class: 'above' }, el('a', { href: toFolder(folder) }, name(title(folder)))),
     el('h1', { tabindex: '-1' }, fullDay(since)),
     beside,
     body,
   );
-  place.entitle(`${fullDay(since)}, ${title(folder)}`);
+  view.entitle(`${fullDay(since)}, ${title(folder)}`);
 
   const to = (file, label, rel) =>
     file && el('a', { rel, href: toFolder(folder, { day: dayOf(new Date(file.time)), form }) }, label);
@@ -149,11 +149,11 @@ export function day(place, folder, asked) {
       const address = toFolder(folder, { day, form, until: input.value || undefined });
       // A link, so that it is opened as all others are.
       const link = el('a', { href: address, hidden: true });
-      place.root.append(link);
+      view.root.append(link);
       link.click();
       link.remove();
     });
     return el('label', {}, 'Go to time ', input);
   }
-  place.root.append(endless(more, 'Earlier pictures'));
+  view.root.append(endless(more, 'Earlier pictures'));
 }

@@ -2,13 +2,13 @@
 
 import { call, events } from './calls.js';
 import { el, name, sentence, size } from './dom.js';
-import { moment } from './times.js';
+import { shortTime } from './times.js';
 
 const PERIOD_MS = 5_000;
 // A board that reaches too few others needs five seconds to be sure.
-const PATIENCE_MS = 8_000;
+const TIMEOUT_MS = 8_000;
 
-// What the node has told last.
+// What the node reported last.
 export let cluster = null;
 let trouble = null;
 let shown = '';
@@ -40,7 +40,7 @@ export function watch() {
     setTimeout(look, PERIOD_MS);
   };
   look.now = () =>
-    call('GET', '/-/state', {}, { patience: PATIENCE_MS }).then(
+    call('GET', '/-/state', {}, { timeout: TIMEOUT_MS }).then(
       (state) => {
         cluster = state;
         show();
@@ -69,15 +69,15 @@ function show() {
 
 function summary() {
   if (!cluster) return '';
-  const { boards, room, unchanged_s: unchanged } = cluster;
+  const { boards, room: space, unchanged_s: unchanged } = cluster;
   const up = boards.filter((board) => board.is_up).length;
   if (trouble?.why === 'silent') return 'No answer';
   const count = up === boards.length ? `All ${up} boards up` : `${up} of ${boards.length} boards up`;
-  const since = moment(ago('boards', unchanged));
-  const free = size(room.spare_bytes);
+  const since = shortTime(ago('boards', unchanged));
+  const free = size(space.spare_bytes);
   if (boards.length === 1) return `The board is up since ${since} · ${free} free`;
   // Each picture is on all boards.
-  const least = room.is_certain ? `least room: ${free} on ${room.board}` : `${free} free on ${room.board}`;
+  const least = space.is_certain ? `least free space: ${free} on ${space.board}` : `${free} free on ${space.board}`;
   // On a phone, the line may end between the two, but not within the second.
   return `${count} since ${since} · ${least.replaceAll(' ', '\u00a0')}`;
 }
@@ -105,7 +105,7 @@ function found() {
     const away =
       board.silent_s === null
         ? ' is away.'
-        : ` has been away since ${moment(ago(board.name, board.silent_s))}.`;
+        : ` has been away since ${shortTime(ago(board.name, board.silent_s))}.`;
     problems.push(
       problem(
         [name(board.name), away],
@@ -124,7 +124,7 @@ function found() {
     );
   } else if (cluster.is_short) {
     problems.push(
-      problem([name(cluster.room.board), ' is short of room.'], 'Delete something that you do not need.'),
+      problem([name(cluster.room.board), ' is short of space.'], 'Delete something that you do not need.'),
     );
   }
   if (cluster.alarm) problems.push(problem(['Something needs you: '], cluster.alarm));
@@ -134,7 +134,7 @@ function found() {
 const problem = (what, ...hints) =>
   el('p', {}, el('strong', {}, ...what), ...hints.flatMap((hint) => hint && [' ', hint]));
 
-// Links to the same place at the other boards, which log the browser in there.
+// Links to the same view at the other boards, which log the browser in there.
 function others() {
   const boards = (cluster?.boards ?? []).filter((board) => !board.is_here && board.is_up && board.address);
   const links = boards.map((board) =>

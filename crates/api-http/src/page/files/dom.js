@@ -17,7 +17,7 @@ export function el(name, attributes = {}, ...children) {
 // A name as somebody has typed it. Its direction of writing does not spread to what stands around it.
 export const name = (text) => el('bdi', {}, text);
 
-// The address of a call or of a place on this page. Slashes stay readable.
+// The URL of a call or of a view on this page. Slashes stay readable.
 export function address(path, query = {}) {
   const pairs = Object.entries(query).filter(([, value]) => value !== undefined && value !== null);
   const text = (value) => encodeURIComponent(value).replaceAll('%2F', '/');
@@ -27,13 +27,13 @@ export function address(path, query = {}) {
 export const toFile = (key) => address('/', { file: key });
 export const toFolder = (folder, more = {}) => address('/', { folder, ...more });
 
-// Where the bytes of a file are. Browsers would change an address with `..` in it.
+// Where the bytes of a file are. Browsers would change a URL with `..` in it.
 export function raw(key) {
   const isPlain = key.split('/').every((part) => part !== '.' && part !== '..');
   return '/' + (isPlain ? key.split('/').map(encodeURIComponent).join('/') : encodeURIComponent(key));
 }
 
-// The node tells its reasons without a capital letter and a full stop.
+// The node sends its reasons without a capital letter and a full stop.
 export const sentence = (line) => `${line.slice(0, 1).toUpperCase()}${line.slice(1)}.`;
 
 export const problem = ({ message }) => el('p', { class: 'problem' }, sentence(message));
@@ -58,7 +58,7 @@ export function announce(text) {
 }
 
 // A button that goes on with a list, and does so by itself whenever the end of the list comes near. `more`
-// tells whether there is still more.
+// returns whether there is still more.
 export function endless(more, label) {
   let isLoading = false;
   async function load() {

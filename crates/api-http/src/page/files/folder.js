@@ -5,7 +5,7 @@ import { el, endless, name, parent, toFolder } from './dom.js';
 import { item } from './items.js';
 
 // `note`: what is said of this folder, if anything.
-export function folder(place, folder, order, note = '') {
+export function folder(view, folder, order, note = '') {
   const isUp = order === 'up';
   const list = el('ul', { class: 'grid', role: 'list' });
   const title = folder.replace(/\/$/, '') || 'Folders';
@@ -25,11 +25,11 @@ export function folder(place, folder, order, note = '') {
       isUp ? 'Sort Z to A' : 'Sort A to Z',
     ),
   );
-  place.root.append(above || '', el('h1', { tabindex: '-1' }, name(title)), note, folder ? turn : '', list);
-  place.entitle(title);
+  view.root.append(above || '', el('h1', { tabindex: '-1' }, name(title)), note, folder ? turn : '', list);
+  view.entitle(title);
   let from;
 
-  place.root.append(
+  view.root.append(
     endless(async () => {
       const found = await read('/-/folder', { in: folder, order: isUp ? 'up' : 'down', from });
       const hasFiles = found.entries.some((entry) => entry.key);

@@ -1,4 +1,4 @@
-// Files in lists: small pictures, and what stands in their place.
+// Files in lists: small pictures, and what stands in for them.
 
 import { answered, whyNot } from './calls.js';
 import { address, el, lastPart, name, size, toFile, toFolder } from './dom.js';
@@ -44,7 +44,7 @@ export function thumbnail(file, alt = KINDS[file.kind]) {
   return box;
 }
 
-// What stands below a picture of a day. People have chosen the names that tell no time.
+// What stands below a picture of a day. People have chosen the names that have no timestamp.
 export function taken(file) {
   const date = new Date(file.time);
   return file.is_dated ? clockWithSeconds(date) : [name(lastPart(file.key)), el('small', {}, clock(date))];

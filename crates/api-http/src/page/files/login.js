@@ -9,7 +9,7 @@ const isOpen = () =>
   location.protocol === 'http:' && !/^(localhost|127\..*|\[::1\])$/.test(location.hostname);
 const encrypted = () => `https://${location.host}${location.pathname}${location.search}${location.hash}`;
 
-// Logs in if the address has a pass. It stays in the address until it was used.
+// Logs in if the URL has a pass. It stays in the URL until it was used.
 export async function byLink() {
   if (!location.hash.startsWith(BEGIN)) return;
   // What others could read is sent only where that is allowed.

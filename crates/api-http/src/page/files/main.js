@@ -1,11 +1,11 @@
-// Shows the place that the address names:
+// Shows the view that the URL names:
 //   /                                       the cameras
 //   /?folder=kept/                          what people keep
 //   /?folder=cams/front/                    the days of a camera, or a folder
 //   /?folder=cams/front/&day=2026-12-20     the pictures of a day; of a large folder, those with names of one
 //                                           form, such as &form=IMG_20000101_000000
 //   /?file=cams/front/1.jpg                 one file
-// Places that were left are kept for a while, so that going back shows them as they were.
+// Views that were left are kept for a while, so that going back shows them as they were.
 
 import { call, events } from './calls.js';
 import { days, day } from './camera.js';
@@ -16,22 +16,22 @@ import { byLink, login } from './login.js';
 import { file } from './picture.js';
 import { start } from './start.js';
 
-const KEPT_PLACES = 10;
+const KEPT_VIEWS = 10;
 const REFRESH_MS = 15_000;
 const content = document.getElementById('content');
-const places = new Map();
+const views = new Map();
 let current = null;
 
 function show({ isBack = false, isFirst = false } = {}) {
   if (current) leave(current);
   const id = history.state?.id ?? 0;
-  const before = isBack ? places.get(id) : null;
+  const before = isBack ? views.get(id) : null;
   current = before?.address === location.search ? before : open();
-  places.delete(id);
-  places.set(id, current);
-  if (places.size > KEPT_PLACES) places.delete(places.keys().next().value);
-  const door = content.querySelector('.login');
-  content.replaceChildren(door ?? '', current.root);
+  views.delete(id);
+  views.set(id, current);
+  if (views.size > KEPT_VIEWS) views.delete(views.keys().next().value);
+  const form = content.querySelector('.login');
+  content.replaceChildren(form ?? '', current.root);
   for (const image of current.stopped) image.src = image.dataset.src;
   document.title = current.title;
   for (const link of document.querySelectorAll('nav a')) {
@@ -40,17 +40,17 @@ function show({ isBack = false, isFirst = false } = {}) {
     else link.removeAttribute('aria-current');
   }
   scrollTo(0, current.scroll);
-  if (door) door.querySelector('input, a').focus();
+  if (form) form.querySelector('input, a').focus();
   else if (!isFirst) (current.focus ?? current.root.querySelector('h1'))?.focus({ preventScroll: true });
   if (isBack) current.refresh?.();
 }
 
 // Pictures that are still on their way would keep others waiting.
-function leave(place) {
-  place.scroll = scrollY;
-  place.focus = place.root.contains(document.activeElement) ? document.activeElement : null;
-  place.stopped = [...place.root.querySelectorAll('img[src]')].filter((image) => !image.complete);
-  for (const image of place.stopped) {
+function leave(view) {
+  view.scroll = scrollY;
+  view.focus = view.root.contains(document.activeElement) ? document.activeElement : null;
+  view.stopped = [...view.root.querySelectorAll('img[src]')].filter((image) => !image.complete);
+  for (const image of view.stopped) {
     image.dataset.src = image.src;
     image.removeAttribute('src');
   }
@@ -58,24 +58,24 @@ function leave(place) {
 
 function open() {
   const asked = new URLSearchParams(location.search);
-  const root = el('div', { class: 'place' });
-  const place = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [] };
-  place.entitle = (title) => {
-    place.title = `${title} – rusty-kv`;
-    if (place === current) document.title = place.title;
+  const root = el('div', { class: 'view' });
+  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [] };
+  view.entitle = (title) => {
+    view.title = `${title} – rusty-kv`;
+    if (view === current) document.title = view.title;
   };
   const key = asked.get('file');
   const name = asked.get('folder');
-  if (key !== null) file(place, key, { go, forget });
-  else if (name === null) start(place);
-  else if (name === 'kept/' && !asked.has('order')) start(place, 'Kept', name);
-  else if (asked.has('day')) day(place, name, asked);
-  else if (asked.has('order') || !name) folder(place, name, asked.get('order'));
-  else days(place, name);
-  return place;
+  if (key !== null) file(view, key, { go, forget });
+  else if (name === null) start(view);
+  else if (name === 'kept/' && !asked.has('order')) start(view, 'Kept', name);
+  else if (asked.has('day')) day(view, name, asked);
+  else if (asked.has('order') || !name) folder(view, name, asked.get('order'));
+  else days(view, name);
+  return view;
 }
 
-// `isBeside`: the new place stands for the present one, and going back leads to where that was opened from.
+// `isBeside`: the new view stands for the present one, and going back leads to where that was opened from.
 function go(address, { isBeside = false } = {}) {
   const { search } = new URL(address, location.href);
   const { id = 0, from } = history.state ?? {};
@@ -85,13 +85,13 @@ function go(address, { isBeside = false } = {}) {
     return;
   }
   if (isBeside) history.replaceState({ id, from }, '', address);
-  else history.pushState({ id: Math.max(...places.keys(), id) + 1, from: location.search }, '', address);
+  else history.pushState({ id: Math.max(...views.keys(), id) + 1, from: location.search }, '', address);
   show();
 }
 
-// Takes a file that was deleted out of all places that show it.
+// Takes a file that was deleted out of all views that show it.
 function forget(key) {
-  for (const { root } of places.values()) {
+  for (const { root } of views.values()) {
     for (const item of root.querySelectorAll('[data-key]')) if (item.dataset.key === key) item.remove();
   }
 }
@@ -123,12 +123,12 @@ addEventListener('popstate', async () => {
 
 events.addEventListener('refused', ({ detail }) => {
   if (!['login', 'ended', 'https'].includes(detail.why) || content.querySelector('.login')) return;
-  document.body.classList.add('stranger');
+  document.body.classList.add('logged-out');
   content.prepend(login(detail));
   content.querySelector('.login input, .login a')?.focus();
 });
 events.addEventListener('login', () => {
-  document.body.classList.remove('stranger');
+  document.body.classList.remove('logged-out');
   content.querySelector('.login')?.remove();
   content.querySelector('h1')?.focus();
 });

@@ -20,14 +20,14 @@ import { ahead, dayOf, full } from './times.js';
 
 const SWIPE_MIN_PX = 60;
 
-export async function file(place, key, { go, forget }) {
+export async function file(view, key, { go, forget }) {
   const figure = el('figure');
   const title = el('h1', { tabindex: '-1' }, name(lastPart(key)));
   const above = el('p', { class: 'above' });
   const tools = el('div', { class: 'tools', role: 'group', 'aria-label': 'This file' });
-  place.root.classList.add('one');
-  place.root.append(above, title, figure, tools);
-  place.entitle(lastPart(key));
+  view.root.classList.add('one');
+  view.root.append(above, title, figure, tools);
+  view.entitle(lastPart(key));
 
   const found = await read('/-/file', { key, ahead: ahead() }).catch((refused) => refused);
   if (!found.file) {
@@ -38,12 +38,12 @@ export async function file(place, key, { go, forget }) {
   const { file, folder, earlier, later } = found;
   const date = file.time && new Date(file.time);
   const home = toFolder(folder, found.has_day && date ? { day: dayOf(date), form: found.form } : {});
-  // People have chosen the names that tell no time.
+  // People have chosen the names that have no timestamp.
   const words = file.is_dated ? full(date) : lastPart(key);
   const more = file.is_dated ? name(lastPart(key)) : date && full(date);
   above.append(el('a', { href: home }, name(folder.replace(/\/$/, ''))));
   title.replaceChildren(file.is_dated ? words : name(words));
-  place.entitle(words);
+  view.entitle(words);
 
   const beside = (other, label, which, rel) =>
     other
@@ -63,7 +63,7 @@ export async function file(place, key, { go, forget }) {
   );
 
   const step = (other) => other && go(toFile(other.key), { isBeside: true });
-  place.keys = {
+  view.keys = {
     ArrowLeft: () => step(earlier),
     ArrowRight: () => step(later),
     Escape: () => go(home),
@@ -178,7 +178,7 @@ function ask(kind, words) {
   dialog.returnValue = '';
   dialog.showModal();
   return new Promise((resolve) => {
-    // Browsers tell of a closed dialog with their next frame. It may be open again by then, for the next question.
+    // Browsers report a closed dialog with their next frame. It may be open again by then, for the next question.
     dialog.onclose = () => {
       if (!dialog.open) resolve(dialog.returnValue === 'yes');
     };

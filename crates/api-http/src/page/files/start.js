@@ -9,11 +9,11 @@ import { age, ahead, full } from './times.js';
 const CALLS_MAX = 10;
 
 // `within`: only the cameras in this folder, whose name is left out.
-export function start(place, title = 'Cameras', within = undefined) {
+export function start(view, title = 'Cameras', within = undefined) {
   const list = el('ul', { class: 'cameras', role: 'list', 'aria-label': title });
   const note = el('div', {}, el('p', { class: 'waiting' }, 'Looking for pictures'));
-  place.root.append(el('h1', { tabindex: '-1' }, title), list, note);
-  place.entitle(title);
+  view.root.append(el('h1', { tabindex: '-1' }, title), list, note);
+  view.entitle(title);
   const tiles = new Map();
 
   const look = async () => {
@@ -36,8 +36,8 @@ export function start(place, title = 'Cameras', within = undefined) {
     if (sorted.some((tile, at) => list.children[at] !== tile)) list.replaceChildren(...sorted);
     note.replaceChildren(...(cameras.size ? [] : within ? nothingKept() : nothingYet(found.has_buckets)));
   };
-  place.refresh = () => look().catch((refused) => note.replaceChildren(problem(refused)));
-  place.refresh();
+  view.refresh = () => look().catch((refused) => note.replaceChildren(problem(refused)));
+  view.refresh();
 }
 
 function tileOf(folder, within = '') {

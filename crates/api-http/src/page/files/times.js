@@ -23,7 +23,7 @@ export const fullDay = (date) => format(date, { dateStyle: 'full' });
 export const full = (date) => `${fullDay(date)}, ${clockWithSeconds(date)}`;
 
 // The time of day, with as much of the date as is needed.
-export function moment(date) {
+export function shortTime(date) {
   const days = (midnight(dayOf(new Date())) - midnight(dayOf(date))) / 86400_000;
   if (days < 0.5) return clock(date);
   return days < 6.5
@@ -34,7 +34,7 @@ export function moment(date) {
 // By how many minutes the clock on the wall is ahead of UTC.
 export const ahead = () => -new Date().getTimezoneOffset();
 
-// `2026-12-20T00:00:00+01:00`, which tells both the time on the wall and the one in UTC.
+// `2026-12-20T00:00:00+01:00`, which gives both local time and UTC.
 export function withOffset(date) {
   const ahead = -date.getTimezoneOffset();
   const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(':');
@@ -45,7 +45,7 @@ export function withOffset(date) {
 export function age(date, now = new Date()) {
   const seconds = (now - date) / 1000;
   const ago = (number, unit) => `${number} ${unit}${number === 1 ? '' : 's'} ago`;
-  if (seconds < -120) return moment(date);
+  if (seconds < -120) return shortTime(date);
   if (seconds < 60) return 'just now';
   if (seconds < 3600) return ago(Math.floor(seconds / 60), 'minute');
   if (seconds < 86400) return ago(Math.floor(seconds / 3600), 'hour');

@@ -1,0 +1,75 @@
+//! Why something was not done, with the reply code for it (RFC 959, section 4.2).
+
+use std::borrow::Cow;
+
+use proto::v1::Reason;
+use store::Error;
+
+#[derive(Debug)]
+pub struct FtpError {
+    pub code: u16,
+    pub why: Cow<'static, str>,
+}
+
+impl FtpError {
+    pub fn new(code: u16, why: impl Into<Cow<'static, str>>) -> FtpError {
+        FtpError { code, why: why.into() }
+    }
+
+    pub fn no_such_file() -> FtpError {
+        FtpError::new(550, "there is no such file")
+    }
+
+    pub fn no_such_folder() -> FtpError {
+        FtpError::new(550, "there is no such folder")
+    }
+
+    pub fn bad_name() -> FtpError {
+        let why =
+            "a file cannot have this name, or lies in no bucket. Names are UTF-8 without control characters";
+        FtpError::new(553, why)
+    }
+
+    pub fn aborted() -> FtpError {
+        FtpError::new(426, "the client aborted the transfer; nothing was changed")
+    }
+
+    pub fn broken() -> FtpError {
+        FtpError::new(426, "the connection broke, or was too slow; nothing was changed")
+    }
+
+    pub fn not_resumable() -> FtpError {
+        FtpError::new(502, "an upload cannot be resumed, and nothing can be added to a file")
+    }
+
+    pub fn forbidden() -> FtpError {
+        let why = "role or prefix of the access key do not allow it; `rusty-kv key list` shows them";
+        FtpError::new(550, why)
+    }
+}
+
+impl From<Error> for FtpError {
+    fn from(error: Error) -> FtpError {
+        let code = match &error {
+            Error::Denied(_) => return FtpError::forbidden(),
+            Error::NotFound => return FtpError::no_such_file(),
+            Error::NoBucket(_) => {
+                return FtpError::new(550, "there is no such bucket; `rusty-kv bucket create` makes one");
+            }
+            Error::ConditionFalse(_) | Error::SourceChanged => {
+                return FtpError::new(450, "the file has changed meanwhile");
+            }
+            Error::TooMany => return FtpError::new(451, "the cluster has as many buckets as allowed"),
+            Error::NeedsUpgrade(_) => {
+                let why = "not every node of the cluster has the version that this needs; upgrade them all";
+                return FtpError::new(451, why);
+            }
+            Error::BucketNotEmpty => 550,
+            Error::BucketFull | Error::TooLarge(_) => 552,
+            Error::BucketName(_) => 553,
+            Error::Node(error) if error.reason() == Reason::NoRoom => 452,
+            _ => 451,
+        };
+        FtpError::new(code, error.to_string())
+    }
+}

@@ -1,0 +1,125 @@
+//! What a client asks about files and folders, and downloads.
+//!
+//! With an access key that only adds files, a client sees only what its session has stored itself.
+
+use std::sync::Arc;
+
+use store::{Access, Download, Handle, WallTime, visible};
+use tokio::time::Instant;
+
+use crate::{
+    error::FtpError,
+    listing::{Facts, Listing, read, show},
+    own::Own,
+    paths::Path,
+    session::{Session, User},
+};
+
+/// What is known of a file, or else of a folder.
+pub async fn facts(session: Arc<Session>, user: User, target: Path) -> Result<Facts, FtpError> {
+    let store = session.admit(&user).await?;
+    if user.only_adds() {
+        let own = session.own.lock().unwrap();
+        let file = target.file().and_then(|key| own.find(key.as_bytes(), Instant::now()).map(Facts::from));
+        return file.or_else(|| made(&own, &target)).ok_or_else(FtpError::no_such_file);
+    }
+    let head = match target.file() {
+        Some(key) => visible(store.head(&key).await)?,
+        None => None,
+    };
+    let found = match head {
+        Some(head) => Some(Facts::from(&head)),
+        None => folder(&store, &target).await?,
+    };
+    found.or_else(|| made(&session.own.lock().unwrap(), &target)).ok_or_else(FtpError::no_such_file)
+}
+
+/// The client's `/`, or a folder that it has made in this connection.
+fn made(own: &Own, target: &Path) -> Option<Facts> {
+    let is_there = target.name().is_none() || own.has_folder(&target.folder());
+    is_there.then(|| Facts::folder(WallTime::default()))
+}
+
+/// An error unless there is such a folder. Who only adds files learns of none, so each will do.
+pub async fn enter(session: Arc<Session>, user: User, target: Path) -> Result<(), FtpError> {
+    let store = session.admit(&user).await?;
+    if made(&session.own.lock().unwrap(), &target).is_some() {
+        return Ok(());
+    }
+    if user.only_adds() {
+        let is_reached = user.reaches(&target.folder());
+        return if is_reached { Ok(()) } else { Err(FtpError::no_such_folder()) };
+    }
+    folder(&store, &target).await?.map(|_| ()).ok_or_else(FtpError::no_such_folder)
+}
+
+/// What lies in a folder; of a file, the file itself.
+pub async fn list(session: Arc<Session>, user: User, target: Path) -> Result<Listing, FtpError> {
+    let store = session.admit(&user).await?;
+    let folder = target.folder();
+    let mut listing = Listing::new();
+    if !user.only_adds() {
+        let folder = folder.clone();
+        listing = store.view(move |view| read(view, &folder)).await?;
+    }
+    show_own(&mut listing, &session.own.lock().unwrap(), &folder, user.only_adds());
+    if let Some(name) = target.name().map(str::to_owned).filter(|_| listing.is_empty()) {
+        let (only_adds, found) = (user.only_adds(), facts(session, user, target).await);
+        match found {
+            Ok(facts) if !facts.is_folder => _ = listing.insert((name, false), facts),
+            Err(error) if !only_adds => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(listing)
+}
+
+fn show_own(listing: &mut Listing, own: &Own, folder: &[u8], with_files: bool) {
+    for made in own.folders() {
+        show(listing, folder, made, Facts::folder(WallTime::default()));
+    }
+    for file in own.files(Instant::now()).filter(|_| with_files) {
+        show(listing, folder, &file.key, Facts::from(file));
+    }
+}
+
+/// The bytes of a file from `start` on.
+pub async fn open(session: Arc<Session>, user: User, target: Path, start: u64) -> Result<Download, FtpError> {
+    let store = session.admit(&user).await?;
+    store.principal().check_any(Access::Read)?;
+    let key = target.file().ok_or_else(FtpError::no_such_file)?;
+    let object = visible(store.get(&key).await)?.ok_or_else(FtpError::no_such_file)?;
+    let length = object.record.value.size().checked_sub(start);
+    let length = length.ok_or_else(|| FtpError::new(451, "the file is shorter"))?;
+    Ok(store.download(&object, start, length).await?)
+}
+
+async fn folder(store: &Handle, target: &Path) -> Result<Option<Facts>, FtpError> {
+    if let Some(name) = target.bucket() {
+        return Ok(visible(store.bucket(name).await)?.map(|bucket| Facts::folder(bucket.made)));
+    }
+    let folder = target.folder();
+    let first = visible(store.view(move |view| view.first(&folder)).await)?.flatten();
+    Ok(first.map(|(_, head)| Facts::folder(Facts::from(&head).written)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::own::OwnFile;
+
+    #[test]
+    fn who_only_adds_sees_what_its_session_has_stored() {
+        let mut own = Own::default();
+        own.make_folder(b"cams/2026/".to_vec());
+        let file =
+            OwnFile { key: b"cams/1.jpg".to_vec(), revision: 1, size: 7, written: WallTime::default() };
+        own.note(file, Instant::now());
+        let mut listing = Listing::new();
+        show_own(&mut listing, &own, b"cams/", true);
+        assert_eq!(listing.keys().map(|(name, _)| name).collect::<Vec<_>>(), ["1.jpg", "2026"]);
+        let mut elsewhere = Listing::new();
+        show_own(&mut elsewhere, &own, b"cams/2026/", true);
+        assert!(elsewhere.is_empty());
+    }
+}

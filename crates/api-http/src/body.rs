@@ -1,0 +1,156 @@
+//! A request's body on its way in, which must not come too slowly.
+//!
+//! A client that is silent for a minute is given up, and so is one that sends less than 1 KiB/s for long
+//! (`rate_timeout`).
+
+use std::{
+    collections::VecDeque,
+    io,
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use crate::rate_timeout::RateTimeout;
+
+/// The most that the node waits for one byte.
+const IDLE_TIMEOUT_MS: u64 = 60_000;
+/// In a second.
+const RATE_MIN_BYTES: u64 = 1 << 10;
+
+pub struct RequestBody<B = Incoming> {
+    body: B,
+    /// What was looked at and is still to be read.
+    seen: VecDeque<io::Result<Frame<Bytes>>>,
+    timeout: RateTimeout,
+    timer: Pin<Box<Sleep>>,
+    is_read: Arc<AtomicBool>,
+}
+
+impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> RequestBody<B> {
+    pub fn new(body: B) -> RequestBody<B> {
+        let timeout = RateTimeout::new(Duration::from_millis(IDLE_TIMEOUT_MS), RATE_MIN_BYTES);
+        let is_read = Arc::new(AtomicBool::new(body.is_end_stream()));
+        RequestBody {
+            body,
+            seen: VecDeque::new(),
+            timeout,
+            timer: Box::pin(sleep_until(Instant::now())),
+            is_read,
+        }
+    }
+
+    /// A flag that is set once the body has been read to its end, by whoever owns it then.
+    pub fn is_read(&self) -> Arc<AtomicBool> {
+        self.is_read.clone()
+    }
+
+    /// The next bytes, as many as wanted if the body has them. They can still be read.
+    pub async fn beginning(&mut self, wanted: usize) -> Vec<u8> {
+        let (mut beginning, mut seen) = (Vec::with_capacity(wanted), VecDeque::new());
+        while beginning.len() < wanted
+            && let Some(frame) = self.frame().await
+        {
+            let bytes = frame.as_ref().ok().and_then(Frame::data_ref);
+            beginning.extend(bytes.into_iter().flatten().take(wanted - beginning.len()));
+            let is_broken = frame.is_err();
+            seen.push_back(frame);
+            if is_broken {
+                break;
+            }
+        }
+        seen.append(&mut self.seen);
+        self.seen = seen;
+        beginning
+    }
+
+    /// The next bytes; `None` at the end of a complete body.
+    pub async fn next(&mut self) -> Option<io::Result<Bytes>> {
+        loop {
+            match self.frame().await?.map(Frame::into_data) {
+                Ok(Ok(bytes)) => return Some(Ok(bytes)),
+                // Trailers.
+                Ok(Err(_)) => {}
+                Err(error) => return Some(Err(error)),
+            }
+        }
+    }
+
+    async fn frame(&mut self) -> Option<io::Result<Frame<Bytes>>> {
+        std::future::poll_fn(|cx| Pin::new(&mut *self).poll_frame(cx)).await
+    }
+}
+
+impl<B: Body<Data = Bytes, Error: Into<s3s::StdError>> + Unpin> Body for RequestBody<B> {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let body = self.get_mut();
+        if let Some(seen) = body.seen.pop_front() {
+            return Poll::Ready(Some(seen));
+        }
+        if let Poll::Ready(frame) = Pin::new(&mut body.body).poll_frame(cx) {
+            let frame = frame.map(|frame| frame.map_err(io::Error::other));
+            let bytes = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
+            body.timeout.passed(bytes.map_or(0, Bytes::len), Instant::now());
+            if frame.is_none() || body.body.is_end_stream() {
+                body.is_read.store(true, Ordering::Relaxed);
+            }
+            return Poll::Ready(frame);
+        }
+        if let Some(until) = body.timeout.waits(Instant::now()) {
+            body.timer.as_mut().reset(until);
+        }
+        ready!(body.timer.as_mut().poll(cx));
+        Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::TimedOut, "the body came too slowly"))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.seen.is_empty() && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let frames = self.seen.iter().flatten().filter_map(Frame::data_ref);
+        let seen: u64 = frames.map(|bytes| bytes.len() as u64).sum();
+        let (left, mut hint) = (self.body.size_hint(), SizeHint::new());
+        hint.set_lower(left.lower() + seen);
+        if let Some(upper) = left.upper() {
+            hint.set_upper(upper + seen);
+        }
+        hint
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn it_is_known_whether_a_body_was_read_to_its_end() {
+        let is_read = |body: &RequestBody<s3s::Body>| body.is_read().load(Ordering::Relaxed);
+        assert!(is_read(&RequestBody::new(s3s::Body::empty())));
+        let mut body = RequestBody::new(s3s::Body::from(Bytes::from_static(b"picture")));
+        assert!(!is_read(&body));
+        assert_eq!(body.next().await.unwrap().unwrap(), "picture");
+        assert!(is_read(&body));
+    }
+
+    #[tokio::test]
+    async fn what_was_looked_at_is_still_read() {
+        let mut body = RequestBody::new(s3s::Body::from(Bytes::from_static(b"picture")));
+        assert_eq!(body.beginning(3).await, b"pic");
+        assert_eq!(body.beginning(100).await, b"picture");
+        assert_eq!((body.size_hint().exact(), body.is_end_stream()), (Some(7), false));
+        assert_eq!(body.next().await.unwrap().unwrap(), "picture");
+        assert!(body.next().await.is_none() && body.is_end_stream());
+    }
+}

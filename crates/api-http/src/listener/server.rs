@@ -1,0 +1,213 @@
+//! Authenticates requests, and routes them to their handlers.
+//!
+//! Invariants:
+//! - a request is judged by the access keys as they are when it comes: a revoked one opens no node that can
+//!   answer at all;
+//! - beyond this board, a secret that crosses the network in clear opens nothing, unless its access key is
+//!   made for that;
+//! - signed requests are passed on as they are, because the signature covers them.
+
+use std::{
+    net::IpAddr,
+    sync::{Arc, atomic::Ordering},
+};
+
+use hyper::{
+    Method, Request, Response, StatusCode,
+    body::Incoming,
+    header::{CONNECTION, HeaderValue},
+};
+use node::{Node, web_access::authority::Https};
+use s3s::{Body, S3Error, s3_error, service::S3Service};
+use store::{AccessKey, Keyring, Store};
+use tokio::time::{Instant, sleep};
+
+use super::throttle::Throttle;
+use crate::{
+    body::RequestBody,
+    errors::{to_s3, with_status},
+    page::{self, Page},
+    parse::claim::{Claim, is_from_foreign_page},
+    plain,
+    responses::{harden, refusal, text_response},
+    s3,
+};
+
+const WELCOME: &str = "\
+This is rusty-kv, which keeps files on several boards.
+
+A file is at /BUCKET/PATH. The user name is the id of an access key, and the password is its secret.
+S3 clients use this address too, with the same id and secret.";
+/// Where the node has pages of its own. No bucket has this name.
+const OWN_PAGES: &str = "/-/";
+
+/// What all connections share.
+pub struct Server {
+    pub store: Store,
+    pub https: Https,
+    pub page: Page,
+    pub(super) s3: S3Service,
+    throttle: Throttle,
+}
+
+/// What matters of a connection for its requests.
+#[derive(Clone, Copy, Debug)]
+pub struct Client {
+    pub from: IpAddr,
+    pub is_encrypted: bool,
+}
+
+impl Client {
+    /// Whether nobody else can read what is sent.
+    pub fn is_private(self) -> bool {
+        self.is_encrypted || self.from.is_loopback()
+    }
+}
+
+impl Server {
+    pub fn new(node: Arc<Node>) -> Server {
+        let store = Store::new(node);
+        let s3 = s3::service(&store);
+        Server { store, https: Https::default(), page: Page::new(), s3, throttle: Throttle::default() }
+    }
+
+    pub async fn answer(&self, client: Client, request: Request<Incoming>) -> Response<Body> {
+        let request = request.map(RequestBody::new);
+        let is_read = request.body().is_read();
+        let claim = Claim::of(request.uri(), request.headers());
+        let is_signed = claim == Claim::Signed;
+        let answered = match claim {
+            Claim::Signed => self.signed(request).await,
+            Claim::Password { id, secret } => self.unsigned(client, Some((id, secret)), request).await,
+            Claim::Nobody => self.unsigned(client, None, request).await,
+        };
+        let mut answer = answered.unwrap_or_else(|error| refusal(error, is_signed));
+        if !is_read.load(Ordering::Relaxed) {
+            // Nobody will read the rest of the body, so no other request can follow it.
+            answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        harden(answer.headers_mut());
+        answer
+    }
+
+    async fn signed(&self, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
+        self.is_open().await?;
+        let keyring = self.store.keyring().await.map_err(to_s3)?;
+        request.extensions_mut().insert(keyring);
+        s3::call(&self.s3, request).await
+    }
+
+    async fn unsigned(
+        &self,
+        client: Client,
+        password: Option<(String, String)>,
+        request: Request<RequestBody>,
+    ) -> Result<Response<Body>, S3Error> {
+        let (path, reads) = (request.uri().path(), matches!(*request.method(), Method::GET | Method::HEAD));
+        let is_own = path == "/" || path.starts_with(OWN_PAGES);
+        if let Some(answer) = page::shell(&request).filter(|_| is_own || password.is_none()) {
+            return Ok(answer);
+        }
+        if path.starts_with(OWN_PAGES) {
+            return Ok(self.call(client, password, request).await);
+        }
+        self.is_open().await?;
+        if path == "/" && reads {
+            self.keys().await?;
+            return Ok(text_response(StatusCode::OK, WELCOME));
+        }
+        if !reads && is_from_foreign_page(request.headers()) {
+            return Err(s3_error!(AccessDenied, "a page of somebody else may not change anything here"));
+        }
+        let Some((id, secret)) = password else { return self.show(client, request).await };
+        let keyring = self.store.keyring().await.map_err(to_s3)?;
+        let key = self.key(&keyring, client, &id, &secret).await?;
+        plain::answer(&self.s3, keyring.handle(key), request).await
+    }
+
+    pub(super) async fn is_open(&self) -> Result<(), S3Error> {
+        if self.store.node().member().is_none() {
+            return Err(s3_error!(ServiceUnavailable, "this node is starting, or belongs to no cluster yet"));
+        }
+        self.store.require_level(1).await.map_err(to_s3)
+    }
+
+    /// All access keys; an error if there are none.
+    pub(super) async fn keys(&self) -> Result<Vec<AccessKey>, S3Error> {
+        let known = self.store.local_keyring().all().await.map_err(to_s3)?;
+        if !known.is_empty() {
+            return Ok(known);
+        }
+        // A node that has just started may have yet to learn of them.
+        let known = self.store.keyring().await.map_err(to_s3)?.all().await.map_err(to_s3)?;
+        if !known.is_empty() {
+            return Ok(known);
+        }
+        Err(s3_error!(
+            AccessDenied,
+            "nobody is served before there is an access key; `sudo rusty-kv key new NAME` on a board \
+             makes one"
+        ))
+    }
+
+    /// The access key with this id, if the secret is right and may come this way.
+    pub(super) async fn key(
+        &self,
+        keyring: &Keyring,
+        client: Client,
+        id: &str,
+        secret: &str,
+    ) -> Result<AccessKey, S3Error> {
+        let Some(key) = keyring.verify(id, secret).await.map_err(to_s3)? else {
+            let refusal = unproven(client, &self.keys().await?);
+            self.store.node().tls().refused(client.from, "a wrong access key or secret");
+            sleep(self.throttle.note(client.from, Instant::now())).await;
+            return Err(refusal);
+        };
+        if client.is_private() || key.allow_http {
+            return Ok(key);
+        }
+        Err(s3_error!(
+            AccessDenied,
+            "this access key is not for http, where everybody can read its secret: use https, or make a key \
+             with --allow-http for a device that cannot"
+        ))
+    }
+}
+
+/// The error for an unauthenticated client.
+///
+/// After status 401, a browser asks for the password and sends it. So where others could read that, it is
+/// directed to https. Cameras that know only http wait for the 401, too, so it is sent once there is an access
+/// key for them.
+pub(super) fn unproven(client: Client, keys: &[AccessKey]) -> S3Error {
+    if !client.is_private() && !keys.iter().any(|key| key.allow_http) {
+        return s3_error!(
+            AccessDenied,
+            "use https; over http, others in the network could read the password"
+        );
+    }
+    let line = "an access key is needed: its id as user name, its secret as password";
+    with_status(StatusCode::UNAUTHORIZED, "Unauthorized", line)
+}
+
+#[cfg(test)]
+mod tests {
+    use store::{AccessRole, fixture::access_key};
+
+    use super::*;
+
+    #[test]
+    fn nobody_is_asked_for_a_password_that_others_could_read() {
+        let key = |allow_http| AccessKey { allow_http, ..access_key(AccessRole::Add, "") };
+        let status = |from: &str, is_encrypted, keys: &[AccessKey]| {
+            let client = Client { from: from.parse().unwrap(), is_encrypted };
+            unproven(client, keys).status_code().unwrap()
+        };
+        let laptop = "192.168.1.9";
+        assert_eq!(status(laptop, false, &[key(false)]), StatusCode::FORBIDDEN);
+        assert_eq!(status(laptop, false, &[key(false), key(true)]), StatusCode::UNAUTHORIZED);
+        assert_eq!(status(laptop, true, &[key(false)]), StatusCode::UNAUTHORIZED);
+        assert_eq!(status("127.0.0.1", false, &[key(false)]), StatusCode::UNAUTHORIZED);
+    }
+}

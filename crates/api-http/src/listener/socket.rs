@@ -1,0 +1,183 @@
+//! A client's socket, which is given up when the client takes bytes too slowly.
+//!
+//! Whoever takes nothing of an answer for [`UNREAD_TIMEOUT_MS`] is cut off, and so is who takes less than
+//! [`RATE_MIN_BYTES`] a second for long (`rate_timeout`): the response may hold one of the few permits for
+//! downloads, for which others wait. What the client sends is timed elsewhere, where it is known whether
+//! anything is expected.
+
+use std::{
+    io::{self, IoSlice},
+    pin::Pin,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use rustix::net::sockopt::set_socket_send_buffer_size;
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    net::TcpStream,
+    time::{Instant, Sleep, sleep},
+};
+
+use crate::rate_timeout::RateTimeout;
+
+const UNREAD_TIMEOUT_MS: u64 = 60_000;
+/// In a second, while there is something to send.
+const RATE_MIN_BYTES: u64 = 16 << 10;
+/// The system takes more bytes only once a third of its buffer is free. Left to itself, it makes the buffer
+/// so large that a slow reader would seem to read nothing for minutes.
+const SEND_BUFFER_BYTES: usize = 256 << 10;
+/// How long a client may go on sending after the end of the conversation, and how long it may pause
+/// meanwhile. If the socket were closed at once, with bytes of the client unread, the system would discard
+/// what the client has not read yet: for example that it has to prove who it is.
+const PARTING_TIMEOUT_MS: u64 = 5_000;
+const PARTING_PAUSE_MS: u64 = 300;
+
+pub struct TimedSocket {
+    socket: TcpStream,
+    /// Runs while the client takes nothing, and after the end while it sends nothing.
+    timer: Pin<Box<Sleep>>,
+    timeout: RateTimeout,
+    /// When to close the socket, once everything is said.
+    parting: Option<Instant>,
+}
+
+impl TimedSocket {
+    pub fn new(socket: TcpStream) -> TimedSocket {
+        TimedSocket::within(Duration::from_millis(UNREAD_TIMEOUT_MS), socket)
+    }
+
+    fn within(timeout: Duration, socket: TcpStream) -> TimedSocket {
+        // Both only make it faster or slower.
+        let _ = socket.set_nodelay(true);
+        let _ = set_socket_send_buffer_size(&socket, SEND_BUFFER_BYTES);
+        let timer = Box::pin(sleep(timeout));
+        TimedSocket { socket, timer, timeout: RateTimeout::new(timeout, RATE_MIN_BYTES), parting: None }
+    }
+
+    fn timed(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if let Poll::Ready(written) = written {
+            self.timeout.passed(*written.as_ref().unwrap_or(&0), Instant::now());
+            return Poll::Ready(written);
+        }
+        if let Some(until) = self.timeout.waits(Instant::now()) {
+            self.timer.as_mut().reset(until);
+        }
+        ready!(self.timer.as_mut().poll(cx));
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl AsyncRead for TimedSocket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_read(cx, buf)
+    }
+}
+
+impl AsyncWrite for TimedSocket {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.socket).poll_write(cx, buf);
+        self.timed(cx, written)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.socket).poll_write_vectored(cx, bufs);
+        self.timed(cx, written)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.socket.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let socket = self.get_mut();
+        let pause = Duration::from_millis(PARTING_PAUSE_MS);
+        let until = match socket.parting {
+            Some(until) => until,
+            None => {
+                ready!(Pin::new(&mut socket.socket).poll_shutdown(cx))?;
+                socket.timer.as_mut().reset(Instant::now() + pause);
+                *socket.parting.insert(Instant::now() + Duration::from_millis(PARTING_TIMEOUT_MS))
+            }
+        };
+        let mut ignored = [0; 4 << 10];
+        while Instant::now() < until {
+            let mut ignored = ReadBuf::new(&mut ignored);
+            match Pin::new(&mut socket.socket).poll_read(cx, &mut ignored) {
+                Poll::Ready(Ok(())) if !ignored.filled().is_empty() => {
+                    socket.timer.as_mut().reset(Instant::now() + pause);
+                }
+                Poll::Ready(_) => break,
+                Poll::Pending => {
+                    ready!(socket.timer.as_mut().poll(cx));
+                    break;
+                }
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    async fn pair(timeout: Duration) -> (TimedSocket, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        (TimedSocket::within(timeout, listener.accept().await.unwrap().0), client)
+    }
+
+    #[tokio::test]
+    async fn who_takes_nothing_is_given_up_and_who_takes_little_is_not() {
+        let timeout = Duration::from_millis(300);
+        let (mut socket, client) = pair(timeout).await;
+        let begun = Instant::now();
+        let ended = socket.write_all(&vec![7; 64 << 20]).await.unwrap_err();
+        assert_eq!(ended.kind(), io::ErrorKind::TimedOut);
+        assert!(begun.elapsed() >= timeout);
+        drop(client);
+
+        let timeout = Duration::from_secs(2);
+        let (mut socket, mut client) = pair(timeout).await;
+        let sending = tokio::spawn(async move { socket.write_all(&vec![7; 8 << 20]).await });
+        let mut part = vec![0; 1 << 20];
+        for _ in 0..8 {
+            sleep(timeout / 6).await;
+            client.read_exact(&mut part).await.unwrap();
+        }
+        sending.await.unwrap().unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_client_that_is_still_sending_reads_its_answer() {
+        let (mut socket, mut client) = pair(Duration::from_secs(10)).await;
+        let answered = tokio::spawn(async move {
+            socket.write_all(b"no").await.unwrap();
+            socket.shutdown().await.unwrap();
+        });
+        client.write_all(&vec![7; 8 << 20]).await.unwrap();
+        client.shutdown().await.unwrap();
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.unwrap();
+        assert_eq!(answer, "no");
+        answered.await.unwrap();
+    }
+}

@@ -1,0 +1,201 @@
+//! Bodies that S3 clients send in chunks, each with its length (`aws-chunked`).
+//!
+//! `s3s` reads them, and holds each chunk in memory until it is complete. Some clients send a whole file as
+//! one chunk, which a board has no memory for. So what comes unsigned is cut into smaller chunks on the way.
+//! A signed chunk must stay as it is, and has a limit.
+//!
+//! Whatever is not understood here is refused. `s3s` may read another length in it, and hold as much.
+
+use std::collections::VecDeque;
+
+use bytes::{Buf as _, Bytes, BytesMut};
+
+/// Longest chunk that is signed by itself. Clients send 64 to 128 KiB.
+pub const SIGNED_CHUNK_MAX_BYTES: u64 = 1 << 20;
+/// Longest line before a chunk: its length, and often a signature.
+pub const LINE_MAX_BYTES: usize = 256;
+/// `s3s` reads no more digits of a length.
+const SIGNED_DIGITS_MAX: usize = 8;
+const DIGITS_MAX: usize = 16;
+const END: &[u8] = b"\r\n";
+const LAST_LINE: &[u8] = b"0\r\n";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Broken {
+    #[error("a signed chunk of {0} bytes; at most {SIGNED_CHUNK_MAX_BYTES}")]
+    TooLong(u64),
+    #[error("the chunks of the body are malformed")]
+    Line,
+}
+
+/// Follows the chunks of a body, and makes the unsigned ones small.
+#[derive(Debug)]
+pub struct Chunks {
+    is_signed: bool,
+    at: At,
+}
+
+#[derive(Debug)]
+enum At {
+    /// In the line before a chunk, of which this much has come.
+    Line(BytesMut),
+    /// This many bytes before the end of a chunk.
+    Chunk(u64),
+    /// This many bytes into what separates a chunk from the next line.
+    End(usize),
+    /// After the line of the last chunk, which is empty. Headers may follow; `s3s` has a limit for them.
+    Rest,
+    Broken(Broken),
+}
+
+impl Chunks {
+    pub fn new(is_signed: bool) -> Chunks {
+        Chunks { is_signed, at: At::Line(BytesMut::new()) }
+    }
+
+    /// Takes bytes of a body, and adds what is to be passed on to `out`. After an error, nothing more is.
+    pub fn take(&mut self, mut bytes: Bytes, out: &mut VecDeque<Bytes>) -> Result<(), Broken> {
+        if let At::Broken(broken) = self.at {
+            return Err(broken);
+        }
+        let as_it_is = bytes.clone();
+        while !bytes.is_empty() {
+            self.at = self.next(&mut bytes, out).inspect_err(|broken| self.at = At::Broken(*broken))?;
+        }
+        if self.is_signed && !as_it_is.is_empty() {
+            out.push_back(as_it_is);
+        }
+        Ok(())
+    }
+
+    /// Takes at least one byte.
+    fn next(&mut self, bytes: &mut Bytes, out: &mut VecDeque<Bytes>) -> Result<At, Broken> {
+        match &mut self.at {
+            At::Line(line) => {
+                let end = bytes.iter().position(|byte| *byte == b'\n').map(|at| at + 1);
+                let part = bytes.split_to(end.unwrap_or(bytes.len()));
+                if line.len() + part.len() > LINE_MAX_BYTES {
+                    return Err(Broken::Line);
+                }
+                line.extend_from_slice(&part);
+                let line = std::mem::take(line);
+                if end.is_some() { self.begin(&line, out) } else { Ok(At::Line(line)) }
+            }
+            At::Chunk(left) => {
+                let chunk = bytes.split_to((*left).min(bytes.len() as u64) as usize);
+                let left = *left - chunk.len() as u64;
+                if !self.is_signed {
+                    out.push_back(format!("{:x}\r\n", chunk.len()).into());
+                    out.extend([chunk, Bytes::from_static(END)]);
+                }
+                Ok(if left == 0 { At::End(0) } else { At::Chunk(left) })
+            }
+            At::End(seen) if bytes[0] == END[*seen] => {
+                bytes.advance(1);
+                Ok(if *seen + 1 == END.len() { At::Line(BytesMut::new()) } else { At::End(*seen + 1) })
+            }
+            At::End(_) => Err(Broken::Line),
+            At::Rest => {
+                let rest = std::mem::take(bytes);
+                if !self.is_signed {
+                    out.push_back(rest);
+                }
+                Ok(At::Rest)
+            }
+            At::Broken(broken) => Err(*broken),
+        }
+    }
+
+    /// After the line before a chunk.
+    fn begin(&self, line: &[u8], out: &mut VecDeque<Bytes>) -> Result<At, Broken> {
+        let digits_max = if self.is_signed { SIGNED_DIGITS_MAX } else { DIGITS_MAX };
+        match length(line, digits_max).ok_or(Broken::Line)? {
+            0 => {
+                if !self.is_signed {
+                    out.push_back(Bytes::from_static(LAST_LINE));
+                }
+                Ok(At::Rest)
+            }
+            length if self.is_signed && length > SIGNED_CHUNK_MAX_BYTES => Err(Broken::TooLong(length)),
+            length => Ok(At::Chunk(length)),
+        }
+    }
+}
+
+/// The length that a line announces in hexadecimal digits. A semicolon and a signature may follow.
+fn length(line: &[u8], digits_max: usize) -> Option<u64> {
+    let digits = line.strip_suffix(END)?.split(|byte| *byte == b';').next()?;
+    // The conversion alone would also take a sign.
+    let is_number = (1..=digits_max).contains(&digits.len()) && digits.iter().all(u8::is_ascii_hexdigit);
+    let digits = std::str::from_utf8(digits).ok().filter(|_| is_number)?;
+    u64::from_str_radix(digits, 16).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What comes out of a body that arrives in blocks of this length.
+    fn cut(is_signed: bool, body: &[u8], block: usize) -> Result<Vec<u8>, Broken> {
+        let (mut chunks, mut out) = (Chunks::new(is_signed), VecDeque::new());
+        for bytes in body.chunks(block) {
+            chunks.take(Bytes::copy_from_slice(bytes), &mut out)?;
+        }
+        Ok(out.into_iter().flatten().collect())
+    }
+
+    #[test]
+    fn unsigned_chunk_is_split() {
+        let body = b"b\r\nhello world\r\n0\r\nx-amz-checksum-crc32:DUoRhQ==\r\n\r\n";
+        let (trailer, uncut) = (&body[16..], cut(false, body, body.len()).unwrap());
+        assert_eq!(uncut, body);
+        // The first block of eight bytes has five of the chunk.
+        let expected = [&b"5\r\nhello\r\n6\r\n world\r\n"[..], trailer].concat();
+        assert_eq!(cut(false, body, 8).unwrap(), expected);
+    }
+
+    #[test]
+    fn signed_chunk_is_unchanged() {
+        let body = b"5;chunk-signature=00\r\nhello\r\n0;chunk-signature=01\r\n\r\n";
+        for block in 1..=body.len() {
+            assert_eq!(cut(true, body, block).unwrap(), body, "{block}");
+        }
+    }
+
+    #[test]
+    fn only_signed_chunks_have_a_limit() {
+        let (allowed, more) = (b"100000;chunk-signature=00\r\n", b"100001;chunk-signature=00\r\n");
+        for block in [1, 99] {
+            assert_eq!(cut(true, allowed, block).unwrap(), allowed);
+            assert_eq!(cut(true, more, block), Err(Broken::TooLong(0x100001)));
+        }
+        assert_eq!(cut(false, b"ffffffffffff\r\nabc", 99).unwrap(), b"3\r\nabc\r\n");
+    }
+
+    /// `s3s` reads a length of 1 GiB in each of the first three lines, and 1 byte in the fourth.
+    #[test]
+    fn a_line_that_others_read_otherwise_is_refused() {
+        let long = format!("40000000{}\r\n", " ".repeat(LINE_MAX_BYTES));
+        for line in
+            ["40000000 \r\n", "40000000g\r\n", &long, "000000010f;\r\n", "+5\r\n", "5\n", ";\r\n", "\r\n"]
+        {
+            for block in [1, 7, 1_000] {
+                assert_eq!(cut(true, line.as_bytes(), block), Err(Broken::Line), "{line:?}");
+            }
+        }
+        for body in ["hello\r\n", "3\r\nabcdef\r\n", "3\r\nabc\r\r\n"] {
+            for block in [1, 7, 1_000] {
+                assert_eq!(cut(false, body.as_bytes(), block), Err(Broken::Line), "{body:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn nothing_is_passed_on_after_an_error() {
+        let (mut chunks, mut out) = (Chunks::new(true), VecDeque::new());
+        for line in [&b"x\r\n"[..], b"1\r\n", b""] {
+            assert_eq!(chunks.take(Bytes::from_static(line), &mut out), Err(Broken::Line));
+        }
+        assert!(out.is_empty());
+    }
+}

@@ -1,0 +1,84 @@
+//! How long the node waits for a client that sends or takes bytes slowly.
+//!
+//! A time budget runs down while the node waits, and each byte that passes restores some of it. So a client
+//! is given up that pauses for too long, and also one that is slower than the least speed for long. Time in
+//! which the node does not wait for the client, because its disks or another upload keep it busy, does not
+//! count.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+#[derive(Debug)]
+pub struct RateTimeout {
+    most: Duration,
+    /// As many bytes give back a second.
+    rate_min: u64,
+    left: Duration,
+    waiting_since: Option<Instant>,
+}
+
+impl RateTimeout {
+    /// `most`: the longest wait for one byte. `rate_min`: the least speed, in bytes per second.
+    pub fn new(most: Duration, rate_min: u64) -> RateTimeout {
+        RateTimeout { most, rate_min, left: most, waiting_since: None }
+    }
+
+    /// Begins to wait, if it has not begun yet. Returns the deadline.
+    pub fn waits(&mut self, now: Instant) -> Option<Instant> {
+        if self.waiting_since.is_some() {
+            return None;
+        }
+        self.waiting_since = Some(now);
+        Some(now + self.left)
+    }
+
+    /// Ends the wait, if there is one, because so many bytes were sent or taken.
+    pub fn passed(&mut self, bytes: usize, now: Instant) {
+        if let Some(since) = self.waiting_since.take() {
+            self.left = self.left.saturating_sub(now - since);
+        }
+        let regained = Duration::from_millis(1_000 * bytes as u64 / self.rate_min);
+        self.left = (self.left + regained).min(self.most);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MOST: Duration = Duration::from_secs(60);
+
+    /// After how many seconds a client is given up that passes so many bytes at once, every so many seconds.
+    fn given_up_after(rate_min: u64, bytes: usize, every_s: u64) -> Option<u64> {
+        let begun = Instant::now();
+        let mut timeout = RateTimeout::new(MOST, rate_min);
+        (every_s..3_600).step_by(every_s as usize).find_map(|second| {
+            let until = timeout.waits(begun + Duration::from_secs(second - every_s)).unwrap();
+            let now = begun + Duration::from_secs(second);
+            timeout.passed(bytes, now);
+            (until <= now).then(|| (until - begun).as_secs())
+        })
+    }
+
+    #[test]
+    fn a_client_that_trickles_is_given_up_and_a_slow_one_is_not() {
+        assert_eq!(given_up_after(1_024, 0, 1), Some(60), "silence");
+        assert_eq!(given_up_after(1_024, 1, 59), Some(60), "a byte a minute");
+        assert_eq!(given_up_after(1_024, 512, 1), Some(119), "half of the least speed");
+        assert_eq!(given_up_after(1_024, 1_024, 1), None);
+        assert_eq!(given_up_after(1_024, 59 << 10, 59), None, "weak radio: much at a time, and long pauses");
+        assert_eq!(given_up_after(1_024, 1 << 20, 61), Some(60), "a lot does not buy a longer silence");
+        assert_eq!(given_up_after(16 << 10, 128 << 10, 25), Some(84), "a third of the least speed");
+    }
+
+    #[test]
+    fn the_clients_speed_counts_only_while_the_node_waits() {
+        let begun = Instant::now();
+        let mut timeout = RateTimeout::new(MOST, 1_024);
+        timeout.waits(begun);
+        timeout.passed(1, begun + Duration::from_secs(10));
+        let later = begun + Duration::from_secs(1_000);
+        assert_eq!(timeout.waits(later), Some(later + Duration::from_secs(50)));
+    }
+}

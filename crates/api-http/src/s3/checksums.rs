@@ -1,0 +1,275 @@
+//! Takes in the body of a request and compares it with what the client has said about it: its length, its MD5
+//! and checksums, which come before the body or after it.
+
+use hyper::{
+    HeaderMap,
+    header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderName, HeaderValue, TRANSFER_ENCODING},
+};
+use s3s::{
+    S3Result, TrailingHeaders,
+    checksum::ChecksumHasher,
+    dto::{Checksum, StreamingBlob},
+    s3_error,
+};
+use store::{Upload, Uploaded};
+use tokio_stream::StreamExt as _;
+
+use super::{errors::broken_body, headers::CHECKSUM};
+use crate::errors::to_s3;
+
+struct Algorithm {
+    header: &'static str,
+    begin: fn(&mut ChecksumHasher),
+    sum: fn(&Checksum) -> Option<&String>,
+}
+
+static ALGORITHMS: [Algorithm; 5] = [
+    Algorithm {
+        header: "x-amz-checksum-crc32",
+        begin: |hasher| hasher.crc32 = Some(Default::default()),
+        sum: |sums| sums.checksum_crc32.as_ref(),
+    },
+    Algorithm {
+        header: "x-amz-checksum-crc32c",
+        begin: |hasher| hasher.crc32c = Some(Default::default()),
+        sum: |sums| sums.checksum_crc32c.as_ref(),
+    },
+    Algorithm {
+        header: "x-amz-checksum-crc64nvme",
+        begin: |hasher| hasher.crc64nvme = Some(Default::default()),
+        sum: |sums| sums.checksum_crc64nvme.as_ref(),
+    },
+    Algorithm {
+        header: "x-amz-checksum-sha1",
+        begin: |hasher| hasher.sha1 = Some(Default::default()),
+        sum: |sums| sums.checksum_sha1.as_ref(),
+    },
+    Algorithm {
+        header: "x-amz-checksum-sha256",
+        begin: |hasher| hasher.sha256 = Some(Default::default()),
+        sum: |sums| sums.checksum_sha256.as_ref(),
+    },
+];
+
+/// Headers that begin like those of checksums and have none.
+const ABOUT_CHECKSUMS: [&str; 3] = ["x-amz-checksum-algorithm", "x-amz-checksum-mode", "x-amz-checksum-type"];
+/// What a client says of a body that comes in chunks.
+const CHUNKED: &str = "STREAMING-";
+
+/// A checksum that was sent or announced, and that nothing here can compute. A client that sends one relies
+/// on it being compared.
+pub fn uncheckable(headers: &HeaderMap) -> Option<String> {
+    let sent = headers.keys().map(HeaderName::as_str);
+    let sent = sent.filter(|name| name.starts_with(CHECKSUM) && !ABOUT_CHECKSUMS.contains(name));
+    let later = headers.get_all("x-amz-trailer").into_iter();
+    let later: Vec<_> = later.map(|names| String::from_utf8_lossy(names.as_bytes())).collect();
+    let later =
+        later.iter().flat_map(|names| names.split(',')).map(str::trim).filter(|name| !name.is_empty());
+    let is_known = |name: &str| ALGORITHMS.iter().any(|known| known.header.eq_ignore_ascii_case(name));
+    sent.chain(later).find(|name| !is_known(name)).map(str::to_owned)
+}
+
+/// Checksums that a client has sent or will send, as a hash over the bytes that they are of.
+pub struct Sums {
+    hasher: ChecksumHasher,
+    /// Each with its value, unless that comes after the body.
+    announced: Vec<(&'static Algorithm, Option<String>)>,
+}
+
+impl Sums {
+    pub fn of(headers: &HeaderMap) -> Sums {
+        let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+        let later = text("x-amz-trailer").unwrap_or_default();
+        let mut sums = Sums { hasher: ChecksumHasher::default(), announced: Vec::new() };
+        for algorithm in &ALGORITHMS {
+            let value = text(algorithm.header);
+            let comes_later = later.split(',').any(|name| name.trim().eq_ignore_ascii_case(algorithm.header));
+            if value.is_some() || comes_later {
+                (algorithm.begin)(&mut sums.hasher);
+                sums.announced.push((algorithm, value.map(str::to_owned)));
+            }
+        }
+        sums
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.announced.is_empty()
+    }
+
+    pub fn update(&mut self, bytes: &[u8]) {
+        self.hasher.update(bytes);
+    }
+
+    /// The checksums as headers, if all are right. `trailers`: the headers that came after the body.
+    pub fn check(self, trailers: Option<&HeaderMap>) -> S3Result<Vec<(String, String)>> {
+        let found = self.hasher.finalize();
+        let mut checked = Vec::new();
+        for (Algorithm { header, sum, .. }, value) in self.announced {
+            let trailer = || Some(trailers?.get(*header)?.to_str().ok()?.to_owned());
+            let Some(sent) = value.or_else(trailer) else {
+                return Err(s3_error!(InvalidRequest, "{header} was announced and did not come"));
+            };
+            if sum(&found) != Some(&sent) {
+                return Err(s3_error!(BadDigest, "the bytes received do not have the {header} sent"));
+            }
+            checked.push(((*header).to_owned(), sent));
+        }
+        if !checked.is_empty() {
+            checked.push(("x-amz-checksum-type".into(), "FULL_OBJECT".into()));
+        }
+        Ok(checked)
+    }
+}
+
+/// What a client has said about the body that it sends.
+pub struct Promise {
+    pub length: Option<u64>,
+    md5: Option<String>,
+    sums: Sums,
+    trailers: Option<TrailingHeaders>,
+}
+
+impl Promise {
+    /// `trailers`: present if the body comes in chunks. Then the length of the request is not that of the
+    /// value.
+    ///
+    /// An error if the body is not the whole value, or not the value as it is. It would replace one that is.
+    pub fn of(headers: &HeaderMap, trailers: Option<TrailingHeaders>) -> S3Result<Promise> {
+        if headers.contains_key(CONTENT_RANGE) {
+            return Err(s3_error!(
+                InvalidRequest,
+                "an upload cannot be resumed (Content-Range): send the whole file; with curl, leave out -C"
+            ));
+        }
+        let payload = headers.get("x-amz-content-sha256").map(HeaderValue::as_bytes).unwrap_or_default();
+        if trailers.is_none() && payload.starts_with(CHUNKED.as_bytes()) {
+            return Err(s3_error!(
+                InvalidRequest,
+                "a chunked body (x-amz-content-sha256: STREAMING-...) must be signed; send it whole"
+            ));
+        }
+        if !headers.contains_key(CONTENT_LENGTH) && !headers.contains_key(TRANSFER_ENCODING) {
+            return Err(s3_error!(
+                MissingContentLength,
+                "the request has no file in it; with curl, use -T FILE. An empty file needs Content-Length: 0"
+            ));
+        }
+        let length = match trailers {
+            Some(_) => headers.get("x-amz-decoded-content-length"),
+            None => headers.get(CONTENT_LENGTH),
+        };
+        Ok(Promise {
+            length: length.and_then(|length| length.to_str().ok()?.parse().ok()),
+            md5: headers.get("content-md5").map(|md5| String::from_utf8_lossy(md5.as_bytes()).into_owned()),
+            sums: Sums::of(headers),
+            trailers,
+        })
+    }
+}
+
+/// Takes in a body of any length. Returns also the checksums that it was compared with, as headers.
+pub async fn receive(
+    mut upload: Upload,
+    body: Option<StreamingBlob>,
+    mut promise: Promise,
+) -> S3Result<(Uploaded, Vec<(String, String)>)> {
+    let mut size = 0;
+    if let Some(mut body) = body {
+        while let Some(bytes) = body.next().await {
+            let bytes = bytes.map_err(|error| broken_body(&error))?;
+            size += bytes.len() as u64;
+            promise.sums.update(&bytes);
+            upload.write(bytes).await.map_err(to_s3)?;
+        }
+    }
+    if promise.length.is_some_and(|length| length != size) {
+        return Err(s3_error!(IncompleteBody, "{size} bytes came, and not as many as announced"));
+    }
+    let trailers = promise.trailers.and_then(|trailers| trailers.take());
+    let checked = promise.sums.check(trailers.as_ref())?;
+    let received = upload.finish(None).await.map_err(to_s3)?;
+    if promise.md5.is_some_and(|sent| sent != base64(&received.md5())) {
+        return Err(s3_error!(BadDigest, "the bytes received do not have the MD5 sent"));
+    }
+    Ok((received, checked))
+}
+
+fn base64(bytes: &[u8]) -> String {
+    use base64::{Engine as _, engine::general_purpose::STANDARD};
+    STANDARD.encode(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use s3s::S3ErrorCode;
+
+    use super::*;
+
+    /// The CRC32 of "hello world".
+    const CRC32: &str = "DUoRhQ==";
+
+    fn map(pairs: &[(&'static str, &str)]) -> HeaderMap {
+        let mut headers = HeaderMap::new();
+        for (name, value) in pairs {
+            headers.insert(*name, value.parse().unwrap());
+        }
+        headers
+    }
+
+    fn check(sent: &[(&'static str, &str)], later: &[(&'static str, &str)]) -> Result<usize, S3ErrorCode> {
+        let mut sums = Sums::of(&map(sent));
+        sums.update(b"hello ");
+        sums.update(b"world");
+        sums.check(Some(&map(later))).map(|checked| checked.len()).map_err(|error| error.code().clone())
+    }
+
+    #[test]
+    fn a_checksum_comes_before_the_body_or_after_it() {
+        assert_eq!(check(&[], &[]), Ok(0));
+        assert_eq!(check(&[("x-amz-checksum-crc32", CRC32)], &[]), Ok(2));
+        let later = [("x-amz-checksum-crc32", CRC32)];
+        assert_eq!(check(&[("x-amz-trailer", "x-amz-checksum-crc32")], &later), Ok(2));
+    }
+
+    #[test]
+    fn a_wrong_or_missing_checksum_is_an_error() {
+        assert_eq!(check(&[("x-amz-checksum-crc32", "AAAAAA==")], &[]), Err(S3ErrorCode::BadDigest));
+        assert_eq!(check(&[("x-amz-checksum-sha1", CRC32)], &[]), Err(S3ErrorCode::BadDigest));
+        let announced = [("x-amz-trailer", "x-amz-checksum-crc32")];
+        assert_eq!(check(&announced, &[("x-amz-checksum-crc32", "x")]), Err(S3ErrorCode::BadDigest));
+        assert_eq!(check(&announced, &[]), Err(S3ErrorCode::InvalidRequest));
+    }
+
+    #[test]
+    fn a_checksum_that_nobody_compares_is_noticed() {
+        for name in ["sha512", "md5", "xxhash64"].map(|name| format!("x-amz-checksum-{name}")) {
+            let headers = [(HeaderName::try_from(&name).unwrap(), HeaderValue::from_static("AA=="))];
+            assert_eq!(uncheckable(&headers.into_iter().collect()), Some(name.clone()));
+            let later = format!("X-Amz-Checksum-CRC32, {name}");
+            assert_eq!(uncheckable(&map(&[("x-amz-trailer", &later)])), Some(name));
+        }
+        let known = [
+            ("x-amz-checksum-sha256", "AA=="),
+            ("x-amz-checksum-algorithm", "SHA256"),
+            ("x-amz-checksum-mode", "ENABLED"),
+            ("x-amz-checksum-type", "FULL_OBJECT"),
+            ("x-amz-trailer", "x-amz-checksum-crc64nvme"),
+        ];
+        assert_eq!(uncheckable(&map(&known)), None);
+    }
+
+    #[test]
+    fn partial_body_is_rejected() {
+        let refusal = |headers: &[(&'static str, &str)], trailers| {
+            Promise::of(&map(headers), trailers).err().map(|error| error.code().clone())
+        };
+        assert_eq!(refusal(&[("content-length", "0")], None), None);
+        assert_eq!(refusal(&[("transfer-encoding", "chunked")], None), None);
+        assert_eq!(refusal(&[], None), Some(S3ErrorCode::MissingContentLength));
+        let resumed = [("content-length", "6"), ("content-range", "bytes 4-9/10")];
+        assert_eq!(refusal(&resumed, None), Some(S3ErrorCode::InvalidRequest));
+        let chunks =
+            [("content-length", "6"), ("x-amz-content-sha256", "STREAMING-UNSIGNED-PAYLOAD-TRAILER")];
+        assert_eq!(refusal(&chunks, None), Some(S3ErrorCode::InvalidRequest));
+    }
+}

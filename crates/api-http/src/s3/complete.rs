@@ -1,0 +1,255 @@
+//! Completes an upload in parts.
+//!
+//! Released clients check a large value against the hash of the whole, so the parts are read once to compute
+//! it. Then one entry of the log makes them the value of the key, if the upload is still as it was read.
+//!
+//! This may take minutes. It goes on if the client disconnects, and a client that asks again hears how it
+//! ended.
+
+use std::time::Duration;
+
+use hyper::HeaderMap;
+use md5::{Digest as _, Md5};
+use s3s::{
+    S3Error, S3Request, S3Response, S3Result,
+    dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, CompletedPart, ETag},
+    s3_error,
+};
+use store::{Access, Error, Handle, HeadValue, Key, Multipart, PARTS_MAX, Part, Value};
+use tokio::time::timeout;
+use tokio_stream::StreamExt as _;
+
+use super::{
+    access::object_key,
+    checksums::Sums,
+    conditions::{Demand, listed_etag},
+    errors::conflict,
+    objects::TRIES_MAX,
+};
+use crate::errors::to_s3;
+
+/// All parts but the last are at least this large, as S3 has it.
+const PART_MIN_BYTES: u64 = 5 << 20;
+/// After this time the answer begins, with a status of success and white space, so that the client keeps
+/// waiting. An error can then only be reported in the body, which not all clients read.
+const ANSWER_AFTER_MS: u64 = 20_000;
+
+pub async fn complete(
+    store: &Handle,
+    request: S3Request<CompleteMultipartUploadInput>,
+) -> S3Result<S3Response<CompleteMultipartUploadOutput>> {
+    let input = &request.input;
+    let key = object_key(&input.bucket, &input.key)?;
+    let is_of_whole = request.headers.get("x-amz-checksum-type").is_some_and(|kind| kind == "FULL_OBJECT");
+    let completion = Completion {
+        store: store.clone(),
+        demand: Demand::of(&request.headers, store, &key)?,
+        key,
+        bucket: input.bucket.clone(),
+        name: input.key.clone(),
+        id: input.upload_id.clone(),
+        wanted: input.multipart_upload.clone().and_then(|upload| upload.parts).unwrap_or_default(),
+        size: input.mpu_object_size,
+        headers: if is_of_whole { request.headers.clone() } else { HeaderMap::new() },
+    };
+    let mut task = tokio::spawn(async move { completion.run().await });
+    match timeout(Duration::from_millis(ANSWER_AFTER_MS), &mut task).await {
+        Ok(done) => Ok(S3Response::new(done.map_err(S3Error::internal_error)??)),
+        Err(_) => {
+            let rest = async move { task.await.map_err(S3Error::internal_error)? };
+            let output = CompleteMultipartUploadOutput { future: Some(Box::pin(rest)), ..Default::default() };
+            Ok(S3Response::new(output))
+        }
+    }
+}
+
+struct Completion {
+    store: Handle,
+    bucket: String,
+    name: String,
+    key: Key,
+    id: String,
+    demand: Demand,
+    /// The parts that the client lists.
+    wanted: Vec<CompletedPart>,
+    size: Option<i64>,
+    /// Those of the request, if they have a checksum of the whole. By default it is one of the parts'
+    /// checksums, and the parts were checked when they came.
+    headers: HeaderMap,
+}
+
+impl Completion {
+    async fn run(&self) -> S3Result<CompleteMultipartUploadOutput> {
+        let mut read: Option<(Vec<Part>, [u8; 32])> = None;
+        for _ in 0..TRIES_MAX {
+            // The upload is read before its parts: if one of them changes in between, the upload shows it.
+            let upload = match self.store.multipart(Access::Add, &self.id, &self.key).await {
+                Err(Error::NoUpload) => return self.earlier().await.map_err(to_s3),
+                upload => upload.map_err(to_s3)?,
+            };
+            let uploaded = self.store.parts(&upload, 0, PARTS_MAX.into()).await.map_err(to_s3)?;
+            let parts = chosen(&self.wanted, &uploaded)?;
+            let size: u64 = parts.iter().map(|part| part.size).sum();
+            if self.size.is_some_and(|said| said as u64 != size) {
+                return Err(s3_error!(InvalidRequest, "the parts have {size} bytes together"));
+            }
+            let condition = self.demand.condition(&self.store, &self.bucket, &self.key).await?;
+            let hash = match read.take() {
+                Some((same, hash)) if same == parts => hash,
+                _ => self.hash(&upload, &parts).await?,
+            };
+            let etag = etag_of(&parts);
+            match self.store.complete_multipart(&upload, &parts, hash, etag, condition).await {
+                Ok(_) => {
+                    return Ok(self.answer(ETag::Strong(format!("{}-{}", hex::encode(etag), parts.len()))));
+                }
+                Err(Error::ConditionFalse(_) | Error::SourceChanged | Error::NoUpload) => {
+                    read = Some((parts, hash))
+                }
+                Err(error) => return Err(to_s3(error)),
+            }
+        }
+        Err(conflict())
+    }
+
+    fn answer(&self, etag: ETag) -> CompleteMultipartUploadOutput {
+        CompleteMultipartUploadOutput {
+            bucket: Some(self.bucket.clone()),
+            key: Some(self.name.clone()),
+            location: Some(format!("/{}/{}", self.bucket, self.name)),
+            e_tag: Some(etag),
+            ..Default::default()
+        }
+    }
+
+    /// After a lost answer, a client completes the upload again. It is gone by then, and the object names it.
+    async fn earlier(&self) -> store::Result<CompleteMultipartUploadOutput> {
+        let upload = self.store.upload_ids().await?.number(&self.id).ok_or(Error::NoUpload)?;
+        let head = self.store.existing(&self.key).await?;
+        let head = head.filter(|head| matches!(&head.value, HeadValue::Whole(value) if names(value, upload)));
+        head.as_ref().and_then(listed_etag).map(|etag| self.answer(etag)).ok_or(Error::NoUpload)
+    }
+
+    /// The hash of these parts together. That of a single one is known.
+    async fn hash(&self, upload: &Multipart, parts: &[Part]) -> S3Result<[u8; 32]> {
+        let mut sums = Sums::of(&self.headers);
+        if let [only] = parts
+            && sums.is_empty()
+        {
+            return Ok(only.hash);
+        }
+        let mut chunks = self.store.download_parts(upload, parts).await.map_err(to_s3)?;
+        let mut hasher = blake3::Hasher::new();
+        while let Some(chunk) = chunks.next().await {
+            let chunk = chunk.map_err(to_s3)?;
+            hasher.update(&chunk);
+            sums.update(&chunk);
+        }
+        sums.check(None)?;
+        Ok(hasher.finalize().into())
+    }
+}
+
+fn names(value: &Value, upload: u64) -> bool {
+    matches!(value, Value::Parts { list, .. } if *list == upload)
+}
+
+/// The parts that the client lists, if they are those that were uploaded.
+fn chosen(wanted: &[CompletedPart], uploaded: &[Part]) -> S3Result<Vec<Part>> {
+    let mut chosen: Vec<Part> = Vec::with_capacity(wanted.len());
+    for part in wanted {
+        let number = part.part_number.unwrap_or_default();
+        if chosen.last().is_some_and(|last| i32::from(last.number) >= number) {
+            return Err(s3_error!(InvalidPartOrder, "the parts are not in the order of their numbers"));
+        }
+        let is_same = |known: &&Part| {
+            part.e_tag.as_ref().is_some_and(|etag| etag.value().eq_ignore_ascii_case(&hex::encode(known.md5)))
+        };
+        let index = uploaded.binary_search_by_key(&number, |known| known.number.into());
+        match index.ok().map(|at| &uploaded[at]).filter(is_same) {
+            Some(known) => chosen.push(*known),
+            None => {
+                return Err(s3_error!(InvalidPart, "part {number} was not uploaded, or has another ETag"));
+            }
+        }
+    }
+    match chosen.split_last() {
+        None => Err(s3_error!(InvalidRequest, "an upload has at least one part")),
+        Some((_, others)) if others.iter().any(|part| part.size < PART_MIN_BYTES) => {
+            Err(s3_error!(EntityTooSmall, "every part but the last has at least {PART_MIN_BYTES} bytes"))
+        }
+        Some(_) => Ok(chosen),
+    }
+}
+
+fn etag_of(parts: &[Part]) -> [u8; 16] {
+    let mut md5 = Md5::new();
+    parts.iter().for_each(|part| md5.update(part.md5));
+    md5.finalize().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use s3s::S3ErrorCode;
+    use store::WallTime;
+
+    use super::*;
+
+    const LARGE: u64 = PART_MIN_BYTES;
+
+    fn uploaded(sizes: &[(u16, u64)]) -> Vec<Part> {
+        let part = |&(number, size): &(u16, u64)| Part {
+            number,
+            hash: [0; 32],
+            size,
+            md5: [number as u8; 16],
+            at: WallTime::default(),
+        };
+        sizes.iter().map(part).collect()
+    }
+
+    fn choose(numbers: &[i32], uploaded: &[Part]) -> Result<Vec<u16>, S3ErrorCode> {
+        let part = |number: &i32| CompletedPart {
+            part_number: Some(*number),
+            e_tag: Some(ETag::Strong(hex::encode([*number as u8; 16]))),
+            ..Default::default()
+        };
+        let wanted: Vec<CompletedPart> = numbers.iter().map(part).collect();
+        let chosen = chosen(&wanted, uploaded).map_err(|error| error.code().clone())?;
+        Ok(chosen.iter().map(|part| part.number).collect())
+    }
+
+    #[test]
+    fn a_client_chooses_among_the_parts_that_it_has_uploaded() {
+        let parts = uploaded(&[(1, LARGE), (2, 1), (5, LARGE), (9, 7)]);
+        assert_eq!(choose(&[1, 5, 9], &parts), Ok(vec![1, 5, 9]));
+        assert_eq!(choose(&[2], &parts), Ok(vec![2]));
+        assert_eq!(choose(&[1, 3], &parts), Err(S3ErrorCode::InvalidPart));
+        assert_eq!(choose(&[5, 1], &parts), Err(S3ErrorCode::InvalidPartOrder));
+        assert_eq!(choose(&[1, 1], &parts), Err(S3ErrorCode::InvalidPartOrder));
+        assert_eq!(choose(&[1, 2, 9], &parts), Err(S3ErrorCode::EntityTooSmall));
+        assert_eq!(choose(&[], &parts), Err(S3ErrorCode::InvalidRequest));
+    }
+
+    #[test]
+    fn replaced_part_has_another_etag() {
+        let mut parts = uploaded(&[(1, LARGE)]);
+        parts[0].md5 = [7; 16];
+        assert_eq!(choose(&[1], &parts), Err(S3ErrorCode::InvalidPart));
+    }
+
+    #[test]
+    fn the_etag_is_the_md5_of_the_md5s() {
+        let parts = uploaded(&[(1, LARGE), (2, 1)]);
+        let both = [[1_u8; 16], [2; 16]].concat();
+        assert_eq!(etag_of(&parts), <[u8; 16]>::from(Md5::digest(both)));
+    }
+
+    #[test]
+    fn an_object_names_the_upload_that_made_it() {
+        let value = Value::Parts { hash: [0; 32], size: 1, list: 42 };
+        assert!(names(&value, 42));
+        assert!(!names(&value, 4));
+        assert!(!names(&Value::Inline(vec![]), 42));
+    }
+}

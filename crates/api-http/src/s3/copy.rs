@@ -1,0 +1,107 @@
+//! Copies of objects. No byte is moved: the copy refers to the same blobs.
+//!
+//! Which value is copied is decided when the copy is applied, by the revision of its source. So a copy is
+//! never half old and half new, and no collection comes between.
+
+use s3s::{
+    S3Request, S3Response, S3Result,
+    dto::{CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopySource, MetadataDirective},
+    s3_error,
+};
+use store::{About, Access, Error, Handle, Key, Object, Record, now, optional};
+
+use super::{
+    access::{may, no_version, object_key},
+    conditions::{Conditions, Demand, Verdict, date, etag, written},
+    errors::conflict,
+    headers::{checksum, kept},
+    objects::TRIES_MAX,
+};
+use crate::errors::to_s3;
+
+/// A copy onto the object itself only changes its headers; so programs set the time of a file.
+pub async fn copy(
+    store: &Handle,
+    request: S3Request<CopyObjectInput>,
+) -> S3Result<S3Response<CopyObjectOutput>> {
+    let (input, headers) = (&request.input, &request.headers);
+    let key = object_key(&input.bucket, &input.key)?;
+    let demand = Demand::of(headers, store, &key)?;
+    let from = source_key(store, &input.copy_source)?;
+    let is_new =
+        input.metadata_directive.as_ref().map(MetadataDirective::as_str) == Some(MetadataDirective::REPLACE);
+    let new = if is_new { Some(kept(headers, request.credentials.is_some())?) } else { None };
+    let conditions = Conditions::of(headers, "x-amz-copy-source-")?;
+    for _ in 0..TRIES_MAX {
+        let condition = demand.condition(store, &input.bucket, &key).await?;
+        let source = source(store, &from, &key, &conditions).await?;
+        let about = about(&source.record, new.as_ref());
+        let result = CopyObjectResult {
+            e_tag: Some(etag(&source.record)),
+            last_modified: Some(date(about.written)),
+            ..Default::default()
+        };
+        match store.copy(&source, key.clone(), condition, about).await {
+            Ok(_) => {
+                let output = CopyObjectOutput { copy_object_result: Some(result), ..Default::default() };
+                return Ok(S3Response::new(output));
+            }
+            Err(Error::ConditionFalse(_) | Error::SourceChanged) => {}
+            Err(error) => return Err(to_s3(error)),
+        }
+    }
+    Err(conflict())
+}
+
+/// What is known of a copy: the same as of its source, or what the client says instead. The bytes are
+/// the same, and so are their checksum and ETag.
+fn about(source: &Record, new: Option<&Vec<(String, String)>>) -> About {
+    let old = source.about.clone().unwrap_or_default();
+    let headers = match new {
+        Some(new) => new.iter().chain(checksum(&old)).cloned().collect(),
+        None => old.headers.clone(),
+    };
+    About { written: now(), etag: old.etag, headers }
+}
+
+/// The key of the object to copy. Fails if the client may not read it.
+pub fn source_key(store: &Handle, source: &CopySource) -> S3Result<Key> {
+    let CopySource::Bucket { bucket, key, version_id } = source else {
+        return Err(s3_error!(NotImplemented, "the source of a copy is a bucket and a key"));
+    };
+    no_version(version_id.as_deref())?;
+    let key = object_key(bucket, key)?;
+    may(store, Access::Read, &key).map(|()| key)
+}
+
+/// The source of a copy as it is now, if it meets the conditions.
+pub async fn source(store: &Handle, from: &Key, to: &Key, conditions: &Conditions) -> S3Result<Object> {
+    let source = optional(store.copy_source(from, to).await).map_err(to_s3)?;
+    let source = source.ok_or_else(|| s3_error!(NoSuchKey, "there is no object to copy"))?;
+    match conditions.judge(&etag(&source.record), written(source.record.about.as_ref())) {
+        Verdict::Fine => Ok(source),
+        _ => Err(s3_error!(PreconditionFailed, "the object to copy is not as demanded")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use store::{Etag, Value};
+
+    use super::*;
+
+    #[test]
+    fn a_copy_with_new_headers_keeps_what_follows_from_the_bytes() {
+        let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
+        let headers = vec![pair("content-type", "text/plain"), pair("x-amz-checksum-crc32", "AAAAAA==")];
+        let known = About { headers, etag: Etag::Md5([1; 16]), ..About::default() };
+        let value = Value::Blob { hash: [2; 32], size: 3 };
+        let source =
+            Record { created: 1, modified: 1, expires: None, value, about: Some(known.clone()), ordinal: 0 };
+        assert_eq!(about(&source, None).headers, known.headers);
+        let new = vec![pair("x-amz-meta-mtime", "1.5")];
+        let copy = about(&source, Some(&new));
+        assert_eq!(copy.headers, [new[0].clone(), known.headers[1].clone()]);
+        assert_eq!(copy.etag, known.etag);
+    }
+}

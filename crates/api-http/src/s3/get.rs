@@ -1,0 +1,302 @@
+//! Calls that read an object.
+
+use std::{
+    pin::Pin,
+    task::{Context, Poll},
+};
+
+use bytes::Bytes;
+use hyper::{
+    HeaderMap, Uri,
+    header::{ETAG, HeaderValue, IF_RANGE, RANGE},
+};
+use s3s::{
+    S3Request, S3Response, S3Result, StdError,
+    dto::{
+        ETag, GetObjectInput, GetObjectOutput, GetObjectTaggingInput, GetObjectTaggingOutput,
+        HeadObjectInput, HeadObjectOutput, Range, StreamingBlob, Timestamp,
+    },
+    s3_error,
+    stream::{ByteStream, RemainingLength},
+};
+use store::{Download, Handle, Object};
+use tokio_stream::{Stream, StreamExt as _};
+
+use super::{
+    access::{no_version, object_key},
+    conditions::{Conditions, Verdict, date, etag, written},
+    headers::{KEPT, served},
+    lifecycle::expiration,
+};
+use crate::errors::to_s3;
+
+pub async fn get(
+    store: &Handle,
+    request: S3Request<GetObjectInput>,
+) -> S3Result<S3Response<GetObjectOutput>> {
+    let input = &request.input;
+    no_version(input.version_id.as_deref())?;
+    let wanted =
+        Wanted { part: input.part_number, range: range(&request.headers), headers: &request.headers };
+    let found = look(store, &input.bucket, &input.key, wanted).await?;
+    let body = match found.span.length {
+        0 => None,
+        length => Some(open(store, &found.object, found.span.start, length).await?),
+    };
+    let output = GetObjectOutput {
+        body: body.map(StreamingBlob::new),
+        accept_ranges: Some("bytes".into()),
+        content_length: Some(found.span.length as i64),
+        content_range: found.span.header(),
+        e_tag: Some(found.etag),
+        expiration: found.expiration,
+        last_modified: Some(found.date),
+        parts_count: found.parts,
+        ..Default::default()
+    };
+    Ok(S3Response::with_headers(output, without_replaced(found.headers, &request.uri)))
+}
+
+pub async fn head(
+    store: &Handle,
+    request: S3Request<HeadObjectInput>,
+) -> S3Result<S3Response<HeadObjectOutput>> {
+    let input = &request.input;
+    no_version(input.version_id.as_deref())?;
+    // A range is of what is sent, and here nothing is.
+    let wanted = Wanted { part: input.part_number, range: None, headers: &request.headers };
+    let found = look(store, &input.bucket, &input.key, wanted).await?;
+    let output = HeadObjectOutput {
+        accept_ranges: Some("bytes".into()),
+        content_length: Some(found.span.length as i64),
+        content_range: found.span.header(),
+        e_tag: Some(found.etag),
+        expiration: found.expiration,
+        last_modified: Some(found.date),
+        parts_count: found.parts,
+        ..Default::default()
+    };
+    Ok(S3Response::with_headers(output, found.headers))
+}
+
+/// Objects have no tags. `aws` asks for them before it copies a large object.
+pub async fn tags(
+    store: &Handle,
+    request: S3Request<GetObjectTaggingInput>,
+) -> S3Result<S3Response<GetObjectTaggingOutput>> {
+    let input = &request.input;
+    no_version(input.version_id.as_deref())?;
+    let key = object_key(&input.bucket, &input.key)?;
+    store.head(&key).await.map_err(to_s3)?;
+    Ok(S3Response::new(GetObjectTaggingOutput::default()))
+}
+
+/// Headers that the URL replaces (`response-content-type` and others) are left to `s3s`. No URL takes
+/// away those that protect the viewer.
+fn without_replaced(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
+    for pair in uri.query().unwrap_or_default().split('&') {
+        let name = pair.strip_prefix("response-").and_then(|pair| pair.split_once('='));
+        if let Some((name, _)) = name.filter(|(name, _)| KEPT.contains(name)) {
+            headers.remove(name);
+        }
+    }
+    headers
+}
+
+/// What a client wants of an object.
+struct Wanted<'a> {
+    part: Option<i32>,
+    range: Option<Range>,
+    headers: &'a HeaderMap,
+}
+
+struct Found {
+    object: Object,
+    etag: ETag,
+    date: Timestamp,
+    expiration: Option<String>,
+    span: Span,
+    /// How many parts the object has, if one of them was asked for.
+    parts: Option<i32>,
+    headers: HeaderMap,
+}
+
+/// The bytes of a value that are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Span {
+    start: u64,
+    length: u64,
+    /// Size of the whole value, if the client has asked for a part of it.
+    of: Option<u64>,
+}
+
+impl Span {
+    fn header(&self) -> Option<String> {
+        let Span { start, length, of } = *self;
+        of.map(|size| format!("bytes {start}-{}/{size}", start + length - 1))
+    }
+}
+
+/// The range that a client asks for. HTTP lets a server ignore those that it does not know; here these are
+/// several at once, other units than bytes, and what cannot be read. Then the client gets the whole object.
+fn range(headers: &HeaderMap) -> Option<Range> {
+    Range::parse(headers.get(RANGE)?.to_str().ok()?).ok()
+}
+
+/// An empty value has no range. Its last bytes are all that there is of it.
+fn span(range: Option<Range>, size: u64) -> S3Result<Span> {
+    let whole = Span { start: 0, length: size, of: None };
+    match range.map(|range| range.check(size)).transpose()? {
+        Some(range) if !range.is_empty() => {
+            Ok(Span { start: range.start, length: range.end - range.start, of: Some(size) })
+        }
+        _ => Ok(whole),
+    }
+}
+
+/// Part `number` of a value whose parts have these sizes. They are counted from 1, whatever numbers they had
+/// when they were uploaded.
+fn part(number: i32, sizes: &[u64]) -> S3Result<Span> {
+    let before = usize::try_from(number).ok().and_then(|number| number.checked_sub(1));
+    let Some((before, length)) = before.and_then(|before| Some((before, *sizes.get(before)?))) else {
+        return Err(s3_error!(InvalidRange, "the object has no part {number}"));
+    };
+    let size = sizes.iter().sum();
+    Ok(Span { start: sizes[..before].iter().sum(), length, of: (length > 0).then_some(size) })
+}
+
+async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S3Result<Found> {
+    let object = store.get(&object_key(bucket, name)?).await.map_err(to_s3)?;
+    let record = &object.record;
+    let (etag, written) = (etag(record), written(record.about.as_ref()));
+    match Conditions::of(wanted.headers, "")?.judge(&etag, written) {
+        Verdict::Fine => {}
+        Verdict::NotModified => return Err(not_modified(&etag)),
+        Verdict::Failed => return Err(s3_error!(PreconditionFailed, "the object is not as demanded")),
+    }
+    let range = wanted.range.filter(|_| goes_on(wanted.headers, &etag));
+    let (span, parts) = match wanted.part {
+        Some(_) if wanted.range.is_some() => {
+            return Err(s3_error!(InvalidRequest, "a part and a range cannot be asked for together"));
+        }
+        Some(number) => {
+            let sizes = store.part_sizes(&object).await.map_err(to_s3)?;
+            (part(number, &sizes)?, (sizes.len() > 1).then_some(sizes.len() as i32))
+        }
+        None => (span(range, record.meta().size)?, None),
+    };
+    // A checksum is one of the whole value, and clients compare it with what they get.
+    let mode = wanted.headers.get("x-amz-checksum-mode").map(HeaderValue::as_bytes);
+    let with_checksum = span.of.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
+    let headers = served(record.about.as_ref(), name, with_checksum);
+    let expiration = expiration(&object.rules, record);
+    Ok(Found { etag, date: date(written), expiration, span, parts, headers, object })
+}
+
+/// Begins to read a value. It waits for the first bytes, because an error before them can still be reported.
+async fn open(store: &Handle, object: &Object, start: u64, length: u64) -> S3Result<Sending> {
+    let mut rest = store.download(object, start, length).await.map_err(to_s3)?;
+    let first = rest.next().await.transpose().map_err(to_s3)?;
+    Ok(Sending { first, rest })
+}
+
+/// With `If-Range`, a client goes on with a download. If the object is another one by now, it gets all of it.
+/// A date is not exact enough for that.
+fn goes_on(headers: &HeaderMap, etag: &ETag) -> bool {
+    let begun = headers.get(IF_RANGE).map(|begun| ETag::parse_http_header(begun.as_bytes()).ok());
+    begun.is_none_or(|begun| begun.as_ref() == Some(etag))
+}
+
+fn not_modified(etag: &ETag) -> s3s::S3Error {
+    let mut error = s3_error!(NotModified);
+    error.set_headers(etag.to_http_header().map(|etag| (ETAG, etag)).into_iter().collect());
+    error
+}
+
+/// The bytes of a value on their way to a client. If they end too early, the connection is aborted: what came
+/// must not look complete.
+struct Sending {
+    first: Option<Bytes>,
+    rest: Download,
+}
+
+impl Stream for Sending {
+    type Item = Result<Bytes, StdError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        match self.first.take() {
+            Some(first) => Poll::Ready(Some(Ok(first))),
+            None => Pin::new(&mut self.rest).poll_next(cx).map_err(Into::into),
+        }
+    }
+}
+
+impl ByteStream for Sending {
+    fn remaining_length(&self) -> RemainingLength {
+        let left = self.rest.remaining() + self.first.as_ref().map_or(0, |first| first.len() as u64);
+        usize::try_from(left).map_or_else(|_| RemainingLength::unknown(), RemainingLength::new_exact)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WHOLE: Span = Span { start: 0, length: 10, of: None };
+
+    fn asked(text: &str) -> Option<Range> {
+        range(&[(RANGE, text.parse().unwrap())].into_iter().collect())
+    }
+
+    fn found(text: &str, size: u64) -> Option<Span> {
+        span(Some(asked(text).unwrap()), size).ok()
+    }
+
+    #[test]
+    fn a_range_that_is_not_known_means_the_whole_object() {
+        assert_eq!(range(&HeaderMap::new()), None);
+        assert_eq!(asked("bytes=2-4"), Some(Range::Int { first: 2, last: Some(4) }));
+        for unknown in ["bytes=0-1,5-6", "bytes=0-1, -2", "seconds=1-2", "bytes=4-2", "bytes", ""] {
+            assert_eq!(asked(unknown), None, "{unknown}");
+        }
+    }
+
+    #[test]
+    fn a_range_is_cut_to_the_value_and_must_begin_in_it() {
+        assert_eq!(span(None, 10).unwrap(), WHOLE);
+        assert_eq!(found("bytes=2-4", 10), Some(Span { start: 2, length: 3, of: Some(10) }));
+        assert_eq!(found("bytes=8-99", 10), Some(Span { start: 8, length: 2, of: Some(10) }));
+        assert_eq!(found("bytes=-3", 10).unwrap().header().unwrap(), "bytes 7-9/10");
+        assert_eq!(found("bytes=10-", 10), None);
+        assert_eq!(found("bytes=0-", 0), None);
+        assert_eq!(found("bytes=-3", 0), Some(Span { start: 0, length: 0, of: None }));
+    }
+
+    #[test]
+    fn parts_are_counted_from_one() {
+        let sizes = [5, 5, 2];
+        assert_eq!(part(1, &sizes).unwrap(), Span { start: 0, length: 5, of: Some(12) });
+        assert_eq!(part(3, &sizes).unwrap().header().unwrap(), "bytes 10-11/12");
+        assert!(part(0, &sizes).is_err());
+        assert!(part(4, &sizes).is_err());
+        assert_eq!(part(1, &[0]).unwrap().header(), None);
+    }
+
+    #[test]
+    fn a_download_goes_on_only_with_the_same_object() {
+        let etag = ETag::Strong("abc".into());
+        let with = |begun: &str| goes_on(&[(IF_RANGE, begun.parse().unwrap())].into_iter().collect(), &etag);
+        assert!(goes_on(&HeaderMap::new(), &etag));
+        assert!(with("\"abc\""));
+        assert!(!with("\"abd\""));
+        assert!(!with("Sun, 20 Dec 2026 12:00:00 GMT"));
+    }
+
+    #[test]
+    fn url_overrides_type_but_not_security_headers() {
+        let uri = "/cams/1?response-content-type=text%2Fhtml&response-content-security-policy=x";
+        let headers = without_replaced(served(None, "1.jpg", false), &uri.parse().unwrap());
+        assert!(!headers.contains_key("content-type"));
+        assert!(headers.contains_key("content-security-policy"));
+    }
+}

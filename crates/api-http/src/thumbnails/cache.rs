@@ -1,0 +1,186 @@
+//! Finished thumbnails, and those in progress.
+//!
+//! The cache is bounded in bytes, and evicts its oldest entry first. An error is remembered for a while, so
+//! that a broken picture in a grid of many is not decoded each time that somebody looks.
+
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Mutex,
+    time::Duration,
+};
+
+use tokio::{sync::watch, time::Instant};
+
+use super::{Made, ThumbnailError};
+
+/// About a thousand thumbnails.
+const CACHE_MAX_BYTES: usize = 16 << 20;
+/// What an entry takes beside its JPEG, roughly.
+const ENTRY_BYTES: usize = 256;
+const ERROR_KEPT_MS: u64 = 600_000;
+/// Pictures that wait for their turn. A browser asks for about six at a time.
+const WAITING_MAX: usize = 32;
+
+/// BLAKE3 of the picture.
+pub type Hash = [u8; 32];
+type Awaited = watch::Receiver<Option<Made>>;
+
+pub enum Lookup {
+    Finished(Made),
+    Pending(Awaited),
+    /// Nobody has asked for it yet. The caller has it made.
+    New(Awaited),
+    /// Too many pictures wait.
+    Full,
+}
+
+#[derive(Default)]
+pub struct Cache(Mutex<Contents>);
+
+#[derive(Default)]
+struct Contents {
+    finished: HashMap<Hash, (Made, Instant)>,
+    /// The oldest is in front.
+    order: VecDeque<Hash>,
+    bytes: usize,
+    pending: HashMap<Hash, watch::Sender<Option<Made>>>,
+}
+
+impl Cache {
+    pub fn find(&self, hash: Hash, now: Instant) -> Lookup {
+        let mut contents = self.0.lock().unwrap();
+        if let Some((made, since)) = contents.finished.get(&hash) {
+            if made.is_ok() || now.duration_since(*since) < Duration::from_millis(ERROR_KEPT_MS) {
+                return Lookup::Finished(made.clone());
+            }
+            contents.remove(&hash);
+        }
+        if let Some(sender) = contents.pending.get(&hash) {
+            return Lookup::Pending(sender.subscribe());
+        }
+        if contents.pending.len() == WAITING_MAX {
+            return Lookup::Full;
+        }
+        let (sender, awaited) = watch::channel(None);
+        contents.pending.insert(hash, sender);
+        Lookup::New(awaited)
+    }
+
+    /// Forgets a pending picture if nobody waits for it any more. Returns whether that was so.
+    pub fn give_up_if_unwanted(&self, hash: &Hash) -> bool {
+        let mut contents = self.0.lock().unwrap();
+        let is_unwanted = contents.pending.get(hash).is_none_or(watch::Sender::is_closed);
+        if is_unwanted {
+            contents.pending.remove(hash);
+        }
+        is_unwanted
+    }
+
+    /// Answers all who wait. What could only not be made now is not remembered.
+    pub fn finish(&self, hash: Hash, made: Made, now: Instant) {
+        let mut contents = self.0.lock().unwrap();
+        if made != Err(ThumbnailError::Busy) {
+            contents.bytes += weight(&made);
+            contents.order.push_back(hash);
+            contents.finished.insert(hash, (made.clone(), now));
+            while contents.bytes > CACHE_MAX_BYTES {
+                let oldest = *contents.order.front().expect("bytes belong to entries");
+                contents.remove(&oldest);
+            }
+        }
+        if let Some(sender) = contents.pending.remove(&hash) {
+            sender.send_replace(Some(made));
+        }
+    }
+}
+
+impl Contents {
+    fn remove(&mut self, hash: &Hash) {
+        if let Some((made, _)) = self.finished.remove(hash) {
+            self.bytes -= weight(&made);
+            self.order.retain(|other| other != hash);
+        }
+    }
+}
+
+fn weight(made: &Made) -> usize {
+    ENTRY_BYTES + made.as_ref().map_or(0, bytes::Bytes::len)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    fn hash(number: usize) -> Hash {
+        *blake3::hash(&number.to_le_bytes()).as_bytes()
+    }
+
+    fn asked_first(cache: &Cache, hash: Hash) -> Awaited {
+        match cache.find(hash, Instant::now()) {
+            Lookup::New(awaited) => awaited,
+            _ => panic!("nobody has asked before"),
+        }
+    }
+
+    #[test]
+    fn all_who_wait_for_a_picture_get_the_same_thumbnail() {
+        let cache = Cache::default();
+        let first = asked_first(&cache, hash(1));
+        let Lookup::Pending(second) = cache.find(hash(1), Instant::now()) else { panic!("it is pending") };
+        let made = Ok(Bytes::from_static(b"small"));
+        cache.finish(hash(1), made.clone(), Instant::now());
+        assert_eq!(
+            (first.borrow().clone(), second.borrow().clone()),
+            (Some(made.clone()), Some(made.clone()))
+        );
+        let Lookup::Finished(found) = cache.find(hash(1), Instant::now()) else { panic!("it is finished") };
+        assert_eq!(found, made);
+    }
+
+    #[test]
+    fn a_broken_picture_is_remembered_for_a_while() {
+        let (cache, now) = (Cache::default(), Instant::now());
+        let _awaited = asked_first(&cache, hash(1));
+        cache.finish(hash(1), Err(thumbnails::Error::Damaged.into()), now);
+        let kept = Duration::from_millis(ERROR_KEPT_MS);
+        assert!(matches!(cache.find(hash(1), now + kept / 2), Lookup::Finished(Err(_))));
+        assert!(matches!(cache.find(hash(1), now + kept), Lookup::New(_)));
+    }
+
+    #[test]
+    fn what_could_not_be_made_now_is_tried_again() {
+        let cache = Cache::default();
+        let _awaited = asked_first(&cache, hash(1));
+        cache.finish(hash(1), Err(ThumbnailError::Busy), Instant::now());
+        asked_first(&cache, hash(1));
+    }
+
+    #[test]
+    fn only_so_many_pictures_wait_and_those_that_nobody_wants_give_way() {
+        let cache = Cache::default();
+        let mut waiting: Vec<Awaited> =
+            (0..WAITING_MAX).map(|number| asked_first(&cache, hash(number))).collect();
+        assert!(matches!(cache.find(hash(WAITING_MAX), Instant::now()), Lookup::Full));
+        assert!(!cache.give_up_if_unwanted(&hash(0)));
+        waiting.remove(0);
+        assert!(cache.give_up_if_unwanted(&hash(0)));
+        asked_first(&cache, hash(WAITING_MAX));
+    }
+
+    #[test]
+    fn oldest_thumbnails_are_evicted() {
+        let cache = Cache::default();
+        let made = Bytes::from(vec![0; CACHE_MAX_BYTES / 8]);
+        for number in 0..20 {
+            let _awaited = asked_first(&cache, hash(number));
+            cache.finish(hash(number), Ok(made.clone()), Instant::now());
+            let contents = cache.0.lock().unwrap();
+            assert!(contents.bytes <= CACHE_MAX_BYTES);
+            assert_eq!(contents.order.len(), contents.finished.len());
+        }
+        assert!(matches!(cache.find(hash(19), Instant::now()), Lookup::Finished(Ok(_))));
+        asked_first(&cache, hash(0));
+    }
+}

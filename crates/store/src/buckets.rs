@@ -1,0 +1,70 @@
+//! Buckets and their rules. Changing a bucket needs the right to change all of its keys.
+
+use node::{bucket_name::check_bucket_name, clock::now, objects::KEPT_BUCKET};
+use replica::{
+    Operation,
+    state::{Bucket, BucketChange, BucketRules},
+};
+
+use crate::{
+    error::{Error, Result, changed},
+    handle::Handle,
+    principal::Access,
+};
+
+impl Handle {
+    /// The buckets that the principal may know of.
+    pub async fn buckets(&self) -> Result<Vec<Bucket>> {
+        // An access key that only adds files still sees its bucket.
+        if !self.principal().is_limited_to_buckets() {
+            self.principal().check_any(Access::Read)?;
+        }
+        self.store.require_level(1).await?;
+        self.view(|view| view.buckets()).await
+    }
+
+    pub async fn bucket(&self, name: &str) -> Result<Bucket> {
+        let name = name.to_owned();
+        self.view(move |view| view.bucket(&name)).await
+    }
+
+    /// Returns false if the bucket exists already.
+    pub async fn create_bucket(&self, name: &str) -> Result<bool> {
+        self.check_bucket_owner(name)?;
+        check_bucket_name(name).map_err(Error::BucketName)?;
+        self.change_bucket(1, BucketChange::Make { name: name.to_owned(), at: now() }).await
+    }
+
+    /// Deletes an empty bucket.
+    pub async fn delete_bucket(&self, name: &str) -> Result<bool> {
+        self.check_bucket_owner(name)?;
+        self.change_bucket(1, BucketChange::Remove { name: name.to_owned() }).await
+    }
+
+    /// Returns false if the bucket has these rules already.
+    pub async fn set_rules(&self, name: &str, rules: BucketRules) -> Result<bool> {
+        self.check_rules(name, rules)?;
+        self.change_bucket(2, BucketChange::SetRules { name: name.to_owned(), rules, now: now() }).await
+    }
+
+    /// Sets how long the bucket keeps its values, and leaves its other rules as they are.
+    pub async fn set_retention(&self, name: &str, keep_s: Option<u64>) -> Result<bool> {
+        self.check_rules(name, BucketRules { keep_s, ..BucketRules::default() })?;
+        let before = self.bucket(name).await?.rules;
+        Ok(before.keep_s != keep_s && self.set_rules(name, BucketRules { keep_s, ..before }).await?)
+    }
+
+    pub fn check_bucket_owner(&self, name: &str) -> Result<()> {
+        self.principal().check(Access::Change, format!("{name}/").as_bytes())
+    }
+
+    fn check_rules(&self, name: &str, rules: BucketRules) -> Result<()> {
+        self.check_bucket_owner(name)?;
+        if name == KEPT_BUCKET && rules.deletes() { Err(Error::KeptBucket) } else { Ok(()) }
+    }
+
+    async fn change_bucket(&self, level: u32, change: BucketChange) -> Result<bool> {
+        self.store.require_level(level).await?;
+        changed(self.commit(Operation::Bucket(change), None).await?)
+    }
+}

@@ -1,0 +1,86 @@
+//! The bytes of a value on their way to a client.
+
+use std::{
+    pin::Pin,
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use node::{
+    error::not_executed,
+    objects::{Outgoing, outgoing},
+};
+use proto::v1::Reason;
+use replica::Value;
+use tokio::{sync::OwnedSemaphorePermit, time::timeout};
+use tokio_stream::Stream;
+
+use crate::{
+    error::Result,
+    handle::{Handle, Route},
+    read::Object,
+};
+
+/// How long a client that cannot retry waits for a permit.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A stream of chunks. It yields all bytes or ends with an error, so a truncated value never looks complete.
+pub struct Download {
+    chunks: Outgoing,
+    remaining: u64,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Handle {
+    /// Reads a range that lies within the value. A large value needs a permit until the download is dropped.
+    pub async fn download(&self, object: &Object, offset: u64, length: u64) -> Result<Download> {
+        let permit = match object.record.value {
+            Value::Inline(_) => None,
+            _ => Some(self.download_permit().await?),
+        };
+        Ok(Download::new(outgoing(self.node(), &object.record.value, offset, length).await?, length, permit))
+    }
+
+    /// Reads a complete value without a permit, for a caller that reads only one at a time.
+    pub async fn stream(&self, object: &Object) -> Result<Download> {
+        let value = &object.record.value;
+        Ok(Download::new(outgoing(self.node(), value, 0, value.size()).await?, value.size(), None))
+    }
+
+    pub(crate) async fn download_permit(&self) -> Result<OwnedSemaphorePermit> {
+        let downloads = self.store.downloads.clone();
+        let permit = match self.route {
+            Route::Direct(_) => downloads.try_acquire_owned().ok(),
+            Route::Relayed => {
+                timeout(PERMIT_TIMEOUT, downloads.acquire_owned()).await.ok().and_then(Result::ok)
+            }
+        };
+        let message = "as many downloads as allowed are in progress; try again";
+        permit.ok_or_else(|| not_executed(Reason::Overloaded, message).into())
+    }
+}
+
+impl Download {
+    pub(crate) fn new(chunks: Outgoing, length: u64, permit: Option<OwnedSemaphorePermit>) -> Download {
+        Download { chunks, remaining: length, _permit: permit }
+    }
+
+    pub fn remaining(&self) -> u64 {
+        self.remaining
+    }
+}
+
+impl Stream for Download {
+    type Item = Result<Bytes>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes>>> {
+        if self.remaining == 0 {
+            return Poll::Ready(None);
+        }
+        let truncated = || Err(not_executed(Reason::BlobMissing, "the value ended too early"));
+        let chunk = ready!(self.chunks.poll_recv(cx)).unwrap_or_else(truncated);
+        self.remaining = chunk.as_ref().map_or(0, |bytes| self.remaining.saturating_sub(bytes.len() as u64));
+        Poll::Ready(Some(chunk.map_err(Into::into)))
+    }
+}

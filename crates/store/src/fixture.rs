@@ -1,0 +1,67 @@
+//! An in-memory state for unit tests, here and in the protocols.
+
+use node::caller::{Caller, Proven};
+use raft::{Entry, LogId, Payload, Term};
+use replica::{
+    About, Command, Condition, Key, Operation, Value, WallTime,
+    state::{self, AccessKey, AccessRole, BucketChange},
+};
+use storage::MemState;
+
+use crate::{principal::Principal, view::View};
+
+/// A state with the bucket `cams`, and a principal that may read everything.
+pub struct Fixture {
+    state: MemState,
+    principal: Principal,
+}
+
+impl Fixture {
+    /// Each key has the value `value`, written at 1 ms.
+    pub fn named<K: Into<Vec<u8>>>(keys: impl IntoIterator<Item = K>) -> Fixture {
+        Fixture::written(keys.into_iter().map(|key| (key, 1)))
+    }
+
+    /// Each key is written at its time in milliseconds.
+    pub fn written<K: Into<Vec<u8>>>(keys: impl IntoIterator<Item = (K, u64)>) -> Fixture {
+        Fixture::applying(keys.into_iter().map(|(key, ms)| Operation::Store {
+            key: Key::new(key.into()).expect("the key is valid"),
+            value: Value::Inline(b"value".to_vec()),
+            condition: Condition::Always,
+            about: About::written(WallTime { ms, is_certain: true }),
+            in_bucket: false,
+        }))
+    }
+
+    pub(crate) fn applying(operations: impl IntoIterator<Item = Operation>) -> Fixture {
+        let bucket = Operation::Bucket(BucketChange::Make { name: "cams".into(), at: WallTime::default() });
+        let entry = |(index, operation)| Entry {
+            id: LogId::new(Term(1), index),
+            payload: Payload::Command(Command { session: None, operation }.encode().into()),
+        };
+        let entries: Vec<Entry> = (1..).zip([bucket].into_iter().chain(operations)).map(entry).collect();
+        let state = MemState::new();
+        state::apply(&state, &entries).expect("memory does not fail");
+        Fixture { state, principal: Principal::Caller(Caller { remote: None, proven: Proven::Open }) }
+    }
+
+    pub fn with_access_key(self, role: AccessRole, prefix: &str) -> Fixture {
+        Fixture { principal: Principal::Key(access_key(role, prefix)), ..self }
+    }
+
+    pub fn view(&self) -> View<'_> {
+        View { state: &self.state, blobs: None, principal: &self.principal }
+    }
+}
+
+pub fn access_key(role: AccessRole, prefix: &str) -> AccessKey {
+    AccessKey {
+        id: "id".into(),
+        secret: "secret".into(),
+        name: "camera".into(),
+        role,
+        prefix: prefix.into(),
+        allow_http: false,
+        made: WallTime::default(),
+    }
+}

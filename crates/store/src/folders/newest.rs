@@ -1,0 +1,107 @@
+//! The newest picture of a folder. In a large folder whose names have no timestamps, it is the last one by name.
+
+use super::{Browser, File, Folder, Kind, Sorting, sorting};
+use crate::{error::Result, handle::Handle, keys::prefix_end};
+
+/// From the end of a folder: how many files that are not wanted, and folders, are passed.
+const PASSED_MAX: usize = 64;
+const SCAN_ITEMS: usize = 4;
+
+impl Handle {
+    /// The newest picture that lies directly in a folder.
+    pub async fn newest(&self, folder: String) -> Result<Option<File>> {
+        self.view(move |view| newest(&Browser::new(view, 0), &Folder::open(view, folder.as_bytes())?)).await
+    }
+}
+
+pub fn newest(browser: &Browser<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
+    match sorting(browser, folder)? {
+        Sorting::ByTime { timeline, .. } => Ok(timeline.newest_picture()),
+        Sorting::ByName { .. } => last_by_name(browser, folder, |file| file.kind == Kind::Picture),
+    }
+}
+
+/// The last file by name that is wanted, if there is one among the last ones.
+pub fn last_by_name(
+    browser: &Browser<'_>,
+    folder: &Folder<'_>,
+    is_wanted: impl Fn(&File) -> bool,
+) -> Result<Option<File>> {
+    let end = match folder.is_deep {
+        // Folders of other names may come after those of the days.
+        true => prefix_end(&folder.first_dated_key()).max(folder.readable.to_vec()),
+        false => prefix_end(folder.readable),
+    };
+    for entry in folder.list(browser.view)?.before(&end).reversed().scanning(SCAN_ITEMS).take(PASSED_MAX) {
+        let entry = entry?;
+        if entry.folder().is_none()
+            && let Some(file) = File::of(browser, &entry.key, &entry.head).filter(&is_wanted)
+        {
+            return Ok(Some(file));
+        }
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::Fixture;
+
+    /// The newest picture in `cams/` for one who may read what begins with `readable`. The keys are written
+    /// at these times.
+    fn latest(keys: impl IntoIterator<Item = (String, u64)>, readable: &str) -> Option<String> {
+        let store = Fixture::written(keys);
+        let folder = Folder::new(b"cams/", readable.as_bytes());
+        newest(&Browser::new(store.view(), 0), &folder).unwrap().map(|file| file.key)
+    }
+
+    fn named(keys: &[(&str, u64)]) -> Vec<(String, u64)> {
+        keys.iter().map(|(key, ms)| ((*key).to_owned(), *ms)).collect()
+    }
+
+    #[test]
+    fn in_a_small_folder_it_is_the_one_written_last() {
+        let keys = named(&[
+            ("cams/a.jpg", 5),
+            ("cams/b.jpg", 9),
+            ("cams/below/z.jpg", 99),
+            ("cams/c.jpg", 7),
+            ("cams/note.txt", 99),
+            ("other/z.jpg", 99),
+        ]);
+        assert_eq!(latest(keys.clone(), "cams/").as_deref(), Some("cams/b.jpg"));
+        assert_eq!(latest(keys, "cams/c").as_deref(), Some("cams/c.jpg"));
+        assert_eq!(latest(named(&[("cams/below/z.jpg", 1), ("cams/note.txt", 1)]), "cams/"), None);
+        assert_eq!(latest([], "cams/"), None);
+        let photos = (0..4_000).map(|number| (format!("cams/IMG_{number:04}.jpg"), (number * 7) % 4_001));
+        assert_eq!(latest(photos, "cams/").as_deref(), Some("cams/IMG_1143.jpg"));
+    }
+
+    #[test]
+    fn in_a_small_folder_the_time_in_a_name_counts_more_than_that_of_the_upload() {
+        let keys = named(&[
+            ("cams/2026-12-21T00-23-00.000Z.jpg", 3_000),
+            ("cams/IMG_20261220_150200.jpg", 9_000),
+            ("cams/beach.jpg", 9_000),
+        ]);
+        assert_eq!(latest(keys, "cams/").as_deref(), Some("cams/2026-12-21T00-23-00.000Z.jpg"));
+    }
+
+    #[test]
+    fn in_a_large_folder_it_is_the_last_by_name() {
+        let pictures = (0..6_000_u64).map(|number| (format!("cams/{:07}.jpg", number * 37), 9_000 - number));
+        let around = named(&[("cam", 99), ("cams0.jpg", 99), ("cams/z/1.jpg", 99), ("cams/zz.txt", 99)]);
+        assert_eq!(latest(pictures.chain(around), "cams/").as_deref(), Some("cams/0221963.jpg"));
+    }
+
+    #[test]
+    fn with_a_folder_for_each_day_it_is_the_last_of_the_last_day() {
+        let pictures =
+            (1..=28).flat_map(|day| (0..9).map(move |hour| format!("cams/2026/12/{day:02}/{hour}.jpg")));
+        let store = Fixture::named(pictures.chain(["cams/thumbs/1.jpg".to_owned()]));
+        let folder = Folder::new(b"cams/", b"cams/").of_camera(store.view()).unwrap();
+        let newest = newest(&Browser::new(store.view(), 0), &folder).unwrap().unwrap();
+        assert_eq!(newest.key, "cams/2026/12/28/8.jpg");
+    }
+}

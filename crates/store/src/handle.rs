@@ -1,0 +1,183 @@
+//! The store, and one request's access to it.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use node::{
+    Node,
+    caller::Caller,
+    membership::features::{is_active, understood},
+    objects::{self, Confirmed},
+    requests::{blocking, member, not_leader, read_barrier},
+};
+use replica::{Command, Condition, Key, Operation, Stamp, state::Outcome};
+use tokio::{
+    sync::{OnceCell, Semaphore},
+    time::Instant,
+};
+
+use crate::{
+    error::{Error, Result},
+    principal::{Access, Principal},
+    upload_ids::UploadIds,
+    view::View,
+};
+
+/// Large values that one listener reads at a time.
+const DOWNLOADS_MAX: usize = 24;
+
+/// Cheap to clone. Each listener has its own, so that the slow clients of one protocol do not block another.
+#[derive(Clone)]
+pub struct Store {
+    pub(crate) node: Arc<Node>,
+    pub(crate) downloads: Arc<Semaphore>,
+    pub(crate) upload_ids: Arc<OnceCell<UploadIds>>,
+}
+
+impl Store {
+    pub fn new(node: Arc<Node>) -> Store {
+        Store { node, downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)), upload_ids: Arc::default() }
+    }
+
+    pub fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
+    /// Begins a request of a gRPC client. Access keys come from a [`crate::Keyring`].
+    pub fn handle(&self, caller: Caller) -> Handle {
+        Handle::new(self, Principal::Caller(caller), Instant::now(), false)
+    }
+
+    /// Fails unless all members support this feature level. Older ones would crash on its log entries.
+    pub async fn require_level(&self, level: u32) -> Result<()> {
+        if is_active(&self.node, level).await? {
+            return Ok(());
+        }
+        understood(&self.node, level).await.map_err(Error::NeedsUpgrade)
+    }
+}
+
+/// How a write reaches the leader.
+#[derive(Clone, Copy)]
+pub(crate) enum Route {
+    /// This node forwards it, and retries with a stamp of its own.
+    Relayed,
+    /// This node must lead. The client follows redirects, and retries with this stamp.
+    Direct(Option<Stamp>),
+}
+
+/// The store as one principal sees it during one request.
+pub struct Handle {
+    pub(crate) store: Store,
+    principal: Arc<Principal>,
+    pub(crate) route: Route,
+    pub(crate) started: Instant,
+    /// A key and its revision; see [`Handle::owning`].
+    pub(crate) own: Option<(Key, u64)>,
+    /// Whether a read barrier has passed since the request began and since its last write.
+    is_current: AtomicBool,
+}
+
+impl Clone for Handle {
+    fn clone(&self) -> Handle {
+        Handle {
+            store: self.store.clone(),
+            principal: self.principal.clone(),
+            own: self.own.clone(),
+            is_current: self.is_current.load(Ordering::Relaxed).into(),
+            ..*self
+        }
+    }
+}
+
+impl Handle {
+    pub(crate) fn new(store: &Store, principal: Principal, started: Instant, is_current: bool) -> Handle {
+        Handle {
+            store: store.clone(),
+            principal: Arc::new(principal),
+            route: Route::Relayed,
+            started,
+            own: None,
+            is_current: is_current.into(),
+        }
+    }
+
+    /// For a client that finds the leader and retries by itself. Its writes fail at other nodes with a redirect,
+    /// and its transfers fail instead of waiting for a permit.
+    pub fn at_leader(self, stamp: Option<Stamp>) -> Handle {
+        Handle { route: Route::Direct(stamp), ..self }
+    }
+
+    /// Lets a principal that may only add keys replace, copy and delete a value that it has just stored itself,
+    /// while the key still has that revision.
+    pub fn owning(self, key: &Key, revision: Option<u64>) -> Handle {
+        Handle { own: revision.map(|revision| (key.clone(), revision)), ..self }
+    }
+
+    pub fn principal(&self) -> &Principal {
+        &self.principal
+    }
+
+    pub fn node(&self) -> &Arc<Node> {
+        &self.store.node
+    }
+
+    /// Runs lookups on a thread that may block. They see every write that was acknowledged before the request.
+    pub async fn view<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(View<'_>) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        self.barrier().await?;
+        let (node, principal) = (self.node().clone(), self.principal.clone());
+        blocking(move || {
+            let state = node.state();
+            Ok(read(View { state: &*state, blobs: Some(&node.blobs().files), principal: &principal }))
+        })
+        .await?
+    }
+
+    pub(crate) async fn barrier(&self) -> Result<()> {
+        if !self.is_current.load(Ordering::Relaxed) {
+            read_barrier(self.node()).await?;
+            self.is_current.store(true, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Checks a write of a value. Without the right to change keys, the condition must rule out replacing one.
+    pub(crate) fn check_put(&self, key: &Key, condition: Condition) -> Result<()> {
+        match condition {
+            Condition::Absent => self.principal.check(Access::Add, key.as_bytes()),
+            _ => self.check_change(key, condition),
+        }
+    }
+
+    pub(crate) fn check_change(&self, key: &Key, condition: Condition) -> Result<()> {
+        let is_own = matches!(&self.own, Some((own, revision)) if own == key && condition == Condition::Revision(*revision));
+        self.principal.check(if is_own { Access::Add } else { Access::Change }, key.as_bytes())
+    }
+
+    /// Redirects a direct client before work is done that only the leader can finish.
+    pub(crate) fn check_leader(&self) -> Result<()> {
+        let node = self.node();
+        let leader = member(node)?.engine.status().leader;
+        match self.route {
+            Route::Direct(_) if leader != Some(node.id()) => Err(not_leader(node, leader).into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Commits an operation whose permissions have been checked. `blob`: the one that it refers to.
+    pub(crate) async fn commit(&self, operation: Operation, blob: Option<&mut Confirmed>) -> Result<Outcome> {
+        let outcome = match self.route {
+            Route::Relayed => objects::write(self.node(), operation, blob).await,
+            Route::Direct(session) => {
+                objects::write_here(self.node(), Command { session, operation }, blob).await
+            }
+        };
+        self.is_current.store(false, Ordering::Relaxed);
+        Ok(outcome?)
+    }
+}

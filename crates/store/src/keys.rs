@@ -1,0 +1,42 @@
+//! The order of keys, and their parts.
+
+/// Longest key of an object, without its bucket. S3 clients cannot name a longer one.
+pub const OBJECT_KEY_MAX_BYTES: usize = 1_024;
+
+/// The first key after this one.
+pub fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
+/// The first key after all that begin with `prefix`, which must have a byte below 0xff.
+pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
+    let last = prefix.iter().rposition(|byte| *byte != u8::MAX).expect("the prefix contains text");
+    let mut next = prefix[..=last].to_vec();
+    next[last] += 1;
+    next
+}
+
+/// The key up to and including the first delimiter after `prefix`, if it has one.
+pub fn common_prefix<'a>(key: &'a [u8], prefix: &[u8], delimiter: &[u8]) -> Option<&'a [u8]> {
+    if delimiter.is_empty() {
+        return None;
+    }
+    let at = key.strip_prefix(prefix)?.windows(delimiter.len()).position(|part| part == delimiter)?;
+    Some(&key[..prefix.len() + at + delimiter.len()])
+}
+
+/// The name of the bucket that a key would belong to.
+pub(crate) fn bucket_of(key: &[u8]) -> String {
+    String::from_utf8_lossy(key.split(|byte| *byte == b'/').next().unwrap_or_default()).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn end_of_a_prefix() {
+        assert_eq!(prefix_end(b"cams/"), b"cams0");
+        assert_eq!(prefix_end(b"cams/\xff\xff"), b"cams0");
+    }
+}

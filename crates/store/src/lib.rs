@@ -1,0 +1,54 @@
+//! The store as gRPC, HTTP and FTP see it. A protocol parses a request, gets a [`Handle`] for its [`Principal`],
+//! calls it, and maps the [`Error`].
+//!
+//! What every protocol needs happens here, once:
+//! - **Read barrier.** A handle serves one request. Its first read waits for a barrier, and so does the first read
+//!   after each of its writes. A [`Keyring`] passes its barrier on, so authenticating costs no second one.
+//! - **Permissions.** Every operation checks the principal. Access keys see only keys in buckets.
+//! - **Limits.** Values that can never fit are rejected early, and large transfers need a permit.
+//! - **Metrics.** `get` and `head` count as reads, and a streamed value as an upload. The leader counts writes.
+//!
+//! Writes are relayed to the leader, unless the client follows redirects itself ([`Handle::at_leader`]).
+//! Several lookups after one barrier go through a [`View`]. The replicated state itself never leaves this crate.
+
+mod access_keys;
+pub mod batch;
+mod buckets;
+mod dir;
+mod download;
+mod error;
+pub mod fixture;
+pub mod folders;
+mod handle;
+pub mod keys;
+pub mod media_type;
+mod multipart;
+mod principal;
+mod read;
+mod upload;
+mod upload_ids;
+mod view;
+mod write;
+
+pub use access_keys::Keyring;
+pub use dir::{Dir, DirEntry};
+pub use download::Download;
+pub use error::{Error, Result, optional, visible};
+pub use handle::{Handle, Store};
+pub use node::bucket_name::check_bucket_name;
+pub use node::{
+    clock::now,
+    objects::{KEPT, KEPT_BUCKET},
+};
+pub use principal::{Access, Principal};
+pub use read::Object;
+pub use replica::{
+    About, Condition, Etag, HEADERS_MAX_BYTES, Key, Value, WallTime,
+    state::{
+        AccessKey, AccessRole, Bucket, BucketRules, Check, Head, HeadValue, Meta, PARTS_MAX, Part, Record,
+        TransactionWrite, Upload as Multipart, WhenFull,
+    },
+};
+pub use upload::{Upload, Uploaded};
+pub use upload_ids::UploadIds;
+pub use view::View;

@@ -1,0 +1,124 @@
+//! Multipart uploads. A principal that may only add keys can use them, but cannot complete one over an existing key.
+
+use node::{
+    clock::now,
+    objects::{Intake, outgoing_blobs},
+    retention::Limit,
+    web_access::authority::authority,
+};
+use replica::{
+    About, Condition, Etag, Key, Operation, Value,
+    state::{self, BlobRef, Chosen, Meta, ObjectOutcome, Outcome, Part, Upload as Multipart, UploadChange},
+};
+
+use crate::{
+    download::Download,
+    error::{Error, Result, changed, stored},
+    handle::Handle,
+    principal::Access,
+    upload::{Upload, Uploaded},
+    upload_ids::UploadIds,
+};
+
+impl Handle {
+    pub async fn upload_ids(&self) -> Result<&UploadIds> {
+        let derive = || async { Ok(UploadIds::new(&authority(self.node()).await?)) };
+        self.store.upload_ids.get_or_try_init(derive).await
+    }
+
+    /// Returns the id of the new upload.
+    pub async fn begin_multipart(&self, key: Key, about: About) -> Result<String> {
+        self.principal().check(Access::Add, key.as_bytes())?;
+        let ids = self.upload_ids().await?;
+        match self.commit(Operation::Upload(UploadChange::Begin { key, about }), None).await? {
+            Outcome::Object(ObjectOutcome::Begun { upload }) => Ok(ids.id(upload)),
+            other => Err(other.into()),
+        }
+    }
+
+    /// The open upload with this id, if it is for `key`. `access`: `Read` to list its parts, `Add` to continue it.
+    pub async fn multipart(&self, access: Access, id: &str, key: &Key) -> Result<Multipart> {
+        self.principal().check(access, key.as_bytes())?;
+        let number = self.upload_ids().await?.number(id).ok_or(Error::NoUpload)?;
+        let upload = self.view(move |view| Ok(state::upload(view.state, number)?)).await?;
+        upload.filter(|upload| upload.key == *key).ok_or(Error::NoUpload)
+    }
+
+    /// The open uploads for readable keys with this prefix.
+    pub async fn multiparts(&self, prefix: String) -> Result<Vec<Multipart>> {
+        self.view(move |view| {
+            let (readable, mut uploads) = (view.readable(prefix.as_bytes())?, state::uploads(view.state)?);
+            uploads.retain(|upload| upload.key.as_bytes().starts_with(readable));
+            Ok(uploads)
+        })
+        .await
+    }
+
+    /// The parts with numbers above `after`.
+    pub async fn parts(&self, upload: &Multipart, after: u16, max_items: usize) -> Result<Vec<Part>> {
+        let list = upload.id;
+        self.view(move |view| Ok(state::parts(view.state, list, after, max_items)?)).await
+    }
+
+    /// Begins to receive a part. Fails if its announced `size` cannot fit together with the other parts.
+    pub async fn upload_part(&self, upload: &Multipart, number: u16, size: Option<u64>) -> Result<Upload> {
+        self.check_multipart(upload)?;
+        let limit = Limit::of_part(self.node(), upload.key.as_bytes(), (upload.id, number), size).await?;
+        Ok(Upload(Intake::for_part(self.node(), limit)))
+    }
+
+    /// Adds what [`Handle::upload_part`] has received, replacing an earlier part of this number.
+    pub async fn put_part(&self, upload: &Multipart, number: u16, mut part: Uploaded) -> Result<()> {
+        self.check_multipart(upload)?;
+        let Value::Blob { hash, size } = part.received.value else { unreachable!("a part is always a blob") };
+        let change = UploadChange::Part { upload: upload.id, number, hash, size, md5: part.md5(), at: now() };
+        changed(self.commit(Operation::Upload(change), part.received.blob.as_mut()).await?)?;
+        self.count_upload(&mut part);
+        Ok(())
+    }
+
+    /// Reads these parts of an upload one after the other, to hash them.
+    pub async fn download_parts(&self, upload: &Multipart, parts: &[Part]) -> Result<Download> {
+        self.check_multipart(upload)?;
+        let permit = self.download_permit().await?;
+        let blobs = parts.iter().map(|part| BlobRef { hash: part.hash, size: part.size }).collect();
+        let size = parts.iter().map(|part| part.size).sum();
+        Ok(Download::new(outgoing_blobs(self.node(), blobs, 0, size), size, Some(permit)))
+    }
+
+    /// Makes these parts the value of the key, unless the upload has changed since it was looked up. `hash` is
+    /// that of all their bytes, and `md5` that of their MD5s.
+    pub async fn complete_multipart(
+        &self,
+        upload: &Multipart,
+        parts: &[Part],
+        hash: [u8; 32],
+        md5: [u8; 16],
+        condition: Condition,
+    ) -> Result<Meta> {
+        self.check_put(&upload.key, condition)?;
+        let mut chosen = Chosen::default();
+        parts.iter().for_each(|part| chosen.add(part.number));
+        let change = UploadChange::Complete {
+            upload: upload.id,
+            changed: upload.changed,
+            chosen,
+            hash,
+            size: parts.iter().map(|part| part.size).sum(),
+            etag: Etag::Parts { md5, count: parts.len() as u16 },
+            at: now(),
+            condition,
+        };
+        stored(self.commit(Operation::Upload(change), None).await?)
+    }
+
+    pub async fn abort_multipart(&self, upload: &Multipart) -> Result<()> {
+        self.check_multipart(upload)?;
+        changed(self.commit(Operation::Upload(UploadChange::Abort { upload: upload.id }), None).await?)
+            .map(drop)
+    }
+
+    fn check_multipart(&self, upload: &Multipart) -> Result<()> {
+        self.principal().check(Access::Add, upload.key.as_bytes())
+    }
+}

@@ -1,0 +1,95 @@
+//! Reads of single keys, and the start of a watch.
+
+use std::sync::Arc;
+
+use node::{changes::Changes, requests::member};
+use replica::{
+    Key, Value,
+    state::{self, BucketRules, Head, PARTS_MAX, Record},
+};
+
+use crate::{
+    error::{Error, Result},
+    handle::Handle,
+    principal::Access,
+};
+
+/// A value that the principal was allowed to look up. The store downloads and copies only these.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Object {
+    pub key: Key,
+    pub record: Record,
+    /// The rules of its bucket; looked up only for access keys.
+    pub rules: BucketRules,
+}
+
+impl Handle {
+    /// Looks up the value that a client asks for, and counts a read.
+    pub async fn get(&self, key: &Key) -> Result<Object> {
+        self.counted(self.find(key).await)
+    }
+
+    /// As [`Handle::get`], without reading the value.
+    pub async fn head(&self, key: &Key) -> Result<Head> {
+        self.principal().check(Access::Read, key.as_bytes())?;
+        let key = key.clone();
+        self.counted(self.view(move |view| view.head(&key)).await)
+    }
+
+    /// As [`Handle::get`], for a lookup that is only a step of another request and is not counted.
+    pub async fn find(&self, key: &Key) -> Result<Object> {
+        self.principal().check(Access::Read, key.as_bytes())?;
+        self.object(key).await
+    }
+
+    /// What a write to this key would replace. A principal that may only add keys learns this too.
+    pub async fn existing(&self, key: &Key) -> Result<Option<Head>> {
+        let key = key.clone();
+        self.view(move |view| {
+            view.check(Access::Add, key.as_bytes())?;
+            Ok(state::head(view.state, key.as_bytes())?)
+        })
+        .await
+    }
+
+    /// The sizes of the parts that a value was uploaded in. Any other value is one part.
+    pub async fn part_sizes(&self, object: &Object) -> Result<Vec<u64>> {
+        let Value::Parts { list, .. } = object.record.value else {
+            return Ok(vec![object.record.value.size()]);
+        };
+        let parts = self.view(move |view| Ok(state::parts(view.state, list, 0, PARTS_MAX.into())?)).await?;
+        Ok(parts.into_iter().map(|part| part.size).collect())
+    }
+
+    /// The node's recent changes, for a watch of `prefix`. They include every write acknowledged so far.
+    pub async fn changes(&self, prefix: &[u8]) -> Result<&Arc<Changes>> {
+        self.principal().check(Access::Read, prefix)?;
+        member(self.node())?;
+        self.store.require_level(3).await?;
+        self.barrier().await?;
+        Ok(self.node().changes())
+    }
+
+    /// The caller has checked the permissions.
+    pub(crate) async fn object(&self, key: &Key) -> Result<Object> {
+        let key = key.clone();
+        self.view(move |view| {
+            view.check_in_bucket(key.as_bytes())?;
+            let record = state::get(view.state, &key)?.ok_or(Error::NotFound)?;
+            let rules = match view.principal.is_limited_to_buckets() {
+                true => state::rules_of(view.state, key.as_bytes())?,
+                false => BucketRules::default(),
+            };
+            Ok(Object { key, record, rules })
+        })
+        .await
+    }
+
+    fn counted<T>(&self, found: Result<T>) -> Result<T> {
+        if let Ok(_) | Err(Error::NotFound | Error::NoBucket(_)) = found {
+            self.node().counts().reads.add(self.started.elapsed());
+        }
+        found
+    }
+}

@@ -1,0 +1,64 @@
+//! The ids of multipart uploads.
+//!
+//! In the state, an upload has a small number that anybody could guess. An access key that only stores new
+//! objects may complete and abort uploads, so it could end those of others. Therefore an id is the number
+//! with a code that only nodes can compute. All nodes compute the same one, whichever access key asks: its
+//! secret is made of the key of the authority for https, which is in the state and never changes.
+
+use replica::state::AuthorityRecord;
+
+/// BLAKE3 makes different secrets of one key for different purposes. This text is ours, and never changes.
+const PURPOSE: &str = "rusty-kv 2026-12-20 ids of uploads in parts";
+/// Each digit is four bits.
+const CODE_DIGITS: usize = 16;
+
+pub struct UploadIds {
+    secret: [u8; 32],
+}
+
+impl UploadIds {
+    pub(crate) fn new(authority: &AuthorityRecord) -> UploadIds {
+        UploadIds { secret: blake3::derive_key(PURPOSE, &authority.key) }
+    }
+
+    pub fn id(&self, upload: u64) -> String {
+        let code = blake3::keyed_hash(&self.secret, &upload.to_be_bytes()).to_hex();
+        format!("{upload}-{}", &code[..CODE_DIGITS])
+    }
+
+    /// The number of the upload; `None` if the id is not one of this cluster.
+    pub fn number(&self, id: &str) -> Option<u64> {
+        let upload = id.split_once('-')?.0.parse().ok()?;
+        // BLAKE3 hashes are compared in constant time.
+        let is_same = blake3::hash(self.id(upload).as_bytes()) == blake3::hash(id.as_bytes());
+        is_same.then_some(upload)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ids(key: u8) -> UploadIds {
+        UploadIds::new(&AuthorityRecord { hash: [0; 32], cert: vec![0], key: vec![key; 100] })
+    }
+
+    #[test]
+    fn every_node_reads_the_ids_of_every_other() {
+        for upload in [0, 42, u64::MAX] {
+            assert_eq!(ids(1).number(&ids(1).id(upload)), Some(upload));
+        }
+    }
+
+    #[test]
+    fn an_id_cannot_be_made_of_a_number_or_of_another_id() {
+        let known = ids(1).id(42);
+        let (_, code) = known.split_once('-').unwrap();
+        assert_eq!(code.len(), CODE_DIGITS);
+        let (next, signed) = (format!("43-{code}"), format!("+{known}"));
+        for guess in ["42", "42-", "", "-", &next, &signed, &known[..known.len() - 1]] {
+            assert_eq!(ids(1).number(guess), None, "{guess}");
+        }
+        assert_eq!(ids(2).number(&known), None, "of another cluster");
+    }
+}

@@ -1,0 +1,201 @@
+//! Writes to keys. The state evaluates their conditions when it applies them.
+
+use node::{
+    clock::now,
+    error::rejected,
+    objects,
+    retention::{self, Limit},
+};
+use proto::v1::Reason;
+use raft::Index;
+use replica::{
+    About, Condition, Key, Operation, Value,
+    state::{self, Check, Meta, Outcome, Transaction, TransactionWrite, Unsound},
+};
+
+use crate::{
+    error::{Error, Result, done, stored},
+    handle::Handle,
+    principal::Access,
+    read::Object,
+    upload::Uploaded,
+};
+
+impl Handle {
+    /// Stores a value that is small enough for the log.
+    pub async fn set(&self, key: Key, value: Vec<u8>, condition: Condition) -> Result<Meta> {
+        self.check_put(&key, condition)?;
+        let operation = self.put_operation(key, Value::Inline(value), condition, About::written(now()), None);
+        stored(self.commit(operation, None).await?)
+    }
+
+    /// Stores an uploaded value, and sets the ETag in `about`. After a false condition, the value can be put again.
+    pub async fn put(
+        &self,
+        key: Key,
+        uploaded: &mut Uploaded,
+        condition: Condition,
+        about: About,
+    ) -> Result<Meta> {
+        self.check_put(&key, condition)?;
+        let received = &mut uploaded.received;
+        let about = About { etag: received.etag(), ..about };
+        let operation = self.put_operation(key, received.value.clone(), condition, about, None);
+        let outcome = self.commit(operation, received.blob.as_mut()).await?;
+        if let Outcome::Done(_) | Outcome::ConditionFalse(_) = outcome {
+            self.count_upload(uploaded);
+        }
+        stored(outcome)
+    }
+
+    /// Returns what the key held, if the state reports it.
+    pub async fn delete(&self, key: Key, condition: Condition) -> Result<Option<Meta>> {
+        self.check_change(&key, condition)?;
+        if self.principal().is_limited_to_buckets() {
+            let key = key.clone();
+            self.view(move |view| view.check_in_bucket(key.as_bytes())).await?;
+        }
+        done(self.commit(Operation::Delete { key, condition }, None).await?)
+    }
+
+    /// Looks up the source of a copy to `to`.
+    pub async fn copy_source(&self, from: &Key, to: &Key) -> Result<Object> {
+        let may_read = self.principal().check(Access::Read, from.as_bytes());
+        let own = self.own.as_ref().filter(|(own, _)| own == from).map(|(_, revision)| *revision);
+        if own.is_none() {
+            self.principal().check(Access::Read, from.as_bytes())?;
+        }
+        self.principal().check(Access::Add, to.as_bytes())?;
+        self.check_leader()?;
+        let source = self.object(from).await?;
+        if own == Some(source.record.modified) { Ok(source) } else { may_read.map(|()| source) }
+    }
+
+    /// Gives a key the value of another one, with the time to live that it has left. No large value is moved.
+    ///
+    /// In a bucket, the entry names the source and is void if that has changed when it is applied. Elsewhere it
+    /// names the value, and a quorum confirms first that it still holds the blob. Either way no collection can
+    /// come between.
+    pub async fn copy(&self, source: &Object, to: Key, condition: Condition, about: About) -> Result<Meta> {
+        self.check_put(&to, condition)?;
+        let Object { key: from, record, .. } = source;
+        Limit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
+        let key = to.clone();
+        let is_in_bucket = self.principal().is_limited_to_buckets()
+            || self.keeps_about()
+                && self.view(move |view| Ok(state::has_bucket(view.state, key.as_bytes())?)).await?;
+        if is_in_bucket {
+            let copy =
+                Operation::Copy { from: from.clone(), revision: record.modified, key: to, condition, about };
+            return stored(self.commit(copy, None).await?);
+        }
+        if let Value::Parts { .. } = record.value {
+            return Err(Error::NeedsBucket);
+        }
+        if record.expires.is_some() {
+            self.store.require_level(3).await?;
+        }
+        let mut blob = objects::Confirmed::of_value(self.node(), &record.value);
+        let operation = self.put_operation(to, record.value.clone(), condition, about, record.expires);
+        stored(self.commit(operation, blob.as_mut()).await?)
+    }
+
+    /// Applies all writes if all conditions hold. Returns the revision, or the position of a false condition.
+    ///
+    /// `expires` of each write is its time to live in seconds. The leader turns it into an expiry time here, so
+    /// that all members delete the value at the same entry.
+    pub async fn transact(
+        &self,
+        conditions: Vec<(Key, Check)>,
+        mut writes: Vec<(Key, TransactionWrite)>,
+    ) -> Result<Result<Index, u32>> {
+        self.principal().check_any(Access::Change)?;
+        writes.iter().try_for_each(|(key, _)| self.principal().check(Access::Change, key.as_bytes()))?;
+        conditions.iter().try_for_each(|(key, _)| self.principal().check(Access::Read, key.as_bytes()))?;
+        self.check_leader()?;
+        self.store.require_level(3).await?;
+        let mut expiries: Vec<&mut u64> = writes
+            .iter_mut()
+            .filter_map(|(_, write)| match write {
+                TransactionWrite::Put { expires, .. } => expires.as_mut(),
+                TransactionWrite::Delete => None,
+            })
+            .collect();
+        if !expiries.is_empty() {
+            let now = retention::date(self.node()).await?;
+            expiries.iter_mut().for_each(|expires| **expires = now.saturating_add(**expires));
+        }
+        let first_expiry = expiries.into_iter().map(|expires| *expires).min();
+        let transaction = Transaction::new(conditions, writes, About::written(now())).map_err(unsound)?;
+        let outcome = self.commit(Operation::Transact(transaction), None).await?;
+        if let Some(expires) = first_expiry {
+            self.node().timekeeper().ends(expires);
+        }
+        match outcome {
+            Outcome::Committed { revision } => Ok(Ok(revision)),
+            Outcome::Untrue { condition } => Ok(Err(condition.into())),
+            other => Err(other.into()),
+        }
+    }
+
+    /// Whether all members store times and headers with values. Access keys exist only then.
+    fn keeps_about(&self) -> bool {
+        self.principal().is_limited_to_buckets() || self.node().features().level() >= 1
+    }
+
+    fn put_operation(
+        &self,
+        key: Key,
+        value: Value,
+        condition: Condition,
+        about: About,
+        expires: Option<u64>,
+    ) -> Operation {
+        let about = self.keeps_about().then_some(about);
+        put_operation(key, value, condition, about, expires, self.principal().is_limited_to_buckets())
+    }
+}
+
+/// `about` needs feature level 1, and together with `expires` level 3.
+pub(crate) fn put_operation(
+    key: Key,
+    value: Value,
+    condition: Condition,
+    about: Option<About>,
+    expires: Option<u64>,
+    in_bucket: bool,
+) -> Operation {
+    match (about, expires) {
+        (Some(about), Some(expires)) => Operation::StoreUntil { key, value, condition, about, expires },
+        (Some(about), None) => Operation::Store { key, value, condition, about, in_bucket },
+        (None, expires) => Operation::Put { key, value, condition, expires },
+    }
+}
+
+fn unsound(unsound: Unsound) -> Error {
+    let reason = match unsound {
+        Unsound::TooLarge | Unsound::ValueTooLarge => Reason::ValueSize,
+        Unsound::Empty | Unsound::TooMany | Unsound::KeyTwice => Reason::Malformed,
+    };
+    rejected(reason, unsound.to_string()).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn expiring_value_keeps_its_headers() {
+        let known = About { headers: vec![("x-amz-meta-a".into(), "b".into())], ..About::default() };
+        for (given, expires) in [(Some(known.clone()), Some(9)), (Some(known), None), (None, Some(9))] {
+            let (key, value) = (Key::new("gate/code").unwrap(), Value::Inline(b"4711".to_vec()));
+            let found = match put_operation(key, value, Condition::Always, given.clone(), expires, false) {
+                Operation::StoreUntil { about, expires, .. } => (Some(about), Some(expires)),
+                Operation::Store { about, .. } => (Some(about), None),
+                Operation::Put { expires, .. } => (None, expires),
+                other => panic!("{other:?}"),
+            };
+            assert_eq!(found, (given, expires));
+        }
+    }
+}
