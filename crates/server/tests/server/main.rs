@@ -1,6 +1,9 @@
 //! All tests of this crate that need its program or a whole node, linked as one test program.
 
+mod cluster;
 mod config;
+mod failover;
 mod metrics;
 mod sample;
+mod store;
 mod thumbnails;

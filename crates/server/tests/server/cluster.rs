@@ -1,0 +1,198 @@
+//! A cluster of three nodes inside the test process.
+//!
+//! Logs and states are in memory; blobs are in a temporary directory. The nodes are wired as in `rusty-kvd`, and
+//! reach each other over loopback, on ports that the system picks. Tests wait for conditions, never for a time.
+
+use std::{
+    net::TcpListener,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use config::{Config, Formation, Request, Surroundings};
+use node::{
+    Node,
+    caller::{Caller, Proven},
+    membership::features::is_active,
+    startup::{Prepared, Running, Stores},
+};
+use raft::NodeId;
+use storage::{DataDir, LogStore as _, MemHome, MemLog, Opened, StateHome as _, testing::Scratch};
+use store::{About, Condition, Error, Handle, Key, Store};
+use tokio::runtime::Runtime;
+use tokio_stream::StreamExt as _;
+
+pub const NODES: usize = 3;
+/// Only a failing test waits this long.
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL: Duration = Duration::from_millis(5);
+
+pub struct Cluster {
+    /// `None` while a node is down.
+    nodes: Vec<Option<TestNode>>,
+    /// Held until the end, so that no other socket gets the port of a node that is down.
+    _ports: Vec<TcpListener>,
+    _dir: Scratch,
+}
+
+struct TestNode {
+    store: Store,
+    running: Option<Running>,
+    /// Each node has its own, because shutting it down is what ends the node's tasks.
+    runtime: Option<Runtime>,
+}
+
+impl Cluster {
+    /// Returns when a leader is elected and all nodes have the newest feature level.
+    pub async fn start() -> Cluster {
+        let dir = Scratch::create();
+        let listeners: Vec<_> = (0..NODES).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+        let ports: Vec<u16> =
+            listeners.iter().map(|listener| listener.local_addr().unwrap().port()).collect();
+        let start = |(index, listener): (usize, &TcpListener)| {
+            let config = config(&dir.join(index.to_string()), ports[index], &ports);
+            Some(TestNode::start(config, NodeId(index as u64 + 1), listener.try_clone().unwrap()))
+        };
+        let cluster = Cluster {
+            nodes: listeners.iter().enumerate().map(start).collect(),
+            _ports: listeners,
+            _dir: dir,
+        };
+        for index in 0..NODES {
+            let is_ready = async || is_active(cluster.node(index), replica::LEVEL).await.ok()?.then_some(());
+            wait_for("the cluster forms", is_ready).await;
+        }
+        cluster
+    }
+
+    pub fn store(&self, index: usize) -> &Store {
+        &self.nodes[index].as_ref().expect("the node is up").store
+    }
+
+    pub fn node(&self, index: usize) -> &Arc<Node> {
+        self.store(index).node()
+    }
+
+    /// A new request with all permissions at this node.
+    pub fn admin(&self, index: usize) -> Handle {
+        self.store(index).handle(Caller { remote: None, proven: Proven::Local })
+    }
+
+    /// Waits until all nodes that are up follow one of them. Returns that one and the others.
+    pub async fn roles(&self) -> (usize, Vec<usize>) {
+        let up = || (0..NODES).filter(|index| self.nodes[*index].is_some());
+        let leader_of = |index| self.node(index).member()?.engine.status().leader;
+        let is_leader = |index: &usize| up().all(|other| leader_of(other) == Some(self.node(*index).id()));
+        let leader = wait_for("a leader is elected", async || up().find(is_leader)).await;
+        (leader, up().filter(|index| *index != leader).collect())
+    }
+
+    /// Stops a node as SIGTERM does.
+    pub async fn stop(&mut self, index: usize) {
+        let mut node = self.nodes[index].take().expect("the node is up");
+        let stopping = node.running.take().unwrap().stop();
+        node.runtime.as_ref().unwrap().spawn(stopping).await.unwrap();
+    }
+
+    /// Stops a node without notice to the others.
+    pub fn kill(&mut self, index: usize) {
+        self.nodes[index] = None;
+    }
+
+    /// The value of a key as this node serves it.
+    pub async fn read(&self, index: usize, name: &str) -> Result<Vec<u8>, Error> {
+        retry(async || {
+            let handle = self.admin(index);
+            let chunks: Result<Vec<_>, _> =
+                handle.stream(&handle.get(&key(name)).await?).await?.collect().await;
+            Ok(chunks?.concat())
+        })
+        .await
+    }
+
+    /// Stores a value of any size through this node.
+    pub async fn write(&self, index: usize, name: &str, value: &[u8]) -> Result<(), Error> {
+        retry(async || {
+            let handle = self.admin(index);
+            let mut upload = handle.upload(&key(name), Some(value.len() as u64)).await?;
+            upload.write(value.to_vec().into()).await?;
+            let mut uploaded = upload.finish(None).await?;
+            let about = About::written(store::now());
+            handle.put(key(name), &mut uploaded, Condition::Always, about).await.map(drop)
+        })
+        .await
+    }
+}
+
+impl TestNode {
+    fn start(config: Config, id: NodeId, listener: TcpListener) -> TestNode {
+        let Opened { dir, anchor, formation, .. } =
+            DataDir::open(&config.data_dir, id, config.cluster_name.as_str()).unwrap();
+        let (log, home) = (Arc::new(MemLog::create(&formation)), Arc::new(MemHome::new()));
+        let (image, state) = (log.load(0).unwrap(), home.open(0).unwrap());
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+        let context = runtime.enter();
+        let prepared = Prepared::new(config, Stores { dir, anchor, log, image, home, state }).unwrap();
+        let store = Store::new(prepared.node().clone());
+        listener.set_nonblocking(true).unwrap();
+        let listener = tokio::net::TcpListener::from_std(listener).unwrap();
+        let (running, _) = server::wiring::start(prepared, vec![listener]).unwrap();
+        drop(context);
+        TestNode { store, running: Some(running), runtime: Some(runtime) }
+    }
+}
+
+impl Drop for TestNode {
+    fn drop(&mut self) {
+        self.runtime.take().unwrap().shutdown_background();
+        if let Some(member) = self.store.node().member().filter(|_| self.running.is_some()) {
+            member.engine.stop();
+        }
+    }
+}
+
+/// A node that listens on nothing but `port`, and talks to nobody but the other `ports`.
+fn config(data_dir: &Path, port: u16, ports: &[u16]) -> Config {
+    let vars = vec![("HOME".into(), data_dir.into())];
+    let around = Surroundings { default_file: PathBuf::new(), vars, hostname: format!("node{port}") };
+    let mut config = config::load(&Request::default(), &around).unwrap();
+    let peers =
+        ports.iter().filter(|peer| **peer != port).map(|peer| format!("127.0.0.1:{peer}").parse().unwrap());
+    config.formation = Formation::Peers(peers.collect());
+    (config.port, config.board) = (port, Some(port.to_string()));
+    (config.data_dir, config.socket) = (data_dir.into(), data_dir.join("control.sock"));
+    config.storage.low_mark_bytes = Some(1 << 20);
+    let network = &mut config.network;
+    (network.mdns, network.mdns_when_closed) = (None, None);
+    (network.metrics, network.http, network.ftp) = (None, None, None);
+    config
+}
+
+pub fn key(name: &str) -> Key {
+    Key::new(name).unwrap()
+}
+
+/// Repeats a request while the cluster does not carry it out, as during an election on a busy machine.
+pub async fn retry<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
+    let begun = Instant::now();
+    loop {
+        match request().await {
+            Err(Error::Node(error)) => assert!(begun.elapsed() < TIMEOUT, "{error}"),
+            result => return result,
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+async fn wait_for<T>(what: &str, condition: impl AsyncFn() -> Option<T>) -> T {
+    let begun = Instant::now();
+    loop {
+        if let Some(found) = condition().await {
+            return found;
+        }
+        assert!(begun.elapsed() < TIMEOUT, "timed out waiting until {what}");
+        tokio::time::sleep(POLL).await;
+    }
+}
