@@ -6,14 +6,13 @@
 //! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`clock`]; [`convert`] to and from
 //!    protobuf; [`credentials`]; the [`caller`] of a connection; [`net`] listeners; [`stream`]s of responses.
 //! 2. **Components.** The [`engine`] thread that owns the replica; the [`changes`] that watches read; the
-//!    [`address_book`]; [`counters`]; and the rest of the [`shared`] data. [`Node`] holds them together.
+//!    `address_book`; [`counters`]; and the rest of the [`shared`] data. [`Node`] holds them together.
 //! 3. **Requests.** [`requests`] to the engine; connections to [`peers`]; [`blobs`] and [`objects`].
 //! 4. **Features.** [`retention`], [`locks`], [`membership`], [`auth`], [`backup`], [`scrub`], `repair` of
-//!    single values, [`recovery`] of a damaged state, `snapshots`.
+//!    single values, `recovery` of a damaged state, `snapshots`.
 //! 5. **Operation.** [`status`], [`admin`], [`metrics`], [`supervision`] by systemd, the [`peer_service`], and
 //!    [`startup`].
 
-pub mod address_book;
 pub mod admin;
 pub mod auth;
 pub mod backup;
@@ -38,7 +37,6 @@ pub mod peer_service;
 pub mod peers;
 #[cfg(feature = "planted")]
 pub mod planted;
-pub mod recovery;
 pub mod requests;
 pub mod retention;
 pub mod scrub;
@@ -49,7 +47,9 @@ pub mod stream;
 pub mod supervision;
 pub mod web_access;
 
+mod address_book;
 mod node;
+mod recovery;
 mod repair;
 mod snapshots;
 

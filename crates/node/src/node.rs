@@ -143,10 +143,6 @@ impl Node {
         &self.changes
     }
 
-    pub fn disk(&self) -> &Disk {
-        &self.disk
-    }
-
     pub fn counts(&self) -> &Arc<Counts> {
         &self.counts
     }
