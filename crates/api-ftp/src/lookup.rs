@@ -89,9 +89,11 @@ pub async fn open(session: Arc<Session>, user: User, target: Path, start: u64) -
     store.principal().check_any(Access::Read)?;
     let key = target.file().ok_or_else(FtpError::no_such_file)?;
     let object = visible(store.get(&key).await)?.ok_or_else(FtpError::no_such_file)?;
-    let length = object.record.value.size().checked_sub(start);
-    let length = length.ok_or_else(|| FtpError::new(451, "the file is shorter"))?;
-    Ok(store.download(&object, start, length).await?)
+    if start > object.record.value.size() {
+        return Err(FtpError::new(451, "the file is shorter"));
+    }
+    // A connection transfers one file at a time, so the limit on connections applies.
+    Ok(store.stream(&object, start).await?)
 }
 
 async fn folder(store: &Handle, target: &Path) -> Result<Option<Facts>, FtpError> {

@@ -33,11 +33,13 @@ pub async fn rename(session: Arc<Session>, user: User, from: Path, to: Path) -> 
     // The file keeps its time.
     let about = source.record.about.clone().unwrap_or_default();
     let written = about.written;
+    // The delete needs no second read barrier. One that timed out would leave both names.
+    let deleting = store.clone();
     match store.copy(&source, to.clone(), condition, about).await {
         Err(Error::ConditionFalse(_)) => return Err(FtpError::new(550, "there is a file of the new name")),
         copied => session.note_own(&to, copied?, written),
     }
-    match remove(&session, &store, from, Condition::Revision(source.record.modified)).await {
+    match remove(&session, &deleting, from, Condition::Revision(source.record.modified)).await {
         // A new file that somebody has written under the old name meanwhile stays.
         Ok(()) | Err(Error::ConditionFalse(_) | Error::NotFound | Error::NoBucket(_)) => Ok(()),
         Err(error) => Err(error.into()),

@@ -42,10 +42,11 @@ impl Handle {
         Ok(Download::new(outgoing(self.node(), &object.record.value, offset, length).await?, length, permit))
     }
 
-    /// Reads a complete value without a permit, for a caller that reads only one at a time.
-    pub async fn stream(&self, object: &Object) -> Result<Download> {
+    /// Reads a value from `offset` on without a permit, for a caller that has a limit of its own.
+    pub async fn stream(&self, object: &Object, offset: u64) -> Result<Download> {
         let value = &object.record.value;
-        Ok(Download::new(outgoing(self.node(), value, 0, value.size()).await?, value.size(), None))
+        let length = value.size().saturating_sub(offset);
+        Ok(Download::new(outgoing(self.node(), value, offset, length).await?, length, None))
     }
 
     pub(crate) async fn download_permit(&self) -> Result<OwnedSemaphorePermit> {
@@ -56,7 +57,7 @@ impl Handle {
                 timeout(PERMIT_TIMEOUT, downloads.acquire_owned()).await.ok().and_then(Result::ok)
             }
         };
-        let message = "as many downloads as allowed are in progress; try again";
+        let message = "too many downloads are in progress; try again";
         permit.ok_or_else(|| not_executed(Reason::Overloaded, message).into())
     }
 }

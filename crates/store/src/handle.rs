@@ -8,7 +8,7 @@ use std::sync::{
 use node::{
     Node,
     caller::Caller,
-    membership::features::{is_active, understood},
+    membership::features::{is_active, needs_upgrade},
     objects::{self, Confirmed},
     requests::{blocking, member, not_leader, read_barrier},
 };
@@ -55,7 +55,7 @@ impl Store {
         if is_active(&self.node, level).await? {
             return Ok(());
         }
-        understood(&self.node, level).await.map_err(Error::NeedsUpgrade)
+        Err(Error::NeedsUpgrade(needs_upgrade(&self.node, member(&self.node)?, level)))
     }
 }
 

@@ -9,7 +9,7 @@ use node::{
     blobs::CHUNK_BYTES,
     caller::Caller,
     error::{rejected, stopping},
-    membership::features::understood,
+    membership::features::require_level,
     objects::{self, Intake},
     requests::{fate_unknown, try_permit},
     retention,
@@ -44,7 +44,7 @@ impl BackupService {
 
     async fn admit<T>(&self, request: &Request<T>) -> Result<(), Error> {
         Caller::of(request).may(Role::Admin, None)?;
-        understood(&self.node, 3).await
+        require_level(&self.node, 3).await
     }
 }
 
@@ -178,7 +178,7 @@ impl backup_server::Backup for BackupService {
         request: Request<wire::RaiseFenceRequest>,
     ) -> Result<Response<wire::RaiseFenceResponse>, Status> {
         self.admit(&request).await?;
-        understood(&self.node, 5).await?;
+        require_level(&self.node, 5).await?;
         let raise = Operation::Lock(LockChange::RaiseFence { floor: request.into_inner().floor });
         match objects::write(&self.node, raise, None).await? {
             Outcome::Lock(LockOutcome::FenceRaised) => Ok(Response::new(wire::RaiseFenceResponse {})),

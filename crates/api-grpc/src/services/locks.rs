@@ -9,7 +9,7 @@ use node::{
     clock,
     error::rejected,
     locks::{self, Asked},
-    membership::features::understood,
+    membership::features::require_level,
 };
 use proto::v1::{self as wire, Reason, locks_server};
 use replica::state::{LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, Lock};
@@ -40,7 +40,7 @@ impl LocksService {
             return Err(malformed(format!("a lock's name has 1 to {LOCK_NAME_MAX_BYTES} bytes")));
         }
         caller.may(Role::Write, Some(name.as_bytes()))?;
-        understood(&self.node, 3).await
+        require_level(&self.node, 3).await
     }
 }
 
@@ -90,7 +90,7 @@ impl locks_server::Locks for LocksService {
         let caller = Caller::of(&request);
         caller.may_somewhere(Role::Read)?;
         let after = request.into_inner().after;
-        understood(&self.node, 3).await?;
+        require_level(&self.node, 3).await?;
         let locks = locks::list(&self.node).await?.into_iter();
         let may_see = |lock: &Lock| caller.may(Role::Read, Some(lock.name.as_bytes())).is_ok();
         let locks = locks.filter(|lock| lock.name > after && may_see(lock));

@@ -84,7 +84,7 @@ impl Thumbnails {
         let made = match object.record.value.size() {
             0 => Err(thumbnails::Error::NoPicture.into()),
             size if size > thumbnails::FILE_MAX_BYTES as u64 => Err(thumbnails::Error::TooLarge.into()),
-            _ => match store.stream(&object).await {
+            _ => match store.stream(&object, 0).await {
                 Ok(picture) => maker::make(maker::own_program(), picture).await,
                 Err(_) => Err(ThumbnailError::Busy),
             },

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use crate::{
-    Error, Node,
+    Error, Member, Node,
     engine::EngineStatus,
     error::{not_executed, unreadable},
     requests::{blocking, member, read_barrier, write},
@@ -154,11 +154,13 @@ fn common_level(receivers: impl Iterator<Item = NodeId>, reported: impl Fn(NodeI
 }
 
 /// An error that names who is in the way, until all members understand what belongs to this feature level.
-pub async fn understood(node: &Arc<Node>, level: u32) -> Result<(), Error> {
-    if is_active(node, level).await? {
-        return Ok(());
-    }
-    let status = member(node)?.engine.status();
+pub async fn require_level(node: &Arc<Node>, level: u32) -> Result<(), Error> {
+    if is_active(node, level).await? { Ok(()) } else { Err(needs_upgrade(node, member(node)?, level)) }
+}
+
+/// The error for a level that is not active. It names the members that lack it.
+pub fn needs_upgrade(node: &Node, member: &Member, level: u32) -> Error {
+    let status = member.engine.status();
     let understands = |id| node.book.streams.level_of(id).is_some_and(|known| known >= level);
     let behind = status.membership.members().filter(|id| *id != node.id && !understands(*id));
     let names: Vec<String> =
@@ -171,7 +173,7 @@ pub async fn understood(node: &Arc<Node>, level: u32) -> Result<(), Error> {
             names.join(", ")
         ),
     };
-    Err(not_executed(Reason::Busy, message))
+    not_executed(Reason::Busy, message)
 }
 
 #[cfg(test)]

@@ -49,6 +49,8 @@ pub struct Received {
     pub md5: Option<[u8; 16]>,
     /// Present if the value is a blob; the write that refers to it needs this.
     pub blob: Option<Confirmed>,
+    /// At the leader, an upload counts until its write is done.
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Received {
@@ -187,7 +189,7 @@ impl Intake {
         if self.permit.is_none() {
             let turn = self.node.blobs.uploads.clone().acquire_owned();
             let Ok(Ok(turn)) = timeout(Duration::from_millis(TURN_TIMEOUT_MS), turn).await else {
-                let message = "as many uploads as allowed are in progress; try again";
+                let message = "too many uploads are in progress; try again";
                 return Err(not_executed(Reason::Overloaded, message));
             };
             self.permit = Some(turn);
@@ -215,13 +217,14 @@ impl Intake {
             self.send_on().await?;
         }
         let is_at_leader = self.is_at_leader();
+        let _permit = self.permit.take_if(|_| is_at_leader);
         let md5 = self.md5.map(|md5| md5.finalize().into());
         let Some(upload) = self.large else {
             if promised.is_some_and(|hash| blake3::hash(&self.waiting) != hash) {
                 return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent"));
             }
             let (value, size) = (self.waiting.to_vec(), self.waiting.len() as u64);
-            return Ok(Received { value: Value::Inline(value), size, md5, blob: None });
+            return Ok(Received { value: Value::Inline(value), size, md5, blob: None, _permit });
         };
         let (hash, size) = (promised.map_or_else(|| upload.hash(), BlobHash), upload.size());
         let (hold, unnamed) = (self.node.blobs.files.hold(&hash), Unreferenced::new(&self.node));
@@ -232,6 +235,6 @@ impl Intake {
             Err(error) => return Err(upload_failed(&self.node, error)),
         };
         let blob = Confirmed { hash, size, acks, _hold: hold, unnamed };
-        Ok(Received { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob) })
+        Ok(Received { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob), _permit })
     }
 }

@@ -105,7 +105,7 @@ impl Cluster {
         retry(async || {
             let handle = self.admin(index);
             let chunks: Result<Vec<_>, _> =
-                handle.stream(&handle.get(&key(name)).await?).await?.collect().await;
+                handle.stream(&handle.get(&key(name)).await?, 0).await?.collect().await;
             Ok(chunks?.concat())
         })
         .await
