@@ -1,4 +1,4 @@
-//! gRPC at every node: the port that clients and peers share, and the local socket.
+//! A node's gRPC server: the port that clients and peers share, and the local socket.
 //!
 //! - `listener`: connections, TLS, and the limits that apply before a service sees a request;
 //! - `server`: the HTTP/2 server with all services, including the node's own service for its peers;

@@ -29,12 +29,12 @@ const TRANSACTION_MESSAGE_MAX_BYTES: usize = 1_280 << 10;
 const ADMIN_MESSAGE_MAX_BYTES: usize = 64 << 10;
 /// These callers may not have proven anything yet, so their messages must be small.
 const TRUST_MESSAGE_MAX_BYTES: usize = 16 << 10;
-/// Names and values of a request's headers.
+/// Total size of a request's header names and values.
 const HEADER_LIST_MAX_BYTES: u32 = 16 << 10;
-/// HTTP/2 frames, ours and theirs. Files come in large ones, which cost less each.
+/// HTTP/2 frame size in both directions. Large frames make file transfers cheaper.
 const FRAME_MAX_BYTES: u32 = 64 << 10;
-/// Streams that a caller has begun and reset before the server handled them. One more ends the connection,
-/// with the error "enhance your calm".
+/// Streams that a caller has opened and reset before the server handled them. One more ends the connection, with
+/// the error "enhance your calm".
 const RESETS_PENDING_MAX: usize = 20;
 /// Streams of one connection that the server has reset because of the caller's errors. One more ends the
 /// connection as well.
@@ -45,8 +45,8 @@ const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 /// The keepalive detects a caller whose cable was pulled, because it sends no reset.
 const KEEPALIVE_INTERVAL_MS: u64 = 10_000;
 const KEEPALIVE_TIMEOUT_MS: u64 = 10_000;
-/// A connection of this age takes no new streams, while open streams continue. Its caller connects again and
-/// is then checked by the rules that apply then.
+/// A connection of this age accepts no new streams, while open streams continue. Its caller reconnects and is
+/// checked against the current rules.
 const CONNECTION_AGE_MS: u64 = 3_600_000;
 
 /// Serves until the node stops.

@@ -1,4 +1,4 @@
-//! Maintenance that an operator asks for: transfer of the leadership, log compaction, and whether a node can stop.
+//! Operator commands: leadership transfer, log compaction, and checking whether a node can safely stop.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ const COMPACT_TIMEOUT_MS: u64 = 60_000;
 /// A voter that lags by more than this does not count as available when another one is to be stopped.
 const CAN_STOP_LAG_ENTRIES: u64 = 1_000;
 
-/// Begins to transfer the leadership: to this node, or else to the most suitable voter.
+/// Starts a leadership transfer: to the given node, or else to the most suitable voter.
 pub async fn transfer_leader(
     node: &Arc<Node>,
     to: Option<NodeId>,

@@ -1,13 +1,13 @@
-//! Which names a bucket can have: those that S3 allows, because clients check them, too.
+//! Bucket name validation. The rules are those of S3, because clients enforce them too.
 
 use replica::state::BUCKET_NAME_MAX_BYTES;
 
 const NAME_MIN_BYTES: usize = 3;
-/// S3 keeps these for names of its own.
+/// Reserved by S3.
 const RESERVED_START: &str = "xn--";
 const RESERVED_END: &str = "-s3alias";
 
-/// Says what is wrong with the name of a bucket that does not exist yet.
+/// Validates the name of a new bucket. The error says what is wrong with it.
 pub fn check_bucket_name(name: &str) -> Result<(), &'static str> {
     let is_plain = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = name.as_bytes();

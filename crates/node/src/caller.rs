@@ -36,8 +36,8 @@ pub enum Proven {
     /// That the caller is root, or the user that the node runs as, on this board. The operating system
     /// confirms it.
     Local,
-    /// Nothing yet: TLS without a certificate. `exporter` is a value of this connection that only its two
-    /// ends know.
+    /// Nothing yet: TLS without a certificate. `exporter` is keying material that only the two ends of this
+    /// connection know.
     Unauthenticated {
         exporter: [u8; 32],
     },
@@ -54,13 +54,12 @@ impl Caller {
         request.extensions().get::<Caller>().cloned().expect("every connection of ours says who called")
     }
 
-    /// Checks that the caller may do what needs this role. `key` is the key concerned, a listing's prefix, or
-    /// `None`.
+    /// Checks that the caller has this role. `key` is the key concerned, a listing's prefix, or `None`.
     pub fn may(&self, needed: Role, key: Option<&[u8]>) -> Result<(), Error> {
         match &self.proven {
             Proven::Open | Proven::Local => Ok(()),
-            // Among nodes a node may do more than any client. Of the services for clients it only needs the
-            // status.
+            // A node may do more than any client on the peer service, but needs only the status from the client
+            // services.
             Proven::Node(_) if needed == Role::Read && key.is_none() => Ok(()),
             Proven::Node(_) => Err(forbidden(
                 "a node's certificate is for speaking to nodes; `rusty-kv login TOKEN` gives a client's",
@@ -82,7 +81,7 @@ impl Caller {
         }
     }
 
-    /// Checks that the caller may do what needs this role for at least one key.
+    /// Checks that the caller has this role for at least one key.
     pub fn may_somewhere(&self, needed: Role) -> Result<(), Error> {
         match &self.proven {
             Proven::Client { grant, .. } => self.may(needed, Some(&grant.prefix)),

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use replica::WallTime;
 
-/// The time, and whether the kernel calls the clock synchronized. A board without a battery boots in the past
+/// The time, and whether the kernel considers the clock synchronized. A board without a battery boots in the past
 /// and learns the time only from the network.
 pub fn now() -> WallTime {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

@@ -82,7 +82,7 @@ impl From<Error> for ErrorDetail {
     }
 }
 
-/// The details have the bare form here. The gRPC listener converts them to the form that the caller reads.
+/// The details are in the bare form here. The gRPC listener converts them to the form that the caller understands.
 impl From<Error> for tonic::Status {
     fn from(error: Error) -> tonic::Status {
         let code = match (error.kind, error.reason()) {
@@ -109,7 +109,7 @@ pub fn stopping() -> Error {
     not_executed(Reason::Stopping, "this node is shutting down; ask another")
 }
 
-/// The request belongs to this leader. `address` is empty if it is not known.
+/// The request must go to this leader. `address` is empty if it is not known.
 pub fn redirect(leader: raft::NodeId, address: String) -> Error {
     let mut error = not_executed(Reason::NotLeader, format!("node {leader} leads"));
     (error.detail.leader_id, error.detail.leader_address) = (leader.0, address);
@@ -136,7 +136,7 @@ pub fn unknown(reason: Reason, message: impl Into<String>) -> Error {
     Error::new(Kind::Unknown, reason, message)
 }
 
-/// The deadline that the caller set has passed, whatever the request was.
+/// The caller's deadline has passed, for any kind of request.
 pub fn too_late() -> Error {
     let message = "the deadline of this request passed before it was done";
     Error::new(Kind::DeadlineExceeded, Reason::TimedOut, message)
@@ -152,7 +152,7 @@ pub fn session_expired(index: raft::Index) -> Error {
     error
 }
 
-/// Changes that somebody wants to watch are not kept any more. Those after `begin_after` are.
+/// The changes that a watcher asks for are no longer retained. Those after `begin_after` are.
 pub fn too_old(begin_after: raft::Index) -> Error {
     let message =
         format!("this node only knows the changes after revision {begin_after}; another one may know more");

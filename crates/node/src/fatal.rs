@@ -1,10 +1,10 @@
 //! Errors that end the process.
 //!
-//! - *A disk fault.* A failed write or sync is never repeated, because nobody knows what the disk holds after
-//!   it. The thread that meets the fault reports it here and ends; what it was working on is never
-//!   acknowledged. The main task logs the fault and ends the process at once.
-//! - *A panic*, on any thread, because an invariant is broken. If only the engine ended, the process would go
-//!   on listening, its clients would wait for answers that never come, and no supervisor would restart it.
+//! - *A disk fault.* A failed write or sync is never retried, because nobody knows what the disk holds after it.
+//!   The thread that hits the fault reports it here and ends; what it was working on is never acknowledged. The
+//!   main task logs the fault and ends the process at once.
+//! - *A panic*, on any thread, because an invariant is broken. If only the engine ended, the process would keep
+//!   listening, its clients would wait for responses that never come, and no supervisor would restart it.
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -34,8 +34,8 @@ impl Fatal {
         (Fatal(sender), receiver)
     }
 
-    /// Reports an error with a blob's file, unless the disk is full or the bytes are wrong, which ends only
-    /// that transfer. Any other failed write or sync may have lost data that was there before.
+    /// Reports a blob file error as fatal, unless the disk is full or the bytes are wrong, which fails only that
+    /// transfer. Any other failed write or sync may have lost existing data.
     pub fn judge_blob(&self, error: &storage::Error) {
         if !matches!(error, storage::Error::NoSpace { .. } | storage::Error::Corrupt { .. }) {
             self.report("the store of large values", error);

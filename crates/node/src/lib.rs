@@ -1,15 +1,15 @@
 //! The node: threads, files and peer connections around a replica. It speaks no client protocol: those are
-//! crates of their own, above the crate `store`.
+//! separate crates, above the `store` crate.
 //!
 //! The modules form layers, and each imports only from those before it:
 //!
 //! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`clock`]; [`convert`] to and from
 //!    protobuf; [`credentials`]; the [`caller`] of a connection; [`net`] listeners; [`stream`]s of responses.
-//! 2. **Components.** The [`engine`] thread that owns the replica; the [`changes`] that watches read; the
+//! 2. **Components.** The [`engine`] that owns the replica; the [`changes`] that watches read; the
 //!    `address_book`; [`counters`]; and the rest of the [`shared`] data. [`Node`] holds them together.
 //! 3. **Requests.** [`requests`] to the engine; connections to [`peers`]; [`blobs`] and [`objects`].
-//! 4. **Features.** [`retention`], [`locks`], [`membership`], [`auth`], [`backup`], [`scrub`], `repair` of
-//!    single values, `recovery` of a damaged state, `snapshots`.
+//! 4. **Features.** [`retention`], [`locks`], [`membership`], [`auth`], [`web_access`], [`backup`], [`scrub`],
+//!    `repair` of single values, `recovery` of a damaged state, `snapshots`.
 //! 5. **Operation.** [`status`], [`admin`], [`metrics`], [`supervision`] by systemd, the [`peer_service`], and
 //!    [`startup`].
 

@@ -36,11 +36,11 @@ pub struct Node {
     pub(crate) book: Arc<Book>,
     pub(crate) blobs: Arc<Holdings>,
     pub(crate) state: ActiveState,
-    /// What has changed lately.
+    /// Recent key changes, for watches.
     pub(crate) changes: Arc<Changes>,
     /// The frozen copy of the state that peers may fetch.
     pub(crate) offered: Arc<OfferedSnapshot>,
-    /// What backups read.
+    /// The open snapshots that backups read.
     pub(crate) backup_snapshots: Arc<BackupSnapshots>,
     pub(crate) last_backup: LastBackup,
     pub(crate) fatal: Fatal,
@@ -57,7 +57,7 @@ pub struct Node {
     pub(crate) timekeeper: Timekeeper,
     pub(crate) scrub: Scrub,
     pub(crate) damage: Damage,
-    /// Whose turn it is to receive the state.
+    /// Which board may receive the state; one at a time.
     pub(crate) turns: Turns,
     member: OnceLock<Member>,
     formed: watch::Sender<bool>,
@@ -217,7 +217,7 @@ impl Node {
         self.member().is_some_and(|member| member.engine.status().leader.is_some())
     }
 
-    /// A problem that only people can solve, described for the operator; empty if there is none.
+    /// A problem that only an operator can solve, described for the operator; empty if there is none.
     pub fn alarm(&self) -> String {
         self.alarm.lock().unwrap().clone()
     }
@@ -247,7 +247,7 @@ impl Node {
         format!("this board was removed from its cluster: to take it in again {}", self.how_to_rejoin())
     }
 
-    /// How a board that belongs to a cluster can enter one as a new node.
+    /// How a board that belongs to a cluster can join one as a new node.
     pub(crate) fn how_to_rejoin(&self) -> String {
         format!(
             "stop its node, move {} away, start it, and run `rusty-kv cluster join TOKEN`: the board then is a \

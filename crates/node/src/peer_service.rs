@@ -86,7 +86,7 @@ impl RaftService {
 
     async fn not_removed(&self, caller: &Caller, from: NodeId) -> Result<(), Error> {
         let state = self.node.state.get();
-        // If a worn SD card cannot be read, a healthy member must not hear that it was removed.
+        // If a worn SD card cannot be read, a healthy member must not be told that it was removed.
         if blocking(move || state::is_removed(&*state, from)).await? {
             self.count(caller, "a removed node");
             return Err(rejected(
@@ -233,7 +233,7 @@ impl raft_server::Raft for RaftService {
                     let hash = crate::convert::hash(&question.hash).map_err(malformed)?;
                     let blob = BlobRef { hash, size: question.size };
                     if sink.is_some() || !is_here(&self.node, blob).await {
-                        // Without a chunk it is only asked whether the blob is here, unless it has no bytes.
+                        // A request without chunks only asks whether the blob is here, unless the blob is empty.
                         if sink.is_none() && blob.size > 0 {
                             let message = format!("blob {} is not on this disk", BlobHash(hash));
                             return Err(not_executed(Reason::BlobMissing, message).into());
@@ -396,7 +396,7 @@ impl RaftService {
 }
 
 /// The feature level of a command that a client may cause; `None` for others, which are the leader's own. Older
-/// members would end on a command of a later level.
+/// members would exit on a command of a later level.
 fn level_asked_for(operation: &Operation) -> Option<u32> {
     use Operation::{Access, Backup, Bucket, Copy, Delete, Store, Transact, Upload};
     match operation {

@@ -1,6 +1,6 @@
-//! Faults that can be switched on in a control build, to show that the tests that look for them find them.
+//! Faults that can be injected in a control build, to show that the tests detect them.
 //!
-//! No other build has this variable or the faults. One control build serves for all of them.
+//! No other build has the environment variable or the faults. One control build covers all of them.
 
 use std::{env, sync::OnceLock};
 

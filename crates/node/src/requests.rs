@@ -23,8 +23,8 @@ pub const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const READ_TIMEOUT: Duration = Duration::from_secs(5);
 pub const READ_RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// The cluster that this node belongs to; an error if the node does not serve requests. A removed node hears
-/// no leader any more, so each of its reads would wait in vain.
+/// The cluster that this node belongs to; an error if the node does not serve requests. A removed node no longer
+/// has a leader, so each of its reads would wait in vain.
 pub fn member(node: &Node) -> Result<&Member, Error> {
     if node.is_stopping() {
         return Err(stopping());
@@ -59,7 +59,7 @@ pub fn count_write(node: &Node, begun: Instant, error: Option<&ErrorDetail>) {
     match error.map(|error| (error.outcome(), error.reason())) {
         None => node.counts.writes.add(begun.elapsed()),
         Some((wire::Outcome::Unknown, _)) => node.counts.writes_unknown.add_one(),
-        // A caller that is redirected to the leader repeats its write there.
+        // A caller that is redirected to the leader retries its write there.
         Some((wire::Outcome::NotExecuted, reason)) if reason != Reason::NotLeader => {
             node.counts.writes_not_executed.add_one()
         }

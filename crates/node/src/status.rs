@@ -26,7 +26,7 @@ use crate::{
 const PINGED_MS: u64 = 2_000;
 /// A voter silent for this long may be the node that ran on a new node's board before.
 const SILENT_MS: u64 = 5_000;
-/// Keys, and uploads in parts, listed for one lost blob.
+/// Keys and multipart uploads listed for one lost blob.
 const LOST_KEYS_MAX: usize = 16;
 
 /// The status, as far as the caller may see it.
@@ -251,8 +251,8 @@ fn pending(node: &Node) -> Vec<wire::Pending> {
     outside(node).into_values().map(shown).collect()
 }
 
-/// The voter that a pending node should replace. Users see it long before the node would get that
-/// slot by itself, so any other member from the same board, even a silent one, contradicts.
+/// The voter that a pending node should replace. Users see it long before the node would get that slot by itself,
+/// so any other member from the same board, even a silent one, rules the match out.
 fn earlier_self(node: &Node, status: &EngineStatus, other: &Identity) -> Option<NodeId> {
     let is_silent = |id| {
         id != node.id

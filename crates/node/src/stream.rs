@@ -1,8 +1,8 @@
-//! A long answer as it goes out: made by a task, and sent as fast as the client reads it.
+//! A streamed response: produced by a task, and sent as fast as the client reads it.
 //!
-//! If a client reads nothing for [`UNREAD_TIMEOUT_MS`], the task ends and releases what it holds. Should the
-//! client read on after all, it gets the messages already queued and then an error, never a regular end: half
-//! a list would otherwise look complete.
+//! If a client reads nothing for `UNREAD_TIMEOUT_MS`, the task ends and releases what it holds. If the client
+//! then resumes reading, it gets the messages already queued and then an error, never a regular end: half a list
+//! would otherwise look complete.
 
 use std::{
     pin::Pin,
@@ -21,7 +21,7 @@ use tokio_stream::Stream;
 use crate::{Error, error::not_executed};
 
 const UNREAD_TIMEOUT_MS: u64 = 30_000;
-/// Messages made and not yet read.
+/// Messages produced and not yet read.
 const MESSAGES_QUEUED: usize = 2;
 
 /// The end that the client reads.
@@ -56,7 +56,7 @@ fn within<T>(limit: Duration) -> (Source<T>, ResponseStream<T>) {
 }
 
 impl<T> ResponseStream<T> {
-    /// Keeps `held` until the client has read everything, or has gone.
+    /// Keeps `held` until the client has read everything, or has disconnected.
     pub fn holding(self, held: impl Send + 'static) -> ResponseStream<T> {
         ResponseStream { _held: Some(Box::new(held)), ..self }
     }
@@ -74,7 +74,7 @@ impl<T> Source<T> {
         }
     }
 
-    /// Gives what comes from a queue, up to the first error.
+    /// Forwards the items of a queue, up to the first error.
     pub async fn give_all<M>(&self, mut queue: mpsc::Receiver<M>, message: impl Fn(M) -> Result<T, Error>) {
         while let Some(next) = queue.recv().await {
             let next = message(next);

@@ -1,7 +1,7 @@
 //! The activity on one connection: how many streams are open, and since when there has been none.
 //!
-//! A stream counts as open from its request until both the request's body and the answer have ended. The gate
-//! sees to that for all services.
+//! A stream counts as open from its request until both the request's body and the response have ended. The gate
+//! ensures that for all services.
 
 use std::{
     sync::{Arc, Mutex},
@@ -17,7 +17,7 @@ pub struct Activity(Arc<Mutex<Streams>>);
 #[derive(Debug)]
 struct Streams {
     open: usize,
-    /// When the last stream ended, or the connection began.
+    /// When the last stream ended, or the connection opened.
     quiet_since: Instant,
 }
 
@@ -35,7 +35,7 @@ impl Default for Activity {
 }
 
 impl Activity {
-    /// Begins a stream; `None` if `max` are already open.
+    /// Opens a stream; `None` if `max` are already open.
     pub fn begin(&self, max: usize) -> Option<OpenStream> {
         let mut streams = self.0.lock().unwrap();
         if streams.open >= max {
@@ -45,7 +45,7 @@ impl Activity {
         Some(OpenStream(Arc::new(Decrement(self.clone()))))
     }
 
-    /// When the connection will have been idle for `timeout`, if no stream begins or ends until then.
+    /// When the connection will have been idle for `timeout`, if no stream opens or ends until then.
     pub fn idle_at(&self, now: Instant, timeout: Duration) -> Instant {
         let streams = self.0.lock().unwrap();
         if streams.open > 0 { now + timeout } else { streams.quiet_since + timeout }

@@ -1,15 +1,15 @@
 //! One caller's connection: its bytes, the caller's identity, and the slots that it holds.
 //!
-//! The node ends the connection:
-//! - when the first bytes of HTTP/2 do not arrive within a few seconds: a caller that sends nothing must not
-//!   hold a slot. After that, the server's keepalive detects a dead caller;
+//! The node closes the connection:
+//! - when the first bytes of HTTP/2 do not arrive within a few seconds: a caller that sends nothing must not hold
+//!   a slot. After that, the server's keepalive detects a dead caller;
 //! - when its caller has shown no certificate and has had enough time to ask for admission;
-//! - when no stream has been open on it for long, unless the caller is a node: a forgotten connection must
-//!   not take a slot from others. This is an end, not an error, so that clients simply connect again;
-//! - when it is unencrypted and the node comes to belong to a closed cluster: callers that were accepted
-//!   without proof have to authenticate.
+//! - when no stream has been open on it for long, unless the caller is a node: a forgotten connection must not
+//!   take a slot from others. This is a clean close, not an error, so clients simply reconnect;
+//! - when it is unencrypted and the node joins a closed cluster: callers that were accepted without proof have to
+//!   authenticate.
 //!
-//! Both reads and writes check the time; otherwise a caller that takes no bytes would never be checked again.
+//! Both reads and writes check the time; otherwise a caller that reads nothing would never be checked again.
 
 use std::{
     io,
@@ -69,8 +69,8 @@ pub struct Connection {
     idle: Option<(Pin<Box<Sleep>>, Duration)>,
     /// Until the preface has arrived: how many of its bytes are missing, and when they are due.
     preface: Option<(usize, Pin<Box<Sleep>>)>,
-    /// Ends the connection when it turns false: an unencrypted one when the node comes to belong to a closed
-    /// cluster, any other when an authority is no longer trusted.
+    /// Ends the connection when it turns false: an unencrypted one when the node joins a closed cluster, any
+    /// other when an authority is no longer trusted.
     is_allowed: Option<watch::Receiver<bool>>,
     _permits: Vec<Permit>,
 }

@@ -1,7 +1,7 @@
 //! The deadline of a request, from its header `grpc-timeout`.
 //!
-//! The gRPC library also ends such a request, but with the status "cancelled". Callers, proxies and their
-//! rules for retries expect "deadline exceeded".
+//! The gRPC library also ends such a request, but with the status "cancelled". Callers, proxies and their retry
+//! policies expect "deadline exceeded".
 
 use std::time::Duration;
 

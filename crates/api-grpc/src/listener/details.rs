@@ -1,10 +1,10 @@
-//! Converts the details of outgoing errors to the form that the caller reads; see `proto::details`.
+//! Converts the details of outgoing errors to the form that the caller understands; see `proto::details`.
 //!
-//! The bare form is for clients and nodes of the first release, and for programs that were written against
-//! that release with the same gRPC library. Their user agent names the library, but not rusty-kv. All others
-//! get the standard form.
+//! The bare form is for clients and nodes of the first release, and for programs that were written against that
+//! release with the same gRPC library. Their user agent names the library, but not rusty-kv. All others get the
+//! standard form.
 //!
-//! An error is in the headers of an answer, or in its trailers if data was sent before.
+//! An error is in the headers of a response, or in its trailers if data was sent before.
 
 use std::{
     pin::Pin,
@@ -34,15 +34,15 @@ pub enum Form {
 }
 
 impl Form {
-    /// The form that the sender of this request reads.
+    /// The form that the sender of this request understands.
     pub fn read_by(headers: &HeaderMap) -> Form {
         let agent = headers.get(USER_AGENT).map(|agent| agent.as_bytes()).unwrap_or_default();
         let names = |product: &[u8]| agent.split(|byte| *byte == b' ').any(|word| word.starts_with(product));
         if names(TONIC) && !names(dial::PRODUCT.as_bytes()) { Form::Bare } else { Form::Standard }
     }
 
-    /// Returns the same answer. If it is an error, or ends with one, the details have this form. The stream
-    /// `open_stream` lasts as long as the answer.
+    /// Passes the response through. If it is an error, or ends with one, the details are converted to this form.
+    /// `open_stream` lives as long as the response.
     pub fn give(self, answer: Response<Body>, open_stream: Option<OpenStream>) -> Response<Body> {
         let (mut head, body) = answer.into_parts();
         self.rewrite(&mut head.headers);
@@ -54,7 +54,7 @@ impl Form {
             return;
         }
         let Some(status) = Status::from_header_map(headers) else { return };
-        // An error that another node gave may have either form.
+        // An error from another node may have either form.
         let Some(detail) = details::read(status.details()) else { return };
         let bytes = match self {
             Form::Standard => details::standard(status.code() as i32, status.message(), &detail),
@@ -64,7 +64,7 @@ impl Form {
     }
 }
 
-/// The body of an answer; an error may follow in its trailers.
+/// The body of a response; an error may follow in its trailers.
 struct Answer {
     body: Body,
     form: Form,

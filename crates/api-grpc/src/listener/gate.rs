@@ -1,12 +1,12 @@
 //! Checks and limits that apply to every request before a service sees any of it.
 //!
-//! - A caller without a certificate may ask to be admitted, and nothing else; the peers' service, whose
-//!   messages may be large, is for nodes. The services check both again; here it is checked before a message
-//!   is read into memory.
+//! - A caller without a certificate may ask to be admitted, and nothing else; the peers' service, whose messages
+//!   may be large, is for nodes. The services check both again; here it is checked before a message is read into
+//!   memory.
 //! - A stream counts as open on its connection until it has ended.
-//! - The incoming bytes of a client's request are counted, and must not come too slowly; see `inflow`.
+//! - The incoming bytes of a client's request are counted, and must not arrive too slowly; see `inflow`.
 //! - A request ends at the deadline that its caller sets.
-//! - An error leaves with details in the form that the caller reads; see `details`.
+//! - Error details are sent in the form that the caller understands; see `details`.
 
 use std::{
     convert::Infallible,
@@ -229,7 +229,7 @@ mod tests {
         assert_eq!(asked(&met(unauthenticated()), ADMISSION, &reached).await, None);
     }
 
-    /// A service that never answers.
+    /// A service that never responds.
     #[derive(Clone)]
     struct Busy;
 
@@ -265,7 +265,7 @@ mod tests {
         );
     }
 
-    /// A service whose answers have a body.
+    /// A service whose responses have a body.
     #[derive(Clone)]
     struct Streaming;
 

@@ -1,12 +1,11 @@
-//! A client's request as it comes in.
+//! Memory and rate limits on the body of a client's request.
 //!
 //! Invariants:
 //! - the bytes of incomplete messages are counted over all connections. A request that exceeds the budget is
 //!   refused and never kept waiting, because requests that wait for each other's memory would wait for ever;
-//! - while the node waits for bytes, the sender must deliver at least [`RATE_MIN_BYTES`] in each
-//!   [`STRETCH_MS`] of waiting. Time in which the node does not read, because its own disk is slow, does not
-//!   count against the sender. Bytes are counted, not messages, so a camera on weak Wi-Fi may take long for
-//!   one message.
+//! - while the node waits for bytes, the sender must deliver at least [`RATE_MIN_BYTES`] in each [`STRETCH_MS`]
+//!   of waiting. Time in which the node does not read, because its own disk is slow, does not count against the
+//!   sender. Bytes are counted, not messages, so a camera on weak Wi-Fi may take long for one message.
 
 use std::{
     pin::Pin,
@@ -32,7 +31,7 @@ const STRETCH_MS: u64 = 30_000;
 /// Length of the prefix of each message (gRPC over HTTP/2, "Length-Prefixed-Message").
 const PREFIX_BYTES: usize = 5;
 
-/// The least that a request's sender must deliver in each stretch of waiting.
+/// The minimum that a sender must deliver in each stretch of waiting.
 #[derive(Clone, Copy, Debug)]
 pub struct Rate {
     least_bytes: usize,
@@ -67,7 +66,7 @@ struct Framing {
     here: usize,
 }
 
-/// How long the node has waited in this stretch, and for how many bytes.
+/// How long the node has waited in this stretch, and how many bytes arrived.
 #[derive(Debug)]
 struct Pace {
     rate: Rate,
@@ -208,7 +207,7 @@ impl Pace {
         *self.waiting_since.get_or_insert(now) + self.rate.stretch.saturating_sub(self.waited)
     }
 
-    /// Begins the next stretch of waiting. Returns false if the last one brought too little.
+    /// Starts the next stretch of waiting. Returns false if too few bytes arrived in the last one.
     fn begin_stretch(&mut self, now: Instant) -> bool {
         let enough = self.bytes >= self.rate.least_bytes;
         *self = Pace { rate: self.rate, bytes: 0, waited: Duration::ZERO, waiting_since: Some(now) };
@@ -248,7 +247,7 @@ mod tests {
         message
     }
 
-    /// After how many seconds a sender of this speed is given up, if the node waits for it all the time.
+    /// After how many seconds a sender of this speed is cut off, if the node waits for it all the time.
     fn given_up_after(bytes_a_second: usize) -> Option<u64> {
         let begun = Instant::now();
         let mut pace = Pace { rate: Rate::LEAST, bytes: 0, waited: Duration::ZERO, waiting_since: None };
@@ -276,7 +275,7 @@ mod tests {
             sent.send(Ok(vec![0; bytes].into())).await.unwrap();
             let begun = Instant::now();
             assert!(inflow.next().await.unwrap().is_ok());
-            // The first poll begins the wait, so the stretch is over before the timeout below, however late both are.
+            // The first poll starts the wait, so the stretch is over before the timeout below, however late both are.
             let mut cx = Context::from_waker(std::task::Waker::noop());
             assert!(Pin::new(&mut inflow).poll_next(&mut cx).is_pending());
             let ended = match passes {

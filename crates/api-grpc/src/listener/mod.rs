@@ -288,8 +288,8 @@ async fn authenticate(
         .await;
 }
 
-/// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of
-/// the caller unread, the system would discard what was sent to the caller.
+/// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of the
+/// caller unread, the kernel would discard what was sent to the caller.
 async fn part(mut socket: TcpStream) {
     let reading = async {
         let (mut heard, mut left) = ([0; 1024], PARTING_BYTES);

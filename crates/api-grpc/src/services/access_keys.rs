@@ -1,4 +1,4 @@
-//! Access keys as they are asked for, made and shown.
+//! Creates access keys, and validates the requests for them.
 
 use node::{
     Error,
@@ -12,10 +12,10 @@ use store::{AccessKey, AccessRole, Handle};
 
 use super::messages::failure;
 
-/// Longest name of an access key, which is for people.
+/// Maximum length of an access key's display name.
 const KEY_NAME_MAX_BYTES: usize = 128;
 const PREFIX_MAX_BYTES: usize = 1_024;
-/// An id is recognized by its beginning, and consists of characters that are hard to confuse.
+/// An id has a recognizable prefix, and consists of characters that are hard to confuse.
 const ID_START: &str = "RK";
 const ID_RANDOM_CHARS: usize = 18;
 const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -23,7 +23,7 @@ const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 const SECRET_CHARS: usize = 40;
 const SECRET_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
-/// Makes an access key, and stores it.
+/// Creates an access key, and stores it.
 pub async fn add_key(store: &Handle, asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
     let key = new_key(asked)?;
     match store.add_access_key(key.clone()).await {
@@ -39,10 +39,10 @@ pub async fn add_key(store: &Handle, asked: wire::NewAccessKeyRequest) -> Result
     }
 }
 
-/// Makes an access key with a random id and secret.
+/// Creates an access key with a random id and secret.
 pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
     let malformed = |message: String| rejected(Reason::Malformed, message);
-    // A role of a later version must not become the default one, which may do more.
+    // An unknown role from a later version must not become the default one, which may have more rights.
     let role = match wire::AccessRole::try_from(asked.role) {
         Ok(wire::AccessRole::Read) => AccessRole::Read,
         Ok(wire::AccessRole::Add) => AccessRole::Add,
@@ -78,13 +78,13 @@ pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
     })
 }
 
-/// Characters of an alphabet of at most 64, each as likely as any other.
+/// Uniformly random characters from an alphabet of at most 64.
 fn random(alphabet: &[u8], chars: usize) -> Result<String, getrandom::Error> {
     let mut text = String::with_capacity(chars);
     while text.len() < chars {
         let mut bytes = [0; 64];
         getrandom::fill(&mut bytes)?;
-        // A number beyond the alphabet is drawn again: a remainder would prefer the first characters.
+        // Rejection sampling: taking a remainder would favour the first characters.
         let drawn = bytes.iter().filter_map(|byte| alphabet.get(usize::from(byte % 64)));
         text.extend(drawn.take(chars - text.len()).copied().map(char::from));
     }

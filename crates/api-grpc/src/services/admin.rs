@@ -1,4 +1,4 @@
-//! The service `Admin`: status, membership changes, transfer of the leadership, and log compaction.
+//! The service `Admin`: status, membership changes, leadership transfer, and log compaction.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! The service `Backup`: takes and reads snapshots, and restores from a backup. For
-//! administrators, because access keys are in it.
+//! The service `Backup`: takes and reads snapshots, and restores from a backup. For administrators only, because
+//! backups contain access keys.
 
 use std::sync::Arc;
 
@@ -26,9 +26,9 @@ use trust::Role;
 
 use super::messages;
 
-/// Large values that are being sent to backups.
+/// Maximum number of large values being streamed to backups.
 const VALUES_MAX: usize = 16;
-/// Records of one request. They are written at the same time.
+/// Maximum records per request. They are written concurrently.
 const RECORDS_MAX: usize = 64;
 
 #[derive(Clone)]
@@ -203,7 +203,7 @@ fn access_key(sent: wire::SecretAccessKey) -> Result<AccessKey, Error> {
         wire::AccessRole::Read => AccessRole::Read,
         wire::AccessRole::Add => AccessRole::Add,
         wire::AccessRole::Write => AccessRole::Write,
-        // A role of a later version must not become one that may do more.
+        // An unknown role from a later version must not become one with more rights.
         wire::AccessRole::Unspecified => return Err(malformed()),
     };
     if known.id.is_empty() || secret.is_empty() {

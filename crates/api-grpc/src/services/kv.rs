@@ -121,7 +121,7 @@ impl kv_server::Kv for KvService {
         Ok(Response::new(stream))
     }
 
-    /// A copy has the headers of its source, and its own time of writing.
+    /// A copy has the headers of its source, but its own write time.
     async fn copy(
         &self,
         request: Request<wire::CopyRequest>,
@@ -163,7 +163,7 @@ impl Parts {
             Err(broken) if broken.code() == tonic::Code::OutOfRange => {
                 Err(rejected(Reason::Malformed, broken.message()).into())
             }
-            // The upload came too slowly, or there was no memory for it.
+            // The upload arrived too slowly, or there was no memory for it.
             Err(ours) if !ours.details().is_empty() => Err(ours),
             Err(_) | Ok(None) => Err(truncated().into()),
             Ok(Some(request)) => Ok(request

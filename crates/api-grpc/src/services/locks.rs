@@ -1,5 +1,5 @@
-//! The service `Locks`: reads the requests and checks what the caller may do. A caller that is bound to a
-//! prefix can use the locks whose names begin with it.
+//! The service `Locks`: parses requests and checks the caller's permissions. A caller that is bound to a prefix
+//! can use the locks whose names start with it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,11 +17,11 @@ use tonic::{Request, Response, Status};
 use trust::Role;
 
 const LEASE_DEFAULT_S: u32 = 30;
-/// Shorter than this, the election of a leader would cost every lock.
+/// With a shorter lease, every lock would be lost in a leader election.
 const LEASE_MIN_S: u32 = 5;
 const LEASE_MAX_S: u32 = 3_600;
 const WAIT_MAX_S: u32 = 60;
-/// Locks in one answer.
+/// Locks in one response.
 const LISTED_MAX: usize = 1_000;
 
 #[derive(Clone)]
@@ -34,7 +34,7 @@ impl LocksService {
         LocksService { node }
     }
 
-    /// Checks that the caller may change this lock, and that there can be one.
+    /// Checks that the name is valid, that the caller may change this lock, and that the cluster supports locks.
     async fn admit(&self, caller: &Caller, name: &str) -> Result<(), Error> {
         if !(1..=LOCK_NAME_MAX_BYTES).contains(&name.len()) {
             return Err(malformed(format!("a lock's name has 1 to {LOCK_NAME_MAX_BYTES} bytes")));

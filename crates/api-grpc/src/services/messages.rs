@@ -77,7 +77,7 @@ pub fn written(result: store::Result<impl Into<Option<Meta>>>) -> Result<(i32, O
     Ok((result.into(), meta.as_ref().map(node::convert::meta_to_wire)))
 }
 
-/// The error for a failure that the service has no message of its own for.
+/// The error for a failure that has no specific message in this service.
 pub fn failure(error: store::Error) -> Error {
     match error {
         store::Error::Denied(message) => forbidden(message),

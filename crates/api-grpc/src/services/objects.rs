@@ -1,8 +1,8 @@
-//! The service for what HTTP clients need: buckets, access keys, and the authority for https. Any node
-//! answers: it reads at the read index, and has the leader write.
+//! The service for what HTTP clients need: buckets, access keys, and the authority for https. Any node serves it,
+//! reading at the read index and forwarding writes to the leader.
 //!
-//! A caller that is bound to a prefix sees only buckets with keys that it may read. Access keys open keys of
-//! all prefixes, so only administrators see and make them.
+//! A caller that is bound to a prefix sees only buckets with keys that it may read. Access keys can grant access
+//! to any prefix, so only administrators see and create them.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! The service for the page that nodes show in browsers. It makes links that log a browser in.
+//! The service for the nodes' web page. It creates links that log a browser in.
 //!
-//! A link opens what an access key opens, so only administrators get one.
+//! A link grants the same access as an access key, so only administrators get one.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::{access_keys::add_key, messages::failure};
 
-/// The name of the access key for those who do not choose one.
+/// The default name of the access key.
 const KEY_NAME: &str = "page";
 
 #[derive(Clone)]
@@ -76,7 +76,7 @@ impl page_server::Page for PageService {
     }
 }
 
-/// Whoever makes a key of this name for something else, such as one for http, keeps it for that.
+/// A key of this name that was created for something else, such as for http, is left to that use.
 fn is_own(key: &AccessKey) -> bool {
     key.name == KEY_NAME && key.role == AccessRole::Write && key.prefix.is_empty() && !key.allow_http
 }

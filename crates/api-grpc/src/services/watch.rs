@@ -1,12 +1,12 @@
 //! `Keys.Watch`: every change of the keys with a prefix, in order, once.
 //!
-//! Each watch reads the changes that the node keeps ([`node::changes`]) as fast as its client takes them.
-//! One message at most waits for the client. A watch that misses something ends with an error that says where
-//! to go on; it never leaves anything out.
+//! Each watch reads the changes that the node keeps ([`node::changes`]) as fast as its client accepts them. At
+//! most one message is queued for the client. A watch that misses something ends with an error that says where to
+//! resume; it never skips a change.
 //!
 //! A watch also ends
-//! - when the node stops, is removed, or hears no leader for a while: other nodes may know more;
-//! - after an hour: the caller connects again, and is then checked by the rules that apply then.
+//! - when the node stops, is removed, or has no leader for a while: other nodes may know more;
+//! - after an hour: the caller reconnects and is checked against the current rules.
 
 mod listing;
 
@@ -38,9 +38,9 @@ use super::messages::failure;
 /// How often a watcher whose keys do not change gets a progress message, and the node checks that it
 /// still has a leader.
 const PROGRESS_MS: u64 = 5_000;
-/// After this many such looks in a row without a leader, the watch ends.
+/// After this many such checks in a row without a leader, the watch ends.
 const LOOKS_WITHOUT_LEADER: u32 = 2;
-/// How often to look whether a client that takes nothing has missed something.
+/// How often to check whether a client that reads nothing has missed changes.
 const UNREAD_MS: u64 = 5_000;
 const AGE_MS: u64 = 3_600_000;
 
@@ -75,7 +75,7 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Result<Respons
         if let End::Error(status) = ended {
             *end.lock().unwrap_or_else(PoisonError::into_inner) = Some(*status);
         }
-        // The answer ends with this, and the error must be there by then.
+        // Dropping this ends the response, so the error must be set first.
         drop(watch);
     });
     Ok(Response::new(Box::pin(answer)))
@@ -83,7 +83,7 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Result<Respons
 
 /// Why a watch ends.
 enum End {
-    /// The client has gone, or is to connect again.
+    /// The client has disconnected, or should reconnect.
     Quiet,
     Error(Box<Status>),
 }
@@ -128,7 +128,8 @@ impl Watch {
         let mut sent = 0;
         let mut without_leader = 0;
         loop {
-            // What is read only now is as new as possible, and takes no memory while the client is busy.
+            // Get the permit before reading: the changes are then as fresh as possible, and take no memory while
+            // the client is busy.
             let permit = self.permit().await?;
             let batch = self.read(Index::MAX)?;
             let is_last = batch.is_last;
@@ -155,7 +156,7 @@ impl Watch {
         }
     }
 
-    /// Reports how far the watch came, so that it can go on elsewhere.
+    /// Reports the watch's progress, so that it can resume at another node.
     fn part(&self, sent: Index, end: End) -> End {
         if let (Ok(permit), Ok(batch)) = (self.messages.try_reserve(), self.watcher.read(Index::MAX))
             && batch.complete > sent
@@ -165,7 +166,7 @@ impl Watch {
         end
     }
 
-    /// Waits until the client has taken the last message but one.
+    /// Waits until there is queue space for the next message.
     async fn permit(&self) -> Result<Permit<'_, wire::WatchResponse>, End> {
         loop {
             tokio::select! {
@@ -187,7 +188,7 @@ fn message(batch: Batch) -> wire::WatchResponse {
     wire::WatchResponse { changes: batch.changes, complete: batch.complete, ..Default::default() }
 }
 
-/// The messages of a watch as they go out, and the error at their end.
+/// The outgoing messages of a watch, and the error that ends them.
 struct Answer {
     messages: mpsc::Receiver<wire::WatchResponse>,
     end: Arc<Mutex<Option<Status>>>,

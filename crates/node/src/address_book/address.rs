@@ -14,7 +14,7 @@ impl Address {
         format!("http://{}", self.0)
     }
 
-    /// Whether this is the given IP address, written as a number.
+    /// Whether the host is this IP address, as a literal.
     pub fn is_at(&self, address: IpAddr) -> bool {
         self.0.parse::<SocketAddr>().is_ok_and(|own| own.ip().to_canonical() == address.to_canonical())
     }

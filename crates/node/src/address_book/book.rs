@@ -1,14 +1,13 @@
 //! The address book: which node was found at which address.
 //!
 //! Invariants:
-//! - an address counts for a node only after that node answered there. Addresses from mDNS, a list, a caller
-//!   or the file of an earlier run are only candidates to be asked;
-//! - an address that answers with another identity belongs to that node from then on; this never removes
-//!   anything from the membership;
-//! - an address at which another cluster answers is asked again after pauses that get longer each time. If it
-//!   is reported again, it is asked at once;
-//! - the book is bounded. When it is full, the oldest candidate is removed, first of all those that never
-//!   answered.
+//! - an address counts for a node only after that node answered there. Addresses from mDNS, a list, a caller or
+//!   the file of an earlier run are only candidates to probe;
+//! - an address that answers with another identity belongs to that node from then on; this never removes anything
+//!   from the membership;
+//! - an address at which another cluster answers is probed again with exponential backoff, or at once if it is
+//!   reported again;
+//! - the book is bounded. When it is full, the oldest candidate is evicted, starting with those that never answered.
 
 use std::{
     collections::BTreeMap,
@@ -25,11 +24,11 @@ use crate::convert::Identity;
 
 /// Addresses kept, including those at which a node has answered.
 const CANDIDATES_MAX: usize = 256;
-/// Pauses before an address of another cluster is asked again. They double each time, up to the longest. DHCP
-/// may give the address to a member later.
+/// Backoff for probing an address of another cluster; it doubles up to the maximum. DHCP may give the address to
+/// a member later.
 const APART_PAUSE_FIRST_MS: u64 = 1_000;
 const APART_PAUSE_LONGEST_MS: u64 = 60_000;
-/// Callers remembered to be shown to users. Beyond this number, the one silent for longest is forgotten.
+/// Callers remembered for display. Beyond this number, the least recently seen is evicted.
 const CALLERS_MAX: usize = 32;
 
 /// How an address came to be known.
@@ -98,8 +97,8 @@ impl Book {
         if pages.candidates.len() >= CANDIDATES_MAX {
             let stalest = |pages: &Pages| {
                 let loose = pages.candidates.iter().filter(|(_, known)| known.origin == Origin::Heard);
-                // Addresses that answered are removed last. They cannot stay for ever: a board has many over
-                // the years.
+                // Addresses that responded are evicted last. They cannot stay forever: a board has many over the
+                // years.
                 let use_of = |known: &Candidate| (known.answer.as_ref().map(|(_, at)| *at), known.suggested);
                 loose.min_by_key(|(_, known)| use_of(known)).map(|(address, _)| address.clone())
             };
@@ -183,7 +182,7 @@ impl Book {
         }
     }
 
-    /// Notes that a member was heard, in whatever way.
+    /// Records contact with a member, by any means.
     pub fn contact(&self, id: NodeId) {
         self.pages.lock().unwrap().contacts.insert(id, Instant::now());
     }
@@ -193,7 +192,7 @@ impl Book {
         self.streams.level_of(id).is_some()
     }
 
-    /// The addresses to ask for their identity: those that have not answered for `max_age` and that `wanted`
+    /// The addresses to probe for their identity: those that have not responded for `max_age` and that `wanted`
     /// accepts.
     pub fn to_ask(&self, max_age: Duration, wanted: impl Fn(Option<&Identity>) -> bool) -> Vec<Address> {
         let mut pages = self.pages.lock().unwrap();
@@ -303,7 +302,7 @@ impl Book {
         self.pages.lock().unwrap().boards.get(&id).copied()
     }
 
-    /// Time since a node was last heard in this run.
+    /// Time since the last contact with a node in this run.
     pub fn since_contact(&self, id: NodeId) -> Option<Duration> {
         self.pages.lock().unwrap().contacts.get(&id).map(Instant::elapsed)
     }

@@ -1,6 +1,6 @@
 //! Addresses that survive a restart, in the file `peers.toml` in the data directory.
 //!
-//! Without the file the nodes have to be searched for, but no data is lost. So it is written with care
+//! Without the file the nodes have to be searched for, but no data is lost. So it is written atomically
 //! (temporary file, sync, rename), but a failure is only logged.
 
 use std::{

@@ -1,9 +1,7 @@
-//! The nodes to which this node has a stream now, and the feature level that each reported when its stream came
-//! up.
+//! The nodes to which this node has a stream now, and the feature level that each reported when its stream came up.
 //!
-//! What a node reported earlier or at another address may be out of date, because its board may have changed to
-//! another version since. But a stream ends with the process that it leads to, so what was reported on one that
-//! is up holds.
+//! What a node reported earlier or at another address may be out of date, because its board may have switched
+//! versions since. But a stream ends with the peer's process, so a level reported on a live stream is current.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +15,7 @@ pub struct Streams(Mutex<Open>);
 
 #[derive(Debug, Default)]
 struct Open {
-    /// Streams opened so far, which gives each a number of its own.
+    /// Number of streams opened so far; the source of stream ids.
     opened: u64,
     /// The newest stream to each node: its number, and the reported level.
     newest: BTreeMap<NodeId, (u64, u32)>,

@@ -31,8 +31,8 @@ use crate::{
 /// Requests for certificates are small.
 const CSR_MAX_BYTES: usize = 8 << 10;
 /// How long after installing a new authority this node assumes that every reachable node trusts it. The log
-/// spreads the authority as fast as any write, and nodes look for it every second. A client with a
-/// certificate of the new authority may connect to any node.
+/// spreads the authority as fast as any write, and nodes poll for it every second. A client with a certificate of
+/// the new authority may connect to any node.
 const HEARD_BY_ALL_S: u64 = 5;
 
 /// The authorities that sign certificates, and the cluster that they sign for.
@@ -96,7 +96,7 @@ pub async fn admit(
         return Err(not_leader(node, status.leader));
     }
     let mut paid = node.tls.admitting.lock().await;
-    // Many callers may have waited for the lock at once, and their wrong proofs count by now.
+    // Check again: many callers may have been waiting for the lock, and their wrong proofs have been counted since.
     may_try()?;
     read_barrier(node).await?;
     let Some(token) = proven()? else {

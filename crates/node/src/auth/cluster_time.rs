@@ -1,11 +1,11 @@
-//! Cluster time, which decides when certificates and tokens expire in a closed cluster. What else is deleted
-//! after some time has a clock of its own, see `retention::clock`.
+//! Cluster time, which decides when certificates and tokens expire in a closed cluster. Values and uploads expire
+//! by a separate clock; see `shared::expiry_clock`.
 //!
-//! Boards boot in 1970, and their clocks jump by years. So no board's clock decides about a certificate; the
-//! log does. Every hour the leader writes the time of its own clock to the log, but it advances cluster time
-//! by at least the time that has passed since the last entry, and by at most twice that. A wrong clock
-//! therefore causes no more than a drift, and a cluster that was off for a year accepts expired certificates
-//! until cluster time has caught up.
+//! Boards boot in 1970, and their clocks jump by years. So certificates are validated against a time in the log,
+//! never against a board's clock. Every hour the leader writes the time of its own clock to the log, but it
+//! advances cluster time by at least the time that has passed since the last entry, and by at most twice that. A
+//! wrong clock therefore causes no more than a drift, and a cluster that was off for a year accepts expired
+//! certificates until cluster time has caught up.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,8 +16,8 @@ use tokio::time::{Instant, interval};
 use super::{creation::wall_clock, tokens};
 use crate::Node;
 
-/// Pause between two time entries of the leader, which are small. When all boards restart, the time since the
-/// last entry is lost, and tokens stay valid for that much longer.
+/// Interval between the leader's time entries, which are small. When all boards restart, the time since the last
+/// entry is lost, and tokens stay valid for that much longer.
 const PERIOD_S: u64 = 3_600;
 const LOOK_PERIOD_S: u64 = 5;
 

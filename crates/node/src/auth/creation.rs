@@ -1,6 +1,6 @@
 //! Creation of a closed cluster by one node, which becomes its first voter.
 //!
-//! The steps have this order so that a node that is interrupted at any moment can continue where it was:
+//! The steps are ordered so that a node can resume after an interruption at any point:
 //!
 //! 1. The node's credentials, with the authority's key, are written to its disk.
 //! 2. The formation record is written.
@@ -33,7 +33,7 @@ const VOTERS_MAX: u32 = 7;
 const FIRST_TOKEN_TTL_S: u64 = 86_400;
 
 /// Makes this node the first voter of a new closed cluster, or reports that it already belongs to one. If the
-/// authorities of an earlier cluster are given, the new one goes on with them.
+/// authorities of an earlier cluster are given, the new one reuses them.
 pub async fn create(
     node: &Arc<Node>,
     voters: u32,
@@ -123,7 +123,7 @@ async fn make_credentials(
     voters: u8,
     earlier: Option<&SavedAuthority>,
 ) -> Result<[u8; 16], Error> {
-    // Cluster time does not go back, or logins that have expired would be valid again.
+    // Cluster time must not go backwards, or expired logins would become valid again.
     let now = wall_clock().max(earlier.map_or(0, |earlier| earlier.time_s));
     let made = {
         let (id, name) = (node.id.0, node.config.cluster_name.to_string());

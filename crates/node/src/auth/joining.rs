@@ -1,10 +1,10 @@
-//! How a board joins a closed cluster: it finds a member, checks by the token that this is the right cluster,
-//! proves the token's secret, and enters as a learner.
+//! How a board joins a closed cluster: it finds a member, verifies the cluster against the token, proves the
+//! token's secret, and joins as a learner.
 //!
-//! The token names the authority, so the board does not trust whichever node answers first. The proof is
-//! bound to the TLS session, so nobody in between can use it. The credentials are durable before the
-//! formation record says that this node belongs to the cluster; if the node is interrupted in between, the
-//! same command continues.
+//! The token names the authority, so the board does not trust whichever node answers first. The proof is bound to
+//! the TLS session, so a man in the middle cannot use it. The credentials are durable before the formation record
+//! says that this node belongs to the cluster; if the node is interrupted in between, running the same command
+//! again resumes the join.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -47,7 +47,7 @@ const ROUND_PAUSE_MS: u64 = 1_000;
 const MEMBER_WITHIN_MS: u64 = 10_000;
 const KNOWS_POLL_MS: u64 = 100;
 
-/// Takes this node into the token's cluster, or reports that it already belongs to it.
+/// Joins the token's cluster, or reports that this node already belongs to it.
 pub async fn join(
     node: &Arc<Node>,
     asked: wire::JoinClusterRequest,
@@ -178,7 +178,7 @@ async fn be_admitted(
     given: Vec<String>,
 ) -> Result<(NodeCredentials, Vec<String>), Error> {
     let key = KeyPair::make().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
-    // The same request is sent each time, so that a lost answer does not cost a second use of the token.
+    // The same request is sent each time, so that a lost response does not cost a second use of the token.
     let csr = key.csr().map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
     let is_given = !given.is_empty();
     let mut addresses = given;
@@ -282,7 +282,7 @@ async fn ask(
     crate::credentials::admitted(admitted, node.id, token.ca_hash, key).map_err(|error| unreachable(&error))
 }
 
-/// Whether a node answers there that shows a certificate of this authority.
+/// Whether the node at this address presents a certificate issued by this authority.
 pub(super) async fn is_of(address: &str, ca_hash: [u8; 32]) -> bool {
     let Ok(endpoint) = endpoint(address) else { return false };
     dial::one_session(endpoint, trust::pinned_config(ca_hash), trust::joining_name()).await.is_ok()
@@ -293,7 +293,7 @@ fn endpoint(address: &str) -> Result<Endpoint, transport::Error> {
     Ok(endpoint.connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS)))
 }
 
-/// Whether the certificates shown do not include the authority that the token names.
+/// Whether the presented chain lacks the authority that the token names.
 fn is_of_another_authority(cause: &Cause) -> bool {
     let Cause::Untrusted(CertificateError::Other(OtherError(why))) = cause else { return false };
     why.downcast_ref::<trust::Error>() == Some(&trust::Error::NotPinned)

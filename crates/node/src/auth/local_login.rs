@@ -1,4 +1,4 @@
-//! Login without a token for root on the board: the node's own socket gives out a certificate for one day.
+//! Login without a token for root on the board: the node's own socket issues a one-day certificate.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! This node's part in a closed cluster: its credentials, the admission of others, and cluster time.
 //!
 //! Invariants:
-//! - the node's key is made on the board and never leaves it; only a certificate signing request does;
-//! - no wall clock is used to judge a certificate: expiry is judged by cluster time, which only the log
+//! - the node's key is generated on the board and never leaves it; only a certificate signing request does;
+//! - no wall clock is used to validate a certificate: expiry is checked against cluster time, which only the log
 //!   advances.
 
 mod admission;

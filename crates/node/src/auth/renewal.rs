@@ -1,9 +1,9 @@
 //! Renews the node's own certificate.
 //!
-//! Every member's state holds the authority, so a member signs for itself, after a read barrier has shown
-//! that its state is up to date. It makes a new certificate after two thirds of the old one's lifetime, and
-//! at once when nodes are to show another authority or the set of trusted authorities has changed. A learner
-//! that still has to catch up does so afterwards.
+//! Every member's state holds the authority, so a member signs for itself, after a read barrier has shown that
+//! its state is up to date. It issues a new certificate after two thirds of the old one's lifetime, and at once
+//! when nodes must switch to another authority or the set of trusted authorities has changed. A learner that
+//! still has to catch up does so afterwards.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,15 +1,15 @@
 //! The rotation from one authority to the next, which never locks out a node or a client.
 //!
-//! 1. *Begin*: a new authority is trusted beside the old one. Nodes still show certificates of the old one,
-//!    so that peers and clients that do not know the new one yet accept them. Clients get certificates of the
-//!    new one.
-//! 2. *Show*: each node shows a certificate of the new authority as soon as it learns of this step. Both are
+//! 1. *Begin*: a new authority is trusted alongside the old one. Nodes still present certificates of the old one,
+//!    so that peers and clients that do not know the new one yet accept them. Clients get certificates of the new
+//!    one.
+//! 2. *Show*: each node presents a certificate of the new authority as soon as it learns of this step. Both are
 //!    still trusted, so it does not matter which node learns of it first.
 //! 3. *Drop*: the old authority is no longer trusted, nor is anything that it signed.
 //!
-//! Before asking for a step, the caller checks that every node has taken the previous one: a node that missed
-//! two steps could no longer prove its identity to the others. The caller sees this in each node's own
-//! status; the log only keeps the steps in order.
+//! Before asking for a step, the caller checks that every node has taken the previous one: a node that missed two
+//! steps could no longer prove its identity to the others. The caller sees this in each node's own status; the
+//! log only keeps the steps in order.
 
 use std::sync::Arc;
 

@@ -1,11 +1,12 @@
 //! The cluster's authorities with their private keys, as `backup --authority` saves them. A new cluster that is
-//! made with them accepts the logins of the earlier one, and devices accept its https.
+//! created with them accepts the logins of the earlier one, and devices accept its https certificates.
 //!
 //! - The keys leave and enter a node only through its own socket. Whoever may use that socket can also read them
 //!   in the node's files.
-//! - The new cluster has an id of its own, and nodes speak only to nodes with the same id. So boards of the earlier
+//! - The new cluster has its own id, and nodes speak only to nodes with the same id. So boards of the earlier
 //!   cluster that come back stay outside, although their certificates are valid.
-//! - Clients cannot distinguish the two clusters. So none is made while a node with this authority is in sight.
+//! - Clients cannot distinguish the two clusters. So the new one is not created while a node with this authority
+//!   is reachable.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,11 +30,11 @@ use crate::{
     requests::{blocking, read_barrier},
 };
 
-/// A new cluster understands the authority for https after about a second.
+/// A new cluster activates the feature level for the https authority after about a second.
 const UNDERSTOOD_WITHIN_MS: u64 = 10_000;
-/// Short, because the first device that asks for https makes the cluster create an authority of its own.
+/// Short, because the first https request would make the cluster create its own authority.
 const PAUSE_MS: u64 = 20;
-/// Time for all nodes in sight to show their certificates.
+/// Time for all discovered nodes to present their certificates.
 const SHOWN_WITHIN_MS: u64 = 5_000;
 
 /// What a new cluster takes over from an earlier one.
@@ -92,8 +93,8 @@ impl SavedAuthority {
         })
     }
 
-    /// Fails if a node that this authority has signed for answers in this network: the earlier cluster still runs,
-    /// or another board has recreated it already.
+    /// Fails if a node with a certificate from this authority responds on this network: the earlier cluster is
+    /// still running, or another board has already recreated it.
     pub async fn is_unused(&self, node: &Node) -> Result<(), Error> {
         let hash = self.signs.hash;
         let mut asked: JoinSet<Option<String>> = joining::search(node, true)
@@ -123,7 +124,7 @@ impl SavedAuthority {
         }
     }
 
-    /// Gives the new cluster the earlier authority for https.
+    /// Installs the earlier cluster's https authority in the new cluster.
     pub async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Error> {
         let Some(https) = &self.https else { return Ok(()) };
         let understood = async {

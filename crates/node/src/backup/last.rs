@@ -1,4 +1,4 @@
-//! The note of the last complete backup: written to the state, and copied from there into memory.
+//! The record of the last complete backup: stored in the state and cached in memory.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ const PERIOD_S: u64 = 10;
 pub async fn follow_backups(node: Arc<Node>) {
     while !node.is_stopping() {
         let state = node.state.get();
-        // A state that cannot be read is reported by whoever needs more of it.
+        // Read errors are left for other readers of the state to report.
         if let Ok(note) = blocking(move || state::last_backup(&*state)).await {
             node.last_backup.set(note);
         }
@@ -36,7 +36,7 @@ pub async fn complete(node: &Arc<Node>, revision: u64, keys: u64, bytes: u64) ->
     let state = node.state.get();
     let newest = blocking(move || Ok(state.applied()?.index)).await?;
     if revision > newest {
-        // It would hide all backups to come, because the state remembers the newest one.
+        // A future revision would hide all later backups, because the state keeps only the newest one.
         let message = format!("there is no revision {revision} yet; the newest one is {newest}");
         return Err(rejected(Reason::Malformed, message));
     }

@@ -1,7 +1,8 @@
-//! Backup and restore, as far as the node takes part.
+//! The node's side of backup and restore.
 //!
-//! - `snapshot`: the frozen state from which a backup is read;
-//! - `records`: a key with its metadata, as it is sent; `restoring`: writes it again;
+//! - `snapshot`: the frozen state that a backup reads;
+//! - `records`: keys with their metadata, in wire form;
+//! - `restore`: writes them back;
 //! - `last`: the last complete backup.
 
 mod last;

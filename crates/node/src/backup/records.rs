@@ -1,4 +1,4 @@
-//! Keys with all that is known of them, as they travel in backups.
+//! Keys with all their metadata, as sent in backups.
 
 use bytes::Bytes;
 use proto::v1::{self as wire, Reason};
@@ -11,17 +11,17 @@ use storage::StateStore;
 use crate::{Error, clock, error::rejected};
 
 const PAGE_ITEMS: usize = 512;
-/// Keys and small values that are read for one page. The record that exceeds this limit is the last one.
+/// Bytes of keys and small values per page. The record that exceeds the limit ends the page.
 const PAGE_BYTES: usize = 256 << 10;
 
-/// A key that is to be written as it was.
+/// A key to restore.
 #[derive(Clone, Debug)]
 pub struct Restored {
     pub key: Key,
     /// A large value is a blob here, however it was uploaded before.
     pub value: Value,
     pub about: About,
-    /// The time that the key had left; `None` if it does not expire.
+    /// The key's remaining time to live; `None` if it does not expire.
     pub left_s: Option<u64>,
 }
 
@@ -32,7 +32,7 @@ pub fn page(
     prefix: &[u8],
     after: &[u8],
 ) -> Result<Vec<wire::BackupRecord>, replica::Error> {
-    // No key lies between a key and the same one followed by a zero.
+    // The immediate successor of a key is that key followed by a zero byte.
     let from = if after.is_empty() { Vec::new() } else { [after, &[0]].concat() };
     let records = match state::records(state, prefix, &from, PAGE_ITEMS, PAGE_BYTES) {
         Err(error) if error.is_damaged_value() => {
@@ -83,7 +83,7 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
 }
 
 impl Restored {
-    /// `expiry_time`: that of the backup.
+    /// `expiry_time`: the expiry clock at the time of the backup.
     pub fn parse(record: wire::BackupRecord, expiry_time: u64) -> Result<Restored, Error> {
         let malformed = |what: &str| rejected(Reason::Malformed, format!("a record with {what}"));
         let value = match record.hash.len() {

@@ -1,9 +1,9 @@
-//! Writes keys as they were, never silently over newer data.
+//! Restores keys, without silently overwriting newer data.
 //!
-//! Each write has the condition that the key is still as it was looked at. So it can be repeated, and a key that
-//! somebody else writes meanwhile is checked again.
+//! Each write is conditional on the key being unchanged since it was read. So it can be retried, and a key that
+//! is written concurrently is checked again.
 //!
-//! A key whose value no board has any more is written again, as if its bytes were others.
+//! A key whose value is lost on all boards is rewritten, as if its content differed.
 
 use std::sync::Arc;
 
@@ -27,10 +27,10 @@ use crate::{
     retention,
 };
 
-/// How often a key is checked again because somebody else has written to it.
+/// Maximum number of checks of a key that is being written concurrently.
 const LOOKS_MAX: usize = 8;
 
-/// Writes the key, unless it is there. `blob`: the large value, if its bytes have just arrived.
+/// Writes the key, unless it is already there. `blob`: the large value, if its bytes have just arrived.
 pub async fn restore(
     node: &Arc<Node>,
     wanted: Restored,
@@ -44,8 +44,8 @@ pub async fn restore(
         let condition = match present {
             None => Condition::Absent,
             Some(present) if has_value(&present, &wanted.value) => {
-                // Bytes arrive only if they were wanted. If an earlier attempt has written them already, the
-                // client did not hear of it, and has to count the key as restored.
+                // Bytes arrive only if they were requested. If an earlier attempt already wrote them, the client
+                // missed the response and must count the key as restored.
                 if blob.is_none() && is_intact(node, &wanted.key).await? {
                     return Ok(RestoreResult::Unchanged);
                 }
@@ -61,7 +61,7 @@ pub async fn restore(
                 return Ok(RestoreResult::BytesWanted);
             }
         }
-        // Only the leader knows the exact time; another node answers who that is.
+        // Only the leader knows the exact time; other nodes respond with a redirect.
         let expires = match wanted.left_s {
             Some(left_s) => Some(retention::date(node).await?.saturating_add(left_s)),
             None => None,
@@ -81,7 +81,7 @@ pub async fn restore(
     Err(not_executed(Reason::Busy, "a key is written to all the time, and cannot be brought back; try again"))
 }
 
-/// Whether a board that answers has the bytes of the key's value, as far as is known without reading them.
+/// Whether a reachable board has the key's value, as far as is known without reading it.
 async fn is_intact(node: &Arc<Node>, key: &Key) -> Result<bool, Error> {
     let (state, key) = (node.state.get(), key.clone());
     let Some((blobs, _)) = blocking(move || value_of(&*state, &key)).await? else { return Ok(true) };
@@ -95,7 +95,7 @@ async fn is_intact(node: &Arc<Node>, key: &Key) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// Brings an access key back with its secret, unless it was revoked.
+/// Restores an access key with its secret, unless it was revoked.
 pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<RestoreResult, Error> {
     let add = Operation::Access(AccessChange::Add(key.clone()));
     match objects::write(node, add, None).await? {
@@ -121,7 +121,7 @@ fn operation(wanted: &Restored, condition: Condition, expires: Option<u64>) -> R
     let Restored { key, value, about, .. } = wanted.clone();
     Ok(match (value, expires) {
         (value, None) => Operation::Store { key, value, condition, about, in_bucket: false },
-        // Of the commands that set an end, only this one keeps what is known of the value.
+        // Of the commands that set an expiry, only this one preserves the value's metadata.
         (Value::Inline(value), expires) => {
             let check = match condition {
                 Condition::Revision(revision) => Check::Revision(revision),

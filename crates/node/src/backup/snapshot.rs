@@ -1,4 +1,4 @@
-//! A snapshot of the state from which a backup is read. It lasts as long as the stream that began it, unless the
+//! A snapshot of the state from which a backup is read. It lasts as long as the stream that opened it, unless the
 //! disk needs the space that it pins.
 
 use std::{
@@ -28,7 +28,7 @@ use crate::{
 
 const PERIOD_MS: u64 = 1_000;
 /// Below this multiple of its low mark, the disk has no space for a snapshot. Buckets that delete their oldest
-/// objects begin to do so at about that point.
+/// objects start doing so at about that point.
 const SHORT_MARKS: u64 = 2;
 
 /// Waits until a snapshot has to end because the disk needs space. Returns false if it has ended otherwise.
@@ -38,7 +38,7 @@ async fn until_in_the_way(node: &Node, id: u64) -> bool {
         let Some(snapshot) = node.backup_snapshots.get(id) else { return false };
         let space = *node.disk.space.borrow();
         let is_short = space.free_bytes < SHORT_MARKS.saturating_mul(space.low_mark_bytes);
-        // Deleted small values lie in tables of the state. Once those are compacted, only the copy has them.
+        // Deleted small values remain in the state's tables. After a compaction, only the snapshot still holds them.
         let has_old_tables = node.disk.compacted() > snapshot.revision;
         if is_short && (has_old_tables || snapshot.is_in_the_way.load(Ordering::Relaxed)) {
             return true;
@@ -46,7 +46,7 @@ async fn until_in_the_way(node: &Node, id: u64) -> bool {
     }
 }
 
-/// What a moment has besides keys.
+/// The contents of a snapshot other than its keys.
 fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeResponse, replica::Error> {
     let secret = |key: AccessKey| wire::SecretAccessKey { key: Some(shown(&key)), secret: key.secret };
     Ok(wire::FreezeResponse {

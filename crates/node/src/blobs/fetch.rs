@@ -1,12 +1,12 @@
 //! Fetches blobs that this disk lacks from the other members.
 //!
 //! Invariants:
-//! - A blob counts as stored here only once it is durable and its content matches its hash. Only [`fetch`]
-//!   passes bytes on as the peer sends them, unverified.
+//! - A blob counts as stored here only once it is durable and its content matches its hash. Only [`fetch`] passes
+//!   bytes on as the peer sends them, unverified.
 //! - An interrupted transfer to this disk resumes where it stopped.
 //! - Nothing is stored that would leave the disk below its low mark.
-//! - A blob is reported as lost only if no voter has it, as each has answered, and an up-to-date state still
-//!   refers to it.
+//! - A blob is reported as lost only if every voter has responded that it lacks the blob, and an up-to-date state
+//!   still refers to it.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -25,13 +25,13 @@ use tonic::Status;
 
 use crate::{Member, Node, peers::dial_for_blobs, requests::read_barrier};
 
-/// A member that sends nothing for this long is given up.
+/// A transfer is abandoned if the member sends nothing for this long.
 const CHUNK_TIMEOUT_MS: u64 = 10_000;
 
 /// Why a blob could not be fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotFound {
-    /// Some voter could not be asked.
+    /// At least one voter was unreachable.
     NotYet,
     /// Every voter has answered that it does not have the blob.
     Lost,

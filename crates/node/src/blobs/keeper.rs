@@ -1,13 +1,13 @@
-//! Maintains the blobs on this disk: looks for missing blobs that the state refers to and gets them through
-//! `fetch`, and removes blobs that nothing refers to any more.
+//! Maintains the blobs on this disk: fetches missing blobs that the state refers to, and garbage-collects
+//! unreferenced ones.
 //!
-//! Nothing else waits for this task: votes, acknowledgements and apply never look at blobs.
+//! Nothing else waits for this task: votes, acknowledgements and apply never touch blobs.
 //!
 //! Invariants:
-//! - A blob is removed only on the basis of a `collect` entry that the *flushed* state has applied. That
-//!   state must not refer to the blob, and this node must not have confirmed since that entry that it has the
-//!   blob. Confirmations given before a restart are forgotten, so after a restart the entry must also be
-//!   later than a read index taken since.
+//! - A blob is removed only on the basis of a `collect` entry that the *flushed* state has applied. That state
+//!   must not refer to the blob, and this node must not have confirmed since that entry that it has the blob.
+//!   Confirmations given before a restart are forgotten, so after a restart the entry must also be later than a
+//!   read index taken since.
 //! - A blob that a backup's snapshot needs stays until the snapshot ends.
 //! - This node reports its blobs as complete only through an index up to which every blob is durable here.
 
@@ -33,13 +33,13 @@ use crate::{Node, engine::News, requests::read_barrier, shared::backup_snapshots
 
 /// How long to wait before fetching a missing blob: usually the leader's own transfer delivers it.
 const GRACE_MS: u64 = 2_000;
-/// Pause between two attempts to get a blob that no voter has, or that a worn card fails to read.
+/// Retry interval for a blob that no voter has, or that a worn card fails to read.
 const LOST_PAUSE_MS: u64 = 20_000;
-/// Pause after a failed search, because each search reads a good part of a card that is dying.
+/// Backoff after a failed scan, because each scan reads much of a card that is failing.
 const FAILED_SEARCH_PAUSE_S: u64 = 60;
 const PERIOD_MS: u64 = 200;
 const BURST_MS: u64 = 100;
-/// References looked at in one step of a search.
+/// References read in one step of a scan.
 const PAGE_ITEMS: usize = 256;
 
 pub struct Keeper {
@@ -53,15 +53,14 @@ pub struct Keeper {
     look_for_garbage: bool,
     /// The newest applied `collect` entry, until it is acted on.
     collect: Option<Index>,
-    /// The newest one after which blobs had to stay for a backup.
+    /// The newest `collect` entry whose sweep had to keep blobs for a backup.
     held_up: Option<Index>,
-    /// A read index taken since the start. Everything that this node confirmed before the start
-    /// lies at or before it.
+    /// A read index taken since startup. Every confirmation from before startup is at or before it.
     promises_before: Option<Index>,
 }
 
 impl Keeper {
-    /// `applied`: the applied index of the state when its news began.
+    /// `applied`: the state's applied index at the start of the `News` stream.
     pub fn new(node: Arc<Node>, applied: Index) -> Keeper {
         Keeper {
             node,
@@ -103,7 +102,7 @@ impl Keeper {
             }
             for blob in self.missing.due() {
                 self.obtain(blob).await;
-                // There may be thousands, and a full disk does not wait for them.
+                // Thousands of blobs may be missing, and a full disk cannot wait until all are fetched.
                 while let Ok(next) = news.try_recv() {
                     self.hear(next).await;
                 }
@@ -116,7 +115,7 @@ impl Keeper {
         }
     }
 
-    /// Whether there is something to do although there is no news.
+    /// Whether work is pending even without new events.
     fn is_busy(&self) -> bool {
         !self.missing.is_settled() || self.collect.is_some() || self.look_for_garbage
     }
@@ -148,7 +147,7 @@ impl Keeper {
     /// Reports to the engine what other nodes need to know about the blobs on this disk.
     fn report(&mut self) {
         self.node.blobs.set_missing(self.missing.len() as u64);
-        // Small values are no blobs, so no collection follows when they are deleted.
+        // Small values are not blobs, so deleting them triggers no collection.
         let is_clean = !self.reported_garbage && !self.look_for_garbage;
         if is_clean && self.collect.is_none() && self.held_up.is_none() {
             self.node.blobs.set_swept(self.missing.applied_through());
@@ -209,8 +208,8 @@ impl Keeper {
                     self.searches_at = None;
                     return self.forget_pulls().await;
                 }
-                // Other nodes rely on the report that nothing is missing here, so only a complete
-                // search may lead to it.
+                // Other nodes rely on the report that nothing is missing here, so only a complete scan may
+                // produce it.
                 failed => {
                     if self
                         .searches_at
@@ -229,7 +228,7 @@ impl Keeper {
         }
     }
 
-    /// Removes blobs that an earlier run has partly fetched, if nothing refers to them any more.
+    /// Removes unreferenced blobs that an earlier run fetched only partly.
     async fn forget_pulls(&self) {
         let (state, blobs) = (self.node.state.get(), self.node.blobs.files.clone());
         let forget = move || {
@@ -245,7 +244,7 @@ impl Keeper {
         }
     }
 
-    /// Looks for blobs that nothing refers to, and removes them if a `collect` entry permits it.
+    /// Finds unreferenced blobs, and removes them if a `collect` entry permits it.
     async fn collect(&mut self) {
         if self.promises_before.is_none() && read_barrier(&self.node).await.is_ok() {
             // Read from the state itself, because the engine's status lags. With an index that is too low, an
@@ -261,7 +260,7 @@ impl Keeper {
             .collect
             .take_if(|_| self.promises_before.is_some())
             .filter(|index| Some(*index) > self.promises_before);
-        // The leader knows of garbage until the next collection, which looks at all blobs.
+        // Garbage reported to the leader stays reported until the next collection, which scans all blobs.
         let looks = std::mem::take(&mut self.look_for_garbage) && !self.reported_garbage;
         if !looks && agreed.is_none() {
             return;
@@ -273,7 +272,7 @@ impl Keeper {
                 let moments = self.node.backup_snapshots.clone();
                 let swept = spawn_blocking(move || sweep(&*state, &blobs, &moments, agreed)).await;
                 if let Ok(Ok((removed, left, needed))) = swept {
-                    // Until all of it has gone, nobody may count on its space.
+                    // The space does not count as reclaimed until all garbage is deleted.
                     match needed {
                         0 => {
                             self.held_up = None;
@@ -305,7 +304,7 @@ impl Keeper {
     }
 }
 
-/// Whether there is a blob that nothing refers to. Usually one of the first folders has one.
+/// Whether any blob is unreferenced. Usually one turns up in the first few directories.
 fn has_garbage(state: &dyn storage::StateStore, blobs: &Blobs) -> Result<bool, replica::Error> {
     for folder in blobs.folders()? {
         for hash in blobs.files_in(&folder)? {
@@ -317,8 +316,8 @@ fn has_garbage(state: &dyn storage::StateStore, blobs: &Blobs) -> Result<bool, r
     Ok(false)
 }
 
-/// Acts on the `collect` entry `agreed`. Returns how many blobs were removed, how many are left that nothing
-/// refers to, and how many of these a backup needs.
+/// Acts on the `collect` entry `agreed`. Returns how many blobs were removed, how many unreferenced ones remain,
+/// and how many of these a backup needs.
 fn sweep(
     state: &dyn storage::StateStore,
     blobs: &Blobs,

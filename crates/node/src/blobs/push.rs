@@ -26,10 +26,10 @@ use crate::{
 /// A peer that accepts no chunk for this long is dropped from the transfer. The upload sends it the file
 /// again while a quorum is missing; otherwise the peer fetches the blob later by itself.
 const CHUNK_TIMEOUT_MS: u64 = 10_000;
-/// Longest time from the last chunk to the peer's answer that the blob is durable there. A slow card
+/// Longest time from the last chunk to the peer's acknowledgement that the blob is durable there. A slow card
 /// syncs a few MiB in this time.
 const HAVE_TIMEOUT_MS: u64 = 60_000;
-/// How long a peer may take to apply the `collect` entry that a question names.
+/// How long a peer may take to apply the `collect` entry that a `Question` names.
 const BEHIND_TIMEOUT_MS: u64 = 5_000;
 const BEHIND_PAUSE_MS: u64 = 50;
 
@@ -93,7 +93,7 @@ impl Push {
                 Err(status) => {
                     let detail = details::read(status.details());
                     if detail.is_none() {
-                        // No node has said this, so the connection has failed.
+                        // The error did not come from a node, so the connection has failed.
                         node.blobs.links.forget(peer);
                     }
                     Err(Refusal {
@@ -115,8 +115,7 @@ impl Push {
         self.give(wire::push_blob_request::Part::Chunk(chunk)).await
     }
 
-    /// Returns true if the peer has stored the blob durably and has confirmed that in answer to
-    /// this question.
+    /// Returns true if the peer has stored the blob durably and has confirmed that in response to this `Question`.
     pub async fn finish(self, me: NodeId, cluster_id: [u8; 16], question: Question) -> bool {
         self.ask(me, cluster_id, question).await == Answer::Held
     }

@@ -1,7 +1,7 @@
 //! Reads a blob from this disk, one chunk at a time: for clients and peers, and to verify it.
 //!
-//! A thread is occupied only while a chunk is read, and not while the receiver is slow. Otherwise clients that
-//! hardly read could take all threads that may wait for the disk, which everything else needs, too.
+//! A thread is occupied only while a chunk is read, and not while the receiver is slow. Otherwise slow clients
+//! could exhaust the blocking thread pool, which everything else shares.
 
 use std::{io, sync::Arc};
 
@@ -59,7 +59,7 @@ async fn send(
     let blobs = blobs.clone();
     let mut reading = on_disk(hash, move || Reading::open(&blobs, hash, offset, length)).await?;
     loop {
-        // Nothing is read before the queue can take it. An error means that nobody wants the rest.
+        // Reserve queue space before reading. An error means that the receiver is gone.
         let Ok(permit) = chunks.reserve().await else { return Ok(()) };
         let chunk;
         (chunk, reading) = on_disk(hash, move || Ok((reading.next()?, reading))).await?;
@@ -70,7 +70,7 @@ async fn send(
     }
 }
 
-/// An error if the node stops before the work is done: an end without one would look like the end of the blob.
+/// Fails if the node stops before the work is done: ending without an error would look like the end of the blob.
 pub async fn on_disk<T: Send + 'static>(
     hash: BlobHash,
     work: impl FnOnce() -> Result<T, storage::Error> + Send + 'static,
@@ -104,7 +104,7 @@ impl Reading {
         Ok(Reading { reader, hash, at: offset, end, hasher, leaves_cache: false })
     }
 
-    /// The whole blob as the disk has it, whatever the page cache has. Returns `None` if it is not here.
+    /// Reads the whole blob from the disk, bypassing the page cache. Returns `None` if it is not here.
     pub fn uncached(blobs: &Blobs, blob: BlobRef) -> Result<Option<Reading>, storage::Error> {
         let hash = BlobHash(blob.hash);
         let Some(reader) = open(blobs, hash)? else { return Ok(None) };
@@ -177,7 +177,7 @@ mod tests {
     fn a_reader_that_pauses_occupies_no_thread() {
         let dir = tempfile::tempdir().unwrap();
         let blobs = Blobs::open(dir.path()).unwrap();
-        // More than is queued.
+        // More than the queue holds.
         let value: Vec<u8> = (0..3 * CHUNKS_QUEUED * CHUNK_BYTES).map(|at| (at / 1_000) as u8).collect();
         let mut writer = blobs.create().unwrap();
         writer.write(&value).unwrap();

@@ -1,15 +1,15 @@
 //! The upload of a large value: from the client to this node's disk and to every peer's at the same time.
 //!
-//! A gRPC upload runs only on the leader: other nodes refuse it, and the client begins again there. An HTTP
+//! A gRPC upload runs only on the leader: other nodes refuse it, and the client retries at the leader. An HTTP
 //! upload runs on any node, because its client cannot send the bytes twice. The node then keeps the blob and has
 //! it confirmed again when the leader changes ([`confirm`]).
 //!
 //! Invariants:
-//! - A manifest is proposed only after this node and enough peers for a quorum have stored the blob durably,
-//!   and have confirmed that in this term.
+//! - A manifest is proposed only after this node and enough peers for a quorum have stored the blob durably, and
+//!   have confirmed that in this term.
 //! - A peer that is slow or gone is dropped from the transfer and never stalls the upload for longer than its
-//!   timeout. [`Upload::finish`] sends it the file again while a quorum is missing; otherwise it fetches the
-//!   blob later by itself.
+//!   timeout. [`Upload::finish`] sends it the file again while a quorum is missing; otherwise it fetches the blob
+//!   later by itself.
 //! - If anything fails before the proposal, the key is unchanged.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -41,7 +41,7 @@ pub struct Upload {
     cluster_id: [u8; 16],
     local: Sink,
     peers: Vec<Push>,
-    /// `None` if the client says the hash at the end. Then those who store the blob verify it.
+    /// `None` if the client sends the hash at the end. Each node that stores the blob then verifies it.
     hasher: Option<blake3::Hasher>,
     size: u64,
     /// The client can repeat the upload at the next leader, so it ends when this node no longer leads.
@@ -73,7 +73,7 @@ impl Upload {
         is_bound_to_lead: bool,
     ) -> Upload {
         let grace = node.config.timing.election_max;
-        // Two followers exchange no messages, so an open stream has to do.
+        // Followers exchange no messages with each other, so an open stream has to count as contact.
         let talks = |id| status.leader == Some(node.id) || status.leader == Some(id);
         let heard = |id| match talks(id) {
             true => node.book.since_contact(id).is_some_and(|since| since <= grace),
@@ -90,7 +90,7 @@ impl Upload {
         self.size
     }
 
-    /// Hash of the bytes written so far, for an upload whose client does not say it.
+    /// Hash of the bytes written so far, for an upload whose client does not supply one.
     pub fn hash(&self) -> BlobHash {
         let hasher = self.hasher.as_ref().expect("only uploads over HTTP ask for it");
         BlobHash(hasher.finalize().into())
@@ -127,8 +127,8 @@ impl Upload {
         Ok(())
     }
 
-    /// Returns once a quorum has stored the blob, together with the acknowledgements. `hash`: the one that the
-    /// bytes must have.
+    /// Returns once a quorum has stored the blob, together with the acknowledgements. `hash`: the expected hash
+    /// of the bytes.
     pub async fn finish(self, hash: BlobHash) -> Result<(u64, BlobAcks), UploadError> {
         let (node, cluster_id) = (self.node, self.cluster_id);
         let engine = &node.member().expect("an upload runs on a member").engine;
@@ -138,12 +138,12 @@ impl Upload {
         let collect = match status.collect {
             Some(collect) => collect,
             None if self.is_bound_to_lead => return Err(UploadError::Deposed),
-            // The file must be kept, so it is finished in any case. The answers will not count.
+            // The file must be kept, so it is finished in any case. The acknowledgements will not count.
             None => 0,
         };
         let question = Question { term, collect, hash, size: self.size };
-        // Each peer finishes in a task of its own, so that peers slower than the quorum can go on after
-        // the client has its answer.
+        // Each peer finishes in a task of its own, so that peers slower than the quorum can continue after the
+        // client has its response.
         let mut asked: JoinSet<(NodeId, bool)> = JoinSet::new();
         let began: BTreeSet<NodeId> = self.peers.iter().map(Push::peer).collect();
         for push in self.peers {
@@ -164,15 +164,15 @@ impl Upload {
                 asked.detach_all();
                 let acks = match engine.status().collect == Some(collect) {
                     true => BlobAcks { term, collect, nodes: acks },
-                    // A new `collect` entry has made the acknowledgements void. While buckets give way on
-                    // full disks, there is one every few seconds. The bytes need not be sent again.
+                    // A new `collect` entry has invalidated the acknowledgements. That happens every few seconds
+                    // while buckets evict values from full disks. The bytes need not be resent.
                     false => confirm(&node, hash, question.size)
                         .await
                         .map_err(|error| if self.is_bound_to_lead { error } else { UploadError::Deposed })?,
                 };
                 return Ok((question.size, acks));
             }
-            // A new term makes them void, too, and then the upload must be repeated at the new leader.
+            // A new term also invalidates them, and the upload must then be retried at the new leader.
             if engine.status().term != term && (have_own || self.is_bound_to_lead) {
                 return Err(UploadError::Deposed);
             }
@@ -217,7 +217,7 @@ async fn deposed(node: &Node) {
     let _ = status.wait_for(|status| status.leader.is_some_and(|leader| leader != node.id)).await;
 }
 
-/// Has a quorum confirm that it holds a blob that is durable here, and sends it to those who lack it.
+/// Gets a quorum to confirm a blob that is durable here, sending it to the peers that lack it.
 pub async fn confirm(node: &Arc<Node>, hash: BlobHash, size: u64) -> Result<BlobAcks, UploadError> {
     let Some(Member { cluster_id, engine }) = node.member() else { return Err(UploadError::Deposed) };
     let status = engine.status();

@@ -1,4 +1,4 @@
-//! Changes in the form in which they are sent to clients. Keys and values are shared by all who watch them.
+//! Changes in wire form. All watchers share the same keys and values.
 
 use proto::v1::{ChangeType, DeleteCause, KeyChange};
 use replica::{
@@ -28,7 +28,7 @@ pub fn changed(change: Change) -> KeyChange {
     }
 }
 
-/// A key as it is.
+/// A key's current value, as a change.
 pub fn present(key: Vec<u8>, record: Record) -> KeyChange {
     KeyChange {
         r#type: ChangeType::Put.into(),

@@ -1,13 +1,13 @@
-//! The latest changes of the keys, kept in memory for those who watch them.
+//! Recent key changes, kept in memory for watchers.
 //!
-//! The thread that applies entries appends what they changed. A watcher reads from here at its own pace, so
-//! one that is slow holds up neither that thread nor the other watchers, and takes no memory of its own.
+//! The apply thread appends the changes. Each watcher reads at its own pace, so a slow one delays neither that
+//! thread nor other watchers, and uses no extra memory.
 //!
-//! What a write costs does not depend on how many watch other keys. The applying thread finds the watchers of
-//! a key by their prefix, and only notes that they are to be woken. [`Changes::wake`] wakes a few of them every
-//! [`WAKE_PAUSE_MS`], so each gets many changes together when there are many.
+//! The cost of a write does not depend on the number of watchers of other keys. The apply thread finds a key's
+//! watchers by prefix and only marks them for wakeup. `Changes::wake` wakes a few of them every `WAKE_PAUSE_MS`,
+//! so under load each receives its changes in batches.
 //!
-//! Of the locks, only the last entry that changed any is known here.
+//! For locks, only the index of the last entry that changed one is kept.
 
 mod message;
 mod ring;
@@ -37,21 +37,20 @@ use self::{
 pub use message::present;
 pub use ring::Batch;
 
-/// Changes that are kept, whichever limit is reached first. The oldest ones go.
+/// Limits on the retained changes. When either is reached, the oldest changes are dropped.
 const LIMITS: Limits = Limits { changes: 65_536, bytes: 16 << 20 };
 pub const WATCHERS_MAX: usize = 1_024;
 const WAKE_PAUSE_MS: u64 = 5;
-/// Watchers that are woken between two pauses. Notifying a thousand of them of each write at once would take the
-/// processor from the writes.
+/// Watchers woken per batch. Waking a thousand of them for every write would starve the writes of CPU.
 const WAKES_AT_ONCE: usize = 20;
-/// How often to look whether the applying thread has appended what the state already shows.
+/// Poll interval while waiting for the apply thread to append changes that are already visible in the state.
 const APPEND_PAUSE_MS: u64 = 1;
-/// Pages of keys that are read for watchers at a time.
+/// Pages of keys read concurrently for watchers.
 const PAGES_MAX: usize = 8;
 
 pub struct Changes {
     inner: Mutex<Inner>,
-    /// Somebody is to be woken, or the last watcher has gone.
+    /// Notified when a watcher needs waking, or the last one is dropped.
     due: Notify,
     pages: Semaphore,
     /// See [`Changes::locks_changed`].
@@ -73,7 +72,7 @@ struct Inner {
 
 /// What the apply thread signals to a watcher.
 struct Call {
-    /// The first change that it has to look at; [`NOTHING`] while it waits.
+    /// The first change that the watcher has to examine; [`NOTHING`] while it waits.
     from: AtomicU64,
     wake: Notify,
 }
@@ -87,7 +86,7 @@ pub struct Watcher {
     call: Arc<Call>,
 }
 
-/// Changes that a watcher needs are not kept any more.
+/// The changes that a watcher needs are no longer retained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Missed {
     /// All changes after this revision are still here.
@@ -128,8 +127,8 @@ impl Changes {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The state is at this position, and how it came there is not known: the node has started, or a snapshot
-    /// has replaced the state. Whoever watches has missed something.
+    /// Resets the history to this position, because the node has started or a snapshot has replaced the state.
+    /// Existing watchers have missed changes.
     pub fn begin(&self, applied: Index) {
         let mut inner = self.lock();
         let Inner { ring, waiting, called, .. } = &mut *inner;
@@ -144,7 +143,7 @@ impl Changes {
         self.locks.store(applied, Relaxed);
     }
 
-    /// Takes what a run of entries changed, which ended with the entry `through`.
+    /// Appends the changes of a batch of entries that ends at `through`.
     pub fn append(&self, changes: state::Changes, through: Index) {
         if changes.locks {
             self.locks.store(through, Relaxed);
@@ -163,8 +162,8 @@ impl Changes {
             ring.push(change);
         }
         ring.advance(through);
-        // Even those whose keys never change must learn how far they are. Otherwise they would be too old
-        // when they go on at another node.
+        // Watchers whose keys never change must also learn their progress. Otherwise their revision would be too
+        // old to resume at another node.
         if turned.changes >= ring.limits.changes / 4 || turned.bytes >= ring.limits.bytes / 4 {
             *turned = Limits::default();
             called.extend(waiting.all().cloned());
@@ -176,7 +175,7 @@ impl Changes {
         }
     }
 
-    /// Watches the keys with this prefix. `after`: the revision after which to begin; `None`: now.
+    /// Watches the keys with this prefix. `after`: the revision after which to start; `None`: now.
     pub fn watch(self: &Arc<Changes>, prefix: Bytes, after: Option<Index>) -> Result<Watcher, Refusal> {
         let mut inner = self.lock();
         if inner.watchers >= WATCHERS_MAX {
@@ -193,7 +192,7 @@ impl Changes {
         Ok(Watcher { changes: self.clone(), prefix, call })
     }
 
-    /// Wakes those who were called, as long as there are watchers.
+    /// Wakes the marked watchers. Runs as long as there are watchers.
     async fn wake(self: Arc<Changes>) {
         loop {
             self.due.notified().await;
@@ -222,7 +221,7 @@ impl Changes {
         self.lock().ring.through()
     }
 
-    /// The last entry that may have taken or freed a lock. As long as it is the same, so are the locks.
+    /// The last entry that may have acquired or released a lock. While it is unchanged, so are the locks.
     pub fn locks_changed(&self) -> Index {
         self.locks.load(Relaxed)
     }
@@ -234,8 +233,8 @@ impl Changes {
         }
     }
 
-    /// Waits until a page of keys may be read. Otherwise a thousand watchers that begin together would take
-    /// all threads for file access.
+    /// Waits for a permit to read a page of keys. Otherwise a thousand watchers starting together would exhaust
+    /// the blocking thread pool.
     pub async fn page(&self) -> SemaphorePermit<'_> {
         self.pages.acquire().await.expect("nobody closes it")
     }
@@ -392,7 +391,7 @@ mod tests {
         assert!(watch().is_ok());
         drop(watchers);
         assert_eq!(changes.watchers(), 0);
-        // The task that wakes them has ended or is about to; the next watcher has one in any case.
+        // The wakeup task has ended or is about to; the next watcher must get one either way.
         let next = watch().unwrap();
         assert!(next.read(Index::MAX).is_ok());
         changes.append(of_keys(vec![deleted("k", 1)]), 1);

@@ -1,9 +1,9 @@
-//! The latest changes in order, up to a limit. Pure.
+//! A bounded ring buffer of the latest changes, in order. No I/O.
 //!
 //! Invariants:
-//! - all changes after `since` and up to `through` are here;
-//! - a revision is here as a whole or not at all;
-//! - each change has its own position, which no later change gets.
+//! - all changes after `since` and up to `through` are present;
+//! - a revision is present completely or not at all;
+//! - each change has a unique position, which is never reused.
 
 use std::{collections::VecDeque, mem::size_of};
 
@@ -13,9 +13,9 @@ use raft::Index;
 /// The position of a change, counted since the node started.
 pub type Position = u64;
 
-/// Changes that are looked at for one batch. Others wait meanwhile.
+/// Changes examined per batch. Other users of the ring wait meanwhile.
 const LOOKS_MAX: usize = 1_024;
-/// Keys and values in one batch. The change that exceeds this limit is the last one.
+/// Bytes of keys and values per batch. The change that exceeds the limit ends the batch.
 const BATCH_BYTES: usize = 32 << 10;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,15 +37,15 @@ pub struct Ring {
 #[derive(Debug)]
 pub struct Batch {
     pub changes: Vec<KeyChange>,
-    /// With these, all changes up to this revision have been read; 0 if more of the last revision follow.
+    /// This batch completes all changes up to this revision; 0 if the last revision continues in the next batch.
     pub complete: Index,
-    /// Where to go on.
+    /// Where to resume.
     pub next: Position,
     /// Nothing follows for now.
     pub is_last: bool,
 }
 
-/// What a change takes of the limit.
+/// The bytes that a change counts towards the limit.
 pub fn size(change: &KeyChange) -> usize {
     size_of::<KeyChange>() + change.key.len() + change.value.len()
 }
@@ -55,9 +55,9 @@ impl Ring {
         Ring { limits, changes: VecDeque::new(), bytes: 0, first: 0, since: 0, through: 0 }
     }
 
-    /// Forgets everything, because it is not known what has led to this position.
+    /// Clears the ring, because the changes that led to this position are unknown.
     pub fn begin(&mut self, applied: Index) {
-        // One position stays empty: those who would read there learn that they have missed something.
+        // Skip one position, so that readers waiting there learn that they have missed changes.
         self.first = self.end() + 1;
         self.changes.clear();
         self.bytes = 0;

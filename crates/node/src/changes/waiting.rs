@@ -1,4 +1,4 @@
-//! Who waits for changes of which keys, found by the key. Pure.
+//! Waiting watchers, indexed by prefix for lookup by key. No I/O.
 
 use std::{
     collections::BTreeMap,
@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 
-/// Those who wait, by their prefix.
+/// Waiters by prefix.
 pub struct Waiting<T>(BTreeMap<Bytes, Vec<T>>);
 
 impl<T> Default for Waiting<T> {
@@ -30,12 +30,11 @@ impl<T> Waiting<T> {
         }
     }
 
-    /// Takes out all who wait for changes of this key. What that costs does not depend on how many wait for
-    /// others.
+    /// Removes all waiters for this key. The cost does not depend on the number of waiters for other keys.
     pub fn take(&mut self, key: &[u8], mut each: impl FnMut(T)) {
         let mut length = key.len();
-        // The longest prefix of the key is the greatest one that is not greater than the key, if that begins
-        // like it. Otherwise all others have at most what the two have in common.
+        // Take the greatest prefix that is not greater than the key. If the key starts with it, it is the longest
+        // match. Otherwise no match is longer than the part that the two have in common.
         while let Some((prefix, _)) =
             self.0.range::<[u8], _>((Unbounded, Included(&key[..length]))).next_back()
         {

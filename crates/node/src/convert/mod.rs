@@ -237,8 +237,8 @@ fn append_from_wire(append: wire::peer_message::Append, term: Term) -> Result<Ap
         entries.push(entry);
     }
     let offer = append.offer.map(log_id_from_wire);
-    // After the offered snapshot is fetched, the log begins at its position, and no entry may have a later
-    // term than its node has adopted.
+    // After the offered snapshot is fetched, the log starts at its position, and no entry may have a later term
+    // than its node has adopted.
     if offer.is_some_and(|offer| offer.term > term || offer.index > INDEX_MAX) {
         return Err(Malformed("offer"));
     }

@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-/// Upper bounds of the buckets. They range from a read answered from memory to a sync on a card that is
-/// busy with internal work.
+/// Upper bounds of the buckets. They range from a read served from memory to a sync on a card that is busy with
+/// internal work.
 pub const BOUNDS_US: [u64; 15] = [
     500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000,
     5_000_000, 10_000_000, 30_000_000,

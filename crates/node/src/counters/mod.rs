@@ -20,7 +20,7 @@ pub struct Counts {
     pub leader_changes: Count,
     /// How long it took to write groups of entries to the log, including the sync.
     pub log_syncs: Durations,
-    /// Requests that were carried out, measured from their arrival to their answer.
+    /// Latency of executed requests, from arrival to response.
     pub reads: Durations,
     pub writes: Durations,
     /// Measured from the first byte.
@@ -36,7 +36,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// The buckets with rules, as this node's state had them a moment ago.
+    /// The buckets with rules, as recently read from this node's state.
     pub fn buckets(&self) -> Vec<Bucket> {
         self.buckets.lock().unwrap().clone()
     }

@@ -1,8 +1,8 @@
-//! Turns a member's answer to an admission request into credentials.
+//! Turns a member's response to an admission request into credentials.
 //!
-//! The member that answers has proven to be a node of the token's cluster. Still, this board must not accept
-//! a certificate that is for another node or from another authority: every other node would refuse it later,
-//! and the token would be used up.
+//! The responding member has proven to be a node of the token's cluster. Still, this board must not accept a
+//! certificate that is for another node or from another authority: every other node would refuse it later, and
+//! the token would be used up.
 
 use proto::v1 as wire;
 use raft::NodeId;
@@ -11,7 +11,7 @@ use trust::{Credentials, KeyPair, Subject, Who};
 use super::NodeCredentials;
 use crate::convert::Malformed;
 
-/// Why an answer cannot be used.
+/// Why a response cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum AnswerError {
     #[error(transparent)]

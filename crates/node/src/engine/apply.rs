@@ -34,7 +34,7 @@ pub struct Apply {
     pub log: Arc<dyn LogStore>,
     pub home: Arc<dyn StateHome>,
     pub state: ActiveState,
-    /// Of the active state.
+    /// The applier of the active state.
     pub applier: Applier,
     pub generation: u64,
     pub inbox: Arc<Inbox>,
@@ -92,7 +92,7 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
 impl Apply {
     fn entries(&mut self, entries: &[raft::Entry]) -> Result<Input, replica::Error> {
         let mut applied = self.applier.apply(entries)?;
-        // Before anybody hears that these entries are applied: who watches from then on must not get them.
+        // Append before the entries are reported as applied: a watch that starts after that must not receive them.
         self.changes.append(std::mem::take(&mut applied.changes), applied.through.index);
         for blob in &applied.blobs {
             let _ = self.blobs.send(News::Named(*blob));

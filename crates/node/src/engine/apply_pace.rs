@@ -1,7 +1,7 @@
-//! Lets committed entries gather while nobody waits for them. Pure.
+//! Batches committed entries while no request waits for them. No I/O.
 //!
-//! A follower learns of a new commit index with each append. Waking the apply thread and writing a batch costs more
-//! than applying a small entry does. So unless a request waits at this node, one job starts in each tick.
+//! A follower learns a new commit index with each append. Waking the apply thread and writing a batch costs more
+//! than applying a small entry. So unless a request is waiting at this node, at most one job starts per tick.
 
 use replica::ApplyJob;
 
@@ -24,7 +24,7 @@ impl ApplyPace {
             assert!(self.held.replace(new).is_none(), "one apply job is in progress at a time");
         }
         let may_wait = self.has_started && !is_awaited;
-        // The other jobs are those of a node that has to catch up.
+        // Other jobs occur only on a node that is catching up.
         let job = self.held.take_if(|job| !(may_wait && matches!(job, ApplyJob::Entries(_))));
         self.has_started |= job.is_some();
         job

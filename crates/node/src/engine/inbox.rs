@@ -1,11 +1,11 @@
-//! The queues of the engine, and who runs it.
+//! The engine's queues, and which thread runs the engine.
 //!
-//! Whoever brings something runs the engine on its own thread, unless another thread does so already. So an
-//! answer for a single client never waits for a switch to another thread. Under load it is better to let things
-//! gather for one turn: requests then wait for the engine's own thread, which also makes the time pass.
+//! A thread that delivers input runs the engine itself, unless another thread is already running it. So the
+//! response to a lone client never waits for a thread switch. Under load, batching is better: requests then wait
+//! for the engine's own thread, which also drives the ticks.
 //!
-//! There are three, so that a flood of one kind cannot displace another:
-//! - results of the engine's own work, limited by that work;
+//! There are three queues, so that a flood of one kind cannot displace another:
+//! - results of the engine's own work, bounded by that work;
 //! - messages from peers: when the queue is full, new ones are dropped, which Raft treats as message loss;
 //! - requests from clients: when the queue is full, new ones are refused as overloaded.
 
@@ -27,13 +27,13 @@ use super::{Watchdog, run::Run};
 /// their size within a few MiB.
 const MESSAGES_MAX: usize = 4_096;
 
-/// While more requests are in flight, new ones gather for the engine's own thread.
+/// With more requests in flight than this, new ones are batched for the engine's own thread.
 const QUIET_REQUESTS_MAX: usize = 8;
-/// How often another thread takes a turn before it leaves the rest to the engine's own thread.
+/// Iterations that another thread runs before it leaves the rest to the engine's own thread.
 const TURNS_MAX: usize = 4;
 
-/// A client's request and where its answer goes.
-// Most requests are writes, so a smaller form of the others would save nothing.
+/// A client's request and where to send the reply.
+// Most requests are writes, so shrinking the other variants would save nothing.
 #[allow(clippy::large_enum_variant)]
 #[derive(Debug)]
 pub enum Request {
@@ -44,18 +44,18 @@ pub enum Request {
     Compact { reply: ReplyTo },
 }
 
-/// Where the answer to a request goes.
+/// Where to send the reply to a request.
 #[derive(Debug)]
 pub enum ReplyTo {
-    /// To the caller that waits for this one answer.
+    /// To a caller that waits for this one reply.
     Once(oneshot::Sender<Reply>),
-    /// To a queue of answers to many requests, with the number that the caller gave this request. The queue
-    /// is unbounded: each request has one answer, and the caller limits its requests.
+    /// To a queue shared by many requests, tagged with the caller's number for this one. The queue is unbounded:
+    /// each request has one reply, and the caller limits its requests.
     Queue(u64, UnboundedSender<(u64, Reply)>),
 }
 
 impl ReplyTo {
-    /// Never waits. A client that has gone needs no answer.
+    /// Never blocks. The reply is dropped if the client is gone.
     pub fn send(self, reply: Reply) {
         match self {
             ReplyTo::Once(waiting) => {
@@ -69,7 +69,7 @@ impl ReplyTo {
 }
 
 impl Request {
-    /// Answers a request that was not accepted.
+    /// Replies to a request that was not accepted.
     pub fn refuse(self, failure: Failure) {
         let (Request::Write { reply, .. }
         | Request::Read { reply }
@@ -93,9 +93,9 @@ pub struct Inbox {
     mail: Mutex<Mail>,
     arrived: Condvar,
     requests_max: usize,
-    /// The engine, for whoever has something for it. Absent before it starts and after it has ended.
+    /// The engine, run by whichever thread has input for it. `None` before it starts and after it ends.
     engine: Mutex<Option<Run>>,
-    /// Requests that waited for their answers after the last turn.
+    /// Requests still awaiting a reply after the last iteration.
     in_flight: AtomicUsize,
 }
 
@@ -168,8 +168,8 @@ impl Inbox {
         }
     }
 
-    /// Runs the engine on this thread, unless another thread is at it: that one looks for mail again before it
-    /// leaves.
+    /// Runs the engine on this thread, unless another thread is running it: that one rechecks the queues before
+    /// it returns.
     fn attend(&self) {
         for _ in 0..TURNS_MAX {
             {
@@ -179,7 +179,7 @@ impl Inbox {
                     return;
                 }
             }
-            // What came during this turn was left to this thread.
+            // Input that arrived during this iteration was left to this thread.
             if self.mail.lock().unwrap().is_empty() {
                 return;
             }
@@ -187,7 +187,7 @@ impl Inbox {
         self.arrived.notify_one();
     }
 
-    /// Returns whether the engine goes on.
+    /// Runs one iteration. Returns whether the engine is still running.
     fn turn(&self, engine: &mut Run) -> bool {
         let mail = {
             let mut mail = self.mail.lock().unwrap();
@@ -215,7 +215,7 @@ impl Inbox {
             } else {
                 let ended = engine.take().expect("only this thread ends it");
                 drop(engine);
-                // Whoever still waits for an answer hears at once that there will be none.
+                // Dropping the queued requests fails their callers at once.
                 drop(std::mem::take(&mut *self.mail.lock().unwrap()));
                 ended.end();
                 return;
@@ -223,7 +223,7 @@ impl Inbox {
         }
     }
 
-    /// Waits until something is there, at most until `until`.
+    /// Waits for input, at most until `until`.
     fn wait(&self, until: Instant) {
         let mail = self.mail.lock().unwrap();
         let timeout = until.saturating_duration_since(Instant::now());

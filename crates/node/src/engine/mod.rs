@@ -1,12 +1,12 @@
-//! The engine: the replica, which one thread at a time runs, and the threads that do disk work for it.
+//! The engine: the replica, run by one thread at a time, and the threads that do disk work for it.
 //!
 //! Invariants:
-//! - Whoever runs the replica calls no database and no file meanwhile. Persist, apply and log reads are jobs for
-//!   threads of their own, and their results come back as inputs. So ticks, heartbeats and votes
-//!   never wait for a slow card.
+//! - The thread that runs the replica does no database or file I/O meanwhile. Persist, apply and log reads are
+//!   jobs for dedicated threads, and their results come back as inputs. So ticks, heartbeats and votes never wait
+//!   for a slow card.
 //! - A batch is handed to the persist thread before anything that depends on it is done.
-//! - After a long pause of the process, the node first handles the messages that are waiting, and does not
-//!   catch up on all the ticks that it missed.
+//! - After a long pause of the process, the node first handles the messages that are waiting, and does not catch
+//!   up on all the ticks that it missed.
 
 pub mod active_state;
 mod apply;
@@ -105,7 +105,7 @@ pub struct Surroundings {
     pub counts: Arc<Counts>,
     pub fatal: Fatal,
     pub requests_max: usize,
-    /// Whether full disks will have space again without anybody's help, so that writes wait for it.
+    /// Whether full disks will regain space without intervention, in which case writes wait for it.
     pub is_reclaiming: Arc<AtomicBool>,
 }
 
@@ -191,8 +191,8 @@ impl Engine {
         self.status.clone()
     }
 
-    /// Progress of the engine's own thread, which is never idle. It gets on only while the engine is not held up
-    /// on another thread either.
+    /// Progress of the engine's own thread, which is never idle. It also stalls if the engine is stuck on another
+    /// thread.
     pub fn watchdog(&self) -> &Watchdog {
         &self.watchdog
     }
@@ -206,7 +206,7 @@ impl Engine {
         self.inbox.complete([Input::DiskSpace(space)]);
     }
 
-    /// Queues a request. The answer may never come, so the caller must set a deadline.
+    /// Queues a request. The reply may never come, so the caller must set a deadline.
     pub fn request(&self, make: impl FnOnce(ReplyTo) -> Request) -> Result<oneshot::Receiver<Reply>, Full> {
         let (reply, answer) = oneshot::channel();
         self.inbox.request(make(ReplyTo::Once(reply))).map(|()| answer)
@@ -229,8 +229,7 @@ impl Engine {
         timeout(limit, handed_over).await.unwrap_or(Err(NoHeir::TooSlow))
     }
 
-    /// Has the apply thread replace a damaged record by a peer's copy, and returns whether it did. Blocks until
-    /// then.
+    /// Asks the apply thread to replace a damaged record with a peer's copy. Blocks, and returns whether it did.
     pub fn repair(&self, record_key: Vec<u8>) -> bool {
         let (done, result) = mpsc::channel();
         let job = apply::Job::Repair { record_key, done };
@@ -253,7 +252,7 @@ impl Engine {
 pub enum NoHeir {
     /// No other voter is in contact with this node.
     Nobody,
-    /// No other node leads in time, although a voter may still take over.
+    /// No other node became leader in time, although a voter may still take over.
     TooSlow,
 }
 

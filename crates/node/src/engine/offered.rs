@@ -28,8 +28,8 @@ impl OfferedSnapshot {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(|(mark, _)| *mark)
     }
 
-    /// Takes the copy back. Transfers that are reading it can still finish. The last one who drops a copy removes
-    /// its files.
+    /// Withdraws the copy. Transfers that are reading it can still finish. Its files are removed when the last
+    /// reference is dropped.
     pub fn take(&self) -> Option<Arc<dyn StateStore>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take().map(|(_, copy)| copy)
     }

@@ -1,8 +1,7 @@
-//! The engine's outgoing messages: one bounded queue for each peer, made when the first message is sent to
-//! it.
+//! The engine's outgoing messages: one bounded queue for each peer, created when the first message is sent to it.
 //!
-//! Members get a stream at once. Other nodes that send messages to this node get one for the answers: a node
-//! that was off while members were replaced asks those that it remembers. The number of such streams is
+//! Members get a stream at once. Other nodes that send messages to this node get one for the responses: a node
+//! that was off while members were replaced contacts those that it remembers. The number of such streams is
 //! bounded, and they end after some time without messages.
 
 use std::{

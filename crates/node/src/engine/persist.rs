@@ -27,7 +27,7 @@ pub struct Job {
 
 const ANCHOR_PERIOD_MS: u64 = 1_000;
 const ANCHOR_ENTRIES: usize = 1_000;
-/// A group of batches that has reached this size takes no further batch.
+/// A group that has reached this size accepts no more batches.
 const GROUP_MAX_BYTES: usize = 8 << 20;
 
 /// `settled` is the last entry that is committed and durable here; the engine keeps it up to date.

@@ -1,5 +1,4 @@
-//! What the engine does with its mail: it hands everything to the replica, and carries out what the replica
-//! wants done.
+//! The engine's main loop: feeds its input to the replica and carries out the replica's effects.
 
 use std::{
     collections::BTreeMap,
@@ -52,14 +51,14 @@ pub(super) struct Run {
     pub wanted: tokio::sync::mpsc::Sender<Wanted>,
     /// Number of snapshots handed to the replica, whether it could use them or not.
     pub staged: u64,
-    /// `None` once it was called: the process ends then, but not at once.
+    /// `None` after it has been called: the process then exits, but not immediately.
     pub condemn: Option<Condemn>,
     pub alarm: Box<dyn Fn(String) + Send>,
     pub fatal: Fatal,
 }
 
 impl Run {
-    /// Handles what has arrived, and the time that has passed.
+    /// Handles queued input and elapsed ticks.
     pub fn turn(&mut self, mail: Mail) {
         for input in mail.completions {
             self.staged += u64::from(matches!(input, Input::Staged(_)));
@@ -91,7 +90,7 @@ impl Run {
         self.next_tick
     }
 
-    /// The number of requests that wait for their answers.
+    /// The number of requests awaiting a reply.
     pub fn in_flight(&self) -> usize {
         self.tickets.len()
     }

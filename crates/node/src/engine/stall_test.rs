@@ -22,11 +22,11 @@ use super::*;
 
 /// Appends that each follower must receive while one call stalls.
 const HEARTBEATS: u64 = 4;
-/// Only a test that fails waits for so long.
+/// Only a failing test waits this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Long enough for the calls that are made periodically.
 const WATCHED_S: u64 = 8;
-/// So long that a busy machine causes no election.
+/// Long enough that a busy machine causes no election.
 const ELECTION_TICKS: (u64, u64) = (400, 600);
 
 #[derive(Default)]

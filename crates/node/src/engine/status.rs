@@ -1,4 +1,4 @@
-//! The status of a running member, for people, redirects and health checks.
+//! The status of a running member, for operators, redirects and health checks.
 
 use raft::{Index, LogId, Membership, Node, NodeId, RoleName, Term};
 use replica::Replica;
@@ -27,14 +27,14 @@ pub struct EngineStatus {
     pub collect: Option<Index>,
     /// The entry before the first one in the log.
     pub mark: LogId,
-    /// The latest read round that this member began as leader.
+    /// The latest read round that this member started as leader.
     pub round: u64,
     pub peers: Vec<PeerStatus>,
 }
 
 /// What a leader knows of one peer.
 ///
-/// This is not the core's [`raft::PeerStatus`], because that one counts the ticks since the last answer. It
+/// This is not the core's [`raft::PeerStatus`], because that one counts the ticks since the last response. It
 /// changes with every tick, and each change of the status wakes all tasks that watch it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerStatus {

@@ -1,12 +1,12 @@
 //! Writes that wait for free space.
 //!
-//! When a disk is nearly full, buckets that allow it lose their oldest values, and their space comes back
-//! within seconds. A camera that writes faster than that would meet a full disk in the meantime. Its writes
-//! wait instead of being refused, so it becomes as slow as the disks are.
+//! When a disk is nearly full, buckets that allow it evict their oldest values, and the space is reclaimed within
+//! seconds. A camera that writes faster than that would hit a full disk in the meantime. Its writes wait instead
+//! of being refused, which throttles it to the speed of the disks.
 //!
 //! Invariants:
 //! - a write waits for [`SPACE_TIMEOUT`] at most, and at most [`WRITES_MAX`] wait; others are refused as usual;
-//! - nobody knows of a write while it waits, so it can be refused at the end.
+//! - a waiting write has not been proposed, so it can still be refused.
 
 use std::{
     collections::VecDeque,
@@ -21,12 +21,12 @@ use super::Request;
 
 /// Shorter than the time after which the outcome of a write is unknown.
 pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Each has 64 KiB at most.
+/// Each is at most 64 KiB.
 const WRITES_MAX: usize = 512;
 
 #[derive(Debug, Default)]
 pub struct Waiting {
-    /// Whether space will come back without anybody's help.
+    /// Whether space will be reclaimed without intervention.
     is_reclaiming: Arc<AtomicBool>,
     writes: VecDeque<(Instant, Request)>,
 }
@@ -36,8 +36,8 @@ impl Waiting {
         Waiting { is_reclaiming, writes: VecDeque::new() }
     }
 
-    /// Keeps a write that would be refused for lack of space, and returns all other requests. `is_refusing` is
-    /// asked only if it matters, because it looks at all voters.
+    /// Holds back a write that would be refused for lack of space, and returns any other request. `is_refusing`
+    /// is called only when needed, because it checks all voters.
     pub fn keep(
         &mut self,
         request: Request,

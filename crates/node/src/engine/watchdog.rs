@@ -10,13 +10,13 @@ pub struct Watchdog {
 }
 
 impl Watchdog {
-    /// The thread begins a step that it should finish soon.
+    /// Marks the start of a step that should finish soon.
     pub fn steps(&self) {
         self.steps.fetch_add(1, Ordering::Relaxed);
         self.at_work.store(true, Ordering::Relaxed);
     }
 
-    /// The thread waits for work, for as long as there is none.
+    /// Marks the thread as idle, which may last indefinitely.
     pub fn rests(&self) {
         self.at_work.store(false, Ordering::Relaxed);
     }

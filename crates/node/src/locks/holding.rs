@@ -1,4 +1,4 @@
-//! Taking, renewing and freeing locks at the leader.
+//! Acquires, renews and releases locks at the leader.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +18,7 @@ use crate::{
     shared::locks::queue::Ticket,
 };
 
-/// The answer to someone who wants a lock.
+/// The result of a request for a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Asked {
     Taken(Lock),
@@ -26,7 +26,7 @@ pub enum Asked {
     Held(Option<Lock>),
 }
 
-/// A ticket in the queue, which the caller leaves however its call ends.
+/// A ticket in the wait queue, removed however the call ends.
 struct Waiting<'a> {
     node: &'a Node,
     ticket: Ticket,
@@ -45,8 +45,8 @@ impl Waiting<'_> {
     }
 }
 
-/// Takes a lock; waits for it in the queue if `wait` is not zero. Nobody gets a lock that others have waited
-/// for, except a holder that has it already: it gets it again, which renews it.
+/// Acquires a lock, waiting in the queue if `wait` is not zero. Nobody overtakes earlier waiters, except the
+/// current holder: acquiring the lock again renews it.
 pub async fn take(node: &Arc<Node>, wanted: Lock, wait: Duration) -> Result<Asked, Error> {
     let until = Instant::now() + wait;
     leads(node)?;
@@ -81,7 +81,7 @@ pub async fn take(node: &Arc<Node>, wanted: Lock, wait: Duration) -> Result<Aske
     }
 }
 
-/// Whether nobody waits for a free lock who comes before this caller.
+/// Whether no waiter for a free lock is ahead of this caller.
 fn is_next(node: &Node, wanted: &Lock, waiting: Option<&Waiting<'_>>) -> bool {
     match waiting {
         Some(waiting) => waiting.is_first(),
@@ -103,14 +103,14 @@ pub async fn renew(node: &Arc<Node>, name: &str, fence: Index) -> Result<bool, E
         return Ok(false);
     }
     let held = read(node, name).await?;
-    // Another leader may have answered the read, and has not heard of this.
+    // Another leader may have served the read, and that one does not know of this renewal.
     if leads(node)? != term {
         return Err(leader_changed());
     }
     Ok(held.is_some_and(|held| held.fence == fence))
 }
 
-/// Returns false if the lock was not held with this number.
+/// Returns false if the lock was not held with this fencing number.
 pub async fn free(node: &Arc<Node>, name: String, fence: Index) -> Result<bool, Error> {
     leads(node)?;
     let freed = change_lock(node, LockChange::Free { name: name.clone(), fence }).await;
@@ -124,7 +124,7 @@ fn leads(node: &Node) -> Result<Term, Error> {
     if status.leader == Some(node.id) { Ok(status.term) } else { Err(not_leader(node, status.leader)) }
 }
 
-/// The lock as it is now.
+/// The lock's current state.
 async fn read(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Error> {
     read_barrier(node).await?;
     leads(node)?;

@@ -1,17 +1,16 @@
-//! Locks, as the leader keeps them.
+//! The leader's management of locks.
 //!
-//! The state says who holds a lock, and only entries of the log change that. That a holder is alive costs no
-//! entry: the leader remembers when it last heard from each holder, and frees a lock by an entry once its
-//! holder has been silent for the lock's time.
+//! The state records who holds a lock, and only log entries change that. Renewals cost no entry: the leader
+//! remembers each holder's last renewal, and writes an entry to release the lock once its lease has expired.
 //!
-//! Invariants, for a holder that counts this time from the start of its last successful renewal:
-//! - nobody else gets the lock before the holder's time is over. The leader counts from a later time, the
-//!   arrival of the renewal; a new leader counts again from when it has become the leader;
-//! - a renewal succeeds only if this node still led after it had arrived, which a read index proves. So each
-//!   later leader begins to count after that;
-//! - once the leader has begun to free a lock, the lock cannot be renewed;
-//! - the entry that frees a silent holder's lock counts only in the log of the term in which the leader has
-//!   listened.
+//! Invariants, for a holder that counts its lease from the start of its last successful renewal:
+//! - nobody else gets the lock before that lease ends. The leader counts from a later time, the arrival of the
+//!   renewal; a new leader restarts the count when it becomes leader;
+//! - a renewal succeeds only if this node was still leader after it arrived, which a read index proves. So every
+//!   later leader starts counting after that;
+//! - once the leader has started to release a lock, the lock cannot be renewed;
+//! - the entry that releases an expired lock takes effect only if it is logged in the term in which the leader
+//!   saw the lease expire.
 
 mod holding;
 
@@ -36,12 +35,12 @@ use crate::{
 
 pub use holding::{Asked, free, list, renew, take};
 
-/// Between two looks for silent holders.
+/// Interval between checks for expired leases.
 const PERIOD_MS: u64 = 1_000;
-/// Locks of silent holders that are freed at a time.
+/// Expired locks released at a time.
 const FREED_AT_ONCE_MAX: usize = 64;
 
-/// Frees the locks of silent holders while this node is the leader. Runs as long as the node.
+/// Releases expired locks while this node is the leader. Runs as long as the node.
 pub async fn keep_locks(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
     let mut seen = None;
@@ -49,7 +48,7 @@ pub async fn keep_locks(node: Arc<Node>) {
         node.locks.queue.lock().unwrap().forget(Instant::now());
         let status = member.engine.status();
         if !status.settled_leader {
-            // They have to wait at the new leader.
+            // The waiters must move to the new leader.
             node.locks.queue.lock().unwrap().wake_all();
         } else if node.features.level() >= 3
             && let Err(why) = look(&node, &status, &mut seen).await
@@ -60,14 +59,14 @@ pub async fn keep_locks(node: Arc<Node>) {
     node.locks.queue.lock().unwrap().wake_all();
 }
 
-/// `status`: that of a settled leader. `seen`: the term at the last look at the state, and the last entry that
-/// had changed the locks then. The state is read only if one of them is another now.
+/// `status`: that of a settled leader. `seen`: the term, and the last entry that changed the locks, as of the
+/// last read of the state. The state is read again only if either has changed.
 async fn look(node: &Arc<Node>, status: &EngineStatus, seen: &mut Option<(u64, Index)>) -> Result<(), Error> {
     let now = (status.term.0, node.changes.locks_changed());
     if *seen != Some(now) {
         let state = node.state.get();
         let held = blocking(move || state::locks(&*state)).await?;
-        // Whoever frees a lock wakes the next one, unless its own call ended before the entry took effect.
+        // Releasing a lock wakes the next waiter, unless the releasing call ended before its entry took effect.
         let is_free = |name: &str| held.binary_search_by(|lock| (*lock.name).cmp(name)).is_err();
         node.locks.queue.lock().unwrap().wake_free(is_free);
         node.locks.leases.lock().unwrap().see(status.term.0, held, Instant::now);

@@ -4,15 +4,15 @@ use raft::{Membership, NodeId};
 
 use crate::Node;
 
-/// The hint that a node shows, or showed before it fell silent.
+/// The hint that a node reports, or reported before it fell silent.
 pub fn of(node: &Node, id: NodeId) -> Option<u64> {
     if id == node.id { node.board } else { node.book.board_of(id) }
 }
 
 /// The silent voter that ran on the board with this hint before it was wiped.
 ///
-/// How long a voter must be silent depends on what follows from the answer, so the caller decides it. The
-/// answer is `None` if another member shows the same hint and `contradicts` it.
+/// How long a voter must be silent depends on what follows from the result, so the caller decides it. The result
+/// is `None` if another member reports the same hint and `contradicts` it.
 pub fn earlier_self(
     node: &Node,
     members: &Membership,

@@ -29,7 +29,7 @@ pub(crate) const CHANGE_TIMEOUT_MS: u64 = 10_000;
 pub(crate) const BUSY_TIMEOUT_MS: u64 = 5_000;
 const BUSY_PAUSE_MS: u64 = 50;
 
-/// Adds a node to the cluster that has just reported its feature level. This node must be the leader.
+/// Adds a node that has just reported its feature level to the cluster. This node must be the leader.
 pub async fn add_learner(
     node: &Arc<Node>,
     id: NodeId,
@@ -60,7 +60,7 @@ fn newcomer(asked: &Asked) -> NodeId {
     }
 }
 
-/// The next change that the request needs; `None` if everything is as requested, or on its way there.
+/// The next change that the request needs; `None` if everything is as requested, or will be.
 fn next_step(now: &Membership, asked: &Asked) -> Result<Option<Change>, Error> {
     let id = newcomer(asked);
     let intent = now.learners.get(&id).copied();
@@ -68,7 +68,7 @@ fn next_step(now: &Membership, asked: &Asked) -> Result<Option<Change>, Error> {
         Asked::Add(_) if now.is_voter(id) => None,
         Asked::Add(add) => {
             let wanted = if add.as_voter { Intent::Promote } else { Intent::Stay };
-            // A request for a learner does not stop a learner that is on its way to become a voter.
+            // A request for a learner does not stop a learner that is being promoted to voter.
             let settled = intent.is_some_and(|intent| intent == wanted || !add.as_voter);
             (!settled).then_some(Change::AddLearner(id, wanted))
         }
@@ -188,8 +188,7 @@ fn why_not_remove(
 pub async fn change_member(node: &Arc<Node>, asked: Asked) -> Result<wire::ChangeMemberResponse, Error> {
     let now = led(node)?;
     if let Asked::Remove(remove) = &asked {
-        // Removals run one after another, because each is checked against the voters that the previous
-        // one has left.
+        // Removals are serialized, because each is checked against the voters that the previous one has left.
         let turn = timeout(Duration::from_millis(BUSY_TIMEOUT_MS), node.removal.of_another.lock()).await;
         let _turn =
             turn.map_err(|_| not_executed(Reason::Busy, "another member is being removed; try again"))?;
@@ -236,13 +235,12 @@ pub(crate) async fn not_removed(node: &Arc<Node>, id: NodeId) -> Result<(), Erro
     Ok(())
 }
 
-/// Refuses to remove a voter if the others would not be a quorum without it: they could commit nothing
-/// any more, and so not even reverse the removal. If the voters that are up now are no quorum already,
+/// Refuses to remove a voter if the others would not be a quorum without it: they could no longer commit
+/// anything, not even to reverse the removal. If the voters that are up now already fall short of a quorum,
 /// nothing can be changed, and the removal would happen at some later time, when others are back.
 ///
-/// That a voter was heard a moment ago is not enough, because it may have died since. Nor is an answer,
-/// which a node also gives while its disk hangs. So the check writes an entry now and waits until it is
-/// on the voters' disks.
+/// Recent contact with a voter is not enough, because it may have died since. Nor is a response, which a node
+/// also sends while its disk hangs. So the check writes an entry now and waits until it is on the voters' disks.
 async fn can_do_without(node: &Arc<Node>, id: NodeId) -> Result<(), Error> {
     let before = led(node)?;
     if !before.membership.voters.contains(&id) || before.membership.voters.len() == 1 {
@@ -307,7 +305,7 @@ async fn unless(
     why_not(&now).map_or(Ok(()), |why| Err(rejected(Reason::WouldLoseQuorum, why)))
 }
 
-/// `turn`: present if the change takes a node in.
+/// `turn`: present if the change admits a node.
 async fn change(
     node: &Arc<Node>,
     asked: &Asked,
@@ -353,8 +351,8 @@ async fn change(
     }
 }
 
-/// Hands the leadership over, so that another node makes the change. A leader that removed itself would
-/// leave clients waiting whose writes are in flight.
+/// Hands the leadership over, so that another node makes the change. A leader that removed itself would strand
+/// clients with writes in flight.
 async fn leave_it_to_another(node: &Arc<Node>) -> Error {
     let Some(member) = node.member() else { return not_leader(node, None) };
     match member.engine.hand_over(Duration::from_millis(BUSY_TIMEOUT_MS)).await {

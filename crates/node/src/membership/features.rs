@@ -1,16 +1,16 @@
-//! Feature levels: what is new in commands and records is used only once every member understands it.
+//! Feature levels: new commands and record formats are used only once every member understands them.
 //!
-//! Released nodes end on a command that they do not know. So each node reports its highest level with its
-//! identity, and the leader raises the active level by an entry of the log once all members have reached
-//! it.
+//! Released versions exit on a command that they do not know. So each node reports its highest level with its
+//! identity, and the leader raises the active level with a log entry once all members support it.
 //!
 //! Invariants:
-//! - the level never decreases, and no node of a lower level is taken in any more (`newcomers`);
-//! - whoever receives the leader's log counts, also one that is on its way in or out. Each must have reported its
-//!   level on the stream that is up now. So the level waits for members that are off: their boards may come
+//! - the level never decreases, and nodes of a lower level are no longer admitted (`newcomers`);
+//! - every node that receives the leader's log counts, including those joining or leaving. Each must have
+//!   reported its level on its current stream. So the level waits for members that are off: their boards may come
 //!   back with any version;
-//! - a leader raises the level and takes nodes in by turns. A turn begins once everything in the leader's log
-//!   is applied here: an earlier change may still take effect although nobody waits for it any more.
+//! - raising the level and admitting nodes are mutually exclusive: each needs the `Turn`. A turn starts once the
+//!   leader's whole log is applied here, because an earlier change may still take effect after its caller has
+//!   stopped waiting.
 
 use std::{sync::Arc, time::Duration};
 
@@ -29,13 +29,13 @@ use crate::{
     requests::{blocking, member, read_barrier, write},
 };
 
-/// Between two looks, until this node's own level is active.
+/// Poll interval until this node's own level is active.
 const PERIOD_MS: u64 = 1_000;
 /// How long to wait for another turn to end.
 const TURN_TIMEOUT_MS: u64 = 5_000;
 
-/// Whether this level is active. A node that has just started reads it from its log, so the answer may have
-/// to wait until the node has caught up.
+/// Whether this level is active. A node that has just started reads it from its log, so the call may have to wait
+/// until the node has caught up.
 pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Error> {
     if node.features.level() >= level {
         return Ok(true);
@@ -45,7 +45,7 @@ pub async fn is_active(node: &Arc<Node>, level: u32) -> Result<bool, Error> {
     Ok(blocking(move || looking.features.look(&*state)).await? >= level)
 }
 
-/// The right to raise the level or to take a node in. While it lives, nobody else on this node does either.
+/// The exclusive right, on this node, to raise the level or to admit a node.
 #[derive(Debug)]
 pub struct Turn<'a> {
     _alone: MutexGuard<'a, ()>,
@@ -83,7 +83,7 @@ pub fn leader_changed() -> Error {
     not_executed(Reason::LeaderChanged, "the leader changed meanwhile; try again")
 }
 
-/// What the caller asked for has not begun, whatever becomes of the entry that prepares it.
+/// The caller's operation has not started, whatever happens to the entry that prepares it.
 fn not_begun(status: Error) -> Error {
     match status.outcome() {
         Outcome::Unknown => {
@@ -103,7 +103,7 @@ pub fn nothing() -> Command {
 /// is active.
 pub async fn keep_level(node: Arc<Node>) {
     while !node.is_stopping() {
-        // A state that cannot be read is reported by whoever needs more of it.
+        // Read errors are left for other readers of the state to report.
         let _ = node.features.look(&*node.state.get());
         if node.features.level() >= LEVEL {
             return;
@@ -117,7 +117,7 @@ pub async fn keep_level(node: Arc<Node>) {
     }
 }
 
-/// Raises the level to what all understand. Returns whether that is more than before.
+/// Raises the level to the highest that all members support. Returns whether it increased.
 async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
     let Some(member) = node.member() else { return Ok(false) };
     let higher_than = |active: u32, now: &EngineStatus| -> Result<Option<u32>, Error> {
@@ -137,23 +137,23 @@ async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// The highest level that everybody understands who receives this leader's log.
+/// The highest level supported by every node that receives this leader's log.
 fn understood_by_all(node: &Node, now: &EngineStatus) -> Result<u32, Error> {
-    // The status is from a moment ago and may lack the newest member, which the state has in a turn.
+    // The status lags and may lack the newest member. During a turn, the state has it.
     let applied = state::membership(&*node.state.get()).map_err(|error| unreadable(&error))?;
     let applied = applied.map(|(_, membership)| membership).unwrap_or_default();
-    // A leader's peers include removed members that have yet to hear of their removal.
+    // A leader's peers include removed members that have yet to learn of their removal.
     let peers = now.peers.iter().map(|peer| peer.id);
     let receivers = now.membership.members().chain(applied.members()).chain(peers);
     Ok(common_level(receivers.filter(|id| *id != node.id), |id| node.book.streams.level_of(id)))
 }
 
-/// `reported`: what a node reported on its present stream, if there is one.
+/// `reported`: what a node reported on its current stream, if there is one.
 fn common_level(receivers: impl Iterator<Item = NodeId>, reported: impl Fn(NodeId) -> Option<u32>) -> u32 {
     receivers.map(|id| reported(id).unwrap_or(0)).fold(LEVEL, u32::min)
 }
 
-/// An error that names who is in the way, until all members understand what belongs to this feature level.
+/// Fails until all members support this feature level. The error names those that do not.
 pub async fn require_level(node: &Arc<Node>, level: u32) -> Result<(), Error> {
     if is_active(node, level).await? { Ok(()) } else { Err(needs_upgrade(node, member(node)?, level)) }
 }

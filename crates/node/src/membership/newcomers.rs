@@ -1,7 +1,7 @@
-//! Who may become a member: nobody that does not understand the active feature level.
+//! Only nodes that support the active feature level may become members.
 //!
-//! A released node would end on the first command that it does not know, and each of its starts after that.
-//! While such nodes are members the level is not raised, so they may take in more of their kind.
+//! A released version would exit on the first command that it does not know, and again at every restart. While
+//! such nodes are members the level is not raised, so they may admit more nodes of their version.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::{
 pub const UPGRADE: &str =
     concat!("install version ", env!("CARGO_PKG_VERSION"), " of rusty-kv or a newer one on its board");
 
-/// Where a node's feature level is known from.
+/// The source of a node's feature level.
 #[derive(Clone, Debug)]
 pub enum Newcomer {
     /// The node itself has just reported its level.
@@ -37,8 +37,8 @@ enum Verdict {
     Unheard,
 }
 
-/// Checks that a node may become a member, or a learner a voter. The caller keeps the turn until the change
-/// is committed, so that the level is not raised before. This node must be the leader.
+/// Checks that a node may become a member, or a learner a voter. The caller keeps the turn until the change is
+/// committed, so that the level is not raised in between. This node must be the leader.
 pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<Turn<'_>, Error> {
     let turn = take_turn(node).await?;
     let is_member = member(node)?.engine.status().membership.contains(id);

@@ -1,4 +1,4 @@
-//! Nodes that are in sight and are not members.
+//! Discovered nodes that are not members.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -9,18 +9,18 @@ use crate::{Node, address_book::Address, convert::Identity};
 /// Nodes that answered within this time are shown as waiting to join.
 const PENDING_FRESH_MS: u64 = 10_000;
 
-/// Whether a node that is not a member was seen lately.
+/// Whether a node that is not a member was seen recently.
 pub fn is_pending(node: &Node, id: NodeId) -> bool {
     outside(node).contains_key(&id)
 }
 
-/// Nodes seen lately that have this cluster's name, belong to no cluster and have not promised to form one.
+/// Nodes seen recently that have this cluster's name, belong to no cluster and have not promised to form one.
 pub fn pending_nodes(node: &Node) -> Vec<Identity> {
     let all = outside(node).into_values().map(|(_, other)| other);
     all.filter(|other| other.promised.is_none() && other.cluster_id.is_none()).collect()
 }
 
-/// Nodes in sight that are not members, each listed once, however it was found.
+/// Discovered nodes that are not members, each listed once, however it was found.
 pub fn outside(node: &Node) -> BTreeMap<NodeId, (Address, Identity)> {
     let fresh = Duration::from_millis(PENDING_FRESH_MS);
     let everybody = node.book.callers(fresh).into_iter().chain(node.book.seen(fresh, false));

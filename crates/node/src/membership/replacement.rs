@@ -1,22 +1,22 @@
 //! Replaces voters that are gone.
 //!
-//! *A board that comes back with an empty card replaces the voter that it was.* This happens only
-//! if all of these conditions hold:
-//! - a new node shows the same board hint as a voter;
+//! *A board that comes back with an empty card replaces the voter that it was.* This happens only if all of these
+//! conditions hold:
+//! - a new node reports the same board hint as a voter;
 //! - that voter has been silent for the configured time;
-//! - no other live member and no other new node shows the same hint.
+//! - no other live member and no other new node reports the same hint.
 //!
 //! The rest is the same replacement that `member replace` starts: the new node first becomes a learner. A new
-//! node is a blank board in sight. In a closed cluster, where a board must first be let in, it can also be a
-//! learner that is meant to stay one.
+//! node is a blank board that was discovered. In a closed cluster, where a board must first be admitted, it can
+//! also be a learner that is meant to stay one.
 //!
-//! *A learner that fell silent before it became a voter gives up its slot.* In a closed cluster, every board
-//! that is let in gets a voter's slot at once, as long as there are any. A board that was wiped while it was
-//! joining would keep that slot forever. So it keeps the slot only until another learner can take it, and
-//! then stays a learner: nothing is lost if it comes back.
+//! *A learner that fell silent before it became a voter gives up its slot.* In a closed cluster, every board that
+//! is admitted gets a voter's slot at once, while slots are free. A board that was wiped while it was joining
+//! would keep that slot forever. So it keeps the slot only until another learner can take it, and then stays a
+//! learner: nothing is lost if it comes back.
 //!
-//! The leader does this one membership change at a time. Each change follows from the membership alone, so if
-//! a leader fails in between, the next one sees what is left to do.
+//! The leader does this one membership change at a time. Each change follows from the membership alone, so if a
+//! leader fails in between, the next one sees what is left to do.
 
 use std::{
     sync::Arc,
@@ -40,9 +40,9 @@ use crate::{
 const PERIOD_MS: u64 = 1_000;
 /// How long to wait for the commit of a change. It may still take effect afterwards.
 const CHANGE_TIMEOUT_MS: u64 = 10_000;
-/// A node that was heard from this recently counts as alive.
+/// A node with contact this recent counts as alive.
 const ALIVE_MS: u64 = 30_000;
-/// A voter silent for this long may be down: one that is up is heard from far more often.
+/// A voter silent for this long may be down: one that is up responds far more often.
 const QUIET_MS: u64 = 2_000;
 
 /// Runs until the node stops.
@@ -84,7 +84,7 @@ pub async fn replace_failed_voters(node: Arc<Node>) {
     }
 }
 
-/// Who becomes a member or a voter by this change.
+/// The node that this change makes a member or a voter.
 fn newcomer(change: Change) -> Option<NodeId> {
     match change {
         Change::AddLearner(id, Intent::Replace(_)) | Change::Promote(id) => Some(id),
@@ -117,7 +117,7 @@ fn log_change(change: Change) {
     }
 }
 
-/// What a leader sees of the members.
+/// The leader's view of the members.
 struct Look<'a> {
     node: &'a Node,
     status: &'a EngineStatus,
@@ -159,7 +159,7 @@ impl Look<'_> {
     /// Replaces a silent voter whose board now runs a new node.
     fn returned(&self) -> Option<Change> {
         let members = &self.status.membership;
-        // One that is too old must not keep others from their slots.
+        // A node whose version is too old must not block the others.
         let active = self.node.features.level();
         let blank = pending_nodes(self.node).into_iter().filter(|other| other.level >= active);
         let blank = blank.filter_map(|other| Some((other.id, other.board?)));
@@ -179,7 +179,7 @@ impl Look<'_> {
         returned.min().map(|(old, new)| Change::AddLearner(new, Intent::Replace(old)))
     }
 
-    /// Passes on the voter's slot of a learner that is gone.
+    /// Reassigns the voter slot of a learner that is gone.
     fn given_up(&self) -> Option<Change> {
         let wanted = || Some(state::trust(&*self.node.state.get()).ok()??.voters_wanted.into());
         pass_on(

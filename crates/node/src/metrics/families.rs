@@ -1,4 +1,4 @@
-//! The table of all metrics: the name of each one, what it means, and where it is read.
+//! The table of all metrics: each one's name, meaning and source.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -388,7 +388,7 @@ impl Look<'_> {
         buckets.filter_map(|bucket| Some(labelled([bucket.name], read(&bucket.usage?)))).collect()
     }
 
-    /// A peer that was not heard from since this process started has been silent for all that time.
+    /// A peer with no contact since this process started counts as silent for all that time.
     fn since_contact(&self, peer: &PeerStatus) -> Duration {
         self.node.book.since_contact(peer.id).unwrap_or_else(|| self.node.counts.started.elapsed())
     }

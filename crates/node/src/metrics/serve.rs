@@ -25,9 +25,9 @@ use crate::{
     net::{self, bind},
 };
 
-/// Further connections wait in the system's queue.
+/// Further connections wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 8;
-/// Longest time from connecting to the last byte of the answer.
+/// Longest time from connecting to the last byte of the response.
 const CONNECTION_TIMEOUT_MS: u64 = 5_000;
 /// The request line and all headers; longer ones are answered with 431.
 const HEAD_MAX_BYTES: usize = 8 << 10;

@@ -6,7 +6,7 @@ use std::{fs, path::Path};
 
 const THREADS: &str = "/proc/self/task";
 
-/// Bytes written by all threads whose names begin with `prefix`; `None` if the kernel does not count them.
+/// Bytes written by all threads whose names start with `prefix`; `None` if the kernel does not count them.
 pub fn by_threads(prefix: &str) -> Option<u64> {
     by_threads_in(Path::new(THREADS), prefix)
 }
@@ -14,8 +14,8 @@ pub fn by_threads(prefix: &str) -> Option<u64> {
 fn by_threads_in(threads: &Path, prefix: &str) -> Option<u64> {
     let mut sum = None;
     for thread in fs::read_dir(threads).ok()?.flatten() {
-        // A thread that has just ended cannot be read. It is none of those asked for, as these
-        // live as long as the process.
+        // A thread that has just exited cannot be read. It is not one of the requested threads, which live as
+        // long as the process.
         let read = |file| fs::read_to_string(thread.path().join(file)).unwrap_or_default();
         if read("comm").starts_with(prefix) {
             let bytes: Option<u64> =

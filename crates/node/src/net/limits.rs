@@ -3,8 +3,8 @@
 //! Invariants:
 //! - a connection beyond a limit is closed at once, so that its caller goes to another node; one left in the
 //!   kernel's queue would wait for ever;
-//! - nodes never compete with clients, because their connections have a limit of their own. So a flood of
-//!   clients does not stop heartbeats;
+//! - nodes never compete with clients, because their connections have a separate limit. So a flood of clients
+//!   does not stop heartbeats;
 //! - this board itself is not counted by address, because a program on it could do worse.
 
 use std::{
@@ -17,8 +17,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Connections of nodes: two from each of six others, and some that are being closed.
 pub const NODE_CONNECTIONS_MAX: usize = 64;
-/// Connections of callers without a certificate, which ask for admission. They have a limit of their own so
-/// that clients that are already admitted do not wait behind them.
+/// Connections of callers without a certificate, which ask for admission. They have a separate limit so that
+/// clients that are already admitted do not wait behind them.
 pub const UNAUTHENTICATED_MAX: usize = 128;
 
 /// All connection slots of one node.

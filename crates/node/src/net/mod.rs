@@ -19,12 +19,12 @@ pub use limits::{ConnectionLimits, Permit};
 
 /// Pause after a failed accept, for example for lack of file descriptors.
 const ACCEPT_PAUSE_MS: u64 = 100;
-/// Between two attempts to listen.
+/// Interval between attempts to bind.
 const BIND_PAUSE_MS: u64 = 1_000;
 
-/// Listens at this address as soon as that is possible. An outgoing connection of any program may occupy the
-/// port for a while, and the address may not be assigned to this machine yet. `key` of the configuration
-/// names the address, and the log says for `whom` it is.
+/// Listens at this address as soon as that is possible. An outgoing connection of any program may occupy the port
+/// for a while, and the address may not be assigned to this machine yet. For the log, `key` is the configuration
+/// key of the address and `whom` names the listener's clients.
 pub async fn bind(address: SocketAddr, key: &str, whom: &str) -> TcpListener {
     let mut is_logged = false;
     loop {

@@ -1,7 +1,7 @@
-//! The end of uploads in parts that nobody completes: their parts would take space on every disk for ever.
+//! Aborts abandoned multipart uploads, whose parts would otherwise take space on every disk forever.
 //!
-//! Their age is judged by the time that also values expire by (`retention::clock`), which no wrong clock moves.
-//! Completing a large one takes hours on a card. So one that has changed within a day goes on.
+//! Their age is measured by the expiry clock (`shared::expiry_clock`), which a wrong wall clock cannot affect.
+//! Completing a large upload takes hours on a card, so one that has changed within a day is kept.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -17,13 +17,13 @@ use crate::{
     requests::{blocking, write},
 };
 
-/// An upload that began longer ago is aborted.
+/// An upload older than this is aborted.
 const OPEN_MAX_S: u64 = 7 * 86_400;
-/// An old upload is aborted only if it has not changed for so long.
+/// An old upload is aborted only if it has not changed for this long.
 const QUIET_S: u64 = 86_400;
 const PERIOD_S: u64 = 600;
-/// Clusters of earlier versions have a time of day as their time, which is later than this. Otherwise it began
-/// at 1.
+/// In clusters from earlier versions the expiry clock holds wall-clock time, which is later than this. In others
+/// it started at 1.
 const TIME_OF_DAY_S: u64 = 1_000_000_000;
 
 /// Uploads that are too old, each with the entry that changed it last, and when this was first seen.
@@ -62,9 +62,9 @@ fn abandoned(overdue: &Overdue, now: Instant) -> Vec<u64> {
     overdue.iter().filter(|(_, since)| is_quiet(since)).map(|((upload, _), _)| *upload).collect()
 }
 
-/// An upload may have begun before this time did, or in an earlier version by another time, which was later than
-/// this one. Then it is at least as old as this time. But if that began with a time of day, nobody knows the
-/// age, and the upload is left to its owner.
+/// An upload may predate the expiry clock, or carry an earlier version's timestamp that is ahead of it. It is
+/// then at least as old as the clock. But if the clock started from wall-clock time, the age is unknown and the
+/// upload is left to its owner.
 fn has_expired(began: u64, now: u64) -> bool {
     let age = match began {
         1.. if began <= now => now - began,

@@ -1,7 +1,7 @@
-//! A value on its way in, of unknown size until it ends.
+//! An incoming value, whose size is unknown until it ends.
 //!
 //! Small values stay in memory and become part of the log. Larger ones go to the disks of this node and of its
-//! peers while they come in, so memory use does not grow with their size.
+//! peers as they arrive, so memory use does not grow with their size.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -26,7 +26,7 @@ use crate::{
     retention::Limit,
 };
 
-/// How long a value waits until one of the uploads in progress has ended. The client sends nothing meanwhile.
+/// How long to wait for an upload permit. The client sends nothing meanwhile.
 const TURN_TIMEOUT_MS: u64 = 30_000;
 
 pub struct Intake {
@@ -35,7 +35,7 @@ pub struct Intake {
     received_bytes: u64,
     /// `None` at the leader, whose client sends a BLAKE3 hash instead.
     md5: Option<Md5>,
-    /// Bytes that are not sent on yet: at most a chunk, or a small value.
+    /// Bytes not forwarded yet: at most a chunk, or a small value.
     waiting: BytesMut,
     large: Option<Upload>,
     permit: Option<OwnedSemaphorePermit>,
@@ -54,7 +54,7 @@ pub struct Received {
 }
 
 impl Received {
-    /// The MD5 of a larger value is stored, so that listings of S3 need not read the value.
+    /// The MD5 of a larger value is stored, so that S3 listings need not read the value.
     pub fn etag(&self) -> Etag {
         match &self.value {
             Value::Inline(bytes) if bytes.len() < APART_MIN_BYTES => Etag::OfValue,
@@ -67,14 +67,14 @@ impl Received {
 pub struct Confirmed {
     pub hash: BlobHash,
     pub size: u64,
-    /// `None` if they are void, because the leader changed meanwhile.
+    /// `None` if a leader change has invalidated them.
     pub acks: Option<BlobAcks>,
     _hold: Hold,
     pub unnamed: Unreferenced,
 }
 
 impl Confirmed {
-    /// For a copy of a stored value; `None` if it is no blob. The write has a quorum confirm it.
+    /// For a copy of a stored value; `None` if it is not a blob. The write gets a quorum to confirm it.
     pub fn of_value(node: &Node, value: &Value) -> Option<Confirmed> {
         let &Value::Blob { hash, size } = value else { return None };
         let hash = BlobHash(hash);
@@ -87,7 +87,7 @@ impl Confirmed {
         })
     }
 
-    /// For a blob that may lie on this disk already; `None` if it does not. The write has a quorum confirm it.
+    /// For a blob that may already be on this disk; `None` if it is not. The write gets a quorum to confirm it.
     pub async fn on_disk(node: &Arc<Node>, blob: BlobRef) -> Option<Confirmed> {
         let hash = BlobHash(blob.hash);
         let _hold = node.blobs.files.hold(&hash);
@@ -102,8 +102,8 @@ impl Confirmed {
     }
 }
 
-/// A large value on its way to the disks that no key refers to yet. If the write is refused or the client
-/// disconnects, no key ever will, and dropping this starts a search for such values.
+/// A large value being written to the disks, which no key refers to yet. If the write is refused or the client
+/// disconnects, no key ever will, and dropping this starts a scan for garbage.
 pub struct Unreferenced(Option<Arc<Node>>);
 
 impl Unreferenced {
@@ -210,7 +210,7 @@ impl Intake {
         self.finish_with(None).await
     }
 
-    /// `promised`: the BLAKE3 hash that the bytes must have. Required at the leader.
+    /// `promised`: the expected BLAKE3 hash of the bytes. Required at the leader.
     pub async fn finish_with(mut self, promised: Option<[u8; 32]>) -> Result<Received, Error> {
         let is_large = self.large.is_some() || self.is_always_blob;
         if is_large && !self.waiting.is_empty() || self.is_always_blob && self.large.is_none() {

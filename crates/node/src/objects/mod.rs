@@ -1,8 +1,7 @@
-//! Values as clients of this node see them, whichever node leads: storing them, reading them, and changing
-//! what belongs to them.
+//! Stores and reads values and changes their metadata for this node's clients, whichever node leads.
 //!
-//! The command line finds the leader itself and repeats its requests there. HTTP clients cannot: their request
-//! comes once, at any node. So this node does for them what the command line does for its user.
+//! The command line finds the leader itself and retries there. HTTP clients cannot: they send a request once, to
+//! any node. So this node forwards and retries on their behalf.
 
 mod expiry;
 mod intake;
@@ -14,7 +13,7 @@ pub use intake::{Confirmed, Intake, Received, Unreferenced};
 pub use outgoing::{Outgoing, outgoing, outgoing_blobs};
 pub use relay::{write, write_here};
 
-/// The bucket of what people want to keep. No rule deletes anything there.
+/// The bucket for what users want to keep. No rule deletes anything there.
 pub const KEPT_BUCKET: &str = "kept";
-/// What its keys begin with.
+/// The prefix of its keys.
 pub const KEPT: &str = "kept/";

@@ -1,4 +1,4 @@
-//! The bytes of a value on their way out, from this disk or from a peer's.
+//! Streams the bytes of a value, from this disk or from a peer's.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use crate::{
 const PEER_TIMEOUT_MS: u64 = 30_000;
 const CHUNKS_QUEUED: usize = 2;
 
-/// Chunks in order. After an error nothing follows, and without one all bytes come.
+/// Chunks in order. An error ends the stream; without one, all bytes arrive.
 pub type Outgoing = mpsc::Receiver<Result<Bytes, Error>>;
 
 /// A range of a blob.
@@ -30,7 +30,7 @@ struct Piece {
     blob: BlobRef,
     offset: u64,
     length: u64,
-    /// A collection must not remove what is still to be read.
+    /// Keeps a collection from removing the blob before it is read.
     _hold: Hold,
 }
 
@@ -49,7 +49,7 @@ pub async fn outgoing(node: &Arc<Node>, value: &Value, offset: u64, length: u64)
     Ok(outgoing_blobs(node, blobs, offset, length))
 }
 
-/// The same range of the bytes of all these blobs together.
+/// A byte range of the concatenation of these blobs.
 pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length: u64) -> Outgoing {
     let (chunks, queue) = mpsc::channel(CHUNKS_QUEUED);
     let pieces = pieces(node, blobs, offset, length);
@@ -67,7 +67,7 @@ pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length
 async fn parts(node: &Arc<Node>, list: u64, size: u64) -> Result<Vec<BlobRef>, Error> {
     let state = node.state.get();
     let parts = blocking(move || state::parts(&*state, list, 0, PARTS_MAX.into())).await?;
-    // The list ends with the value, which may have been replaced since its record was read.
+    // The list of parts is deleted with the value, which may have been replaced since its record was read.
     if parts.iter().map(|part| part.size).sum::<u64>() != size {
         return Err(not_executed(Reason::Changed, "the value was replaced while it was read; read it again"));
     }

@@ -1,11 +1,11 @@
-//! Writes at the leader for a client that cannot repeat its request.
+//! Writes at the leader for a client that cannot retry its request.
 //!
 //! Invariants:
-//! - a write is repeated until its outcome is known or [`RETRY_TIMEOUT_MS`] have passed, whichever node leads
+//! - a write is retried until its outcome is known or [`RETRY_TIMEOUT_MS`] have passed, whichever node leads
 //!   meanwhile, and is executed at most once: all attempts have the same stamp;
-//! - if the fate of one attempt is unknown, only an outcome makes it known, not a later refusal;
+//! - once the outcome of an attempt is unknown, only a definite outcome resolves that; a later refusal does not;
 //! - an attempt does not wait for a node that has been replaced as leader, whose disk may hang;
-//! - a blob is confirmed again when the leader has changed or a collection came between. Until the write has
+//! - a blob is confirmed again when the leader has changed or a collection ran in between. Until the write has
 //!   ended, this node keeps its copy.
 
 use std::{future::pending, sync::Arc, time::Duration};
@@ -29,10 +29,10 @@ use crate::{
     shared::relay::Session,
 };
 
-/// How long a write is repeated.
+/// How long a write is retried.
 const RETRY_TIMEOUT_MS: u64 = 30_000;
 const PAUSE_MS: u64 = 50;
-/// How long a former leader may still answer. A healthy one does, and its refusal leaves no doubt.
+/// How long a former leader may still respond. A healthy one does, and its refusal leaves no doubt.
 const FORMER_LEADER_TIMEOUT_MS: u64 = 200;
 /// How long writes may be refused for lack of space before the client gets the error.
 const NO_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -132,7 +132,7 @@ async fn propose(node: &Arc<Node>, command: &Command, acks: Option<BlobAcks>) ->
     tokio::select! {
         biased;
         outcome = attempt => outcome,
-        // The entry may be committed. Then the stamp gets its outcome from the new leader.
+        // The entry may be committed. If so, a retry with the same stamp gets its outcome from the new leader.
         () = replaced => Err(unknown(Reason::LeaderChanged, "the leader changed; read the key")),
     }
 }

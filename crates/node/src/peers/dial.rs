@@ -24,7 +24,7 @@ const BLOB_WINDOW_BYTES: u32 = 1 << 20;
 pub struct DialError {
     pub address: String,
     pub reason: String,
-    /// Something answered that is not a node of this cluster.
+    /// The other end is not a node of this cluster.
     pub is_untrusted: bool,
 }
 
@@ -40,8 +40,8 @@ pub async fn dial(tls: &Tls, address: &Address) -> Result<Dialed, DialError> {
     open(tls, address, |endpoint| endpoint).await
 }
 
-/// Connects to this node only, for blobs. They have a connection of their own, so that a heartbeat never
-/// waits behind a blob.
+/// Connects to this node only, for blobs. They have a separate connection, so that a heartbeat never waits behind
+/// a blob.
 pub async fn dial_for_blobs(
     tls: &Tls,
     address: &Address,

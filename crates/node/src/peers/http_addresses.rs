@@ -1,4 +1,4 @@
-//! Where the boards serve HTTP, as their users type it. These are hints: other boards are taken to use this
+//! Where the boards serve HTTP, as their users type it. These are hints: other boards are assumed to use this
 //! node's port, and an address need not be reachable from where the user is.
 
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use crate::Node;
 pub fn http_addresses(node: &Node) -> Vec<String> {
     let Some(http) = node.config.network.http else { return Vec::new() };
     if !http.ip().is_unspecified() {
-        // The others have addresses of their own, or listen on their own loopback.
+        // The others have different addresses, or listen on their own loopback.
         return vec![http.to_string()];
     }
     let own = best(own_hosts()).unwrap_or_else(|| format!("{}.local", node.config.node_name));
@@ -47,8 +47,7 @@ fn host_of(node: &Node, id: NodeId) -> Option<String> {
     best(node.book.addresses_of(id).into_iter().filter_map(|at| host(at.to_string())))
 }
 
-/// The host to show among those of one node: it means that node everywhere, and preferably fits into a URL as
-/// it is.
+/// Picks the host to show for a node: one that is valid from every machine, and preferably usable in a URL as is.
 fn best(hosts: impl Iterator<Item = String>) -> Option<String> {
     let is_meant_everywhere = |host: &String| match host.parse::<IpAddr>() {
         Ok(IpAddr::V6(ip)) => !ip.is_loopback() && !ip.is_unicast_link_local(),

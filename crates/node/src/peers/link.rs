@@ -1,8 +1,7 @@
-//! The stream of messages to one peer: dial, check both identities, send, and start again when the stream
-//! breaks.
+//! The stream of messages to one peer: dial, check both identities, send, and reconnect when the stream breaks.
 //!
-//! Messages are never kept for later: those that wait while there is no stream are dropped when one opens.
-//! Raft repeats what still matters, and outdated messages would only load the network.
+//! Messages are never kept for later: those that wait while there is no stream are dropped when one opens. Raft
+//! repeats what still matters, and outdated messages would only load the network.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +19,7 @@ use crate::{Node, address_book::Address, convert::PROTOCOL_VERSION, engine::Inbo
 
 const RETRY_PAUSE_MS: u64 = 100;
 const HELLO_TIMEOUT_MS: u64 = 2_000;
-/// A stream that takes no frame for this long is given up.
+/// A stream that accepts no frame for this long is closed.
 const SEND_TIMEOUT_MS: u64 = 5_000;
 const FRAMES_QUEUED: usize = 4;
 /// Messages in one frame.

@@ -1,11 +1,11 @@
-//! Finds other nodes by asking addresses for their identity.
+//! Finds other nodes by probing addresses for their identity.
 //!
-//! A node that belongs to no cluster asks every address again and again, because this is how promises to form
-//! a cluster spread. A member asks only addresses that may lead to another member that it has not heard for a
-//! while, or that it cannot reach: a member with a new address is heard here, but would wait for answers for
-//! ever. A member that hears no leader asks every address, because it may know an old membership, or none. So
-//! while all members are in contact, none of them asks, and addresses of other clusters are seldom asked
-//! again; see the address book.
+//! A node that belongs to no cluster probes every address repeatedly, because this is how promises to form a
+//! cluster spread. A member probes only addresses that may lead to a member that has been silent for a while, or
+//! that it cannot reach: messages from a member with a new address still arrive here, but the responses would
+//! never get back. A member with no leader probes every address, because its membership may be stale or missing.
+//! So while all members are in contact, none of them probes. Addresses of other clusters are rarely probed again;
+//! see the address book.
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ const FORMED_PERIOD_MS: u64 = 250;
 /// Pause between two requests to an address that does not lead to a missing member.
 const FORMED_TIMEOUT_MS: u64 = 500;
 const QUESTION_TIMEOUT_MS: u64 = 1_500;
-/// Addresses at which one node is asked who it is now.
+/// Maximum number of addresses probed to identify one node.
 const ADDRESSES_MAX: usize = 4;
 /// A member that is silent for this long is searched for.
 const MISSING_AFTER_MS: u64 = 1_000;
@@ -53,8 +53,8 @@ pub async fn locate(node: Arc<Node>) {
     }
 }
 
-/// Asks a node that is to become a member who it is now, because what it said earlier may be out of date.
-/// `named`: an address that an operator gave for it. `None` if it does not answer.
+/// Asks a node that is to become a member for its current identity, because what it said earlier may be out of
+/// date. `named`: an address that an operator gave for it. `None` if it does not answer.
 pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option<Identity> {
     let callers = node.book.callers(Duration::MAX).into_iter();
     let called_from = callers.filter(|(_, caller)| caller.id == id).map(|(address, _)| address);
@@ -71,7 +71,7 @@ pub async fn identify(node: &Node, id: NodeId, named: Option<Address>) -> Option
     None
 }
 
-/// What answers at an address.
+/// The result of probing an address.
 enum Met {
     Nobody,
     /// Belongs to another cluster, as far as this node knows.

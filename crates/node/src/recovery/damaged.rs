@@ -25,17 +25,17 @@ use crate::{
     supervision::{Phase, with_extended_timeout},
 };
 
-/// Pause between two rounds of questions. It is long enough for the service manager to learn what the node
-/// waits for, see [`with_extended_timeout`].
+/// Pause between rounds of requests. It is long enough for the service manager to learn what the node waits for,
+/// see [`with_extended_timeout`].
 const PAUSE_MS: u64 = 5_000;
-/// How long other nodes are looked for by mDNS in each pause.
+/// How long to search by mDNS during each pause.
 const LOOK_MS: u64 = 2_000;
-/// A node that can start with its damaged state does so after this time. Its vote may be what the others lack
-/// for a majority. If the state could not be opened, the node tries that again: perhaps the disks of all boards
-/// had failed for a moment, and no leader can be elected while all of them wait for one.
+/// A node that can start with its damaged state does so after this time. Its vote may be what the others lack for
+/// a majority. If the state could not be opened, the node tries that again: perhaps the disks of all boards had
+/// failed briefly, and no leader can be elected while all of them wait for one.
 const TIMEOUT_S: u64 = 60;
 const PAGE_TIMEOUT_MS: u64 = 30_000;
-/// Pause before a repair on a disk that needed many. It bounds the wear if something else is at fault.
+/// Pause before a repair on a disk that has needed many. It limits wear if the fault is elsewhere.
 const WORN_PAUSE_S: u64 = 3_600;
 /// Pause after a state that did not fit on the disk.
 const FULL_PAUSE_S: u64 = 3_600;
@@ -51,7 +51,7 @@ pub struct Damaged {
     pub home: std::sync::Arc<dyn StateHome>,
     /// What is damaged.
     pub detail: String,
-    /// Whether the node can start with this state. It then goes on until it reads a damaged part.
+    /// Whether the node can start with this state. It then runs until it reads a damaged part.
     pub opens: bool,
 }
 
@@ -59,7 +59,7 @@ pub struct Damaged {
 pub enum Recovered {
     /// Another state is installed.
     Replaced,
-    /// Nobody could give the state. The node is to start with what it has, if it can.
+    /// No node could supply the state. The node should start with what it has, if it can.
     NotNow,
 }
 
@@ -158,7 +158,7 @@ impl Damaged {
         Ok(Reach { tls, book, asker: Asker { cluster_id: started.cluster_id, node: formation.node } })
     }
 
-    /// Asks all known nodes once, and takes the state of the one that gives it. Returns the state's position.
+    /// Asks all known nodes once, and fetches the state from the one that offers it. Returns the state's position.
     async fn attempt(&self, reach: &Reach, config: &Config) -> Result<LogId, Obstacle> {
         let mut reasons = Vec::new();
         for address in reach.book.to_ask(Duration::ZERO, |_| true) {

@@ -1,5 +1,5 @@
-//! A running node whose state is damaged, but not where the node has to read it to go on. It ends to repair
-//! itself as soon as the others can do without it.
+//! Handles a running node whose state is damaged in a part that it does not need to keep running. The node exits
+//! to repair itself as soon as the others can do without it.
 
 use std::{sync::Arc, time::Duration};
 

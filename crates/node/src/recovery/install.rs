@@ -3,21 +3,21 @@
 use raft::{Batch, HardState, Install, LogId, NodeId, Term};
 use storage::LogImage;
 
-/// What the giver says of its copy.
+/// The sender's description of its copy.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer {
     /// The position of the copy.
     pub mark: LogId,
-    /// The giver leads in this term.
+    /// The sender is leader in this term.
     pub term: Term,
     pub giver: NodeId,
 }
 
-/// The batch that activates the state of `generation` in the log that `image` shows. `reached`: the last
-/// entry that is known to have been committed and durable here.
+/// The batch that activates the state of `generation` in the log that `image` shows. `reached`: the last entry
+/// that is known to have been committed and durable here.
 ///
-/// A copy that lacks something that this log was sure of is refused. No leader has such a copy, so whoever
-/// gave it is not of this history.
+/// A copy that lacks entries that this log knows to be committed is refused. No leader has such a copy, so the
+/// sender has a different history.
 pub fn batch(image: &LogImage, reached: LogId, offer: Offer, generation: u64) -> Result<Batch, String> {
     let Offer { mark, term, giver } = offer;
     for known in [image.mark, reached] {

@@ -1,30 +1,29 @@
-//! A node whose disk has damaged the tables of its state gets a new copy of the state from the leader, and keeps its
-//! id.
+//! A node whose disk has damaged the tables of its state gets a new copy of the state from the leader, and keeps
+//! its id.
 //!
-//! The state follows from the log, and others rely on the log alone. So if the log, the term, the vote and
-//! the anchor are sound, nothing that this node has promised is lost. It repairs itself in these steps:
+//! The state is derived from the log, and others rely on the log alone. So if the log, the term, the vote and the
+//! anchor are sound, nothing that this node has promised is lost. It repairs itself in these steps:
 //!
-//! 1. RocksDB finds the damage, or the disk answers a read with an error. This is noted on the disk. If the
-//!    node can go on, it asks the leader whether the others can do without it, and only then ends.
+//! 1. RocksDB finds the damage, or a read fails with a disk error. This is recorded on the disk. If the node can
+//!    keep running, it asks the leader whether the others can do without it, and only then exits.
 //! 2. The next start finds the damage, starts no engine, and asks all known nodes for the state.
-//! 3. The leader gives a frozen copy, to one board at a time.
+//! 3. The leader sends a frozen copy, to one board at a time.
 //! 4. When the copy is complete, verified and durable, one batch in the log activates it.
-//! 5. The node starts again. Only now the damaged tables are removed.
+//! 5. The node starts again. Only then are the damaged tables removed.
 //!
 //! Invariants:
-//! - no state is removed before an intact one has replaced it. If all boards are damaged, by a common cause
-//!   or by chance, nobody has an intact copy to give, and all keep what they have;
-//! - only a leader that a quorum confirms gives its state, and this node is silent meanwhile. So a majority
-//!   does without it, and no two boards can wait for each other's state;
-//! - the copy includes everything that was in the leader's log when this node asked, and with it everything
-//!   that this node had acknowledged to that leader. Entries after the copy stay in the log, as after any
-//!   snapshot;
-//! - the node enters the leader's term together with the copy, because it was committed in that term. Its
-//!   vote there is for this leader, so it elects nobody else;
-//! - a disk that fails for a moment costs at most a transfer of the state, and no data. If the disks of all
-//!   boards did so, each opens its old state again;
-//! - a record that this program cannot decode is not damage, but may be a fault of ours that all boards
-//!   share. It never leads here.
+//! - no state is removed before an intact one has replaced it. If all boards are damaged, by a common cause or by
+//!   chance, nobody has an intact copy to send, and all keep what they have;
+//! - only a leader that a quorum confirms sends its state, and this node is silent meanwhile. So a majority does
+//!   without it, and no two boards can wait for each other's state;
+//! - the copy includes everything that was in the leader's log when this node asked, and with it everything that
+//!   this node had acknowledged to that leader. Entries after the copy stay in the log, as after any snapshot;
+//! - the node enters the leader's term together with the copy, because it was committed in that term. Its vote
+//!   there is for this leader, so it elects nobody else;
+//! - a disk that fails briefly costs at most a transfer of the state, and no data. If the disks of all boards did
+//!   so, each opens its old state again;
+//! - a record that this program cannot decode is not damage, but may be a bug that all boards share. It never
+//!   triggers recovery.
 
 mod damaged;
 mod detect;

@@ -1,6 +1,6 @@
 //! Remembers when this board's state was fetched again, because a card that damages it often is worn out.
 //!
-//! The file is only for people, so a failed write is only logged.
+//! The file is only informational, so a failed write is only logged.
 
 use std::{
     fs,
@@ -9,14 +9,14 @@ use std::{
 };
 
 const FILE: &str = "repairs";
-/// So many repairs within [`PERIOD_S`] are not chance any more.
+/// This many repairs within [`PERIOD_S`] are no coincidence.
 const MANY: usize = 3;
 const PERIOD_S: u64 = 7 * 86_400;
-/// After so many repairs within [`PERIOD_S`], the next one begins only [`REST_S`] after the last.
+/// After this many repairs within [`PERIOD_S`], the next one waits until [`REST_S`] after the last.
 const TOO_MANY: usize = 6;
 const REST_S: u64 = 3_600;
 
-/// Whether the state was fetched so often, and so lately, that the next time has to wait. Whatever damages it
+/// Whether the state was fetched so often, and so recently, that the next repair has to wait. Whatever damages it
 /// would otherwise wear out the card within days.
 pub fn are_too_many(data_dir: &Path) -> bool {
     let before = fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
@@ -44,10 +44,10 @@ fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-/// The times of the last days, and this one. Others are dropped, so the file stays small.
+/// The recent timestamps plus this one. Older ones are dropped, so the file stays small.
 fn recent(before: &str, now: u64) -> Vec<u64> {
     let times = before.lines().filter_map(|line| line.parse().ok());
-    // A board without a clock may have noted a time that is still to come.
+    // A board without a clock may have recorded a time in the future.
     let is_recent = |time: &u64| *time <= now && now - *time < PERIOD_S;
     times.filter(is_recent).chain([now]).collect()
 }

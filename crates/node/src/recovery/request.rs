@@ -18,7 +18,7 @@ const DIAL_TIMEOUT_MS: u64 = 3_000;
 /// The leader confirms that it leads, and flushes its state to copy it.
 const OFFER_TIMEOUT_MS: u64 = 60_000;
 
-/// Who asks.
+/// The requesting node.
 #[derive(Clone, Copy, Debug)]
 pub struct Asker {
     pub cluster_id: [u8; 16],

@@ -1,4 +1,4 @@
-//! The leader's side: gives a frozen copy of the state to a board that has lost its own.
+//! The leader's side: sends a frozen copy of the state to a board that has lost its own.
 
 use std::{
     sync::Arc,
@@ -18,13 +18,13 @@ use crate::{
     stream::{ResponseStream, response_stream},
 };
 
-/// A board that may stop is back by then, and asks for the state.
+/// A board that was allowed to stop has restarted and requested the state by then.
 const RESERVED_S: u64 = 120;
 /// Another board waits no longer than this, however slow the transfer is.
 const GIVING_MAX_S: u64 = 3_600;
 /// How long the entries that are in the log now may take to be applied.
 const APPLY_TIMEOUT_MS: u64 = 10_000;
-/// A member that was not heard from for this long does not count for the majority that goes on.
+/// A member silent for this long does not count towards the remaining majority.
 const SILENT_MS: u64 = 3_000;
 /// Pages read from the copy and not yet sent.
 const PAGES_QUEUED: usize = 1;
@@ -91,7 +91,7 @@ pub async fn serve_state(
                 parts.give_all(read, part).await;
             }
         };
-        // If the time is over, the receiver notices that the last page is missing.
+        // On a timeout, the receiver notices that the last page is missing.
         let _ = timeout(Duration::from_secs(GIVING_MAX_S), giving).await;
         drop(turn);
     });

@@ -1,10 +1,10 @@
 //! Serves and repairs values in the database that the disk has damaged, from the copies of peers.
 //!
-//! A read that meets such a value gets a peer's copy (`fetch`), so no caller has to know of damage. The value is
-//! noted, and [`keep_repaired`] has the apply thread overwrite it with the copy. Each value is repaired by
-//! itself, so this also works when every node has some damage. Damaged tables are a matter for `recovery`.
+//! A read that hits such a value gets a peer's copy (`fetch`), so no caller has to know of damage. The value is
+//! recorded, and [`keep_repaired`] has the apply thread overwrite it with the copy. Each value is repaired
+//! individually, so this also works when every node has some damage. Damaged tables are handled by `recovery`.
 //!
-//! The noted values are listed in the file `damaged-values`, so that `status` still shows them after a restart.
+//! The recorded values are listed in the file `damaged-values`, so that `status` still shows them after a restart.
 
 mod fetch;
 
@@ -106,7 +106,7 @@ fn repair_pass(node: &Node) -> Result<(), replica::Error> {
     Ok(())
 }
 
-/// The file is only a hint, so whatever cannot be read of it is left out.
+/// The file is only a hint, so unreadable parts are skipped.
 fn load(path: &Path) -> BTreeSet<Vec<u8>> {
     let text = fs::read_to_string(path).unwrap_or_default();
     text.lines().filter_map(|line| STANDARD.decode(line).ok()).collect()

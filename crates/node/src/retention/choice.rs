@@ -1,17 +1,16 @@
-//! What the rules of buckets delete next: values that are too old, that are too many, or that have to go
+//! Chooses what bucket rules delete next: values that are too old, exceed the bucket's size, or must be evicted
 //! because the disks are nearly full.
 //!
-//! The state lists the values of such buckets in the order in which they were written, and whatever goes is
-//! at the beginning of a list. Their dates do not matter: a value whose date says that it is older than the
-//! ones before it was written after them all the same.
+//! The state lists the values of such buckets in write order, and deletion always starts at the head of a list.
+//! Dates do not affect the order: a value with an earlier date than its predecessors was still written after
+//! them.
 //!
 //! Invariants:
-//! - no value goes before it was kept for as long as the rules say, whatever any clock said;
-//! - nothing goes from a bucket while values from before its rules are not on its list yet: they are older;
-//! - for the sake of the disks, only buckets give way whose rules say so, and the oldest values of all of
-//!   them go first;
-//! - the newest value of a bucket goes only by its age;
-//! - a list is read only when something on it may have to go.
+//! - no value is deleted before it has been kept as long as the rules say, whatever any clock said;
+//! - nothing is deleted from a bucket while values that predate its rules are not on its list yet: they are older;
+//! - only buckets whose rules allow it are evicted from for disk space, oldest values first across all of them;
+//! - the newest value of a bucket is deleted only for its age;
+//! - a list is read only when something on it may be due for deletion.
 
 use std::collections::BTreeMap;
 
@@ -27,10 +26,10 @@ use crate::shared::expiry_clock::Clock;
 
 /// Values that one entry deletes. All members apply it in one step, and requests wait meanwhile.
 const RETIRED_MAX: usize = 250;
-/// When disks are full, the lists of so many buckets are read so far, and those of more buckets less far.
+/// When disks are full, up to this many buckets have a full page of their list read; with more buckets, the pages
+/// are shorter.
 const PAGES_MAX: usize = 4;
-/// A bucket that has outgrown its size shrinks by one part in this many, so that not every new value causes
-/// an entry.
+/// A bucket over its size limit is shrunk to 1/n below it, so that not every new value causes an entry.
 const SLACK_DIVISOR: u64 = 256;
 
 /// The next change that the leader should make.
@@ -55,7 +54,7 @@ struct Known {
 }
 
 impl Lists {
-    /// `needed_bytes`: how much has to go for the sake of the disks.
+    /// `needed_bytes`: how much must be evicted for disk space.
     pub fn next(
         &mut self,
         state: &dyn StateStore,
@@ -124,7 +123,7 @@ impl Lists {
         for bucket in giving {
             pages.push((bucket, self.known(bucket).oldest(state, &bucket.name, most)?));
         }
-        // After a page, its bucket may have older values than the others.
+        // Beyond a full page, its bucket may have values older than those of the others.
         let is_full = |page: &&[Aged]| page.len() >= most;
         let ends = pages.iter().map(|(_, page)| &page[..]).filter(is_full).filter_map(<[Aged]>::last);
         let end = ends.map(|last| last.revision).min().unwrap_or(Index::MAX);
@@ -157,8 +156,8 @@ impl Lists {
 }
 
 impl Known {
-    /// The first values on the list. Those that were deleted are not looked for again, because a database
-    /// takes long to pass over many deleted records.
+    /// The first values on the list. The scan starts after those already deleted, because a database is slow to
+    /// skip many tombstones.
     fn oldest(&mut self, state: &dyn StateStore, bucket: &str, most: usize) -> Result<Vec<Aged>, Error> {
         let page = state::aged(state, bucket, self.gone, most)?;
         if let Some(first) = page.first() {
@@ -174,7 +173,7 @@ fn newest(bucket: &Bucket, page: &[Aged]) -> Index {
     page.last().filter(|_| is_all && !is_planted(Bug::NewestGoes)).map_or(Index::MAX, |last| last.revision)
 }
 
-/// The buckets that can lose values for the sake of the disks now.
+/// The buckets that can currently evict values for disk space.
 pub fn giving(buckets: &[Bucket]) -> impl Iterator<Item = &Bucket> {
     buckets.iter().filter(|bucket| gives_way(bucket) && !bucket.is_being_listed)
 }
@@ -183,7 +182,7 @@ pub fn held_by_giving(buckets: &[Bucket]) -> u64 {
     giving(buckets).filter_map(|bucket| bucket.usage).map(|usage| usage.bytes).sum()
 }
 
-/// All bytes that ever came into these buckets and were not deleted by a user.
+/// All bytes ever written to these buckets, less those that users deleted.
 pub fn taken_in<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
     buckets
         .filter_map(|bucket| bucket.usage)
@@ -191,7 +190,7 @@ pub fn taken_in<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
         .sum()
 }
 
-/// Whether a bucket loses its oldest values when the disks are nearly full.
+/// Whether a bucket evicts its oldest values when the disks are nearly full.
 fn gives_way(bucket: &Bucket) -> bool {
     bucket.rules.when_full == WhenFull::DeleteOldest
 }
@@ -200,7 +199,7 @@ pub fn holds_values(bucket: &Bucket) -> bool {
     bucket.usage.is_some_and(|usage| usage.values > 0)
 }
 
-/// How many bytes must go so that the bucket has its size again.
+/// Bytes to delete to bring the bucket back within its size.
 fn excess(bucket: &Bucket) -> u64 {
     let (Some(usage), Some(max)) = (bucket.usage, bucket.rules.deletes_above()) else { return 0 };
     match usage.bytes > max {
@@ -209,14 +208,14 @@ fn excess(bucket: &Bucket) -> u64 {
     }
 }
 
-/// The first values of the list, as long as `goes` says so of the next one and of the bytes before it.
+/// The first values of the list, while `goes` returns true for the next value and the bytes before it.
 fn take(bucket: &Bucket, page: &[Aged], goes: impl Fn(&Aged, u64) -> bool) -> Option<Choice> {
     let (mut revisions, mut values, mut bytes) = (Vec::new(), 0, 0_u64);
     for value in page {
         if !goes(value, bytes) {
             break;
         }
-        // A transaction gives several values one revision, and they go together.
+        // The values of a transaction share one revision, and are deleted together.
         if revisions.last() != Some(&value.revision) {
             revisions.push(value.revision);
         }

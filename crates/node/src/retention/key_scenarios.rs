@@ -1,4 +1,4 @@
-//! Keys with a time to live, in clusters whose leaders change, restart, and write what nobody answers.
+//! Keys with a time to live, in clusters with leader changes, restarts and writes of unknown outcome.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,7 +19,7 @@ struct Key {
     ttl_ms: u64,
 }
 
-/// How long a key stayed, and how long it should have.
+/// How long a key lived, and how long it should have.
 #[derive(Clone, Copy, Debug)]
 struct Ended {
     age_ms: u64,
@@ -30,7 +30,7 @@ struct Ended {
 struct Scenario {
     start: Instant,
     now_ms: u64,
-    /// Between two looks of a node.
+    /// Interval between a node's checks.
     look_ms: u64,
     nodes: [Clock; NODES],
     leader: usize,
@@ -38,11 +38,11 @@ struct Scenario {
     /// The expiry time in the state.
     time: u64,
     entries: u64,
-    /// Entries whose fate their leader does not know. They may still take effect, before any later one.
+    /// Entries whose outcome their leader does not know. They may still take effect, before any later one.
     pending: Vec<u64>,
-    /// The pause that the rules of buckets need.
+    /// The interval between time entries that bucket rules need.
     rules_s: Option<u64>,
-    /// By the expiry time at which they end.
+    /// By expiry time.
     keys: BTreeMap<u64, Vec<Key>>,
     ended: Vec<Ended>,
 }
@@ -95,7 +95,7 @@ impl Scenario {
         std::mem::take(&mut self.pending).into_iter().for_each(|at| self.apply(at));
     }
 
-    /// What the leader does in one look.
+    /// One check by the leader.
     fn lead(&mut self) {
         while let Some(due) = self.look(self.leader) {
             self.settle();
@@ -104,7 +104,7 @@ impl Scenario {
         }
     }
 
-    /// Passes time in which all nodes look regularly.
+    /// Advances time while all nodes check regularly.
     fn pass(&mut self, ms: u64) {
         let end = self.now_ms + ms;
         while self.now_ms < end {
@@ -116,7 +116,7 @@ impl Scenario {
         }
     }
 
-    /// Writes a key as soon as the leader can date it.
+    /// Writes a key as soon as the leader can timestamp it.
     fn set(&mut self, ttl_ms: u64) {
         let ttl_s = ttl_ms / SECOND_MS;
         loop {
@@ -144,7 +144,7 @@ impl Scenario {
     }
 }
 
-/// Numbers that look random and are the same in each run.
+/// Deterministic pseudo-random numbers.
 struct Numbers(u64);
 
 impl Numbers {
@@ -192,8 +192,8 @@ fn a_month_costs_an_entry_an_hour_and_a_restart_little_of_what_was_counted() {
     let [ended] = scenario.ended[..] else { panic!("{:?}", scenario.ended) };
     assert!(ended.age_ms <= 30 * DAY_MS + HOUR_MS + 2 * scenario.look_ms, "{ended:?}");
     scenario.look_ms = SECOND_MS;
-    // The others go on from where the leader was, as they have followed it. A key that is written long after the
-    // last entry is no exception.
+    // The others continue from the leader's time, because they have followed it. A key that is written long after
+    // the last entry is no exception.
     scenario.set(30 * DAY_MS);
     scenario.pass(50 * 60 * SECOND_MS);
     scenario.set(HOUR_MS);
@@ -214,7 +214,7 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
             let node = numbers.below(NODES as u64) as usize;
             match numbers.below(12) {
                 0 => {
-                    // The next leader commits what it has of the last one, or drops it.
+                    // The next leader commits what it has of the previous leader's entries, or drops them.
                     if node.is_multiple_of(2) {
                         scenario.settle();
                     }
@@ -229,7 +229,7 @@ fn no_key_ends_early_whatever_becomes_of_the_leaders() {
                 2 => scenario.now_ms += numbers.below(DAY_MS),
                 3 => scenario.rules_s = [None, Some(60), Some(3_600)][numbers.below(3) as usize],
                 4 | 5 => scenario.set([1, 5, 90, 4_000, 500_000][numbers.below(5) as usize] * SECOND_MS),
-                // A node is too busy to look as often as it should.
+                // A node is too busy to check as often as it should.
                 6 if node != scenario.leader => assert_eq!(scenario.look(node), None),
                 7 => {
                     let due = scenario.look(scenario.leader);

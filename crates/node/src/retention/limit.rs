@@ -1,6 +1,6 @@
 //! Rejects a large value that can never fit, before its bytes fill the disks and make buckets delete pictures.
 //!
-//! Applying the write checks the bucket's size again, which is what holds for small values.
+//! The bucket's size is checked again when the write is applied; that is the only check for small values.
 
 use std::sync::atomic::Ordering;
 
@@ -17,11 +17,11 @@ use crate::{
     requests::blocking,
 };
 
-/// How large a value on its way in may become.
+/// The maximum size of an incoming value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Limit {
     rules: BucketRules,
-    /// What the other parts of the same value take.
+    /// The size of the other parts of the same value.
     other_parts_bytes: u64,
     /// A bucket that refuses new data still lets a value shrink.
     replaced_bytes: u64,
@@ -41,7 +41,7 @@ impl Limit {
         Limit::read(node, key, None, None).await?.check(size)
     }
 
-    /// As [`Limit::of`], for the part `number` of an upload in parts.
+    /// Like [`Limit::of`], for part `number` of a multipart upload.
     pub async fn of_part(
         node: &Node,
         key: &[u8],

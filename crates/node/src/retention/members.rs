@@ -14,7 +14,7 @@ use super::space::Disk;
 use crate::{Member, Node, peers::dial_known};
 
 const ANSWER_TIMEOUT_MS: u64 = 1_000;
-/// An answer counts for so long if no newer one comes. A board that is off takes in nothing and needs no
+/// A report stays valid this long unless a newer one arrives. A board that is off receives no data and needs no
 /// space.
 const KNOWN_FOR: Duration = Duration::from_secs(10);
 
@@ -27,7 +27,7 @@ pub struct Members {
 
 /// This node's disk.
 pub fn disk_of(node: &Node) -> Disk {
-    // Read first: the space that is read then includes what these entries have freed.
+    // Read this first, so that the space reading includes what these entries have freed.
     let reclaimed = node.disk.reclaimed();
     let space = *node.disk.space.borrow();
     Disk { spare_bytes: space.spare_bytes(), used_bytes: space.used_bytes, reclaimed }

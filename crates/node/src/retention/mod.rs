@@ -1,14 +1,16 @@
-//! What buckets with rules keep, and for how long.
+//! Retention: what buckets with rules keep, and for how long.
 //!
-//! The leader decides and names the values that go; the state applies that without a clock
-//! (`replica::state::Aged`). So every member deletes the same values, and a crash at any moment loses no more
-//! than the decision.
+//! The leader decides which values to delete and names them in an entry; the state applies that without a clock
+//! (`replica::state::Aged`). So every member deletes the same values, and a crash at any point loses at most the
+//! decision.
 //!
-//! - `clock`: the time by which values and uploads expire; `timekeeper` moves it, and keys with a time to live
-//!   end by it, too;
+//! - `timekeeper`: advances the expiry clock (`shared::expiry_clock`), by which values, uploads and keys with a
+//!   time to live expire;
 //! - `choice`: what the rules delete next;
-//! - `space`: how much has to go before disks are full; `rate`: how fast data comes in; `members`: what the
-//!   other boards report about their disks; `peak`: how much stays in any case;
+//! - `space`: how much to evict before disks are full;
+//! - `rate`: how fast data arrives;
+//! - `members`: what the other boards report about their disks;
+//! - `peak`: how much is never evicted;
 //! - `limit`: values that can never fit.
 
 mod choice;
@@ -58,16 +60,16 @@ pub use limit::Limit;
 pub use members::{disk_of, disk_of_member};
 pub use timekeeper::{date, keep_expiry_time};
 
-/// Pause between two looks: until there can be rules, usually, and while disks are nearly full.
+/// Intervals between checks: until rules are supported, normally, and while disks are nearly full.
 const BEGIN_PERIOD: Duration = Duration::from_secs(1);
 const PERIOD: Duration = Duration::from_secs(5);
 const NEAR_PERIOD: Duration = Duration::from_secs(1);
-/// One look makes changes for so long. The next one continues.
+/// Time limit for the changes of one check. The next check continues.
 const WORK_MAX: Duration = Duration::from_secs(3);
-/// After each change the leader rests for so many times as long as it took, so that requests notice little.
-/// It does not rest while disks are nearly full.
+/// After each change the leader pauses for this multiple of the time it took, to limit the effect on requests. It
+/// does not pause while disks are nearly full.
 const REST_FACTOR: u32 = 3;
-/// Between two lines in the log about values that went because disks are full.
+/// Interval between log lines about values evicted from full disks.
 const LOG_PERIOD: Duration = Duration::from_secs(3_600);
 
 /// Applies the rules of buckets while this node is the leader. Runs as long as the node.
@@ -81,7 +83,7 @@ pub async fn keep_buckets(node: Arc<Node>) {
             log::debug!(reason = status.message(); "the rules of buckets wait");
             PERIOD
         });
-        // A new leader looks at once: disks may be nearly full.
+        // A new leader checks at once: disks may be nearly full.
         let mut statuses = member.engine.watch();
         let was_leader = statuses.borrow_and_update().settled_leader;
         let leads = statuses.wait_for(|status| status.settled_leader && !was_leader);
@@ -105,7 +107,7 @@ struct Leading {
     lists: Lists,
     making: Making,
     members: Members,
-    /// Bytes that went because disks are full, and when that was last logged.
+    /// Bytes evicted because disks are full, and when that was last logged.
     for_space: (u64, Option<Instant>),
 }
 
@@ -137,14 +139,14 @@ impl Keeper {
         Keeper { seen: Seen::default(), peak, rates: Default::default(), leading: Leading::default() }
     }
 
-    /// Does what is due, and returns the pause until the next look.
+    /// Does what is due, and returns the delay until the next check.
     async fn look(&mut self, node: &Arc<Node>, member: &Member) -> Result<Duration, Error> {
-        // Before that, there is no time by which values expire.
+        // Below that level there is no expiry clock.
         let level = node.features.level();
         if level < 1 {
             return Ok(BEGIN_PERIOD);
         }
-        // An idle cluster is not read again and again.
+        // Avoid rereading the state of an idle cluster.
         if self.seen.applied == 0 || member.engine.status().applied != self.seen.applied {
             self.read(node).await?;
         }
@@ -180,7 +182,7 @@ impl Keeper {
         Ok(())
     }
 
-    /// How much space the disks need. Nobody is asked unless there is a bucket that gives way.
+    /// How much space the disks need. Peers are asked only if some bucket allows eviction.
     async fn need(&mut self, node: &Arc<Node>, member: &Member) -> Need {
         let held_bytes = held_by_giving(&self.seen.buckets);
         if held_bytes == 0 {
@@ -195,12 +197,12 @@ impl Keeper {
         self.leading.making.need(&disks, load, status.collect.unwrap_or(0), Instant::now())
     }
 
-    /// Makes the changes that are due. Returns whether there are no more.
+    /// Makes the changes that are due. Returns true if none remain.
     async fn apply_rules(&mut self, node: &Arc<Node>, need: Need) -> Result<bool, Error> {
         if self.next(node, need.bytes).await?.is_none() {
             return Ok(true);
         }
-        // This node may have yet to apply that somebody changed the rules.
+        // This node may not have applied a change of the rules yet.
         read_barrier(node).await?;
         let (begun, mut left) = (Instant::now(), need.bytes);
         while begun.elapsed() < WORK_MAX && !node.is_stopping() {

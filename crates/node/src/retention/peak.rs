@@ -1,7 +1,8 @@
-//! How much the buckets that give way keep, whatever fills the disks: half of the most that they have held.
+//! How much evictable buckets keep, whatever fills the disks: half of their peak size.
 //!
-//! Every node follows this by itself and keeps it in the file `retention`, so neither a new leader nor a restart
-//! lets another half go. The peak falls by what users delete, and to the total of the buckets' sizes.
+//! Every node tracks the peak itself and saves it in the file `retention`, so neither a new leader nor a restart
+//! allows another half to be evicted. The peak falls by what users delete, and is capped at the sum of the
+//! buckets' size limits.
 
 use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
@@ -13,8 +14,8 @@ use super::{
 };
 
 const FILE: &str = "retention";
-/// A change counts when it is one part in this many of the peak. Smaller ones would wear the card, and files that
-/// are overwritten all day would lower the peak bit by bit.
+/// A change counts once it reaches 1/n of the peak. Smaller ones would wear the card, and files that are
+/// overwritten all day would lower the peak bit by bit.
 const STEP_DIVISOR: u64 = 16;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,7 +31,7 @@ impl Peak {
         Peak { bytes, taken_in: 0, saved_bytes: bytes }
     }
 
-    /// Without a readable file, the peak begins at what the buckets hold.
+    /// Without a readable file, the peak starts at what the buckets hold.
     pub fn load(data_dir: &Path) -> Peak {
         let text = std::fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
         Peak::resumed(text.trim().parse().unwrap_or(0))
@@ -40,7 +41,7 @@ impl Peak {
         self.bytes / 2
     }
 
-    /// Takes the buckets as they are now. Returns the peak if it has to be saved.
+    /// Updates the peak from the buckets' current state. Returns the peak if it has to be saved.
     pub fn observe(&mut self, buckets: &[Bucket]) -> Option<u64> {
         let (held, taken_in) = (held_by_giving(buckets), taken_in(giving(buckets)));
         let deleted_by_users = self.taken_in.saturating_sub(taken_in);

@@ -6,9 +6,9 @@ pub enum Bug {
     DeletesInVain,
     /// The newest value of a bucket is deleted for space.
     NewestGoes,
-    /// Each deletion lowers what has to stay.
+    /// Each deletion lowers the protected bytes.
     PeakFollowsDeletions,
-    /// A restart forgets what has to stay.
+    /// A restart forgets the protected bytes.
     PeakNotSaved,
 }
 

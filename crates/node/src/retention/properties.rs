@@ -37,12 +37,12 @@ struct World {
     random: blake3::OutputReader,
     state: MemState,
     max_bytes: Option<u64>,
-    /// What other files take of each disk.
+    /// Space taken by other files on each disk.
     foreign: Vec<i64>,
-    /// Deleted values that still take space: the entry, their bytes, and the second in which that ends.
+    /// Deleted values that still take space: the entry, their bytes, and the second in which it is freed.
     garbage: VecDeque<(u64, u64, u64)>,
     reclaimed: u64,
-    /// The most that the bucket has held at a look, less what users deleted.
+    /// The most that the bucket has held at any check, less what users deleted.
     most_held: u64,
     largest_bytes: u64,
     evicted_bytes: u64,
@@ -156,7 +156,7 @@ impl World {
         Ok(())
     }
 
-    /// Does what the leader does, and judges each deletion by the world as it really is.
+    /// Does what the leader does, and checks each deletion against the true state of the model.
     fn look(&mut self, second: u64, now: Instant) -> Result<(), Broken> {
         if let Some(bytes) = self.leader.0.observe(&state::buckets(&self.state).unwrap()) {
             self.saved_peak = bytes;
@@ -188,7 +188,7 @@ impl World {
                 return Err(Broken::InVain);
             }
             self.evicted_bytes += choice.bytes;
-            // The saved peak may be a sixteenth behind, and only whole files go.
+            // The saved peak may be a sixteenth behind, and only whole files are deleted.
             if self.held() + self.largest_bytes < self.most_held * 7 / 16 {
                 return Err(Broken::BelowHalf);
             }

@@ -1,10 +1,10 @@
-//! How fast something grows: the bytes that come in each second.
+//! Measures the rate of incoming bytes per second.
 
 use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
-/// A burst counts as soon as the shortest of these sees it, and until the longest forgets it.
+/// Measurement windows. A burst counts as soon as the shortest one sees it, and until it leaves the longest.
 const SPANS: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(10), Duration::from_secs(60)];
 
 /// Readings of a counter, in order.

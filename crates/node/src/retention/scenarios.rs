@@ -21,7 +21,7 @@ const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
 const LOOK_S: u64 = 5;
 
-/// A state that counts how often somebody reads a range of it.
+/// A state that counts range reads.
 struct Counted {
     state: MemState,
     scans: AtomicUsize,
@@ -99,7 +99,7 @@ impl Scenario {
         self.run(Operation::Bucket(BucketChange::SetRules { name: name.into(), rules, now }));
     }
 
-    /// `date_s`: what the clock of the board says that receives the value.
+    /// `date_s`: the wall clock of the board that receives the value.
     fn write(&mut self, name: &str, bytes: usize, date_s: u64) {
         let about = About::written(WallTime { ms: date_s * 1_000, is_certain: true });
         let (key, value) = (Key::new(name).unwrap(), Value::Inline(vec![7; bytes]));
@@ -112,7 +112,7 @@ impl Scenario {
         all.into_iter().map(|(key, _)| String::from_utf8(key).unwrap()).collect()
     }
 
-    /// What the leader does in one look: it writes the time if that is due, and makes all changes.
+    /// One check by the leader: it writes the time if that is due, and makes all changes.
     fn look(&mut self, mut needed_bytes: u64) -> Vec<Choice> {
         let buckets = state::buckets(&self.state).unwrap();
         let keeps = buckets.iter().filter(|bucket| bucket.is_being_listed || holds_values(bucket));
@@ -135,7 +135,7 @@ impl Scenario {
         }
     }
 
-    /// Passes time with a look every few seconds. Returns the age at which each value went.
+    /// Advances time with a check every few seconds. Returns the age at which each value was deleted.
     fn pass(&mut self, seconds: u64) -> Vec<u64> {
         let end = self.now_s + seconds;
         let mut ages = Vec::new();
@@ -156,7 +156,7 @@ impl Scenario {
         ages
     }
 
-    /// Another node leads, or all boards were off for so long.
+    /// Another node leads, or all boards were off for this long.
     fn restart(&mut self, off_s: u64) {
         self.now_s += off_s;
         let now = self.start + Duration::from_secs(self.now_s);

@@ -1,17 +1,16 @@
-//! How much has to go so that no disk runs full.
+//! How much to evict so that no disk fills up.
 //!
-//! Below the low mark a cluster refuses new data. So the oldest values go before that: early enough for the
-//! rate at which data comes in, and for the time that it takes until a deleted value has given back its space
-//! on every board.
+//! Below the low mark a cluster refuses new data. So the oldest values are evicted before that, early enough for
+//! the rate of incoming data and for the time it takes every board to reclaim the space of a deleted value.
 //!
 //! Invariants:
-//! - what was deleted counts as free space from then on, until each member has reported that it is. So nothing
-//!   more is deleted because a disk is slow, or because deleting does not help;
-//! - a board that holds much more than the others does not count: something else fills its disk, and all the
-//!   pictures in the world would not be enough for that;
-//! - at least half of what these buckets could hold stays, however fast data comes in;
-//! - nothing more goes once they are down to their protected bytes (`peak`), whatever fills the disks;
-//! - nothing goes for a disk that would still refuse data afterwards, or if a quorum of the disks would.
+//! - deleted bytes count as free space at once, until each member has reported them reclaimed. So nothing more is
+//!   deleted because a disk is slow, or because deleting does not help;
+//! - a board that holds much more than the others is ignored: something else fills its disk, and no amount of
+//!   eviction would fix that;
+//! - at least half of what these buckets could hold is kept, however fast data arrives;
+//! - eviction stops once they are down to their protected bytes (`peak`), whatever fills the disks;
+//! - nothing is evicted for a disk that would still refuse data afterwards, or if a quorum of the disks would.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -22,23 +21,22 @@ use super::planted::{Bug, is_planted};
 
 /// Space that is kept free beyond the low mark: half of the mark, but no more than this.
 const MARGIN_MAX_BYTES: u64 = 512 << 20;
-/// Assumed at first for the time until deleted values have given back their space.
+/// Initial estimate of a cycle: the time until the space of deleted values is reclaimed.
 const CYCLE: Duration = Duration::from_secs(4);
-/// Added to that time: the reports are a moment old, and so is what they lead to.
+/// Added to that time, because both the reports and the reaction to them lag.
 const REPORTS_LATE: Duration = Duration::from_secs(2);
-/// Each time, what came in during so many cycles is deleted, because a board looks at all its files to find
-/// those that can go. But it is at least one part of the low mark, and at most one part of what is there.
+/// Each eviction deletes this many cycles' worth of incoming data, because a board scans all its files to find
+/// the garbage. But it is at least a fraction of the low mark, and at most a fraction of what is stored.
 const CYCLES_PER_PORTION: u64 = 20;
 const PORTION_MIN_DIVISOR: u64 = 16;
 const PORTION_MAX_DIVISOR: u64 = 8;
-/// A collection follows at once when the values that it frees have so large a part of the low mark. Fewer wait
-/// for the next one.
+/// A collection follows at once when it would free 1/n of the low mark. Smaller amounts wait for the next one.
 const COLLECTED_MIN_DIVISOR: u64 = 4;
-/// How much more than the others a board may hold, as a part of what these buckets hold.
+/// How much more than the others a board may hold, as a fraction of what these buckets hold.
 const EXTRA_USE_DIVISOR: u64 = 4;
-/// A board that takes longer hangs, and says nothing about the next time.
+/// A board that takes longer is hung, which says nothing about the next cycle.
 const CYCLE_MAX: Duration = Duration::from_secs(120);
-/// Deletions that are remembered one by one; older ones are counted together.
+/// Deletions tracked individually; older ones are merged.
 const GONE_MAX: usize = 64;
 
 /// What a member has reported about its disk.
@@ -47,31 +45,31 @@ pub struct Disk {
     /// Free space above the low mark; negative below it.
     pub spare_bytes: i64,
     pub used_bytes: u64,
-    /// What was deleted up to this entry takes no space there any more.
+    /// The space of everything deleted up to this entry has been reclaimed there.
     pub reclaimed: Index,
 }
 
-/// What is known of the buckets that give way.
+/// What is known of the buckets that allow eviction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
     pub held_bytes: u64,
-    /// So much of that stays in any case.
+    /// The part of that which is never evicted.
     pub protected_bytes: u64,
     /// How many disks must have space for a write to be accepted.
     pub quorum: usize,
-    /// What comes in each second.
+    /// Incoming bytes per second.
     pub rate: u64,
-    /// The leader's.
+    /// The leader's low mark.
     pub low_mark_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Need {
-    /// So much has to go.
+    /// Bytes to evict.
     pub bytes: u64,
-    /// What was deleted should give back its space now.
+    /// The space of deleted values should be reclaimed now.
     pub collect: bool,
-    /// It is time to look more often.
+    /// Disks are nearly full, so check more often.
     pub is_near: bool,
 }
 
@@ -87,7 +85,7 @@ struct Gone {
 #[derive(Debug)]
 pub struct Making {
     gone: VecDeque<Gone>,
-    /// How long it took lately until deleted values had given back their space.
+    /// How long it recently took to reclaim the space of deleted values.
     cycle: Duration,
 }
 
@@ -100,7 +98,7 @@ impl Default for Making {
 impl Making {
     pub fn deleted(&mut self, bytes: u64, through: Index, now: Instant) {
         match self.gone.back_mut() {
-            // What goes in one look is given back together.
+            // The deletions of one check are reclaimed together.
             Some(last) if last.at == now => (last.bytes, last.through) = (last.bytes + bytes, through),
             _ => self.gone.push_back(Gone { through, bytes, at: now }),
         }
@@ -140,7 +138,7 @@ impl Making {
         Need { bytes, collect, is_near: spare < 3 * mark }
     }
 
-    /// The spare space below which values go, and how much more goes then.
+    /// The spare space below which eviction starts, and how much extra it then evicts.
     fn marks(&self, load: Load, soon: i64) -> (i64, u64) {
         let cycle_s = self.cycle.as_secs().max(1);
         let reaction_s = (self.cycle + self.cycle / 2 + REPORTS_LATE).as_secs();
@@ -152,7 +150,7 @@ impl Making {
         (i64::try_from(mark).unwrap_or(i64::MAX), portion.min(load.held_bytes / PORTION_MAX_DIVISOR))
     }
 
-    /// What this disk has yet to give back.
+    /// Bytes that this disk has yet to reclaim.
     fn owed_by(&self, disk: &Disk) -> u64 {
         self.gone.iter().filter(|gone| gone.through > disk.reclaimed).map(|gone| gone.bytes).sum()
     }
@@ -173,7 +171,7 @@ impl Making {
 fn counted(disks: &[Disk], held_bytes: u64) -> Vec<Disk> {
     let mut used: Vec<u64> = disks.iter().map(|disk| disk.used_bytes).collect();
     used.sort_unstable();
-    // Of two, it is not clear which one is unusual.
+    // With two disks, it is unclear which one is the outlier.
     let usual = if used.len() > 2 { used[(used.len() - 1) / 2] } else { u64::MAX };
     let most = usual.saturating_add(held_bytes / EXTRA_USE_DIVISOR);
     disks.iter().filter(|disk| disk.used_bytes <= most).copied().collect()
@@ -185,16 +183,16 @@ mod tests {
 
     const MB: u64 = 1_000_000;
 
-    /// Three boards with equal cards, a camera, and a leader that looks each second.
+    /// Three boards with equal cards, a camera, and a leader that checks each second.
     struct Boards {
         start: Instant,
         second: u64,
         disks: [Disk; 3],
         held: u64,
         peak: u64,
-        /// Where the log is. Each second has an entry.
+        /// The eviction state. The simulated log has one entry per second.
         making: Making,
-        /// Deleted values: when they give back their space on each board, and their bytes.
+        /// Deleted values: when each board reclaims their space, and their bytes.
         garbage: VecDeque<([u64; 3], u64)>,
         refused: u64,
     }
@@ -207,7 +205,7 @@ mod tests {
             Boards { start, second: 0, disks: [disk; 3], held: 0, peak: 0, making, garbage, refused: 0 }
         }
 
-        /// `delays`: how long each board takes to give back space.
+        /// `delays`: how long each board takes to reclaim space.
         fn pass_a_second(&mut self, rate: u64, low_mark_bytes: u64, delays: [u64; 3]) {
             self.second += 1;
             let reported = self.disks;

@@ -1,7 +1,7 @@
-//! Moves the time by which values expire, and gives the exact time to those who write a value with a time to live.
-//! The rules for that are in [`Clock`].
+//! Advances the expiry clock, and provides the exact time to writers of values with a time to live. The rules are
+//! in [`Clock`].
 //!
-//! The leader wakes when the next key ends, so a key ends within about a second of its time.
+//! The leader wakes when the next key expires, so a key is deleted within about a second of its expiry.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,12 +18,12 @@ use crate::{
     shared::expiry_clock::View,
 };
 
-/// Pause between two looks: until the clock has begun or after an error, usually, and while keys have a time to
-/// live, so that a new leader soon notices that it leads.
+/// Intervals between checks: until the clock has started or after an error, normally, and while keys have a time
+/// to live, so that a new leader soon notices that it leads.
 const BEGIN_PERIOD: Duration = Duration::from_secs(1);
 const PERIOD: Duration = Duration::from_secs(5);
 const NEAR_PERIOD: Duration = Duration::from_secs(1);
-/// After an entry, the leader rests for so many times as long as it took: thousands of keys may end at once.
+/// After an entry, the leader pauses for this multiple of the time it took: thousands of keys may expire at once.
 const REST_FACTOR: u32 = 3;
 /// How long a write waits for the entry that must come before it.
 const DATE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,8 +59,7 @@ pub async fn date(node: &Node) -> Result<u64, Error> {
     }
 }
 
-/// Follows the time by which values expire, and moves it while this node is the leader. Runs as long as the
-/// node.
+/// Follows the expiry clock, and advances it while this node is the leader. Runs as long as the node.
 pub async fn keep_expiry_time(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
     let mut seen = Seen::default();
@@ -73,19 +72,19 @@ pub async fn keep_expiry_time(node: Arc<Node>) {
     }
 }
 
-/// Does what is due, and returns the pause until the next look.
+/// Does what is due, and returns the delay until the next check.
 async fn look(node: &Arc<Node>, member: &Member, seen: &mut Seen) -> Result<Duration, Error> {
-    // Before that, members may not understand the time.
+    // Below that level, members may not understand time entries.
     if node.features.level() < 1 {
         return Ok(BEGIN_PERIOD);
     }
     let status = member.engine.status();
     let leads = status.settled_leader.then_some(status.term);
     if leads.is_some() && leads != seen.leads {
-        // A new leader may have yet to apply what the last one wrote, and dated.
+        // A new leader may not have applied everything that the previous one wrote and timestamped.
         read_barrier(node).await?;
     }
-    // An idle cluster is not read again and again.
+    // Avoid rereading the state of an idle cluster.
     let is_old = std::mem::take(&mut node.timekeeper.known().is_old);
     if is_old || seen.applied == 0 || leads != seen.leads || status.applied != seen.applied {
         read(node, seen).await?;
@@ -101,7 +100,7 @@ async fn look(node: &Arc<Node>, member: &Member, seen: &mut Seen) -> Result<Dura
         change(node, Operation::Clock { at: due.at }).await?;
         read(node, seen).await?;
         node.timekeeper.known().clock.wrote(due, term, seen.time);
-        // More keys may have ended than one entry deletes.
+        // More keys may have expired than one entry deletes.
         return Ok(begun.elapsed() * REST_FACTOR);
     }
     let Some(ends) = view.ends else { return Ok(PERIOD) };

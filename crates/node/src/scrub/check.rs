@@ -1,4 +1,4 @@
-//! Reads one blob from the disk, as far as possible only while nobody else does.
+//! Verifies one blob on the disk, at idle I/O priority where possible.
 
 use std::{sync::atomic::Ordering, time::Duration};
 
@@ -64,7 +64,7 @@ pub async fn check(node: &Node, blob: BlobRef, mut pace: impl FnMut(u64) -> Dura
     }
 }
 
-/// Other requests to the disk go before those of `work`, if the system and the disk's scheduler support that.
+/// Runs `work` at idle I/O priority, if the system and the disk's scheduler support that.
 pub fn at_idle_priority<T>(work: impl FnOnce() -> T) -> T {
     let usual = io_priority();
     let is_idle = set_io_priority(IOPRIO_IDLE);

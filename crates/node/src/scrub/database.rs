@@ -1,6 +1,6 @@
 //! Reads all records of the state, so that RocksDB verifies their checksums.
 //!
-//! Reading is all that it takes: damaged values are noted for `repair`, and damaged tables for `recovery`.
+//! Reading is enough: damaged values are recorded for `repair`, and damaged tables for `recovery`.
 
 use storage::{Error, Scan};
 use tokio::task::spawn_blocking;
@@ -14,7 +14,7 @@ const STEP_BYTES: usize = 1 << 20;
 /// What one step has read.
 pub struct Step {
     pub bytes: u64,
-    /// Where the next step begins; `None` after the last record.
+    /// Where the next step starts; `None` after the last record.
     pub next: Option<Vec<u8>>,
 }
 

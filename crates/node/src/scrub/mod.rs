@@ -1,10 +1,10 @@
-//! Reads the blobs and the state on this disk again, to find what the disk has damaged.
+//! Rereads the blobs and the state on this disk to find corruption.
 //!
-//! - [`keep_verified`] does so all the time, slowly: everything is read within a month;
+//! - [`keep_verified`] does so continuously and slowly: everything is read within a month;
 //! - [`verify_now`] reads everything at once, when an operator asks for it.
 //!
-//! A damaged blob counts as missing from then on, and the keeper of the blobs fetches another one. The damaged
-//! file stays until an intact one replaces it, so nothing is lost if no other node has the blob.
+//! A damaged blob counts as missing from then on, and the blob keeper fetches another copy. The damaged file
+//! stays until an intact one replaces it, so nothing is lost if no other node has the blob.
 
 mod check;
 mod database;

@@ -23,22 +23,22 @@ use crate::{
     shared::{lost_blob::Named, scrub::Progress},
 };
 
-/// Time between two reports of the progress.
+/// Interval between progress reports.
 const REPORT_MS: u64 = 250;
-/// The keeper asks for a lost blob again in this time, so that a board that has just come back is asked, too.
+/// The keeper retries a lost blob within this time, so a board that has just come back is asked too.
 const LOST_CERTAIN_S: u64 = 25;
-/// Time without any progress after which a blob that is still missing is given up. The keeper goes on.
+/// The run stops waiting for a missing blob after this long without progress. The keeper keeps trying.
 const REPAIR_TIMEOUT_S: u64 = 60;
 const REPAIR_POLL_MS: u64 = 500;
 /// Blobs looked up at a time.
 const PAGE_ITEMS: usize = 256;
-/// Most damaged or missing blobs that are waited for. More mean that the disk is failing as a whole.
+/// Maximum number of damaged or missing blobs to wait for. More means that the whole disk is failing.
 const LEFT_MAX: usize = 4_096;
-/// Limits on what is listed of the blobs that could not be replaced.
+/// Limits on the report of blobs that could not be replaced.
 const NAMED_MAX: usize = 64;
 const KEYS_MAX: usize = 4;
 
-/// Verifies everything, and returns where to see the progress.
+/// Verifies everything. Returns a receiver for the progress.
 pub fn verify_now(node: &Arc<Node>) -> watch::Receiver<Progress> {
     let mut run = node.scrub.run.lock().unwrap();
     if let Some(run) = &*run {
@@ -59,7 +59,7 @@ async fn run_while_watched(node: Arc<Node>, shown: Arc<watch::Sender<Progress>>)
             () = shown.closed() => None,
         };
         let mut shared = node.scrub.run.lock().unwrap();
-        // Somebody may have asked since the last one left.
+        // A new caller may have subscribed since the last one left.
         if ended.is_some() || shown.receiver_count() == 0 {
             *shared = None;
             shown.send_replace(ended.unwrap_or_default());

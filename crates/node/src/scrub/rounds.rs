@@ -1,15 +1,15 @@
-//! Verifies all blobs and the state of this disk, again and again.
+//! Continuously verifies all blobs and the state of this disk.
 //!
 //! The blobs are read in the order of their hashes, in 256 parts. One part is due every [`PART_S`], and one a
 //! while after each start. So a whole round takes two weeks, and a board that is off for half of each day needs
 //! less than a month. Time that passes while the board is off does not count, because a board without a clock
-//! does not know of it.
+//! cannot measure it.
 //!
-//! The number of the next part is in the file `scrub` in the data directory. Without it a round begins
-//! anywhere.
+//! The number of the next part is in the file `scrub` in the data directory. Without it a round starts at an
+//! arbitrary part.
 //!
-//! The state is read once in each round, after the blobs of as many parts as it takes. The file `scrub-state` has
-//! the key at which that continues.
+//! The state is read once in each round, after the blobs of as many parts as it takes. The file `scrub-state`
+//! holds the key at which that resumes.
 
 use std::{
     fs::File,
@@ -30,11 +30,11 @@ use crate::Node;
 
 const ROUND_S: u64 = 14 * 86_400;
 const PART_S: u64 = ROUND_S / 256;
-/// A node that starts has better things to do.
+/// Delay after startup, when the node is busy with other work.
 const FIRST_S: u64 = 300;
 /// A tenth of what a slow card reads.
 const READ_MAX_BYTES_PER_S: u64 = 2 << 20;
-/// How often to look whether uploads have ended.
+/// Poll interval while waiting for uploads to finish.
 const GIVE_WAY_MS: u64 = 1_000;
 /// Blobs looked up at a time.
 const PAGE_ITEMS: usize = 256;
@@ -68,8 +68,7 @@ pub async fn keep_verified(node: Arc<Node>) {
     }
 }
 
-/// Reads the blobs whose hashes begin with the byte `part`. Uploads go first, but not for longer than until
-/// `next_at`.
+/// Reads the blobs whose hashes start with the byte `part`. Yields to uploads, but only until `next_at`.
 async fn verify_part(node: &Arc<Node>, part: u8, next_at: Instant) -> Result<(), replica::Error> {
     let mut after = before_part(part);
     loop {

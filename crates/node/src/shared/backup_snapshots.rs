@@ -1,10 +1,10 @@
 //! The open snapshots from which backups are read.
 //!
 //! Invariants:
-//! - while a snapshot is open, no blob that it refers to is removed from this disk. This holds from before its copy
-//!   of the state is made, because nobody knows yet what the copy will refer to;
-//! - a snapshot ends when the disk is low on space and the snapshot keeps anything from being removed. So a backup
-//!   never fills the disk of a cluster that deletes old pictures to go on.
+//! - while a snapshot is open, no blob that it refers to is removed from this disk. This holds from before its
+//!   copy of the state is made, because nobody knows yet what the copy will refer to;
+//! - a snapshot ends when the disk is low on space and the snapshot keeps anything from being removed. So a
+//!   backup never fills the disk of a cluster that relies on evicting old pictures.
 
 use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError,
@@ -16,13 +16,13 @@ use replica::state;
 use storage::StateStore;
 use tokio::sync::Notify;
 
-/// Snapshots that are open at a time.
+/// Maximum number of open snapshots.
 const SNAPSHOTS_MAX: usize = 2;
 
 #[derive(Default)]
 pub struct BackupSnapshots {
     lasting: Mutex<Lasting>,
-    /// Notified when a snapshot has ended: blobs that had to stay for it can go.
+    /// Notified when a snapshot has ended, so that the blobs it pinned can be deleted.
     pub ended: Notify,
 }
 
@@ -38,7 +38,7 @@ pub struct BackupSnapshot {
     pub state: Arc<dyn StateStore>,
     /// The applied index of that state.
     pub revision: Index,
-    /// A blob would have been removed but for this snapshot.
+    /// This snapshot has kept a blob from being removed.
     pub(crate) is_in_the_way: AtomicBool,
 }
 
@@ -69,8 +69,8 @@ impl BackupSnapshots {
         self.ended.notify_one();
     }
 
-    /// Whether a snapshot needs a blob. The active state must have been asked before, and must not refer to it: a
-    /// copy that begins after this answer then does not refer to it either.
+    /// Whether a snapshot needs a blob. The caller must first have checked that the active state does not refer
+    /// to it: a copy made after this call then does not refer to it either.
     pub fn need(&self, hash: &[u8; 32]) -> Result<bool, replica::Error> {
         let snapshots = {
             let lasting = self.lasting();

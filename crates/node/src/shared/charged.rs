@@ -1,9 +1,9 @@
 //! Requests for which a use of a token has already been counted.
 //!
-//! An answer can be lost, for example when this node replaces its credentials and closes the connection. An
-//! applicant that then repeats the same request, with the same key, is not charged again; otherwise a token
-//! for one board would be used up with no board admitted. The request is of no use to others, because only
-//! its sender has the key. A new leader does not know these requests, and then a new token is needed.
+//! A response can be lost, for example when this node replaces its credentials and closes the connection. An
+//! applicant that then repeats the same request, with the same key, is not charged again; otherwise a token for
+//! one board would be used up with no board admitted. The request is of no use to others, because only its sender
+//! has the key. A new leader does not know these requests, and then a new token is needed.
 
 use std::collections::VecDeque;
 

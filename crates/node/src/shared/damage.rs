@@ -20,7 +20,7 @@ use crate::counters::Count;
 
 /// With more damaged values than this, the whole state is fetched from the leader instead.
 const DAMAGED_MAX: usize = 4_096;
-/// Most values without a copy that are reported with their keys.
+/// Maximum number of values without a copy that are reported by key.
 const NAMED_MAX: usize = 64;
 
 #[derive(Default)]
@@ -43,7 +43,7 @@ impl Damage {
         self.values.lock().unwrap().len() as u64
     }
 
-    /// Some of the values of which no peer that responds has a copy.
+    /// Some of the values for which no reachable peer has a copy.
     pub(crate) fn lost(&self) -> Vec<Named> {
         let named =
             |Owner { key, hash }| Named { hash: BlobHash(hash), keys: vec![key], uploads: Vec::new() };

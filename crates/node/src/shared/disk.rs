@@ -23,7 +23,7 @@ pub struct Disk {
     pub space: watch::Sender<SpaceReport>,
     /// A snapshot did not fit, and is not fetched again before more space is free.
     pub is_short_for_snapshot: AtomicBool,
-    /// Buckets lose their oldest values when disks are nearly full, so new data waits for the space.
+    /// Buckets evict their oldest values when disks are nearly full, so new data waits for the space.
     pub is_reclaiming: Arc<AtomicBool>,
     /// What those buckets keep, however full the disks are.
     pub protected_bytes: AtomicU64,
@@ -51,7 +51,7 @@ impl Disk {
         }
     }
 
-    /// Whether new data may come. Waits a while if space is being reclaimed.
+    /// Whether new data is accepted. Waits a while if space is being reclaimed.
     pub async fn takes_data(&self) -> bool {
         let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;
         if has_space(&self.space.borrow()) || !self.is_reclaiming.load(Ordering::Relaxed) {
@@ -61,19 +61,19 @@ impl Disk {
         timeout(SPACE_TIMEOUT, readings.wait_for(has_space)).await.is_ok()
     }
 
-    /// Takes a new reading. `reclaimed`: what was deleted up to this entry took no space any more before it.
+    /// Records a new reading. `reclaimed`: everything deleted up to this entry had been reclaimed before the reading.
     pub fn note_space(&self, space: SpaceReport, reclaimed: Index) {
         self.forecast.lock().unwrap().note(space.free_bytes, Instant::now());
         self.space.send_replace(space);
         self.reclaimed.store(reclaimed, Ordering::Release);
     }
 
-    /// What was deleted up to this entry takes no space any more in the present reading.
+    /// The current reading includes the space of everything deleted up to this entry.
     pub fn reclaimed(&self) -> Index {
         self.reclaimed.load(Ordering::Acquire)
     }
 
-    /// The tables of the state have no deleted values any more that were there at this entry.
+    /// The state's tables no longer hold values that were deleted as of this entry.
     pub fn compacted(&self) -> Index {
         self.compacted.load(Ordering::Relaxed)
     }
@@ -82,8 +82,8 @@ impl Disk {
         self.compacted.store(through, Ordering::Relaxed);
     }
 
-    /// Time until the free space reaches the low mark, if it goes on as in the last hours; `None` if that is
-    /// unknown or far away.
+    /// Time until the free space reaches the low mark, at the rate of the last hours; `None` if that is unknown
+    /// or far away.
     pub fn full_in_s(&self) -> Option<u64> {
         self.forecast.lock().unwrap().reaches_in_s(self.space.borrow().low_mark_bytes)
     }

@@ -1,68 +1,67 @@
-//! The time by which values and uploads expire.
+//! The expiry clock: the time by which values and uploads expire.
 //!
-//! One wrong clock must not empty a bucket. So this time has nothing to do with the time of day: it begins
-//! at 1 and advances by what has passed at the leader, by a clock that nobody sets. Every node follows it, so
-//! that a new leader goes on where the last one was. It stands still while nothing could expire, and then an
-//! idle cluster writes nothing.
+//! One wrong clock must not empty a bucket. So this time is unrelated to wall-clock time: it starts at 1 and
+//! advances by the time elapsed on the leader's monotonic clock. Every node follows it, so that a new leader
+//! continues where the previous one stopped. It is paused while nothing could expire, so an idle cluster writes
+//! nothing.
 //!
-//! Values with a time to live are dated by the exact time: the written one, and what has passed since.
+//! Values with a time to live are stamped with the exact time: the written time plus what has elapsed since.
 //!
 //! Invariants:
-//! - it is never ahead. What passes while all boards are off, or while there is no leader, is lost, and
+//! - it never runs ahead. Time that passes while all boards are off, or while there is no leader, is lost, and
 //!   values stay for that much longer;
-//! - an entry advances it by two hours at most. A new leader counts two pauses at most for the time before its
-//!   first entry, however long nobody could write. Otherwise a value that was written just before the entry
-//!   would be days old at once;
-//! - no later leader's exact time is ahead of one by which a value was dated, or that value would end early. The
-//!   nodes count from different times. So a leader dates nothing before it has written a new time in its
-//!   term, from which on all of them count again, and not while that time stands still.
+//! - an entry advances it by two hours at most. A new leader counts at most two entry intervals for the time
+//!   before its first entry, however long writes were impossible. Otherwise a value written just before the entry
+//!   would at once be days old;
+//! - no later leader's exact time is ahead of one that stamped a value, or that value would expire early. Nodes
+//!   count from different instants. So a leader stamps nothing until it has written a new time in its term, from
+//!   which all nodes restart their count, nor while the clock is paused.
 //!
-//! Clusters of earlier versions have a time of day here. They go on from there.
+//! Clusters from earlier versions hold wall-clock time here, and continue from it.
 
 use std::{collections::VecDeque, time::Duration};
 
 use raft::Term;
 use tokio::time::Instant;
 
-/// Shortest and longest pause between two entries, which are small.
+/// Minimum and maximum interval between time entries, which are small.
 const PAUSE_MIN_S: u64 = 60;
 const PAUSE_MAX_S: u64 = 3_600;
-/// Values stay too long by a few of these parts of the time for which they are kept.
+/// Time entries per retention period. Values outlive the period by a few such intervals.
 const PAUSES_PER_KEEP: u64 = 24;
 const ADVANCE_PAUSES_MAX: u64 = 2;
-/// How many times are remembered. Older ones matter only to values that are kept so long that an hour is
-/// little.
+/// How many times are remembered. Older ones matter only to values kept so long that an hour is negligible.
 const TIMES_MAX: usize = 64;
-/// The clock runs for so long after somebody has asked for a date, although the value may not be in the state
+/// The clock keeps running this long after a timestamp was requested, because the value may not be in the state
 /// yet. This is longer than a write takes.
 const IN_USE: Duration = Duration::from_secs(15);
-/// What a clock that stands still keeps in hand, so that it can be started at once.
+/// Elapsed time that a paused clock keeps in reserve, so that it can be restarted at once.
 const IN_HAND: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
 pub struct Clock {
-    /// The times that the state had, as far as this node has seen. The last one is the present one.
+    /// The times that this node has seen in the state. The last is the current one.
     times: VecDeque<u64>,
-    /// What had passed by then is part of the present time.
+    /// The current time accounts for everything up to this instant.
     since: Instant,
-    /// The term in which this node has written the present time, which has not stood still since.
+    /// The term in which this node wrote the current time, if the clock has not been paused since.
     runs_in: Option<Term>,
-    /// Somebody waits for an entry, so that a value can be dated.
+    /// A writer is waiting for an entry so that its value can be timestamped.
     is_awaited: bool,
-    /// When somebody last asked for a date.
+    /// When a timestamp was last requested.
     used: Option<Instant>,
-    /// The pause of the rules. Times that are closer to each other need not be remembered.
+    /// The entry interval that the rules need. Times closer together than this need not be remembered.
     apart_s: u64,
 }
 
-/// What the clock has to know of the cluster.
+/// The cluster state that the clock depends on.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct View {
-    /// The time in the state; 0 if it has not begun.
+    /// The time in the state; 0 if it has not started.
     pub time: u64,
     /// See [`pause_s`].
     pub pause_s: Option<u64>,
-    /// When the next key with a time to live ends.
+    /// When the next key with a time to live expires.
     pub ends: Option<u64>,
     /// The term in which this node leads.
     pub leads: Option<Term>,
@@ -72,11 +71,11 @@ pub struct View {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Due {
     pub at: u64,
-    /// What had passed by then is part of it.
+    /// The new time accounts for everything up to this instant.
     until: Instant,
 }
 
-/// The pause between two entries; `None` if neither rules nor uploads need any.
+/// The interval between time entries; `None` if neither rules nor uploads need any.
 ///
 /// `shortest_keep_s`: of the buckets that hold values.
 pub fn pause_s(shortest_keep_s: Option<u64>, has_uploads: bool) -> Option<u64> {
@@ -99,8 +98,8 @@ impl Clock {
         }
     }
 
-    /// Takes the time from the state, and returns the one that is due, if this node leads. `now` must not be
-    /// earlier than the state that was looked at.
+    /// Takes the time from the state and, if this node leads, returns the time that is due. `now` must not be
+    /// earlier than the read of the state.
     pub fn look(&mut self, view: &View, now: Instant) -> Option<Due> {
         if view.time == 0 {
             return view.leads.map(|_| Due { at: 1, until: now });
@@ -134,8 +133,8 @@ impl Clock {
         Some(Due { at: time.saturating_add(passed_s.min(most_s)), until })
     }
 
-    /// Notes that this node has written what was due, as the leader of this term. `time`: what the state has
-    /// since. That is another one if an earlier entry took effect late, whose fate was not known.
+    /// Records that this node has written what was due, as the leader of this term. `time`: the time in the state
+    /// afterwards. It differs if an earlier entry of unknown outcome took effect late.
     pub fn wrote(&mut self, due: Due, term: Term, time: u64) {
         // An entry with the same time only deletes more keys.
         if due.at == time && due.at > self.time() {
@@ -156,8 +155,8 @@ impl Clock {
         Some(self.time().saturating_add(passed_s))
     }
 
-    /// The exact time as far as this node knows it. It is not ahead, and behind by the time that the last entry
-    /// took to come here.
+    /// The exact time as far as this node knows it. It is never ahead, and lags by the time that the last entry
+    /// took to arrive.
     pub fn estimate(&self, now: Instant) -> u64 {
         self.time().saturating_add(now.saturating_duration_since(self.since).as_secs())
     }
@@ -168,13 +167,13 @@ impl Clock {
         left.saturating_sub(now.saturating_duration_since(self.since))
     }
 
-    /// The present time; 0 if it has not begun.
+    /// The current time; 0 if the clock has not started.
     pub fn now(&self) -> i64 {
         signed(self.time())
     }
 
-    /// The time by which a value was certainly written. `at` is what the clock said then, but the value may
-    /// have been written just before it advanced.
+    /// The latest time at which a value can have been written. `at` is what the clock read then, but the value
+    /// may have been written just before it advanced.
     pub fn written_by(&self, at: i64) -> i64 {
         let next = self.times.iter().map(|time| signed(*time)).find(|time| *time > at);
         let latest = at.saturating_add_unsigned(ADVANCE_PAUSES_MAX * PAUSE_MAX_S);
@@ -187,8 +186,8 @@ impl Clock {
 
     fn set(&mut self, time: u64, since: Instant, runs_in: Option<Term>) {
         (self.since, self.runs_in, self.is_awaited) = (since, runs_in, false);
-        // Keys that end every second must not displace the times that the rules need. Without one between two
-        // others, values only seem younger.
+        // Keys that expire every second must not displace the times that the rules need. Dropping a time between
+        // two others only makes values seem younger.
         let before = self.times.len().checked_sub(2).map(|index| self.times[index]);
         if before.is_some_and(|before| time - before < self.apart_s) {
             self.times.pop_back();
@@ -211,7 +210,7 @@ mod tests {
     const HOUR_S: u64 = 3_600;
     const DAY_S: u64 = 24 * HOUR_S;
     const TERM: Term = Term(1);
-    /// A time of day, as earlier versions began with it.
+    /// A wall-clock time, which earlier versions started from.
     const TODAY: u64 = 1_800_000_000;
 
     fn at(start: Instant, seconds: u64) -> Instant {
@@ -227,7 +226,7 @@ mod tests {
         clock.look(&view(time, pause_s), now).map(|due| due.at)
     }
 
-    /// Looks every five seconds from `from` to `to`, writes what is due, and returns the time then.
+    /// Checks every five seconds from `from` to `to`, writes what is due, and returns the time then.
     fn lead(clock: &mut Clock, time: u64, pause_s: u64, start: Instant, from: u64, to: u64) -> u64 {
         (from..to).step_by(5).fold(time, |time, second| {
             let Some(due) = clock.look(&view(time, Some(pause_s)), at(start, second)) else { return time };
@@ -280,7 +279,7 @@ mod tests {
         let (mut leader, mut follower) = (Clock::new(start), Clock::new(start));
         let time = lead(&mut leader, 1, HOUR_S, start, 0, 10 * HOUR_S);
         look(&mut follower, time, Some(HOUR_S), at(start, 10 * HOUR_S));
-        // The leader ends after 59 minutes.
+        // The leader stops after 59 minutes.
         let end = 10 * HOUR_S + 59 * 60;
         assert_eq!(look(&mut follower, time, Some(HOUR_S), at(start, end)), None);
         let time = lead(&mut follower, time, HOUR_S, start, end, 20 * HOUR_S);

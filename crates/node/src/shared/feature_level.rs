@@ -15,19 +15,19 @@ pub struct Features {
 }
 
 impl Features {
-    /// The active level, as far as this node has heard. It may have been raised a moment ago.
+    /// The active level, as far as this node knows. It may have just been raised.
     pub fn level(&self) -> u32 {
         self.active.load(Ordering::Relaxed)
     }
 
-    /// The level that the state has. It is remembered.
+    /// Reads the level from the state, and caches it.
     pub(crate) fn look(&self, state: &dyn StateStore) -> Result<u32, replica::Error> {
         let level = state::level(state)?;
         self.active.fetch_max(level, Ordering::Relaxed);
         Ok(level)
     }
 
-    /// The time to keep with a value that is written now; `None` if not all members understand that.
+    /// The timestamp to store with a value written now; `None` if not all members support timestamps.
     pub fn time_of_write(&self) -> Option<WallTime> {
         (self.level() >= 1).then(clock::now)
     }

@@ -1,22 +1,22 @@
-//! When a disk will be full, at the rate of the last hours.
+//! Forecasts when a disk will be full, at the rate of the last hours.
 //!
-//! Nothing is kept over a restart, and nothing is said before an hour has passed: the log grows at first, and
-//! a flush or a compaction takes space for a while.
+//! Nothing survives a restart, and there is no forecast in the first hour: the log grows at first, and a flush or
+//! a compaction takes space temporarily.
 
 use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
 const READING_EACH: Duration = Duration::from_secs(600);
-/// Together a day.
+/// One day of readings.
 const READINGS_MAX: usize = 144;
 const KNOWN_AFTER: Duration = Duration::from_secs(3_600);
-/// What is further away is not worth a word.
+/// Forecasts beyond this are not reported.
 const FAR_AWAY_S: u64 = 5 * 365 * 86_400;
 
 #[derive(Debug, Default)]
 pub struct Forecast {
-    /// Free bytes at some times, in order.
+    /// Readings of the free bytes, in order.
     readings: VecDeque<(Instant, u64)>,
     latest: Option<(Instant, u64)>,
 }
@@ -49,7 +49,7 @@ mod tests {
 
     const GB: u64 = 1_000_000_000;
 
-    /// Reads each ten minutes; the disk loses `lost` bytes between two readings.
+    /// Takes a reading every ten minutes; the disk loses `lost` bytes between two readings.
     fn after(hours: u64, lost: u64) -> Forecast {
         let (start, mut forecast) = (Instant::now(), Forecast::default());
         for reading in 0..=6 * hours {

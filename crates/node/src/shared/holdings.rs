@@ -17,8 +17,8 @@ use crate::events;
 
 /// Limit on the lost blobs that are listed; there may be more.
 const LOST_MAX: usize = 64;
-/// Limit on the blobs in transfer to one peer, for each upload allowed at a time. Transfers to a peer with a
-/// slow card go on after the quorum has answered; without a limit they would fill the memory of both nodes.
+/// Limit on the blobs in transfer to one peer, for each upload allowed at a time. Transfers to a peer with a slow
+/// card continue after the quorum has confirmed; without a limit they would fill the memory of both nodes.
 const PUSHES_PER_UPLOAD: usize = 2;
 
 pub struct Holdings {
@@ -36,7 +36,7 @@ pub struct Holdings {
     swept: AtomicU64,
     /// Notified when a reader finds a blob missing or damaged: the keeper then searches for it.
     pub absent: Notify,
-    /// Notified when a blob is stored that perhaps no key refers to: the keeper then looks for garbage.
+    /// Notified when a blob is stored that perhaps no key refers to: the keeper then scans for garbage.
     pub unnamed: Notify,
     lost: Mutex<BTreeSet<BlobHash>>,
 }
@@ -67,13 +67,12 @@ impl Holdings {
         permits.clone().try_acquire_owned().ok()
     }
 
-    /// Whether somebody uploads a blob to this node.
+    /// Whether a blob is being uploaded to this node.
     pub fn is_receiving(&self) -> bool {
         self.uploads.available_permits() < self.uploads_max
     }
 
-    /// Records that this disk's copy of a blob is damaged. The keeper then fetches another one. Waits for the
-    /// disk.
+    /// Records that this disk's copy of a blob is damaged. The keeper then fetches another copy. Blocks on the disk.
     pub fn found_damaged(&self, hash: BlobHash, error: &storage::Error) {
         let is_new = self.files.doubt(&hash).unwrap_or_else(|error| {
             log::warn!(error:%; "the next start will not know that a blob is damaged");
@@ -112,7 +111,7 @@ impl Holdings {
         self.complete_through.store(index, Ordering::Relaxed);
     }
 
-    /// Blobs to which nothing referred at this index are removed.
+    /// Blobs that were unreferenced at this index have been removed.
     pub fn swept(&self) -> u64 {
         self.swept.load(Ordering::Relaxed)
     }

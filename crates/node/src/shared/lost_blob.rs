@@ -1,4 +1,4 @@
-//! Names a lost blob by what refers to it, because nobody knows a blob by its hash.
+//! Names a lost blob by what refers to it, because its hash means nothing to users.
 
 use proto::v1 as wire;
 use replica::state::{self, Upload};
@@ -9,7 +9,7 @@ pub struct Named {
     pub hash: BlobHash,
     /// Some of the keys whose value it is, or is a part of.
     pub keys: Vec<Vec<u8>>,
-    /// Some of the uploads in parts that have it and are not complete.
+    /// Some of the incomplete multipart uploads that contain it.
     pub uploads: Vec<Upload>,
 }
 

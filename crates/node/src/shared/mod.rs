@@ -1,6 +1,6 @@
 //! The in-memory data that the tasks of a node share: the fields of [`Node`](crate::Node).
 //!
-//! Nothing here starts work or knows the node. The tasks that use this data are in the modules above.
+//! Nothing here starts work or knows the node. The tasks that use this data are in the higher layers.
 
 pub mod backup_snapshots;
 pub mod board_hint;

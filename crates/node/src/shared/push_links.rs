@@ -1,7 +1,7 @@
 //! Connections to peers that were used to send a blob, kept for a while to send the next one. A camera or a
 //! folder of pictures brings many small blobs, and connecting takes longer than sending one.
 //!
-//! Each connection carries one blob at a time, so a peer that is slow to take one does not delay others.
+//! Each connection carries one blob at a time, so a peer that is slow to accept one does not delay others.
 
 use std::{
     collections::BTreeMap,
@@ -60,8 +60,8 @@ impl PushLinks {
         idle.entry(link.peer).or_default().push(Idle { link, since: Instant::now() });
     }
 
-    /// Gives up the idle connections to a peer to which one has just failed. If it was restarted, all have, and
-    /// each would cost an upload one more attempt.
+    /// Drops the idle connections to a peer after one has failed. If the peer restarted, all are dead, and each
+    /// would cost an upload one more attempt.
     pub fn forget(&self, peer: NodeId) {
         // The entry itself stays, because the task below ends when there is none.
         if let Some(links) = self.idle.lock().unwrap().get_mut(&peer) {

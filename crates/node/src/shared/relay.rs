@@ -9,10 +9,10 @@ use replica::Stamp;
 
 use crate::{Error, error::not_executed};
 
-/// Sessions kept for further writes. The state remembers a limited number of them, so they are used again.
+/// Idle sessions kept for later writes. They are reused because the state remembers only a limited number.
 const SESSIONS_KEPT_MAX: usize = 64;
 
-/// What this node uses again for later writes.
+/// What this node reuses for later writes.
 #[derive(Debug, Default)]
 pub struct Relay {
     sessions: Mutex<Vec<Session>>,

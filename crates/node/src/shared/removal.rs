@@ -26,8 +26,8 @@ impl Removal {
         self.is_certain.store(true, Ordering::Relaxed);
     }
 
-    /// A member says that this node was removed. That member may itself be the one that was removed, or
-    /// belong to a recovered cluster while this one goes on, so it counts only while no leader is heard.
+    /// A member says that this node was removed. That member may itself be the one that was removed, or belong to
+    /// a recovered cluster while this one keeps running, so the claim counts only while this node has no leader.
     pub fn note_disowned(&self, is_led: bool) {
         if !is_led {
             self.disowned.lock().unwrap().get_or_insert_with(Instant::now);

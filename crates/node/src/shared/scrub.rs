@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::lost_blob::Named;
 
-/// What this node verifies, and has verified.
+/// This node's scrub totals and current run.
 #[derive(Default)]
 pub struct Scrub {
     pub(crate) verified: AtomicU64,
@@ -24,19 +24,19 @@ impl Scrub {
     }
 }
 
-/// How far a run is.
+/// The progress of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
-    /// What there is to read.
+    /// The total to read.
     pub blobs: u64,
     pub bytes: u64,
     pub read_blobs: u64,
     pub read_bytes: u64,
-    /// What was read of the state.
+    /// Bytes of the state read so far.
     pub database_bytes: u64,
     pub has_damaged_tables: bool,
     pub damaged: u64,
-    /// Those of the damaged ones of which there is an intact copy here again.
+    /// How many of the damaged ones have an intact copy here again.
     pub repaired: u64,
     /// Blobs and values that are damaged or missing here at the end.
     pub not_repaired: u64,

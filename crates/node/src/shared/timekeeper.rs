@@ -9,18 +9,18 @@ use super::expiry_clock::Clock;
 #[derive(Debug)]
 pub struct Timekeeper {
     known: Mutex<Known>,
-    /// Wakes the task before its next look.
+    /// Wakes the task before its next check.
     pub(crate) wake: Notify,
 }
 
 #[derive(Debug)]
 pub struct Known {
     pub(crate) clock: Clock,
-    /// The pause that rules and uploads need.
+    /// The interval between time entries that rules and uploads need.
     pub(crate) pause_s: Option<u64>,
-    /// When the next key ends.
+    /// When the next key expires.
     pub(crate) ends: Option<u64>,
-    /// A key may end earlier than that.
+    /// A key may expire earlier than that.
     pub(crate) is_old: bool,
 }
 
@@ -37,12 +37,12 @@ impl Timekeeper {
         self.known().clock.clone()
     }
 
-    /// `pause_s`: see `clock::pause_s`.
+    /// `pause_s`: see `expiry_clock::pause_s`.
     pub fn set_pause(&self, pause_s: Option<u64>) {
         self.known().pause_s = pause_s;
     }
 
-    /// Notes that a key was written that ends at this time.
+    /// Records that a key was written that expires at this time.
     pub fn ends(&self, at: u64) {
         let mut known = self.known();
         if known.ends.is_none_or(|ends| at < ends) {

@@ -1,7 +1,7 @@
 //! This node's credentials in a closed cluster, the TLS configurations made from them, and cluster time.
 //!
 //! Invariants:
-//! - credentials are durable before they are shown to anybody;
+//! - credentials are durable before they are presented to anybody;
 //! - refused callers are counted, and logged once for each address.
 
 use std::{
@@ -33,9 +33,9 @@ const REFUSED_LOGGED_MAX: usize = 64;
 pub struct Tls {
     path: PathBuf,
     secured: watch::Sender<Option<Arc<Secured>>>,
-    /// The latest cluster time that this node has heard.
+    /// The latest cluster time that this node has learned.
     time: Arc<AtomicU64>,
-    /// When the node heard it.
+    /// When the node learned it.
     heard_at: Mutex<Instant>,
     /// Turns false for all connections accepted so far when an authority is no longer trusted.
     standing: Mutex<watch::Sender<bool>>,
@@ -54,7 +54,7 @@ pub struct Secured {
     pub credentials: NodeCredentials,
     /// Hash of the authority that signed the node's certificate.
     pub signer: [u8; 32],
-    /// When this node began to trust these authorities; `None` if that was before this run.
+    /// When this node started to trust these authorities; `None` if that was before this run.
     pub since: Option<Instant>,
     pub server: Arc<rustls::ServerConfig>,
     pub client: Arc<rustls::ClientConfig>,
@@ -140,12 +140,12 @@ impl Tls {
         Ok(())
     }
 
-    /// Cluster time as last heard, in seconds since 1970.
+    /// The last known cluster time, in seconds since 1970.
     pub fn time(&self) -> UnixSecs {
         UnixSecs(self.time.load(Ordering::Relaxed))
     }
 
-    /// Cluster time, including the time that has passed since it was heard. So a token that is valid for an
+    /// Cluster time, including the time that has passed since it was learned. So a token that is valid for an
     /// hour expires within the hour, although the log advances less often.
     pub fn now(&self) -> UnixSecs {
         let since = self.heard_at.lock().unwrap().elapsed().as_secs();
@@ -158,7 +158,7 @@ impl Tls {
         Some(ends.0.saturating_sub(self.time().0))
     }
 
-    /// Takes over the time from the log or from new credentials. Cluster time never goes back.
+    /// Adopts the time from the log or from new credentials. Cluster time never goes backwards.
     pub fn hears_time(&self, time_s: u64) {
         if self.time.fetch_max(time_s, Ordering::Relaxed) < time_s {
             *self.heard_at.lock().unwrap() = Instant::now();

@@ -1,4 +1,4 @@
-//! Whose turn it is to be given the state: one board at a time.
+//! Lets one board at a time receive the state.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -7,14 +7,14 @@ use std::{
 
 use raft::NodeId;
 
-/// Cheap to clone; all clones are about the same turn.
+/// Cheap to clone; all clones share the same turn.
 #[derive(Clone, Default)]
 pub struct Turns(Arc<Mutex<Taken>>);
 
 #[derive(Default)]
 struct Taken {
     by: Option<(NodeId, Instant)>,
-    /// Counts the turns, so that the end of an earlier one does not end the present one.
+    /// Counts the turns, so that the end of an earlier one does not end the current one.
     number: u64,
 }
 
@@ -25,7 +25,7 @@ pub struct Turn {
 }
 
 impl Turns {
-    /// `None` if another board has the turn. A board that asks again begins its turn again.
+    /// `None` if another board has the turn. A board that asks again restarts its turn.
     pub fn take(&self, node: NodeId, now: Instant, lasts: Duration) -> Option<Turn> {
         let mut taken = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if taken.by.is_some_and(|(by, until)| by != node && now < until) {

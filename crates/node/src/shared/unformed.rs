@@ -1,4 +1,4 @@
-//! What matters to a node only until it belongs to a cluster.
+//! State that a node needs only until it belongs to a cluster.
 
 use std::sync::Mutex;
 
@@ -60,7 +60,7 @@ impl Unformed {
         self.start.lock().unwrap().take()
     }
 
-    /// Sets the text that shows people what the node waits for. It is logged when it changes.
+    /// Sets the text that shows the operator what the node waits for. It is logged when it changes.
     pub fn wait_for(&self, what: String) {
         let mut waits_for = self.waits_for.lock().unwrap();
         if *waits_for != what {

@@ -22,7 +22,7 @@ pub struct SnapshotReceiver {
     last: Vec<u8>,
 }
 
-/// Why a page was not taken. The copy is of no use then.
+/// Why a page was rejected. The copy is then useless.
 #[derive(Debug)]
 pub enum Untaken {
     Wrong(&'static str),
@@ -40,7 +40,7 @@ impl<E: Into<replica::Error>> From<E> for Untaken {
 }
 
 impl SnapshotReceiver {
-    /// `state` must be empty. `disk`: the one that it lies on.
+    /// `state` must be empty. `disk`: the disk that holds it.
     pub fn new(state: Arc<dyn StateStore>, disk: SpaceMonitor) -> SnapshotReceiver {
         SnapshotReceiver { state, disk, digest: Digest::default(), last: Vec::new() }
     }
@@ -50,8 +50,8 @@ impl SnapshotReceiver {
         &self.last
     }
 
-    /// Verifies a page and writes it. Returns the copy's position after the last page: the copy is then
-    /// durable, and has the hash that was promised.
+    /// Verifies a page and writes it. Returns the copy's position after the last page: the copy is then durable,
+    /// and has the expected hash.
     pub async fn take(
         &mut self,
         page: wire::PullSnapshotResponse,

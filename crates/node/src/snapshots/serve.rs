@@ -39,8 +39,8 @@ fn read(copy: &dyn StateStore, after: Vec<u8>, pages: &Pages) -> Result<(), Erro
             let (count, hash) = digest.finish();
             wire::PullSnapshotEnd { pairs: count, hash: hash.to_vec().into() }
         });
-        // Empty pages are sent as well: the receiver then knows that the transfer goes on, and a receiver
-        // that is gone is noticed here.
+        // Empty pages are sent as well: the receiver then knows that the transfer is alive, and a receiver that
+        // is gone is noticed here.
         if pages.blocking_send(Ok(page(pairs, end))).is_err() {
             return Ok(());
         }

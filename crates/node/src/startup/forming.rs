@@ -1,5 +1,5 @@
-//! Turns a blank node into a member: collects which nodes are there, records what formation
-//! decides, and starts the engine.
+//! Turns a blank node into a member: discovers the other nodes, records what formation decides, and starts the
+//! engine.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 use super::member::MemberParts;
 use crate::{Node, peers::lan::WITHOUT_MDNS};
 
-/// An answer older than this is ignored, because the board may have been wiped since.
+/// A response older than this is ignored, because the board may have been wiped since.
 const FRESH_MS: u64 = 1_500;
 const PERIOD_MS: u64 = 100;
 
@@ -31,8 +31,8 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
     let mut formation = Formation::new(record, plan);
     let mut changes = node.book.changes();
     loop {
-        // With a list of peers, this node gives its promise only to nodes at the listed addresses. After
-        // that, the promises of the others are collected from any address.
+        // With a list of peers, this node makes its promise only to nodes at the listed addresses. After that,
+        // the promises of the others are collected from any address.
         let listed_only = matches!(plan, Plan::Peers { .. }) && formation.record().promised.is_none();
         let seen = node.book.seen(Duration::from_millis(FRESH_MS), listed_only);
         let seen: Vec<_> = seen.into_iter().map(|(_, identity)| identity.sighting()).collect();

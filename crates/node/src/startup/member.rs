@@ -40,7 +40,7 @@ pub(super) struct MemberParts {
 /// Shortest configurable interval between `collect` entries. A node that holds garbage may be down, and its
 /// last report must not fill the log with them.
 const COLLECT_MIN: Duration = Duration::from_secs(1);
-/// The log keeps at most one part in so many of the disk for nodes that were off.
+/// The log keeps at most 1/n of the disk for nodes that were off.
 const LOG_DISK_DIVISOR: u64 = 16;
 
 impl MemberParts {

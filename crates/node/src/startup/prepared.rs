@@ -38,8 +38,8 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Opens everything on the disk. A damaged state is first fetched from the leader, which may take any time.
-    /// Cancelling is as safe as a power cut.
+    /// Opens everything on the disk. A damaged state is first fetched from the leader, which may take arbitrarily
+    /// long. Cancelling is as safe as a power cut.
     pub async fn open(config: Config, home: HomeFactory) -> Result<Prepared, String> {
         let mut accept_damage = false;
         loop {

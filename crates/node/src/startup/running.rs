@@ -1,5 +1,5 @@
-//! Stops a node: hand over the leadership, refuse new requests, let those in flight finish, say goodbye by mDNS,
-//! end the engine, and flush the state.
+//! Stops a node: hand over the leadership, refuse new requests, let those in flight finish, send an mDNS goodbye,
+//! stop the engine, and flush the state.
 //!
 //! Stopping takes a limited time even if a disk hangs or no other node can take over, because everything
 //! acknowledged is durable at any time.
@@ -24,7 +24,7 @@ use crate::{
 const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// How long requests in flight may take to finish.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// How long it may take to end the engine and flush the state.
+/// How long it may take to stop the engine and flush the state.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// A node whose tasks run. Some of them end only with their runtime, so shut that down after [`Running::stop`].
@@ -44,14 +44,14 @@ impl Running {
         self.draining.push(tokio::spawn(server));
     }
 
-    /// Reports READY to the service manager, and begins to feed its watchdog.
+    /// Reports READY to the service manager, and starts feeding its watchdog.
     pub fn report_ready(&mut self) {
         supervision::notify(&Phase::of(&self.node), Some(NotifyState::Ready));
         self.watchdog = Some(tokio::spawn(supervision::watch(self.node.clone())));
     }
 
-    /// Resolves with the reason if the node cannot go on. Its disk may then hold anything, so the process must end
-    /// at once, without [`Running::stop`].
+    /// Resolves with the reason if the node cannot continue. Its disk may then hold anything, so the process must
+    /// exit at once, without [`Running::stop`].
     pub async fn failure(&mut self) -> String {
         self.failures.recv().await.unwrap_or_default()
     }

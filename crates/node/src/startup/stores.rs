@@ -19,7 +19,7 @@ const SET_ASIDE_MAX: u32 = 1;
 const DAMAGE_ADVICE: &str = "If files were moved or copied, bring back the whole directory as it was; \
                              otherwise move the data directory away and start again: the board then is a new node";
 
-/// Chooses the engine for the states in the configured data directory, which is locked when this is called.
+/// Chooses the storage engine for the states in the configured data directory, which is locked when this is called.
 pub type HomeFactory = fn(&Config) -> Arc<dyn StateHome>;
 
 /// The open stores of one node.
@@ -47,7 +47,7 @@ impl From<String> for OpenError {
     }
 }
 
-/// What a start finds in a data directory.
+/// What startup finds in a data directory.
 enum Found {
     Intact(Box<Stores>),
     Suspect(NodeId, Suspicion),
@@ -106,7 +106,7 @@ fn try_open(
     };
     if let Some((detail, opens)) = damage
         && formation.started.is_some()
-        // Only the log is judged, as if the state fitted it.
+        // Check only the log, as if the state matched it.
         && suspicion(anchor.read(), &image, image.mark).is_none()
     {
         drop(state);

@@ -1,5 +1,5 @@
-//! Reclaims the space of deleted small values. The tables of the state have them or refer to them
-//! until they are compacted, and RocksDB compacts them by itself only when enough new ones have come.
+//! Reclaims the space of deleted small values. The tables of the state hold them or refer to them until they are
+//! compacted, and RocksDB compacts them by itself only once enough new tables have accumulated.
 //!
 //! A compaction rewrites all tables. Deleting a large folder would cause one after the other, so a compaction
 //! waits for the end of the deletions, unless the disk is low on space.
@@ -11,12 +11,12 @@ use tokio::{task::spawn_blocking, time::sleep};
 use crate::Node;
 
 const PERIOD_S: u64 = 1;
-/// Deletions count as ended after this time without one.
+/// Deletions count as finished after this long without one.
 const QUIET_S: u64 = 3;
-/// A compaction begins after this time even if the deletions go on.
+/// A compaction starts after this time even if the deletions continue.
 const WAIT_MAX_S: u64 = 60;
 
-/// Compacts the tables of the state when that is worth the writing. Runs as long as the node.
+/// Compacts the tables of the state when that is worth the writes. Runs as long as the node.
 pub async fn compact_tables(node: Arc<Node>) {
     let mut timing = Timing::default();
     while !node.is_stopping() {
@@ -43,14 +43,14 @@ pub async fn compact_tables(node: Arc<Node>) {
     }
 }
 
-/// Decides when the next compaction begins.
+/// Decides when the next compaction starts.
 #[derive(Default)]
 struct Timing {
-    /// What deleted values took at the last look.
+    /// The size of deleted values at the last check.
     deleted_bytes: u64,
-    /// The time until the deletions count as ended.
+    /// The time until the deletions count as finished.
     quiet_in_s: u64,
-    /// For how long a compaction has been worth the writing.
+    /// How long a compaction has been worthwhile.
     waited_s: u64,
 }
 
@@ -70,7 +70,7 @@ impl Timing {
 mod tests {
     use super::*;
 
-    /// The second at which the compaction begins. It is worth the writing from 10 bytes on.
+    /// The second at which the compaction starts. It is worthwhile from 10 bytes on.
     fn begins_at(deleted_bytes_at: impl Fn(u64) -> u64, is_short_from: u64) -> Option<u64> {
         let mut timing = Timing::default();
         (1..1_000).find(|second| {

@@ -1,4 +1,4 @@
-//! Regular tasks of a running node: they watch the free disk space, look for stores that failed in the
+//! Periodic tasks of a running node: they watch the free disk space, check for stores that failed in the
 //! background, log changes of role and save the members' addresses.
 
 use std::{
@@ -28,7 +28,7 @@ pub async fn watch_disk(
     let mut before = None;
     loop {
         let (disk, state) = (shared.clone(), node.state.get());
-        // Known before the free space is read, which then includes what these have freed.
+        // Read these before the free space, so that the reading includes what they have freed.
         let (swept, compacted) = (node.blobs.swept(), node.disk.compacted());
         let looked = spawn_blocking(move || {
             disk.2.check()?;
@@ -135,8 +135,7 @@ pub async fn remember_addresses(node: Arc<Node>, mut memory: Memory) {
     }
 }
 
-/// Gives the reserve back to the disk below the floor mark, and sets it aside again once there is
-/// enough space.
+/// Releases the reserve below the floor mark, and sets it aside again once there is enough space.
 fn keep_reserve(reserve: &Reserve, state: SpaceState) {
     let done = match state {
         SpaceState::Enough => reserve.restore(),

@@ -1,19 +1,19 @@
 //! Communication with the service manager (systemd).
 //!
-//! - READY is sent once the storage is open and the listeners are bound. It never waits for a quorum: boards
-//!   that wait for each other to be up would wait forever.
-//! - STATUS is one line for the owner of the board: what the node is doing, and what it needs from a person,
-//!   if anything ([`Phase`]).
-//! - The watchdog is fed only while the engine's thread, the thread that syncs the log and the runtime all
-//!   make progress (`Stall`). The runtime proves its progress by feeding the watchdog.
-//! - A startup that takes long asks for more time, up to a limit. This happens after a power cut on a slow
-//!   card, or while a connection occupies the port.
-//! - An idle node sends nothing but what feeds the watchdog.
+//! - READY is sent once the storage is open and the listeners are bound. It never waits for a quorum: boards that
+//!   wait for each other to be up would wait forever.
+//! - STATUS is one line for the owner of the board: what the node is doing, and what it needs from a person, if
+//!   anything ([`Phase`]).
+//! - The watchdog is fed only while the engine's thread, the thread that syncs the log and the runtime all make
+//!   progress (`Stall`). The runtime proves its progress by feeding the watchdog.
+//! - A startup that takes long asks for more time, up to a limit. This happens after a power cut on a slow card,
+//!   or while a connection occupies the port.
+//! - An idle node sends nothing but watchdog pings.
 //!
 //! Without a service manager nothing is sent, but a stalled thread is still logged.
 //!
-//! The threads that apply, read or flush are not watched. They may take long, and no vote or
-//! acknowledgement waits for them.
+//! The threads that apply, read or flush are not watched. They may take long, and no vote or acknowledgement
+//! waits for them.
 
 mod compaction;
 pub mod maintenance;

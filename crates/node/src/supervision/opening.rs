@@ -14,8 +14,8 @@ const EXTENSION_S: u32 = 60;
 /// service manager may end the process.
 const STEP_MAX_S: u64 = 3 * 60 * 60;
 
-/// Runs `step` and returns its result. If it takes long, the service manager gets the phase
-/// and asked for more time.
+/// Runs `step` and returns its result. If it takes long, the service manager is sent the phase and asked for more
+/// time.
 pub async fn with_extended_timeout<F: Future>(phase: Phase, step: F) -> F::Output {
     let mut step = std::pin::pin!(step);
     let begun = Instant::now();

@@ -6,7 +6,7 @@ use raft::{Index, NodeId, RoleName};
 
 use crate::{Node, engine::EngineStatus};
 
-/// A member that was not heard from for this long is reported as not answering.
+/// A member silent for this long is reported as not answering.
 const SILENT_MS: u64 = 5_000;
 /// A member that lacks fewer entries than this is considered up to date: under load each one lacks some.
 const BEHIND_MIN: Index = 1_000;

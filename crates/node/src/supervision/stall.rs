@@ -42,7 +42,7 @@ mod tests {
             (151, Some(8), 20),
             (152, None, 0),
             (500, None, 0),
-            // The thread has rested since, and has worked on the next step for an unknown time.
+            // The thread has been idle since, and has worked on the next step for an unknown time.
             (501, Some(9), 0),
             (531, Some(9), 30),
         ] {

@@ -15,7 +15,7 @@ use tokio::{task::spawn_blocking, time::sleep};
 use crate::Node;
 
 const PAUSE_MIN: Duration = Duration::from_secs(5);
-/// A measurement looks at every blob, so the pause after it is this many times as long as it took.
+/// A measurement scans every blob, so the pause after it is this many times as long as it took.
 const PAUSE_FACTOR: u32 = 100;
 /// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
@@ -42,7 +42,7 @@ fn measure(data_dir: &Path) -> io::Result<DiskUsage> {
     Ok(DiskUsage { store_bytes, other_bytes: used_bytes.saturating_sub(store_bytes) })
 }
 
-/// Files come and go meanwhile. Those that a checkpoint shares with its state count once.
+/// Files may be created or deleted during the scan. Those that a checkpoint shares with its state count once.
 fn allocated_bytes(item: &fs::DirEntry) -> u64 {
     match item.metadata() {
         Ok(meta) if meta.is_dir() => {

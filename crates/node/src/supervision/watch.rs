@@ -100,7 +100,7 @@ struct Steps {
 }
 
 impl Steps {
-    /// The name that people know for the part that makes no progress.
+    /// The user-facing name of the part that makes no progress.
     fn stalled(&self, limit: Duration) -> Option<&'static str> {
         match () {
             () if self.engine >= limit => Some("consensus"),

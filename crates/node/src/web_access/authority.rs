@@ -1,10 +1,10 @@
 //! Certificates for https.
 //!
-//! - The cluster has one authority for https, in open clusters too. The first node that needs it makes it,
-//!   and the state keeps it for ever: people's phones and computers know it by then, and the ids of uploads
-//!   in parts are made with its key.
-//! - Each node makes its own certificate in memory, with a new key, for its names and its addresses in
-//!   private networks. When these change, or after a month, it makes another. Nothing is written for that.
+//! - The cluster has one authority for https, in open clusters too. The first node that needs it creates it, and
+//!   the state keeps it for ever: people's phones and computers trust it by then, and the ids of multipart
+//!   uploads are derived from its key.
+//! - Each node creates its own certificate in memory, with a new key, for its names and its addresses in private
+//!   networks. When these change, or after a month, it creates another. Nothing is written for that.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
@@ -26,19 +26,19 @@ use crate::{
     requests::{blocking, read_barrier},
 };
 
-/// Between two looks at the node's names, addresses and time, while somebody uses https.
+/// Interval between checks of the node's names, addresses and time, while https is in use.
 const LOOK_PERIOD_MS: u64 = 60_000;
-/// A certificate whose time of signing is so far from now is replaced. The clock may also have jumped.
+/// A certificate signed this long before or after now is replaced. The clock may also have jumped.
 const RENEW_AFTER_S: u64 = 30 * 86_400;
-/// When this was written: 2026-12-20. No clock that says less is right.
+/// When this code was written: 2026-12-20. A clock that reads earlier is wrong.
 const WRITTEN_S: u64 = 1_797_724_800;
-/// The most addresses in one certificate; a board with many bridges has as many as it likes.
+/// Maximum number of addresses in one certificate; a board with many bridges can have any number.
 const ADDRESSES_MAX: usize = 64;
 const DOMAINS: [&str; 3] = ["local", "lan", "home.arpa"];
 
-/// The cluster's authority for https. Makes one if there is none yet.
+/// The cluster's authority for https. Creates one if there is none yet.
 pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Error> {
-    // It never changes, so a copy of the state that is behind will do if it has one.
+    // It never changes, so a stale state will do if it has one.
     if let Some(known) = known(node).await? {
         return Ok(known);
     }
@@ -46,7 +46,7 @@ pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Error> {
     if let Some(known) = known(node).await? {
         return Ok(known);
     }
-    // Older members would end on the entry.
+    // Older members would exit on the entry.
     if !is_active(node, 1).await? {
         return Err(not_executed(
             Reason::ProtocolVersion,
@@ -58,7 +58,7 @@ pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Error> {
     let record =
         AuthorityRecord { hash: made.hash(), cert: made.cert_der().to_vec(), key: made.key_der().to_vec() };
     let change = Operation::Access(AccessChange::Authority(record));
-    // If two nodes make one at the same time, the first in the log counts.
+    // If two nodes create one at the same time, the first in the log wins.
     objects::write(node, change, None).await?;
     read_barrier(node).await?;
     known(node)
@@ -71,7 +71,7 @@ async fn known(node: &Arc<Node>) -> Result<Option<AuthorityRecord>, Error> {
     blocking(move || state::http_authority(&*state)).await
 }
 
-/// The certificate that this node shows, with its TLS configuration.
+/// The certificate that this node presents, with its TLS configuration.
 #[derive(Default)]
 pub struct Https {
     shown: Mutex<Option<Shown>>,
@@ -125,7 +125,7 @@ impl Https {
 }
 
 impl Subjects {
-    /// What people and devices in the same network may call this node.
+    /// The names and addresses by which the local network may reach this node.
     fn of(node: &Node) -> Subjects {
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let addresses = get_if_addrs().unwrap_or_default();
@@ -150,15 +150,15 @@ fn names(node: &str, host: &str) -> BTreeSet<String> {
     names
 }
 
-/// The time by which certificates are signed, and by which browsers are logged out.
+/// The time used to sign certificates and to expire browser sessions.
 pub async fn time(node: &Arc<Node>) -> Result<UnixSecs, Error> {
     let state = node.state.get();
     let cluster_s = blocking(move || state::cluster_time(&*state)).await?;
     Ok(best_guess(clock::now(), cluster_s))
 }
 
-/// A board without a battery boots in the past. Until it has learnt the time, the newest of all that it knows
-/// is the nearest.
+/// A board without a battery boots in the past. Until its clock is synchronized, the latest time it knows of is
+/// the best estimate.
 fn best_guess(clock: WallTime, cluster_s: u64) -> UnixSecs {
     let clock_s = clock.ms / 1_000;
     UnixSecs(if clock.is_certain { clock_s } else { clock_s.max(cluster_s).max(WRITTEN_S) })

@@ -1,4 +1,4 @@
-//! Links that log a browser in. The pass is behind the `#`, which browsers send to nobody.
+//! Links that log a browser in. The pass is in the URL fragment, which browsers never send.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -14,7 +14,7 @@ pub async fn link(node: &Arc<Node>, key: &AccessKey, address: &str) -> Result<St
     Ok(format!("{scheme}://{address}/#pass={}", Pass::link(key, now_s).text()))
 }
 
-/// Whether what is sent there stays on this board.
+/// Whether traffic to this address stays on this board.
 fn is_loopback(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())

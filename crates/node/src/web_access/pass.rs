@@ -1,10 +1,10 @@
-//! How browsers show who they are: by a pass that any node can check, because the secret of the access key is
-//! in the replicated state. No node remembers sessions.
+//! Browser authentication, by a pass that any node can verify because the access key's secret is in the
+//! replicated state. No node stores sessions.
 //!
-//! A pass names an access key and two ends, and has a MAC that is made with the key's secret:
-//! `ID.UNTIL.USE_BY.MAC`. It is worth nothing once the access key is revoked.
-//! - A browser keeps one in a cookie, which scripts cannot read and foreign pages cannot send.
-//! - A link can have one that must be used soon. The browser gets a cookie for it.
+//! A pass names an access key and two expiry times, and has a MAC keyed with the access key's secret:
+//! `ID.UNTIL.USE_BY.MAC`. Revoking the access key invalidates it.
+//! - A browser keeps one in a cookie, which scripts cannot read and other sites cannot send.
+//! - A link can carry a short-lived one, which the browser exchanges for a cookie.
 
 use hyper::{
     HeaderMap,
@@ -16,9 +16,9 @@ use replica::state::AccessKey;
 pub const SESSION_S: u64 = 90 * 86_400;
 /// How long a link can be used.
 pub const LINK_S: u64 = 3_600;
-/// Separates these MACs from whatever else may be made of a secret.
+/// Domain separation from anything else derived from a secret.
 const CONTEXT: &str = "rusty-kv 2026-12-20 14:02:11 pass for browsers";
-/// A browser sends the first one only over https, and takes it from no other host.
+/// A browser sends the first one only over https, and accepts it from no other host.
 const PRIVATE_COOKIE: &str = "__Host-rusty-kv";
 const PLAIN_COOKIE: &str = "rusty-kv";
 
@@ -37,17 +37,17 @@ impl Pass {
         Pass::new(key, now_s + SESSION_S, now_s + SESSION_S)
     }
 
-    /// For a link that begins a whole session.
+    /// For a link that starts a full session.
     pub fn link(key: &AccessKey, now_s: u64) -> Pass {
         Pass::new(key, now_s + SESSION_S, now_s + LINK_S)
     }
 
-    /// For a link that goes on with the same session at another node.
+    /// For a link that continues the same session at another node.
     pub fn onwards(&self, key: &AccessKey, now_s: u64) -> Pass {
         Pass::new(key, self.until_s, self.until_s.min(now_s + LINK_S))
     }
 
-    /// The cookie for one who has used a link.
+    /// The cookie for a browser that has used a link.
     pub fn used(&self, key: &AccessKey) -> Pass {
         Pass::new(key, self.until_s, self.until_s)
     }
@@ -56,9 +56,9 @@ impl Pass {
         Pass { key_id: key.id.clone(), until_s, use_by_s, mac: mac(key, until_s, use_by_s) }
     }
 
-    /// Reads a pass. It proves nothing yet.
+    /// Parses a pass without verifying it.
     pub fn read(text: &str) -> Option<Pass> {
-        // Nobody knows what ids later versions give.
+        // Split from the right: ids of later versions may contain anything.
         let mut parts = text.rsplitn(4, '.');
         let mac = blake3::Hash::from_hex(parts.next()?).ok()?;
         let mut number = || parts.next()?.parse().ok();
@@ -66,10 +66,10 @@ impl Pass {
         Some(Pass { key_id: parts.next()?.to_owned(), until_s, use_by_s, mac })
     }
 
-    /// Whether it was made with the secret of this access key, and has not ended.
+    /// Whether it was signed with the secret of this access key, and has not expired.
     pub fn is_good(&self, key: &AccessKey, now_s: u64) -> bool {
         let expected = mac(key, self.until_s, self.use_by_s);
-        // The comparison of two hashes takes the same time wherever they differ.
+        // Hashes are compared in constant time.
         key.id == self.key_id && expected == self.mac && now_s < self.use_by_s
     }
 

@@ -1,7 +1,7 @@
 //! The one timer of a stream.
 //!
-//! Invariant: an alarm that is set can be brought forward, but never put off. Otherwise a steady flow of refused
-//! reads would keep it from ringing, and no call would meet its deadline.
+//! Invariant: a set alarm can be moved earlier, but never later. Otherwise a steady flow of refused reads would
+//! keep it from firing, and no call would ever time out.
 
 use std::{pin::Pin, task::Context, time::Duration};
 
@@ -29,7 +29,7 @@ impl Alarm {
         }
     }
 
-    /// True once each time that it rings.
+    /// Returns true once per firing.
     pub fn has_rung(&mut self, cx: &mut Context<'_>) -> bool {
         let has_rung = self.is_set && self.timer.as_mut().poll(cx).is_ready();
         self.is_set &= !has_rung;

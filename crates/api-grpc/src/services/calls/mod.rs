@@ -1,18 +1,17 @@
 //! Many small calls over one stream, as our own client library sends them.
 //!
-//! A stream is one future. The task that sends its answers polls it, and each poll takes requests, hands them
-//! to the engine and turns replies into answers. So no request needs a task, a channel or a timer of its own;
-//! requests that arrived together go to the engine together, and answers that are ready together leave in one
+//! A stream is one future. The task that sends its responses polls it, and each poll takes requests, hands them
+//! to the engine and turns replies into responses. So no request needs a task, a channel or a timer of its own;
+//! requests that arrived together go to the engine together, and responses that are ready together leave in one
 //! frame.
 //!
 //! Invariants:
-//! - every call is answered once, with its tag; a stream ends only with no call in flight, unless the client
-//!   has disconnected;
+//! - every call is answered once, with its tag; a stream ends only with no call in flight, unless the client has
+//!   disconnected;
 //! - while [`CALLS_MAX`] calls, or [`WRITES_MAX_BYTES`] of writes, are in flight, the stream is not read, and
-//!   flow control holds the client back. A client that does not read its answers reaches this limit sooner or
-//!   later, because an answer that it has not taken is a call in flight;
-//! - a read uses a read index that is requested after the read arrived: one for all reads that arrived
-//!   together;
+//!   flow control holds the client back. A client that does not read its responses reaches this limit sooner or
+//!   later, because an unread response counts as a call in flight;
+//! - a read uses a read index that is requested after the read arrived: one for all reads that arrived together;
 //! - a write without a reply by its deadline has an unknown outcome; a reply that comes later is dropped.
 
 mod alarm;
@@ -55,18 +54,17 @@ use self::{
 };
 use super::messages::{self, Put};
 
-/// Calls in flight on one stream, including answers that the client has not taken.
+/// Calls in flight on one stream, including responses that the client has not read.
 const CALLS_MAX: usize = 1_024;
-/// Keys and values on one stream that wait for their commit. The write that exceeds this limit is the last
-/// one read.
+/// Bytes of keys and values on one stream that await their commit. Reading stops after the write that exceeds the
+/// limit.
 const WRITES_MAX_BYTES: usize = 1 << 20;
 /// How late a deadline may be noticed.
 const SWEEP_PERIOD: Duration = Duration::from_millis(250);
-/// How long a stopping node still reads calls that were on their way to it, to answer that they are not
-/// executed.
+/// How long a stopping node keeps reading calls already in transit, to respond that they were not executed.
 const FAREWELL: Duration = Duration::from_millis(100);
 
-/// The answers to one client's stream of calls.
+/// The responses to one client's stream of calls.
 pub struct Calls {
     node: Arc<Node>,
     caller: Caller,
@@ -77,7 +75,7 @@ pub struct Calls {
     /// The number of the latest request to the engine.
     next_number: u64,
     replies: UnboundedReceiver<(u64, Reply)>,
-    /// Whether the engine has had time to give more replies since the first of them came.
+    /// Whether the engine has had time to produce more replies since the first one arrived.
     has_gathered: bool,
     reply_to: UnboundedSender<(u64, Reply)>,
     /// In the order of their deadlines.
@@ -107,7 +105,8 @@ enum Kind {
 /// Calls that arrived together.
 struct Arrivals {
     now: Instant,
-    /// The time of their writes. Asking the kernel whether it is certain takes a system call.
+    /// The timestamp of their writes. Cached, because asking the kernel whether the clock is synchronized takes a
+    /// system call.
     written: OnceCell<Option<WallTime>>,
     requests: Vec<Request>,
     reads: Vec<Read>,
@@ -252,8 +251,8 @@ impl Calls {
         self.answers.push_back(CallResponse { tag: write.tag, answer: Some(answer) });
     }
 
-    /// Ends calls whose deadline has passed and repeats refused reads. The alarm is set only while calls are
-    /// in flight.
+    /// Fails calls whose deadline has passed and retries refused reads. The alarm is set only while calls are in
+    /// flight.
     fn pass_time(&mut self, cx: &mut Context<'_>) {
         if self.alarm.has_rung(cx) {
             self.expire(Instant::now());
@@ -288,7 +287,7 @@ impl Stream for Calls {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let calls = self.get_mut();
         if calls.answers.is_empty() {
-            // The engine wakes this task with the first reply, and has more to give. So they leave together.
+            // The engine wakes this task with the first reply. Yield once, so that further replies are sent with it.
             if !calls.has_gathered && calls.in_flight() > 1 && !calls.replies.is_empty() {
                 calls.has_gathered = true;
                 cx.waker().wake_by_ref();

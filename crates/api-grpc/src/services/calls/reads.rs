@@ -1,9 +1,8 @@
 //! The reads of one stream, which are confirmed together and looked up together.
 //!
-//! Lookups run on threads that may wait for the disk. Each lookup takes many keys, and several run at a time,
-//! because an SD card answers several requests in hardly more time than one. Reads that are confirmed while
-//! the maximum number of lookups is running go into the next one together: the busier the stream, the fewer
-//! switches to another thread.
+//! Lookups run on blocking threads. Each lookup takes many keys, and several run at a time, because an SD card
+//! serves several requests in hardly more time than one. Reads that are confirmed while the maximum number of
+//! lookups is running go into the next one together: the busier the stream, the fewer thread switches.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -30,7 +29,7 @@ use crate::services::messages;
 
 /// Keys of one lookup.
 const LOOK_MAX_KEYS: usize = 64;
-/// Values of one lookup. The value that exceeds this limit is the last one read.
+/// Bytes of values per lookup. The value that exceeds the limit ends the lookup.
 const LOOK_MAX_BYTES: usize = 256 << 10;
 /// Lookups of one stream that run at a time.
 const LOOKS_MAX: usize = 4;
@@ -49,14 +48,14 @@ pub struct Reads {
     asked: BTreeMap<u64, Vec<Read>>,
     /// Reads that wait for the next attempt.
     refused: Vec<Read>,
-    /// Reads for which the state here holds everything that they must see.
+    /// Reads whose read index has been applied here.
     confirmed: Vec<Read>,
     looks: JoinSet<Looked>,
-    /// The number of reads without an answer.
+    /// The number of reads without a response.
     count: usize,
 }
 
-/// The answers of one lookup, and the reads that it left for the next one.
+/// The responses of one lookup, and the reads that it left for the next one.
 struct Looked {
     answers: Vec<CallResponse>,
     left: Vec<Read>,

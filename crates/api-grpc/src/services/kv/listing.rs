@@ -1,6 +1,6 @@
-//! Listings: keys in byte order, a page a message.
+//! Listings: keys in byte order, one page per message.
 //!
-//! Each page is linearizable, but the whole listing is no snapshot. The memory that a listing takes does not
+//! Each page is linearizable, but the whole listing is not a snapshot. The memory that a listing takes does not
 //! grow with its length.
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use store::{Handle, Head, HeadValue, Value, keys::successor};
 use crate::services::messages::failure;
 
 const PAGE_ITEMS: usize = 512;
-/// Keys and small values that are read for one page. The record that exceeds this limit is the last one.
+/// Bytes of keys and small values per page. The record that exceeds the limit ends the page.
 const PAGE_BYTES: usize = 256 << 10;
 
 /// Sends the keys that the request asks for, as fast as the client reads them.

@@ -1,8 +1,8 @@
-//! The keys as they are, for watches that begin with them.
+//! The initial listing, for watches that start with the current keys.
 //!
-//! Keys change while they are listed, page by page. After each page, the changes that came meanwhile are sent
-//! of all keys sent so far. So at each mark ([`wire::Listed`]) the client knows these keys as they were at
-//! one revision, the node keeps nothing in mind but that mark, and the next node can go on from there.
+//! Keys change while they are listed, page by page. After each page, the watch sends the intervening changes to
+//! all keys sent so far. So at each mark ([`wire::Listed`]) the client has these keys as of one revision, the
+//! node keeps no state but that mark, and another node can resume from it.
 
 use std::collections::HashMap;
 
@@ -16,7 +16,7 @@ use super::{End, Watch};
 use crate::services::messages::failure;
 
 const PAGE_ITEMS: usize = 512;
-/// Keys and small values that are read for one page. The record that exceeds this limit is the last one.
+/// Bytes of keys and small values per page. The record that exceeds the limit ends the page.
 const PAGE_BYTES: usize = 64 << 10;
 
 /// A listing in progress.
@@ -26,10 +26,10 @@ pub struct Listing {
     sent: Option<Bytes>,
 }
 
-/// Some keys as they are at one revision.
+/// Some keys as of one revision.
 struct Page {
     keys: Vec<KeyChange>,
-    /// That revision is not before the first of these revisions, and not after the second.
+    /// Inclusive bounds on that revision.
     between: (Index, Index),
 }
 
@@ -40,7 +40,7 @@ impl Listing {
 }
 
 impl Watch {
-    /// Sends all keys as they are.
+    /// Sends all current keys.
     pub(super) async fn list(&self, mut listing: Listing) -> Result<(), End> {
         loop {
             let page = self.page(&listing).await?;
@@ -48,7 +48,7 @@ impl Watch {
             let mut news = News::since(&listing, &page);
             let last = page.keys.last().map(|last| last.key.clone());
             let mut changes = page.keys;
-            // The state shows an entry a moment before its changes can be read.
+            // An entry is visible in the state shortly before its changes can be read.
             self.node.changes().reached(until).await;
             loop {
                 let batch = self.read(until)?;
@@ -87,7 +87,7 @@ fn read(view: View<'_>, prefix: &[u8], from: &[u8]) -> store::Result<Page> {
     Ok(Page { keys, between: (before, after) })
 }
 
-/// Decides which changes are news to a client that gets a page.
+/// Decides which changes are new to a client that gets a page.
 struct News {
     /// The last key of the pages before.
     sent: Option<Bytes>,
@@ -139,7 +139,7 @@ mod tests {
     const KEYS: u64 = 12;
     const PAGE: usize = 3;
 
-    /// Numbers that differ from seed to seed.
+    /// Seeded pseudo-random numbers.
     struct Numbers(u64);
 
     impl Numbers {
@@ -186,8 +186,7 @@ mod tests {
         }
     }
 
-    /// What a client knows that believes everything it receives. A change that it receives twice, or too late,
-    /// shows.
+    /// Models a client that applies everything it receives. Duplicate or late changes are detected.
     fn deliver(client: &mut BTreeMap<Bytes, Index>, seen: &mut Vec<(Bytes, Index)>, change: &KeyChange) {
         let sent = (change.key.clone(), change.revision);
         assert!(!seen.contains(&sent), "sent twice: {sent:?}");

@@ -1,4 +1,4 @@
-//! When the leader last heard from the holders of locks. Pure.
+//! Lock leases: when the leader last had contact with each holder. No I/O.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -6,11 +6,11 @@ use raft::Index;
 use replica::state::Lock;
 use tokio::time::Instant;
 
-/// What one leader has heard in one term.
+/// The leases known to one leader in one term.
 #[derive(Debug, Default)]
 pub struct Leases {
     term: u64,
-    /// By the number of the lock, which no other lock ever has.
+    /// By fencing number, which is unique to each lock.
     holders: HashMap<Index, Holder>,
 }
 
@@ -31,11 +31,11 @@ pub struct Silent {
 }
 
 impl Leases {
-    /// Notes which locks are held, as this leader of `term` has read it. The time of a lock that is new here
-    /// begins now.
+    /// Records which locks are held, as read by this leader of `term`. The lease of a lock that is new here
+    /// starts now.
     ///
-    /// `now` is called here, because it must not be earlier than any call of [`Leases::hear`] that did not
-    /// find the lock.
+    /// `now` is called here, because it must not be earlier than any call of [`Leases::hear`] that did not find
+    /// the lock.
     pub fn see(&mut self, term: u64, held: Vec<Lock>, now: impl FnOnce() -> Instant) {
         if term != self.term {
             *self = Leases { term, holders: HashMap::new() };
@@ -52,21 +52,22 @@ impl Leases {
         self.holders = held.into_iter().map(holder).collect();
     }
 
-    /// Notes that the holder of this number has spoken to the leader of `term`. False if it is too late, because
-    /// the lock is being freed.
+    /// Records a renewal of this fencing number at the leader of `term`. False if it is too late, because the
+    /// lock is being freed.
     pub fn hear(&mut self, term: u64, fence: Index, now: Instant) -> bool {
-        // What was given up in an earlier term was perhaps not freed, and another leader has renewed it since.
+        // A lock that expired in an earlier term may not have been freed, and another leader may have renewed it
+        // since.
         if term != self.term {
             return true;
         }
-        // The time of a lock that is not known here begins later.
+        // The lease of a lock that is not known here starts later.
         let Some(holder) = self.holders.get_mut(&fence) else { return true };
         holder.heard = holder.heard.max(now);
         !holder.is_given_up
     }
 
-    /// The locks whose holders have been silent for too long. From now on, these locks cannot be renewed. They
-    /// are returned again until they are free.
+    /// The locks whose leases have expired. From now on they cannot be renewed. They are returned again until
+    /// they are free.
     pub fn give_up(&mut self, now: Instant) -> Vec<Silent> {
         let mut silent = Vec::new();
         for (fence, holder) in &mut self.holders {

@@ -1,4 +1,4 @@
-//! What the leader remembers of locks.
+//! The leader's in-memory lock state.
 
 pub mod leases;
 pub mod queue;
@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use self::{leases::Leases, queue::Queue};
 
-/// What a leader remembers of those who hold locks and wait for them.
+/// A leader's record of lock holders and waiters.
 #[derive(Debug, Default)]
 pub struct Locks {
     pub(crate) leases: Mutex<Leases>,

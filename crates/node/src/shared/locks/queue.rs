@@ -1,7 +1,7 @@
-//! Who waits for which lock, in the order of their arrival at the leader.
+//! The wait queues of locks, in order of arrival at the leader.
 //!
-//! A caller waits for a limited time and then asks again. It keeps its position if it is back soon. Meanwhile, a
-//! lock that becomes free goes to the next one who is here.
+//! A caller waits for a limited time and then asks again. It keeps its position if it returns soon. Meanwhile, a
+//! lock that becomes free goes to the next waiter that is present.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,7 +13,7 @@ use tokio::{sync::Notify, time::Instant};
 
 /// Waiters in all queues together.
 const WAITERS_MAX: usize = 1_000;
-/// How long a caller that has gone keeps its position.
+/// How long an absent caller keeps its position.
 const POSITION_KEPT: Duration = Duration::from_secs(5);
 
 pub type HolderId = [u8; 16];
@@ -47,7 +47,7 @@ pub struct Ticket {
 }
 
 impl Queue {
-    /// Adds a caller to the queue, or gives it back its position. `None` if too many wait.
+    /// Adds a caller to the queue, or restores its position. `None` if there are too many waiters.
     pub fn join(&mut self, name: &str, holder: HolderId) -> Option<Ticket> {
         self.calls += 1;
         let (call, turn) = (self.calls, Arc::new(Notify::new()));
@@ -62,13 +62,13 @@ impl Queue {
         Some(Ticket { name: name.into(), call, turn })
     }
 
-    /// Whether nobody who is here has waited for longer.
+    /// Whether no present waiter has waited longer.
     pub fn is_first(&self, ticket: &Ticket) -> bool {
         self.first(&ticket.name).is_none_or(|(call, _)| call == ticket.call)
     }
 
-    /// Whether a holder that does not wait may take the lock: nobody else who is here waits for it, or only
-    /// those who came later than this holder, who has a position from an earlier call.
+    /// Whether a caller that is not waiting may take the lock: no other waiter is present, or all of them are
+    /// behind the position that this caller has from an earlier call.
     pub fn may_go_first(&self, name: &str, holder: HolderId) -> bool {
         let is_here = |waiter: &&Waiter| matches!(waiter.caller, Caller::Here { .. });
         let next = |waiters: &VecDeque<Waiter>| {
@@ -94,12 +94,12 @@ impl Queue {
             }
         } else {
             waiters[at].caller = Caller::Gone(now);
-            // It may have gone just when it was its turn.
+            // The caller may have left just when it was its turn.
             self.wake(&ticket.name);
         }
     }
 
-    /// A lock may be free: it is the turn of the first one who is here.
+    /// Wakes the first present waiter, because the lock may be free.
     pub fn wake(&self, name: &str) {
         if let Some((_, turn)) = self.first(name) {
             turn.notify_one();
