@@ -59,7 +59,7 @@ impl From<Error> for FtpError {
             Error::ConditionFalse(_) | Error::SourceChanged => {
                 return FtpError::new(450, "the file has changed meanwhile");
             }
-            Error::TooMany => return FtpError::new(451, "the cluster has as many buckets as allowed"),
+            Error::TooMany => return FtpError::new(451, "the cluster has the maximum number of buckets"),
             Error::NeedsUpgrade(_) => {
                 let why = "not every node of the cluster has the version that this needs; upgrade them all";
                 return FtpError::new(451, why);

@@ -49,7 +49,7 @@ fn node_error(error: &node::Error) -> S3Error {
         ),
 
         (_, Reason::Overloaded | Reason::Busy) => {
-            s3_error!(SlowDown, "as many requests as allowed are in progress; try again")
+            s3_error!(SlowDown, "too many requests are in progress; try again")
         }
         (wire::Outcome::Rejected, _) => s3_error!(InvalidRequest, "the request is not valid"),
         _ => s3_error!(

@@ -244,7 +244,7 @@ impl Node {
 impl Node {
     /// The message for the owner of a board that was removed from its cluster.
     pub(crate) fn removed_message(&self) -> String {
-        format!("this board was removed from its cluster: to take it in again {}", self.how_to_rejoin())
+        format!("this board was removed from its cluster: to add it again, {}", self.how_to_rejoin())
     }
 
     /// How a board that belongs to a cluster can join one as a new node.

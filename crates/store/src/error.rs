@@ -37,7 +37,7 @@ pub enum Error {
     #[error("the bucket kept has what people want to keep; no rule deletes there")]
     KeptBucket,
     /// The limit on buckets, access keys or multipart uploads is reached.
-    #[error("the cluster has as many of these as allowed")]
+    #[error("the cluster has the maximum number of these")]
     TooMany,
     /// The value can never fit into its bucket.
     #[error(transparent)]

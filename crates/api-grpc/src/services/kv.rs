@@ -129,9 +129,8 @@ impl kv_server::Kv for KvService {
         let (store, request) = (self.handle(&request), request.into_inner());
         let Put { key, condition, session } = Put::parse(&request.to, request.condition, request.session)?;
         let (store, from) = (store.at_leader(session), messages::key(&request.from)?);
-        let changed = || {
-            not_executed(Reason::Changed, "the key to copy has changed since, or is gone; look at it again")
-        };
+        let changed =
+            || not_executed(Reason::Changed, "the source key was changed or deleted; read it again");
         let source = optional(store.copy_source(&from, &key).await).map_err(failure)?;
         let source =
             source.filter(|source| source.record.modified == request.revision).ok_or_else(changed)?;

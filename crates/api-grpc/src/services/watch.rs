@@ -63,7 +63,7 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Result<Respons
         Refusal::Missed(missed) => missed_by(node, missed),
         Refusal::TooMany => not_executed(
             Reason::Overloaded,
-            format!("{WATCHERS_MAX} watch already, as many as allowed; ask another node"),
+            format!("{WATCHERS_MAX} watches are open, which is the limit; ask another node"),
         ),
     })?;
     let (messages, read) = mpsc::channel(1);
@@ -100,7 +100,7 @@ fn missed_by(node: &Node, missed: Missed) -> Error {
 }
 
 fn stopping() -> Error {
-    not_executed(Reason::Stopping, "this node is shutting down; go on at another")
+    not_executed(Reason::Stopping, "this node is shutting down; resume at another node")
 }
 
 struct Watch {

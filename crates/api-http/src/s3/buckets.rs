@@ -64,7 +64,9 @@ pub async fn create(
     }
     match store.create_bucket(&name).await {
         Ok(_) => Ok(created),
-        Err(Error::TooMany) => Err(s3_error!(TooManyBuckets, "the cluster has as many buckets as allowed")),
+        Err(Error::TooMany) => {
+            Err(s3_error!(TooManyBuckets, "the cluster has the maximum number of buckets"))
+        }
         Err(error) => Err(to_s3(error)),
     }
 }

@@ -171,7 +171,7 @@ async fn admit_node(
     if state::is_removed(&*node.state.get(), me.id).map_err(|error| unreadable(&error))? {
         return Err(rejected(
             Reason::Removed,
-            format!("node {} was removed, and an id never comes back; wipe the board", me.id),
+            format!("node {} was removed, and its id cannot be reused; wipe the board", me.id),
         ));
     }
     let address = Address::from(std::net::SocketAddr::new(from, me.port));
@@ -266,8 +266,9 @@ pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitRespo
 }
 
 pub fn random_id() -> Result<u64, Error> {
-    getrandom::u64()
-        .map_err(|error| not_executed(Reason::Stopping, format!("the system gives no randomness: {error}")))
+    getrandom::u64().map_err(|error| {
+        not_executed(Reason::Stopping, format!("cannot get random bytes from the system: {error}"))
+    })
 }
 
 pub fn certificate(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::Certificate {

@@ -80,7 +80,7 @@ fn left_behind(node: &Node, member: &Member) -> Error {
     );
     rejected(
         Reason::Removed,
-        format!("{message}. Its id never comes back. To take it in again {}", node.how_to_rejoin()),
+        format!("{message}. Its id cannot be reused. To take it in again {}", node.how_to_rejoin()),
     )
 }
 
@@ -95,7 +95,7 @@ fn alone(node: &Node, member: &Member, answered: bool) -> Error {
                 board holds";
     not_executed(
         Reason::NoLeader,
-        format!("{message}; {gone}. To give that up and enter another cluster {}", node.how_to_rejoin()),
+        format!("{message}; {gone}. To leave it and join another cluster {}", node.how_to_rejoin()),
     )
 }
 

@@ -92,7 +92,7 @@ pub async fn freeze(node: &Arc<Node>) -> Result<ResponseStream<wire::FreezeRespo
         }
         let end = tokio::select! {
             () = node.stopped() => {
-                not_executed(Reason::Stopping, "this node is shutting down; begin again at another")
+                not_executed(Reason::Stopping, "this node is shutting down; retry at another node")
             }
             is_in_the_way = until_in_the_way(&node, id) => {
                 if !is_in_the_way {

@@ -269,8 +269,8 @@ impl Keeper {
         let left = match agreed {
             None => spawn_blocking(move || has_garbage(&*state, &blobs)).await,
             Some(agreed) => {
-                let moments = self.node.backup_snapshots.clone();
-                let swept = spawn_blocking(move || sweep(&*state, &blobs, &moments, agreed)).await;
+                let snapshots = self.node.backup_snapshots.clone();
+                let swept = spawn_blocking(move || sweep(&*state, &blobs, &snapshots, agreed)).await;
                 if let Ok(Ok((removed, left, needed))) = swept {
                     // The space does not count as reclaimed until all garbage is deleted.
                     match needed {
@@ -321,7 +321,7 @@ fn has_garbage(state: &dyn storage::StateStore, blobs: &Blobs) -> Result<bool, r
 fn sweep(
     state: &dyn storage::StateStore,
     blobs: &Blobs,
-    moments: &BackupSnapshots,
+    snapshots: &BackupSnapshots,
     agreed: Index,
 ) -> Result<(u64, u64, u64), replica::Error> {
     let mut idle = Vec::new();
@@ -343,7 +343,7 @@ fn sweep(
             if state::refers_to(state, &hash.0)? {
                 return Ok(true);
             }
-            let is_needed = moments.need(&hash.0)?;
+            let is_needed = snapshots.need(&hash.0)?;
             needed += u64::from(is_needed);
             Ok(is_needed)
         };

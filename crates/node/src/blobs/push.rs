@@ -80,7 +80,7 @@ impl Push {
             // The permit is held until the transfer ends.
             let failed = |why: String| Refusal { why, is_behind: false };
             let Some(_permit) = permit else {
-                return Err(failed("as many as allowed are on their way to it".into()));
+                return Err(failed("too many transfers to it are in progress".into()));
             };
             let mut link = open_link(&node, peer).await.map_err(|error| {
                 failed(error.map_or("its address is not known".into(), |error| error.to_string()))

@@ -90,7 +90,7 @@ async fn expire(node: Arc<Node>, Silent { name, fence, term }: Silent) -> Result
     let freed = write(&node, Command { session: None, operation: Operation::Lock(change) }, None).await;
     node.locks.queue.lock().unwrap().wake(&name);
     if freed? == Outcome::Lock(LockOutcome::Freed) {
-        log::info!(lock = name.as_str(), fence; "nothing was heard from the holder of a lock, so it is free");
+        log::info!(lock = name.as_str(), fence; "the lease of a lock expired; releasing it");
     }
     Ok(())
 }

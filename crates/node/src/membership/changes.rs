@@ -227,7 +227,7 @@ pub(crate) async fn not_removed(node: &Arc<Node>, id: NodeId) -> Result<(), Erro
     let removed = spawn_blocking(move || state::is_removed(&*state, id)).await;
     if matches!(removed, Ok(Ok(true))) {
         let message = format!(
-            "node {id} was removed from this cluster, and an id never comes back; wipe the board: it \
+            "node {id} was removed from this cluster, and its id cannot be reused; wipe the board: it \
              then has a new one"
         );
         return Err(rejected(Reason::Removed, message));
@@ -344,7 +344,7 @@ async fn change(
             Reply::NotExecuted(failure) => Err(refused(node, failure)),
             Reply::Unknown => Err(unknown(
                 Reason::LeaderChanged,
-                "what became of the change is not known here; look at `rusty-kv member list`",
+                "the outcome of the change is unknown; check `rusty-kv member list`",
             )),
             _ => unreachable!("a change is not answered as anything else"),
         };

@@ -65,7 +65,7 @@ impl Turn<'_> {
 /// Waits for the turn. This node must be the leader.
 pub async fn take_turn(node: &Arc<Node>) -> Result<Turn<'_>, Error> {
     let turn = timeout(Duration::from_millis(TURN_TIMEOUT_MS), node.features.turn.lock()).await;
-    let _alone = turn.map_err(|_| not_executed(Reason::Busy, "another node is being taken in; try again"))?;
+    let _alone = turn.map_err(|_| not_executed(Reason::Busy, "another node is being added; try again"))?;
     let level = node.features.level();
     if level >= LEVEL {
         return Ok(Turn { _alone, level, term: None });

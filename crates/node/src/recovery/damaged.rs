@@ -122,7 +122,7 @@ impl Damaged {
                 Err(Obstacle::Passing(reason)) => (reason, Duration::from_millis(PAUSE_MS)),
             };
             if self.opens && begun.elapsed() + pause > Duration::from_secs(TIMEOUT_S) {
-                log::warn!(reason = reason.as_str(); "nobody gives the state; starting with the damaged one");
+                log::warn!(reason = reason.as_str(); "no node can supply the state; starting with the damaged one");
                 return Ok(Recovered::NotNow);
             }
             if reason != logged {
@@ -134,11 +134,11 @@ impl Damaged {
                 );
             }
             let waiting =
-                format!("the database is damaged; waiting for a leader that gives the state: {reason}");
+                format!("the database is damaged; waiting for a leader to send the state: {reason}");
             logged = reason;
             with_extended_timeout(Phase::Waiting(waiting), reach.look_around(config, pause)).await;
             if !self.opens && begun.elapsed() > Duration::from_secs(TIMEOUT_S) {
-                log::info!("nobody gives the state; trying to open the damaged one again");
+                log::info!("no node can supply the state; trying to open the damaged one again");
                 return Ok(Recovered::NotNow);
             }
         }
@@ -164,7 +164,7 @@ impl Damaged {
         for address in reach.book.to_ask(Duration::ZERO, |_| true) {
             match ask(&reach.tls, &address, reach.asker, false).await {
                 Ok((offer, parts)) => {
-                    log::info!(from:% = offer.giver, mark:% = offer.mark; "the leader gives its state");
+                    log::info!(from:% = offer.giver, mark:% = offer.mark; "receiving the state from the leader");
                     return self.take(offer, parts, config).await;
                 }
                 Err(reason) => reasons.push(reason),

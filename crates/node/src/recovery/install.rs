@@ -22,11 +22,14 @@ pub fn batch(image: &LogImage, reached: LogId, offer: Offer, generation: u64) ->
     let Offer { mark, term, giver } = offer;
     for known in [image.mark, reached] {
         if mark.index < known.index || mark.index == known.index && mark != known {
-            return Err(format!("the state given ends at {mark}, and {known} was committed here before"));
+            return Err(format!("the received state ends at {mark}, and {known} was committed here before"));
         }
     }
     if mark.term > term {
-        return Err(format!("the state given ends at {mark}, and its giver leads in term {} only", term.0));
+        return Err(format!(
+            "the received state ends at {mark}, and its giver leads in term {} only",
+            term.0
+        ));
     }
     let found = image.hard;
     let adopts = found.term < term || found.term == term && found.vote.is_none();

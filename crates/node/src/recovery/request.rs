@@ -50,7 +50,7 @@ pub async fn ask(
     let (first, parts) =
         offered.await.map_err(|_| failed("no answer"))?.map_err(|status: tonic::Status| {
             match status.code() {
-                Code::Unimplemented => failed("its version of rusty-kv cannot give its state; upgrade it"),
+                Code::Unimplemented => failed("its version of rusty-kv cannot send its state; upgrade it"),
                 _ => failed(status.message()),
             }
         })?;

@@ -48,7 +48,7 @@ pub async fn serve_state(
     }
     let lasts = Duration::from_secs(if asks_only { RESERVED_S } else { GIVING_MAX_S });
     let turn = node.turns.take(to, Instant::now(), lasts).ok_or_else(|| {
-        not_executed(Reason::Busy, "another board is being given the state; this one is next")
+        not_executed(Reason::Busy, "another board is receiving the state; this one is next")
     })?;
     let offer = |mark| wire::RenewStateResponse {
         offer: Some(wire::renew_state_response::Offer {

@@ -51,7 +51,7 @@ pub async fn date(node: &Node) -> Result<u64, Error> {
         }
         if Instant::now() >= deadline {
             let message =
-                "the leader could not begin to count the time: fewer than a quorum of nodes answer it";
+                "the leader could not start the expiry clock: fewer than a quorum of nodes answer it";
             return Err(not_executed(Reason::TimedOut, message));
         }
         node.timekeeper.wake.notify_one();

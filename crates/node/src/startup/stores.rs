@@ -134,7 +134,7 @@ pub(super) fn with_advice(error: storage::Error) -> String {
 
 /// A random number for an id.
 pub fn random() -> Result<u64, String> {
-    getrandom::u64().map_err(|error| format!("the system gives no randomness: {error}"))
+    getrandom::u64().map_err(|error| format!("cannot get random bytes from the system: {error}"))
 }
 
 #[cfg(test)]
