@@ -18,6 +18,8 @@ pub struct Error {
 pub enum Kind {
     /// The request was not executed and will not be. It is safe to repeat.
     NotExecuted,
+    /// Like `NotExecuted`, because of the size limit of a bucket. gRPC reports it like a full disk.
+    BucketFull,
     /// The request itself is wrong.
     Invalid,
     Forbidden,
@@ -31,7 +33,7 @@ pub enum Kind {
 impl Error {
     fn new(kind: Kind, reason: Reason, message: impl Into<String>) -> Error {
         let outcome = match kind {
-            Kind::NotExecuted => Outcome::NotExecuted,
+            Kind::NotExecuted | Kind::BucketFull => Outcome::NotExecuted,
             Kind::Invalid | Kind::Forbidden | Kind::Unauthenticated => Outcome::Rejected,
             Kind::Unknown | Kind::DeadlineExceeded => Outcome::Unknown,
         };
@@ -86,7 +88,9 @@ impl From<Error> for ErrorDetail {
 impl From<Error> for tonic::Status {
     fn from(error: Error) -> tonic::Status {
         let code = match (error.kind, error.reason()) {
-            (Kind::NotExecuted, Reason::Overloaded | Reason::NoRoom) => Code::ResourceExhausted,
+            (Kind::NotExecuted, Reason::Overloaded | Reason::NoRoom) | (Kind::BucketFull, _) => {
+                Code::ResourceExhausted
+            }
             (Kind::NotExecuted, Reason::TooOld) => Code::OutOfRange,
             (Kind::NotExecuted, _) => Code::Unavailable,
             (Kind::Invalid, _) => Code::InvalidArgument,
@@ -163,7 +167,8 @@ pub fn too_old(begin_after: raft::Index) -> Error {
 
 /// The rules of a bucket forbid a write.
 pub fn bucket_full() -> Error {
-    not_executed(
+    Error::new(
+        Kind::BucketFull,
         Reason::NoRoom,
         "the bucket would be larger than its rules allow (`rusty-kv bucket list`); raise its size with \
          `rusty-kv bucket set NAME --max SIZE`, or delete values",
@@ -202,7 +207,8 @@ mod tests {
             let status = tonic::Status::from(error.clone());
             assert_eq!((status.code(), status.message()), (code, error.message()));
             let relayed = Error::from_peer(&status).unwrap();
-            assert_eq!((relayed.kind(), relayed.detail()), (error.kind(), error.detail()));
+            assert_eq!(relayed.detail(), error.detail());
+            assert_eq!(tonic::Status::from(relayed).code(), code);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Why an operation failed. Each protocol maps these errors to its own.
 
-use node::error::unreadable;
+use node::error::{Kind, unreadable};
 use proto::v1::Reason;
 use replica::state::{Meta, ObjectOutcome, Outcome};
 
@@ -57,6 +57,7 @@ impl From<node::Error> for Error {
     fn from(error: node::Error) -> Error {
         match error.reason() {
             Reason::ValueSize => Error::TooLarge(error),
+            _ if error.kind() == Kind::BucketFull => Error::BucketFull,
             _ => Error::Node(error),
         }
     }

@@ -77,6 +77,9 @@ async fn bucket_limit_applies_to_uploads_and_copies() {
     assert!(matches!(copy(&cluster, at, "loose", "cams/huge").await, Err(Error::TooLarge(_))));
 
     set_limit(WhenFull::Refuse).await;
+    // Rejected before the commit, but not as a full disk: FTP clients retry that.
+    assert!(matches!(cluster.write(at, "cams/huge", &huge).await, Err(Error::BucketFull)));
+    assert!(matches!(copy(&cluster, at, "loose", "cams/huge").await, Err(Error::BucketFull)));
     let most = vec![2; MAX_BYTES * 2 / 3];
     cluster.write(at, "cams/first", &most).await.unwrap();
     assert!(matches!(cluster.write(at, "cams/second", &most).await, Err(Error::BucketFull)));
