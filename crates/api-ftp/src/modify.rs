@@ -36,7 +36,13 @@ pub async fn rename(session: Arc<Session>, user: User, from: Path, to: Path) -> 
     // The delete needs no second read barrier. One that timed out would leave both names.
     let deleting = store.clone();
     match store.copy(&source, to.clone(), condition, about).await {
-        Err(Error::ConditionFalse(_)) => return Err(FtpError::new(550, "there is a file of the new name")),
+        Err(Error::ConditionFalse(_)) => {
+            return Err(FtpError::new(
+                550,
+                "a file with the new name already \
+                                        exists",
+            ));
+        }
         copied => session.note_own(&to, copied?, written),
     }
     match remove(&session, &deleting, from, Condition::Revision(source.record.modified)).await {

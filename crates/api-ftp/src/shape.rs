@@ -92,9 +92,12 @@ impl Shape {
         let broken_off = |why: &'static str| Err(FtpError::new(426, why));
         match self.part {
             Part::CompletePicture => Ok(wanted),
-            Part::Segments | Part::Scans(_) => broken_off("the picture has no end; nothing was stored"),
+            Part::Segments | Part::Scans(_) => {
+                broken_off("the picture is truncated (no end marker); nothing was stored")
+            }
             _ if !is_client_here => broken_off(
-                "the client was gone when its file ended; it may be incomplete, and was not stored",
+                "the client disconnected before the end of the transfer; the file may be incomplete, and \
+                 was not stored",
             ),
             _ if is_empty && wanted == Condition::Always => Ok(Condition::Absent),
             _ if is_empty => broken_off("the file is empty; nothing was stored"),

@@ -16,13 +16,13 @@ pub fn to_s3(error: Error) -> S3Error {
         Error::NoBucket(None) => s3_error!(NoSuchBucket, "{error}"),
         Error::NoUpload => s3_error!(NoSuchUpload, "{error}"),
         Error::ConditionFalse(_) | Error::SourceChanged => {
-            s3_error!(PreconditionFailed, "the object is not as demanded")
+            s3_error!(PreconditionFailed, "the object does not meet the precondition")
         }
         Error::BucketNotEmpty => {
             s3_error!(BucketNotEmpty, "the bucket has keys, of which S3 may not show all")
         }
         Error::BucketFull => {
-            no_space("the bucket would be larger than its rules allow; delete something, or allow it more")
+            no_space("the bucket would be larger than its rules allow; delete something, or raise its limit")
         }
         Error::BucketName(_) => s3_error!(InvalidBucketName, "{error}"),
         Error::KeptBucket | Error::NeedsBucket => s3_error!(InvalidRequest, "{error}"),
@@ -77,7 +77,7 @@ fn no_bucket(name: &str) -> S3Error {
 }
 
 fn outcome_unknown() -> S3Error {
-    s3_error!(InternalError, "the request may or may not have taken effect; look before you repeat it")
+    s3_error!(InternalError, "the request may or may not have taken effect; check before you retry")
 }
 
 /// An error with a code that `s3s` does not know.

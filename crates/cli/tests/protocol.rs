@@ -161,7 +161,7 @@ fn foreign_nodes_are_not_used() {
             .serve_with_incoming(tokio_stream::wrappers::TcpListenerStream::new(listener)),
     );
     let (_, stderr) = expect(user.run(&["--addr", &addr, "set", "k", "v"]), 5);
-    assert!(stderr.contains("no rusty-kv node"), "{stderr}");
+    assert!(stderr.contains("not a rusty-kv node"), "{stderr}");
 }
 
 #[test]

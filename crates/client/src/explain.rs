@@ -100,11 +100,7 @@ fn trouble(view: &ClusterView) -> Option<Trouble> {
         let waits: Vec<&str> = view.waits.iter().map(|wait| wait.text.as_str()).collect();
         let waits = if waits.is_empty() { String::new() } else { format!(": {}", waits.join("; ")) };
         let found = format!("no cluster is formed yet{waits}");
-        return Some(Trouble {
-            found,
-            next: "start the nodes that are awaited".into(),
-            reason: Reason::Unformed,
-        });
+        return Some(Trouble { found, next: "start the missing nodes".into(), reason: Reason::Unformed });
     }
     let found = format!(
         "found {all} node{}, {answering} answer{}",

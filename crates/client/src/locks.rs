@@ -117,7 +117,7 @@ impl Client {
     pub fn queue_for_lock(&self, name: &str, who: &str, lease: Duration) -> Result<LockQueue, Error> {
         let mut holder = [0; 16];
         getrandom::fill(&mut holder).map_err(|error| {
-            let message = format!("the system gives no random number to mark the lock with: {error}");
+            let message = format!("cannot generate a random id for the lock: {error}");
             Error::new(Kind::NotExecuted, message, "try again")
         })?;
         let request = TakeLockRequest {

@@ -46,15 +46,12 @@ pub struct Flag {
 /// The sections in the order of the sample file, with what each is about.
 pub static SECTIONS: [(&str, &str); 8] = [
     ("node", "This node."),
-    (
-        "cluster",
-        "The cluster it belongs to. Set peers or expect, not both; with neither a new node waits, pending.",
-    ),
-    ("network", "Where it listens."),
-    ("security", "Who is let in."),
-    ("timing", "How long it waits. Give all nodes of a cluster the same values."),
+    ("cluster", "Cluster membership. Set peers or expect, not both; with neither, a new node stays pending."),
+    ("network", "Listeners and discovery."),
+    ("security", "Access control."),
+    ("timing", "Timeouts. Use the same values on all nodes of a cluster."),
     ("storage", "Disk and memory."),
-    ("limits", "What one node carries at most at the same time."),
+    ("limits", "Concurrency limits per node."),
     ("log", "Logging."),
 ];
 
@@ -111,7 +108,7 @@ pub static NODE_NAME: Key = Key {
     default: Default::Otherwise { says: "the host's name", example: "\"pi1\"" },
     packaged: None,
     flag: Some(Flag { long: "name", value_name: "NAME" }),
-    doc: "What people call this node. Only for people: two nodes may share a name, their ids differ.",
+    doc: "Display name of this node. It need not be unique: nodes are identified by id.",
 };
 
 pub static DATA_DIR: Key = Key {
@@ -127,9 +124,8 @@ pub static DATA_DIR: Key = Key {
     },
     packaged: Some("\"/var/lib/rusty-kv\""),
     flag: Some(Flag { long: "data-dir", value_name: "D" }),
-    doc: "Where everything durable lies. A directory belongs to one node for ever; never copy one to a \
-          second node. \
-          A relative path starts at the working directory.",
+    doc: "Directory for all persistent data. It belongs to one node permanently; never copy it to another \
+          node. A relative path is resolved from the working directory.",
 };
 
 pub static BOARD: Key = Key {
@@ -176,9 +172,8 @@ pub static PEERS: Key = Key {
     default: Default::Fixed("[]"),
     packaged: None,
     flag: Some(Flag { long: "peers", value_name: "LIST" }),
-    doc: "All the other nodes, without this one: a cluster is formed of exactly these and this node, over \
-          these \
-          addresses, without mDNS. At most 6. For networks without multicast and for several nodes on one \
+    doc: "Addresses of all other nodes, excluding this one. Exactly these nodes and this one form a \
+          cluster, without mDNS. At most 6. For networks without multicast and for several nodes on one \
           machine.",
 };
 
@@ -188,9 +183,8 @@ pub static EXPECT: Key = Key {
     default: Default::Otherwise { says: "not set", example: "3" },
     packaged: None,
     flag: Some(Flag { long: "expect", value_name: "N" }),
-    doc: "Form a cluster of exactly this many nodes, this one included, that find each other by mDNS. Give \
-          it to each \
-          of them. Read only by a node that belongs to no cluster yet.",
+    doc: "Form a cluster of exactly this many nodes, this one included, that find each other by mDNS. Set \
+          it on each of them. Ignored once the node belongs to a cluster.",
 };
 
 pub static INTERFACES: Key = Key {
@@ -202,10 +196,9 @@ pub static INTERFACES: Key = Key {
     default: Default::Fixed("[]"),
     packaged: None,
     flag: Some(Flag { long: "interface", value_name: "NAME" }),
-    doc: "Where mDNS announces this node and looks for others. Empty: every interface that looks like a LAN, \
-          so neither \
-          loopback nor those of containers. \"lo\" alone keeps the node on this machine: it also listens \
-          there only.",
+    doc: "Interfaces on which mDNS announces this node and discovers others. Empty: all LAN interfaces, \
+          excluding loopback and container interfaces. \"lo\" alone restricts both discovery and listening \
+          to this machine.",
 };
 
 pub static MDNS: Key = Key {
@@ -214,7 +207,7 @@ pub static MDNS: Key = Key {
     default: Default::Fixed("true"),
     packaged: None,
     flag: None,
-    doc: "Announce this node by mDNS, and find others. expect needs it; with peers it is off in any case.",
+    doc: "Announce this node by mDNS, and find others. Required by expect; always off with peers.",
 };
 
 /// Where to listen, or nowhere.
@@ -239,9 +232,9 @@ pub static HTTP: Key = Key {
     default: Default::Fixed("\"\""),
     packaged: Some("\"0.0.0.0:50080\""),
     flag: Some(Flag { long: "http", value_name: "ADDRESS" }),
-    doc: "Where this node answers cameras, browsers, backup programs and everything else that speaks HTTP or \
-          S3, by http and https on the same port. Nobody is served without an access key, and there is none \
-          until `rusty-kv key new` makes one. Empty: nowhere.",
+    doc: "Listen address for HTTP and S3 clients (cameras, browsers, backup programs), with http and https \
+          on the same port. Clients need an access key; none exists until `rusty-kv key new` creates one. \
+          Empty: disabled.",
 };
 
 pub static FTP: Key = Key {
@@ -257,9 +250,9 @@ pub static FTP: Key = Key {
     default: Default::Fixed("\"\""),
     packaged: None,
     flag: Some(Flag { long: "ftp", value_name: "ADDRESS" }),
-    doc: "Where this node answers cameras that speak only FTP, for example 0.0.0.0:50021. They log in with \
-          an access key, whose secret crosses the network in clear: beyond this machine, only access keys \
-          made with --allow-http are let in. Empty: nowhere.",
+    doc: "Listen address for cameras that support only FTP, for example 0.0.0.0:50021. They log in with an \
+          access key, whose secret crosses the network unencrypted, so other machines can use only access \
+          keys created with --allow-http. Empty: disabled.",
 };
 
 pub static FTP_PASSIVE_PORTS: Key = Key {
@@ -271,7 +264,7 @@ pub static FTP_PASSIVE_PORTS: Key = Key {
     default: Default::Fixed("\"50100-50199\""),
     packaged: None,
     flag: None,
-    doc: "Where FTP clients connect for each file and each listing. A firewall has to let them through, too.",
+    doc: "Ports for passive FTP data connections (files and listings). Open them in the firewall too.",
 };
 
 pub static INSECURE: Key = Key {
@@ -280,10 +273,9 @@ pub static INSECURE: Key = Key {
     default: Default::Fixed("false"),
     packaged: None,
     flag: Some(Flag { long: "insecure", value_name: "" }),
-    doc: "Listen beyond this machine as a member of an open cluster, without encryption and without asking \
-          who connects: whoever reaches \
-          the port can then read, change and delete everything. A closed cluster, made by `rusty-kv cluster \
-          create`, does not need it.",
+    doc: "Accept connections from other machines in an open cluster, without encryption or authentication: \
+          anyone who can reach the port can then read, change and delete everything. A closed cluster, made \
+          by `rusty-kv cluster create`, does not need it.",
 };
 
 pub static HEARTBEAT_MS: Key = Key {
@@ -292,7 +284,7 @@ pub static HEARTBEAT_MS: Key = Key {
     default: Default::Fixed("50"),
     packaged: Some("200"),
     flag: Some(Flag { long: "heartbeat-ms", value_name: "MS" }),
-    doc: "How often a leader shows that it lives.",
+    doc: "Interval between the leader's heartbeats.",
 };
 
 pub static ELECTION_MIN_MS: Key = Key {
@@ -301,10 +293,9 @@ pub static ELECTION_MIN_MS: Key = Key {
     default: Default::Fixed("150"),
     packaged: Some("1000"),
     flag: Some(Flag { long: "election-ms", value_name: "MIN-MAX" }),
-    doc: "A node that hears no leader asks for votes after a random time between election_min_ms and \
-          election_max_ms. \
-          The lower end is at least twice the heartbeat. Cards that stall and Wi-Fi need the longer values \
-          of the packaged file.",
+    doc: "Election timeout: a node that hears from no leader starts an election after a random time between \
+          election_min_ms and election_max_ms. The minimum must be at least twice the heartbeat. Slow SD \
+          cards and Wi-Fi need the longer values of the packaged file.",
 };
 
 pub static ELECTION_MAX_MS: Key = Key {
@@ -313,8 +304,8 @@ pub static ELECTION_MAX_MS: Key = Key {
     default: Default::Fixed("300"),
     packaged: Some("2000"),
     flag: Some(Flag { long: "election-ms", value_name: "MIN-MAX" }),
-    doc: "The upper end, at least 1.2 times the lower: the spread keeps two nodes from asking at the same \
-          time.",
+    doc: "Maximum election timeout, at least 1.2 times the minimum: the spread keeps two nodes from \
+          starting an election at the same time.",
 };
 
 pub static DISK_STALL_MS: Key = Key {
@@ -334,8 +325,7 @@ pub static LOW_MARK_MIB: Key = Key {
     packaged: None,
     flag: None,
     doc: "Below this much free space on the data disk, writes and uploads are refused for lack of space; \
-          deletes go on. \
-          0: the larger of 512 MiB and 5 % of the disk, less on small disks.",
+          deletes still work. 0: the larger of 512 MiB and 5 % of the disk, less on small disks.",
 };
 
 pub static LOG_KEEP_MIB: Key = Key {
@@ -344,8 +334,8 @@ pub static LOG_KEEP_MIB: Key = Key {
     default: Default::Fixed("256"),
     packaged: None,
     flag: None,
-    doc: "Log kept although the state no longer needs it. A node that was off catches up from it; one that \
-          missed more is sent the whole state. It is never more than a sixteenth of the disk.",
+    doc: "How much of the Raft log is kept after it has been applied. A node that was off catches up from \
+          it; one that missed more is sent the whole state. It is never more than a sixteenth of the disk.",
 };
 
 pub static LOG_KEEP_ENTRIES: Key = Key {
@@ -381,7 +371,7 @@ pub static MAX_REQUESTS_QUEUED: Key = Key {
     default: Default::Fixed("1024"),
     packaged: None,
     flag: None,
-    doc: "Requests that wait for their turn. One more is answered \"overloaded\".",
+    doc: "Maximum number of queued requests. Further ones are rejected as \"overloaded\".",
 };
 
 pub static MAX_UPLOADS: Key = Key {
@@ -390,7 +380,7 @@ pub static MAX_UPLOADS: Key = Key {
     default: Default::Fixed("8"),
     packaged: None,
     flag: None,
-    doc: "Large values on their way in. One more is answered \"overloaded\".",
+    doc: "Maximum number of concurrent uploads of large values. Further ones are rejected as \"overloaded\".",
 };
 
 pub static MAX_STREAMS_PER_CONNECTION: Key = Key {
@@ -399,7 +389,7 @@ pub static MAX_STREAMS_PER_CONNECTION: Key = Key {
     default: Default::Fixed("256"),
     packaged: None,
     flag: None,
-    doc: "Calls that one connection has open. Further ones wait in the client.",
+    doc: "Maximum number of concurrent calls per connection. Further ones wait in the client.",
 };
 
 pub static MAX_CONNECTIONS: Key = Key {
@@ -408,7 +398,8 @@ pub static MAX_CONNECTIONS: Key = Key {
     default: Default::Fixed("1024"),
     packaged: None,
     flag: None,
-    doc: "Open connections of clients; other nodes have a separate limit. One more is closed at once.",
+    doc: "Maximum number of client connections; other nodes have a separate limit. Further ones are closed \
+          at once.",
 };
 
 pub static MAX_CONNECTIONS_PER_ADDRESS: Key = Key {
@@ -417,9 +408,8 @@ pub static MAX_CONNECTIONS_PER_ADDRESS: Key = Key {
     default: Default::Fixed("64"),
     packaged: None,
     flag: None,
-    doc: "Open connections of clients from one address, in a closed cluster. One more is closed at once. \
-          Other nodes, and this machine itself, \
-          are not counted.",
+    doc: "Maximum number of client connections from one address, in a closed cluster. Further ones are \
+          closed at once. Other nodes, and this machine itself, are not counted.",
 };
 
 pub static COLLECT_MINUTES: Key = Key {
@@ -428,9 +418,8 @@ pub static COLLECT_MINUTES: Key = Key {
     default: Default::Fixed("10"),
     packaged: None,
     flag: None,
-    doc: "Between two collections of large values that no key names any more. Whoever uploads just then has \
-          to send again. \
-          0: one second.",
+    doc: "Interval between garbage collections of unreferenced large values. An upload that overlaps one \
+          has to be sent again. 0: one second.",
 };
 
 pub static LOG_LEVEL: Key = Key {
@@ -439,8 +428,7 @@ pub static LOG_LEVEL: Key = Key {
     default: Default::Fixed("\"info\""),
     packaged: None,
     flag: Some(Flag { long: "log-level", value_name: "LEVEL" }),
-    doc: "How much is logged. The environment variable RUST_LOG, where set, has the last word, also for \
-          single modules.",
+    doc: "Log level. The environment variable RUST_LOG overrides it, and can set levels per module.",
 };
 
 impl Key {

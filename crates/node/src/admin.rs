@@ -76,5 +76,5 @@ fn why_not_stop(now: &EngineStatus, me: NodeId, id: NodeId) -> Option<String> {
     };
     let survives = now.membership.has_quorum(|other| other != id && fit(other));
     (now.membership.is_voter(id) && !survives)
-        .then(|| "the other voters that are up and caught up are no quorum".into())
+        .then(|| "the other voters that are up and caught up are not a quorum".into())
 }

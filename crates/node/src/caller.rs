@@ -62,18 +62,20 @@ impl Caller {
             // services.
             Proven::Node(_) if needed == Role::Read && key.is_none() => Ok(()),
             Proven::Node(_) => Err(forbidden(
-                "a node's certificate is for speaking to nodes; `rusty-kv login TOKEN` gives a client's",
+                "a node certificate is valid only between nodes; get a client certificate with `rusty-kv \
+                 login TOKEN`",
             )),
             Proven::Client { grant, .. } if grant.allows(needed, key) => Ok(()),
             Proven::Client { grant, .. } if grant.allows(needed, None) || grant.role >= needed => {
                 Err(forbidden(format!(
-                    "this login is bound to keys that begin with \"{0}\"; `rusty-kv list {0}` shows them",
+                    "this login is bound to keys that begin with \"{0}\"; use only keys or prefixes that \
+                     begin with it",
                     grant.prefix.escape_ascii()
                 )))
             }
             Proven::Client { .. } => Err(forbidden(format!(
                 "this needs the role {}: on a board `sudo rusty-kv token new --client --role {}` prints the \
-                 line to type here",
+                 login command to run here",
                 name(needed),
                 name(needed)
             ))),
@@ -97,9 +99,7 @@ impl Caller {
             Proven::Node(proven) => {
                 Err(rejected(Reason::Permission, format!("node {proven} speaks for node {id}")))
             }
-            _ => {
-                Err(rejected(Reason::Permission, "only nodes with a certificate of this cluster speak here"))
-            }
+            _ => Err(rejected(Reason::Permission, "this call requires a node certificate of this cluster")),
         }
     }
 
@@ -109,7 +109,7 @@ impl Caller {
             Proven::Local => Ok(()),
             _ => Err(rejected(
                 Reason::LocalOnly,
-                "this is asked over the node's own socket: run it as root on the board",
+                "this request is accepted only on the node's local socket: run it as root on the board",
             )),
         }
     }

@@ -259,7 +259,9 @@ impl raft_server::Raft for RaftService {
                     .into());
                 }
                 None => {
-                    return Err(not_executed(Reason::Truncated, "the transfer ended before its end").into());
+                    return Err(
+                        not_executed(Reason::Truncated, "the transfer ended before its end marker").into()
+                    );
                 }
             }
         }
@@ -432,7 +434,7 @@ async fn listen(node: &Node, from: NodeId, mut frames: Streaming<wire::PeerFrame
             .map(|message| crate::convert::message_from_wire(from, node.id, message))
             .collect();
         let parsed = parsed
-            .inspect_err(|error| log::warn!(peer:% = from, error:%; "a peer sent what no peer sends"))
+            .inspect_err(|error| log::warn!(peer:% = from, error:%; "a peer sent an invalid message"))
             .map_err(malformed)?;
         node.book.contact(from);
         member.engine.inbox().deliver(parsed);
@@ -445,7 +447,7 @@ async fn next_part(
 ) -> Result<Option<wire::push_blob_request::Part>, Status> {
     let next = timeout(Duration::from_millis(CHUNK_TIMEOUT_MS), parts.message()).await;
     Ok(next
-        .map_err(|_| not_executed(Reason::TooSlow, "the transfer stood still for too long"))??
+        .map_err(|_| not_executed(Reason::TooSlow, "the transfer stalled for too long"))??
         .and_then(|request| request.part))
 }
 

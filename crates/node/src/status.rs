@@ -140,7 +140,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
             response.waits_for.clear();
         } else if response.waits_for.is_empty() {
             response.waits_for =
-                "a leader: an election is running, or fewer than a quorum of nodes are up".into();
+                "a leader (an election is running, or fewer than a quorum of nodes are up)".into();
         }
     }
     response
@@ -171,8 +171,8 @@ fn bucket(bucket: Bucket) -> Option<wire::BucketStatus> {
 fn change_in_progress(membership: &Membership, changing: bool) -> String {
     match (membership.is_joint(), changing) {
         (true, _) => {
-            "voters are being changed: both the old and the new ones must agree to every write until the new \
-             ones have everything"
+            "voters are being changed: both the old and the new ones must agree to every write until the \
+             new ones have caught up"
                 .into()
         }
         (false, true) => "a change waits for its commit".into(),

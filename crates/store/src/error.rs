@@ -34,7 +34,7 @@ pub enum Error {
     /// With the naming rule that it breaks.
     #[error("a bucket cannot have this name: {0}")]
     BucketName(&'static str),
-    #[error("the bucket kept has what people want to keep; no rule deletes there")]
+    #[error("the bucket `kept` is for files that users chose to keep; it cannot have deletion rules")]
     KeptBucket,
     /// The limit on buckets, access keys or multipart uploads is reached.
     #[error("the cluster has the maximum number of these")]

@@ -272,7 +272,7 @@ fn remove(controller: &mut Controller<'_>) {
     controller.play("doctor", &[]).assert_failure(&["is unreachable"]);
     controller
         .play("remove_node", &["-e", "node=pi2", "-e", "sure=true"])
-        .assert_failure(&["only 1 of 2 voters would get on", "pi3"]);
+        .assert_failure(&["only 1 of 2 voters would be working", "pi3"]);
     controller.play("remove_node", &["-e", "node=pi3"]).assert_failure(&["one of 3 voters", "-e sure=true"]);
     controller.play("remove_node", &["-e", "node=pi3", "-e", "sure=true"]).assert_success();
     assert_eq!(voters(&controller.boards[0]), ["pi1", "pi2"]);

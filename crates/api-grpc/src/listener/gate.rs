@@ -118,7 +118,7 @@ impl<S> Gated<S> {
         };
         let open_stream = activity.begin(streams_max);
         let open_stream = open_stream.ok_or_else(|| {
-            not_executed(Reason::Overloaded, "more streams than somebody without a login may have")
+            not_executed(Reason::Overloaded, "too many streams for an unauthenticated client")
         })?;
         let rate = (!SILENT.iter().any(|silent| path.starts_with(silent))).then_some(Rate::LEAST);
         let of_node = matches!(caller.proven, Proven::Node(_)) || path.starts_with(PEERS);
@@ -147,7 +147,7 @@ fn may_pass(caller: &Caller, path: &str) -> Result<(), Status> {
 }
 
 fn only_nodes() -> Status {
-    rejected(Reason::Permission, "only nodes with a certificate of this cluster speak here").into()
+    rejected(Reason::Permission, "this call requires a node certificate of this cluster").into()
 }
 
 #[cfg(test)]

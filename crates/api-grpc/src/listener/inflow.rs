@@ -139,7 +139,7 @@ where
                 if !inflow.hold(partial + bytes.len()) {
                     let full = not_executed(
                         Reason::Overloaded,
-                        "too much is on its way in to this node; try again, or another node",
+                        "this node is receiving too much data; try again, or another node",
                     );
                     return Poll::Ready(Some(Err(full.into())));
                 }

@@ -93,7 +93,7 @@ pub async fn bind_with_retry(listen: Listen, port: u16) -> io::Result<Vec<TcpLis
             return bound;
         }
         if !std::mem::replace(&mut is_logged, true) {
-            log::warn!(port; "an outgoing connection of this machine has the port; waiting for its end");
+            log::warn!(port; "an outgoing connection of this machine uses the port; waiting for it to close");
         }
         tokio::time::sleep(Duration::from_millis(PORT_PAUSE_MS)).await;
     }

@@ -103,7 +103,10 @@ fn wanted(request: wire::TakeLockRequest) -> Result<Lock, Error> {
     let holder = <[u8; 16]>::try_from(&request.holder[..])
         .map_err(|_| malformed("the holder of a lock is named by 16 random bytes".into()))?;
     if request.who.len() > LOCK_WHO_MAX_BYTES {
-        return Err(malformed(format!("who holds the lock is said in at most {LOCK_WHO_MAX_BYTES} bytes")));
+        return Err(malformed(format!(
+            "the description of a lock's holder has at most {LOCK_WHO_MAX_BYTES} \
+                                      bytes"
+        )));
     }
     let silence_s = if request.lease_s == 0 { LEASE_DEFAULT_S } else { request.lease_s };
     if !(LEASE_MIN_S..=LEASE_MAX_S).contains(&silence_s) {

@@ -27,7 +27,7 @@ fn condition(condition: wire::transact_request::Condition) -> Result<(Key, Check
         Some(Must::Absent(false)) => Check::Present,
         Some(Must::Revision(revision)) => Check::Revision(revision),
         Some(Must::Value(value)) => Check::Value(value.into()),
-        None => return Err(rejected(Reason::Malformed, "a condition does not say what must hold").into()),
+        None => return Err(rejected(Reason::Malformed, "a condition has no check").into()),
     };
     Ok((messages::key(&condition.key)?, check))
 }
@@ -39,7 +39,7 @@ fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite
             TransactionWrite::Put { value: value.into(), expires }
         }
         None if write.ttl_s > 0 => {
-            return Err(rejected(Reason::Malformed, "only a value can have a time to live, no delete").into());
+            return Err(rejected(Reason::Malformed, "a delete cannot have a time to live").into());
         }
         None => TransactionWrite::Delete,
     };

@@ -184,7 +184,7 @@ async fn not_logged_in(keyring: &Keyring, client: Client) -> Result<PageError, P
 }
 
 fn foreign() -> PageError {
-    PageError::new(Why::Forbidden, "a page of somebody else may not change anything here")
+    PageError::new(Why::Forbidden, "cross-origin requests may not change anything")
 }
 
 fn use_https() -> PageError {

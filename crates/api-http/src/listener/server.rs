@@ -117,7 +117,7 @@ impl Server {
             return Ok(text_response(StatusCode::OK, WELCOME));
         }
         if !reads && is_from_foreign_page(request.headers()) {
-            return Err(s3_error!(AccessDenied, "a page of somebody else may not change anything here"));
+            return Err(s3_error!(AccessDenied, "cross-origin requests may not change anything"));
         }
         let Some((id, secret)) = password else { return self.show(client, request).await };
         let keyring = self.store.keyring().await.map_err(to_s3)?;
@@ -145,8 +145,8 @@ impl Server {
         }
         Err(s3_error!(
             AccessDenied,
-            "nobody is served before there is an access key; `sudo rusty-kv key new NAME` on a board \
-             makes one"
+            "requests are refused until an access key exists; `sudo rusty-kv key new NAME` on a board makes \
+             one"
         ))
     }
 

@@ -47,7 +47,7 @@ impl PageError {
     }
 
     pub fn wrong() -> PageError {
-        PageError::new(Why::Wrong, "this call lacks something, or is not known; reload the page")
+        PageError::new(Why::Wrong, "this request is incomplete or unknown; reload the page")
     }
 
     pub fn gone() -> PageError {
@@ -109,7 +109,7 @@ impl From<node::Error> for PageError {
 }
 
 pub fn busy() -> S3Error {
-    s3_error!(SlowDown, "this board has too much to do; try again")
+    s3_error!(SlowDown, "this board is overloaded; try again")
 }
 
 #[cfg(test)]

@@ -36,7 +36,13 @@ pub async fn answer(
             damage::refuse(&mut request).await?;
             None
         }
-        _ => return Err(s3_error!(MethodNotAllowed, "there are GET, HEAD, PUT, POST and DELETE")),
+        _ => {
+            return Err(s3_error!(
+                MethodNotAllowed,
+                "the supported methods are GET, HEAD, PUT, POST and \
+                                        DELETE"
+            ));
+        }
     };
     request.extensions_mut().insert(store);
     let Some(picture) = latest else { return s3::call(s3, request).await };

@@ -42,7 +42,7 @@ pub async fn explain_folder(store: &Handle, uri: &Uri) -> Result<(), S3Error> {
     match is_folder.await.map_err(to_s3)? {
         true => Err(s3_error!(
             NoSuchKey,
-            "this is a folder and no file; {}latest shows its newest picture",
+            "this is a folder, not a file; {}latest shows its newest picture",
             uri.path()
         )),
         false => Ok(()),

@@ -85,7 +85,7 @@ impl S3Access for Gate {
 /// The key of an object. Whatever its name contains is plain text, `../` and empty segments too.
 pub fn object_key(bucket: &str, name: &str) -> S3Result<Key> {
     if name.is_empty() {
-        return Err(s3_error!(InvalidArgument, "the key of an object is not empty"));
+        return Err(s3_error!(InvalidArgument, "the key of an object must not be empty"));
     }
     if name.len() > OBJECT_KEY_MAX_BYTES {
         return Err(s3_error!(KeyTooLongError, "a key has at most {OBJECT_KEY_MAX_BYTES} bytes"));
@@ -101,7 +101,7 @@ pub fn may(store: &Handle, access: Access, key: &Key) -> S3Result<()> {
 pub fn no_version(id: Option<&str>) -> S3Result<()> {
     match id {
         None | Some("" | "null") => Ok(()),
-        Some(_) => Err(s3_error!(NoSuchVersion, "there are no versions here")),
+        Some(_) => Err(s3_error!(NoSuchVersion, "versioning is not supported")),
     }
 }
 

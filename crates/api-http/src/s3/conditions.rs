@@ -127,7 +127,7 @@ pub fn etags(headers: &HeaderMap, name: &str) -> S3Result<Option<Vec<ETagConditi
         });
         for item in items.map(<[u8]>::trim_ascii).filter(|item| !item.is_empty()) {
             let item = ETagCondition::parse_http_header(item)
-                .map_err(|_| s3_error!(InvalidArgument, "the header {name} is no list of ETags"))?;
+                .map_err(|_| s3_error!(InvalidArgument, "the header {name} is not a list of ETags"))?;
             listed.push(item);
         }
     }

@@ -80,7 +80,7 @@ pub async fn source(store: &Handle, from: &Key, to: &Key, conditions: &Condition
     let source = source.ok_or_else(|| s3_error!(NoSuchKey, "there is no object to copy"))?;
     match conditions.judge(&etag(&source.record), written(source.record.about.as_ref())) {
         Verdict::Fine => Ok(source),
-        _ => Err(s3_error!(PreconditionFailed, "the object to copy is not as demanded")),
+        _ => Err(s3_error!(PreconditionFailed, "the object to copy does not meet the precondition")),
     }
 }
 

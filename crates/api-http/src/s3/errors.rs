@@ -10,7 +10,7 @@ const ERROR_MAX_BYTES: usize = 4 << 10;
 /// What the errors mean that `s3s` makes without a message.
 const MEANINGS: [(&str, &str); 11] = [
     ("SignatureDoesNotMatch", "the secret is wrong, or the request was changed on its way"),
-    ("InvalidRange", "the object has no such bytes"),
+    ("InvalidRange", "the range is outside the object"),
     ("InvalidBucketName", "a bucket cannot have this name: it has 3 to 63 characters of a-z, 0-9, . and -"),
     ("InvalidURI", "the URL cannot be read"),
     ("KeyTooLongError", "the key of the object is too long"),
@@ -19,7 +19,7 @@ const MEANINGS: [(&str, &str); 11] = [
     ("MalformedXML", "the body is not the XML that this call needs"),
     ("MissingRequestBodyError", "this call needs a body"),
     ("MaxMessageLengthExceeded", "the body is too long for this call"),
-    ("InternalError", "the request may or may not have taken effect; look before you repeat it"),
+    ("InternalError", "the request may or may not have taken effect; check before you retry"),
 ];
 
 /// Gives an error a message if it has none: `aws` and others would call it unknown.
@@ -62,7 +62,7 @@ pub fn broken_body(error: &StdError) -> S3Error {
     } else if text.contains("SignatureMismatch") {
         s3_error!(SignatureDoesNotMatch, "the bytes received do not have the signature sent")
     } else {
-        s3_error!(IncompleteBody, "the body broke off, or is not as long or not in such chunks as announced")
+        s3_error!(IncompleteBody, "the body is truncated, or its length or chunks are not as announced")
     }
 }
 

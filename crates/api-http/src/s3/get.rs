@@ -172,7 +172,13 @@ async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S
     match Conditions::of(wanted.headers, "")?.judge(&etag, written) {
         Verdict::Fine => {}
         Verdict::NotModified => return Err(not_modified(&etag)),
-        Verdict::Failed => return Err(s3_error!(PreconditionFailed, "the object is not as demanded")),
+        Verdict::Failed => {
+            return Err(s3_error!(
+                PreconditionFailed,
+                "the object does not meet the \
+                                        precondition"
+            ));
+        }
     }
     let range = wanted.range.filter(|_| goes_on(wanted.headers, &etag));
     let (span, parts) = match wanted.part {

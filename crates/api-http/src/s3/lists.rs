@@ -98,7 +98,7 @@ pub async fn second_version(
 pub fn items_max(asked: Option<i32>) -> S3Result<i32> {
     match asked.unwrap_or(PAGE_ITEMS_MAX) {
         asked @ 0.. => Ok(asked.min(PAGE_ITEMS_MAX)),
-        _ => Err(s3_error!(InvalidArgument, "the length of a page is not negative")),
+        _ => Err(s3_error!(InvalidArgument, "the page size must not be negative")),
     }
 }
 

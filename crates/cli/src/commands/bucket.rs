@@ -93,7 +93,7 @@ pub async fn set(args: SetBucket, settings: &Settings, console: &Console) -> Res
         let result = if has_changed { "done" } else { "unchanged" };
         console.object(&json!({"result": result, "name": name}))?;
     }
-    let now = if has_changed { "has these rules now" } else { "had these rules already" };
+    let now = if has_changed { "has new rules" } else { "had these rules already" };
     console.message(&format!("{name} {now}; `rusty-kv bucket list` shows them"));
     Ok(Exit::Done)
 }

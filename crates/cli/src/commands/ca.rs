@@ -209,7 +209,9 @@ fn standing(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String
         Some(status) if status.authorities != wanted.authorities => {
             "is not up to date yet; check again in a few seconds".into()
         }
-        Some(status) => format!("trusts them, shows {}…", short(&status.shown_authority)),
+        Some(status) => {
+            format!("trusts these authorities; its certificate is from {}…", short(&status.shown_authority))
+        }
     }
 }
 

@@ -316,7 +316,7 @@ async fn run(name: &str, data_dir: Option<&Path>, console: &Console) -> Result<E
         .expect("waiting for a program does not panic");
     let ended = ended.map_err(|error| Error::file(format!("cannot run {}", program.display()), error))?;
     match ended.code() {
-        Some(0) => console.message("rusty-kvd has done its work; start the node of this machine now"),
+        Some(0) => console.message("rusty-kvd finished the recovery; start the node on this machine now"),
         Some(code) => console.warn(&format!("rusty-kv: rusty-kvd exited with code {code}")),
         None => console.warn("rusty-kv: rusty-kvd was killed"),
     }

@@ -439,7 +439,7 @@ fn failure(status: &Status) -> NodeError {
         Reason::Removed => NodeError::Foreign(fault.reason, fault.message),
         Reason::ProtocolVersion => NodeError::Foreign(
             fault.reason,
-            format!("is no rusty-kv node this version can talk to ({})", fault.message),
+            format!("is not a rusty-kv node this version can talk to ({})", fault.message),
         ),
         _ => unreachable(&dial::cause(status), fault.message),
     }
@@ -459,13 +459,13 @@ fn unreachable(cause: &Cause, why: String) -> NodeError {
         // An unrelated server looks the same as a node whose cluster has replaced its authority since this
         // login was last used.
         Cause::Untrusted(_) => {
-            let text = "it does not prove to be a node of the cluster of this login, or that cluster has \
-                        rotated its authority since";
+            let text = "its certificate is not from this login's cluster, or that cluster has rotated its \
+                        authority since";
             NodeError::LockedOut(text.into())
         }
         Cause::Refused(_) => {
-            let text = "it does not accept this login, which may have ended or be of an authority that the \
-                        cluster has given up";
+            let text = "it does not accept this login, which may have expired or come from an authority \
+                        that the cluster no longer trusts";
             NodeError::LockedOut(text.into())
         }
         Cause::NoAnswer | Cause::NoCertificate | Cause::Other(_) => NodeError::Unreachable(why),

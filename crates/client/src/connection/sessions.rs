@@ -77,7 +77,7 @@ impl Sessions {
         let id = getrandom::u64().map_err(|error| {
             Error::new(
                 Kind::NotExecuted,
-                format!("the system gives no random number to mark the write with: {error}"),
+                format!("cannot generate a random id for the write: {error}"),
                 "try again",
             )
         })?;

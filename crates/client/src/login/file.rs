@@ -293,7 +293,7 @@ impl Logins {
 fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     let shown = path.display();
     let unreadable = |error: io::Error| {
-        let next = "make it yours again, or delete it and log in again: `rusty-kv login TOKEN`";
+        let next = "fix its ownership, or delete it and log in again: `rusty-kv login TOKEN`";
         Error::new(Kind::File, format!("cannot read the login {shown}: {error}"), next)
     };
     let damaged = |why: &str| {

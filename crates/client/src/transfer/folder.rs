@@ -167,7 +167,7 @@ impl Folder {
             directory = opened.map_err(|error| match error {
                 Errno::NOTDIR | Errno::LOOP => io::Error::new(
                     ErrorKind::NotADirectory,
-                    format!("{} is no folder there", Path::new(name).display()),
+                    format!("{} is not a folder", Path::new(name).display()),
                 ),
                 error => error.into(),
             })?;

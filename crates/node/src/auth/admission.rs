@@ -71,11 +71,11 @@ pub async fn admit(
     let (Proven::Unauthenticated { exporter }, Some(remote)) = (&caller.proven, caller.remote) else {
         return Err(rejected(
             Reason::Malformed,
-            "only who has no certificate yet asks to be let in, over TLS",
+            "admission requires a TLS connection without a client certificate",
         ));
     };
     if request.csr.len() > CSR_MAX_BYTES {
-        return Err(rejected(Reason::Malformed, "a request for a certificate is not so large"));
+        return Err(rejected(Reason::Malformed, "the certificate request is too large"));
     }
     let proven = || -> Result<Option<TokenRecord>, Error> {
         let (id, proof): (Result<[u8; 8], _>, Result<[u8; 32], _>) =
@@ -134,7 +134,7 @@ pub async fn admit(
         (Some(Applicant::Client(_)), TokenGrant::Node) => Err(not_admitted(
             "this token is for boards; clients need one of `rusty-kv token new --client --role ROLE`",
         )),
-        (None, _) => Err(rejected(Reason::Malformed, "nobody who could be let in")),
+        (None, _) => Err(rejected(Reason::Malformed, "the applicant is neither a board nor a client")),
     }
 }
 
@@ -146,8 +146,7 @@ async fn admit_node(
     csr: &[u8],
     from: IpAddr,
 ) -> Result<wire::AdmitResponse, Error> {
-    let me =
-        applicant.me.ok_or_else(|| rejected(Reason::Malformed, "a board that does not say who it is"))?;
+    let me = applicant.me.ok_or_else(|| rejected(Reason::Malformed, "the board did not identify itself"))?;
     let me = crate::convert::identity_from_wire(me)
         .map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
     if me.protocol_version != PROTOCOL_VERSION {
@@ -197,7 +196,7 @@ async fn admit_node(
 /// Issues a new certificate to a node or client that already has one.
 pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire::Certificate, Error> {
     if csr.len() > CSR_MAX_BYTES {
-        return Err(rejected(Reason::Malformed, "a request for a certificate is not so large"));
+        return Err(rejected(Reason::Malformed, "the certificate request is too large"));
     }
     let signer = signer_for_others(node)?;
     let (who, life_s) = match &caller.proven {

@@ -76,9 +76,9 @@ pub async fn create(
         return Err(rejected(
             Reason::OtherCluster,
             format!(
-                "this board's disk has forgotten what a node held here, and a new cluster would delete the \
-                 files that are left of it. Enter the old one with \
-                 `rusty-kv cluster join TOKEN`; to start over anyway, stop the node and move {} away",
+                "this board's disk has lost the state of its previous node, and a new cluster would delete \
+                 the remaining files. Join the old cluster with `rusty-kv cluster join TOKEN`; to start \
+                 over anyway, stop the node and move {} away",
                 node.config.data_dir.display()
             ),
         ));

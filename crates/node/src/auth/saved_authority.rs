@@ -71,8 +71,15 @@ pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Er
 
 impl SavedAuthority {
     pub fn parse(saved: wire::SavedAuthority) -> Result<SavedAuthority, Error> {
-        let malformed =
-            |error: trust::Error| rejected(Reason::Malformed, format!("this is no saved authority: {error}"));
+        let malformed = |error: trust::Error| {
+            rejected(
+                Reason::Malformed,
+                format!(
+                    "this is not a saved authority: \
+                                        {error}"
+                ),
+            )
+        };
         let signs = Authority::from_der(&saved.certificate, &saved.key).map_err(malformed)?;
         let https = (!saved.https_key.is_empty())
             .then(|| WebAuthority::from_der(&saved.https_certificate, &saved.https_key))

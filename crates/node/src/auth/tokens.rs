@@ -105,7 +105,7 @@ pub fn no_authority(node: &Node) -> Error {
     match node.tls.current() {
         None => rejected(
             Reason::OtherCluster,
-            "this cluster is open: it has no authority that could let anybody in",
+            "this cluster is open: it has no certificate authority, so it does not use tokens",
         ),
         // After a power cut, entries that were not flushed are applied again once a leader reports the commit
         // index.

@@ -90,8 +90,7 @@ impl Restored {
             0 if record.value.len() > INLINE_VALUE_MAX_BYTES => return Err(malformed("too large a value")),
             0 => Value::Inline(record.value.to_vec()),
             _ => {
-                let hash =
-                    crate::convert::hash(&record.hash).map_err(|_| malformed("a hash that is none"))?;
+                let hash = crate::convert::hash(&record.hash).map_err(|_| malformed("an invalid hash"))?;
                 Value::Blob { hash, size: record.size }
             }
         };
@@ -103,7 +102,7 @@ impl Restored {
         let etag = match (record.md5.len(), record.parts) {
             (0, _) => Etag::OfValue,
             (_, parts) => {
-                let md5 = record.md5[..].try_into().map_err(|_| malformed("an MD5 that is none"))?;
+                let md5 = record.md5[..].try_into().map_err(|_| malformed("an invalid MD5"))?;
                 match u16::try_from(parts).map_err(|_| malformed("too many parts"))? {
                     0 => Etag::Md5(md5),
                     count => Etag::Parts { md5, count },

@@ -78,7 +78,7 @@ pub async fn restore(
             _ => return Err(fate_unknown()),
         }
     }
-    Err(not_executed(Reason::Busy, "a key is written to all the time, and cannot be brought back; try again"))
+    Err(not_executed(Reason::Busy, "a key keeps changing and cannot be restored; try again"))
 }
 
 /// Whether a reachable board has the key's value, as far as is known without reading it.

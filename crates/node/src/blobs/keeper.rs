@@ -171,7 +171,7 @@ impl Keeper {
             // A partly fetched file may be left if nothing refers to the blob any more.
             let blobs = self.node.blobs.files.clone();
             if let Ok(Err(error)) = spawn_blocking(move || blobs.forget_pull(&BlobHash(blob.hash))).await {
-                log::warn!(error:%; "a blob half fetched could not be removed");
+                log::warn!(error:%; "a partially fetched blob could not be removed");
             }
         } else {
             let is_lost = self.node.blobs.lost().contains(&BlobHash(blob.hash));
@@ -240,7 +240,7 @@ impl Keeper {
             Ok::<_, replica::Error>(())
         };
         if let Ok(Err(error)) = spawn_blocking(forget).await {
-            log::warn!(error:%; "blobs half fetched could not be removed");
+            log::warn!(error:%; "partially fetched blobs could not be removed");
         }
     }
 

@@ -96,8 +96,8 @@ impl NodeCredentials {
             fs::set_permissions(path, fs::Permissions::from_mode(MODE)).map_err(|error| file(path, error))?;
             log::warn!(
                 path:% = path.display();
-                "others than the node's user could read its key; they cannot any more. If somebody may have: \
-                 `rusty-kv ca rotate`, and its --finish at once"
+                "its key was readable by other users; the permissions are fixed now. If someone may have \
+                 read it: `rusty-kv ca rotate`, and its --finish at once"
             );
         }
         let text = fs::read_to_string(path).map_err(|error| file(path, error))?;
@@ -120,7 +120,7 @@ impl NodeCredentials {
             },
             formed_id: bytes(&disk.formed_id)?
                 .try_into()
-                .map_err(|_| damaged(path, "its cluster's id is none"))?,
+                .map_err(|_| damaged(path, "its cluster id is invalid"))?,
             time_s: disk.time_s,
             founding: founding.transpose()?,
         }))

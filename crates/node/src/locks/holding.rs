@@ -91,8 +91,13 @@ fn is_next(node: &Node, wanted: &Lock, waiting: Option<&Waiting<'_>>) -> bool {
 
 fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<Waiting<'a>, Error> {
     let ticket = node.locks.queue.lock().unwrap().join(&wanted.name, wanted.holder);
-    let ticket =
-        ticket.ok_or_else(|| not_executed(Reason::Overloaded, "too many wait for locks; try again"))?;
+    let ticket = ticket.ok_or_else(|| {
+        not_executed(
+            Reason::Overloaded,
+            "too many clients are waiting for locks; try \
+                                        again",
+        )
+    })?;
     Ok(Waiting { node, ticket, is_served: false })
 }
 

@@ -53,7 +53,7 @@ pub async fn keep_locks(node: Arc<Node>) {
         } else if node.features.level() >= 3
             && let Err(why) = look(&node, &status, &mut seen).await
         {
-            log::debug!(reason = why.message(); "the locks of silent holders stay for now");
+            log::debug!(reason = why.message(); "expired locks cannot be released yet");
         }
     }
     node.locks.queue.lock().unwrap().wake_all();

@@ -119,9 +119,12 @@ fn answer(
         Some(Intent::Replace(old)) => {
             (CatchingUp, format!("it is a learner, and replaces {old} once it has caught up"))
         }
-        _ if now.is_joint() => {
-            (Joint, "old and new voters both decide until the new ones have everything".into())
-        }
+        _ if now.is_joint() => (
+            Joint,
+            "writes need a quorum of both the old and the new voters until the new ones have caught \
+                     up"
+            .into(),
+        ),
         _ => (at_rest, String::new()),
     };
     wire::ChangeMemberResponse { stage: stage.into(), index, next }
@@ -164,11 +167,11 @@ fn why_not_remove(
     let names = |ids: &[NodeId]| {
         let names: Vec<String> =
             ids.iter().map(|id| node.book.name_of(*id).unwrap_or_else(|| id.to_string())).collect();
-        format!("off, or with a disk that takes nothing: {}", names.join(", "))
+        format!("down, or unable to write to disk: {}", names.join(", "))
     };
     if !now.membership.has_quorum(&gets_on) {
         return Some(format!(
-            "fewer than a quorum of the voters get on, and without one nobody can be removed; {}",
+            "fewer than a quorum of the voters are working, and removing a member needs a quorum; {}",
             names(&down)
         ));
     }
@@ -177,7 +180,7 @@ fn why_not_remove(
     (up.len() <= down.len()).then(|| {
         let left = up.len() + down.len();
         format!(
-            "without it only {} of {left} voters would get on, and the cluster would stop; {}",
+            "without it only {} of {left} voters would be working, and the cluster would stop; {}",
             up.len(),
             names(&down)
         )
@@ -210,8 +213,8 @@ pub async fn change_member(node: &Arc<Node>, asked: Asked) -> Result<wire::Chang
     not_removed(node, new).await?;
     if node.tls.current().is_some() && !now.membership.contains(new) {
         // No member would connect to it, and the membership would wait for it for ever.
-        let message = "the cluster is closed, and a board comes in by a token: run `rusty-kv token new` \
-                       here, and there what it prints";
+        let message = "the cluster is closed, and a board needs a token to join: run `rusty-kv token new` \
+                       here, then run the command that it prints on that board";
         return Err(rejected(Reason::NotAdmitted, message));
     }
     // A mistyped id would stay in the membership for ever, although no such node exists.

@@ -166,7 +166,7 @@ pub fn needs_upgrade(node: &Node, member: &Member, level: u32) -> Error {
     let names: Vec<String> =
         behind.map(|id| node.book.name_of(id).unwrap_or_else(|| id.to_string())).collect();
     let message = match names.is_empty() {
-        true => "the cluster is just learning of this; try again".into(),
+        true => "the cluster is still enabling this feature; try again".into(),
         false => format!(
             "the cluster can do this once all members understand it; these are of an earlier version, or \
              off: {}",

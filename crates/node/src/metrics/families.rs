@@ -92,21 +92,21 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_leader_changes_total",
         kind: Kind::Counter,
         labels: &[],
-        help: "How often another node took the lead, as seen here.",
+        help: "Leader changes seen by this node.",
         read: |look| one(look.node.counts.leader_changes.get()),
     },
     Family {
         name: "rusty_kv_term",
         kind: Kind::Gauge,
         labels: &[],
-        help: "Raft's term: it grows by each election.",
+        help: "The Raft term; it increases with each election.",
         read: |look| look.member(|status| status.term.0),
     },
     Family {
         name: "rusty_kv_voters",
         kind: Kind::Gauge,
         labels: &[],
-        help: "Members that are counted; more than half of them must be up.",
+        help: "Voting members; more than half of them must be up.",
         read: |look| look.member(|status| status.membership.voters.len() as u64),
     },
     Family {
@@ -141,8 +141,8 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_proposals_failed_total",
         kind: Kind::Counter,
         labels: &["outcome"],
-        help: "Writes asked of this node that were not executed, or whose outcome is unknown; those sent on \
-               to the leader do not count.",
+        help: "Write requests that were not executed, or whose outcome is unknown; those sent on to the \
+               leader do not count.",
         read: |look| {
             let counts = &look.node.counts;
             vec![
@@ -207,8 +207,7 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_disk_written_bytes_total",
         kind: Kind::Counter,
         labels: &["purpose"],
-        help: "Bytes written to the disk: log (entries, as they come in), state (the database made of them, \
-               put in order time and again), \
+        help: "Bytes written to the disk: log (Raft entries), state (the database, including compactions), \
                blobs (large values).",
         read: |look| {
             // The names that the engine and RocksDB give their threads.
@@ -222,7 +221,7 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_disk_free_bytes",
         kind: Kind::Gauge,
         labels: &[],
-        help: "Free space around the data directory.",
+        help: "Free space on the file system of the data directory.",
         read: |look| one(look.node.disk.space.borrow().free_bytes),
     },
     Family {
@@ -236,15 +235,15 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_disk_full_seconds",
         kind: Kind::Gauge,
         labels: &[],
-        help: "Time until the free space reaches the low mark, if it goes on as in the last hours. Absent \
-               while that is unknown or years away.",
+        help: "Time until the free space reaches the low mark, at the rate of the last hours. Absent while \
+               that is unknown or years away.",
         read: |look| look.node.disk.full_in_s().into_iter().flat_map(one).collect(),
     },
     Family {
         name: "rusty_kv_log_bytes",
         kind: Kind::Gauge,
         labels: &[],
-        help: "What the log takes of the disk; some of it is kept for boards that were off.",
+        help: "Disk space used by the log; some of it is kept for boards that were off.",
         read: |look| one(look.node.disk.log_bytes()),
     },
     Family {
@@ -358,7 +357,7 @@ pub static FAMILIES: [Family; 39] = [
         name: "rusty_kv_callers_refused_total",
         kind: Kind::Counter,
         labels: &[],
-        help: "In a closed cluster: callers that could not prove who they are.",
+        help: "In a closed cluster: callers that failed authentication.",
         read: |look| one(look.node.tls.refused_count()),
     },
 ];

@@ -35,7 +35,7 @@ const HEAD_MAX_BYTES: usize = 8 << 10;
 /// Serves metrics at the configured address. The node also runs if that is not possible.
 pub async fn serve(node: Arc<Node>) {
     let Some(address) = node.config.network.metrics else { return };
-    let listener = bind(address, "network.metrics", "those who ask for metrics").await;
+    let listener = bind(address, "network.metrics", "metrics requests").await;
     accept(node, listener, address).await
 }
 
@@ -76,7 +76,7 @@ async fn answer(node: &Arc<Node>, request: &Request<Incoming>) -> Response<Strin
         "/metrics" => with_type(StatusCode::OK, text::CONTENT_TYPE, text::of(node)),
         "/livez" => judged(health::live(node).await),
         "/readyz" => judged(health::ready(node).await),
-        _ => plain_text(StatusCode::NOT_FOUND, "there are /metrics, /livez and /readyz"),
+        _ => plain_text(StatusCode::NOT_FOUND, "the endpoints are /metrics, /livez and /readyz"),
     }
 }
 

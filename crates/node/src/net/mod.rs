@@ -33,7 +33,7 @@ pub async fn bind(address: SocketAddr, key: &str, whom: &str) -> TcpListener {
             Err(error) if !is_logged => {
                 log::warn!(
                     address:%, error:%;
-                    "cannot listen for {whom}; trying again in the background. {key} says where to"
+                    "cannot listen for {whom}; trying again in the background. {key} sets the address"
                 );
                 is_logged = true;
             }

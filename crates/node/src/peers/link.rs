@@ -122,7 +122,7 @@ impl Link {
                         match timeout(Duration::from_millis(SEND_TIMEOUT_MS), frames.send(frame)).await {
                             Ok(Ok(())) => {}
                             Ok(Err(_)) => return Err("the peer closed it".into()),
-                            Err(_) => return Err("it took nothing for too long".into()),
+                            Err(_) => return Err("it accepted no data for too long".into()),
                         }
                     }
                 }

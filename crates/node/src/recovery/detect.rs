@@ -29,8 +29,8 @@ pub async fn watch_for_damage(node: Arc<Node>) {
         if !is_reported {
             log::error!(
                 message_id = events::STATE_DAMAGED, reason = detail.as_str();
-                "the database on this disk is damaged; this node ends to fetch a new copy of its state from the \
-                 leader, as soon as the others can do without it"
+                "the database on this disk is damaged; this node will exit to fetch a new copy of its state \
+                 from the leader, as soon as the others can do without it"
             );
             is_reported = true;
         }

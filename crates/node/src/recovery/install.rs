@@ -27,7 +27,7 @@ pub fn batch(image: &LogImage, reached: LogId, offer: Offer, generation: u64) ->
     }
     if mark.term > term {
         return Err(format!(
-            "the received state ends at {mark}, and its giver leads in term {} only",
+            "the received state ends at {mark}, but its sender leads only in term {}",
             term.0
         ));
     }

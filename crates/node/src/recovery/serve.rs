@@ -43,7 +43,7 @@ pub async fn serve_state(
     if !can_spare(node, &asked, to) {
         return Err(not_executed(
             Reason::WouldLoseQuorum,
-            "the other boards that are up are no majority without this one",
+            "the other boards that are up are not a majority without this one",
         ));
     }
     let lasts = Duration::from_secs(if asks_only { RESERVED_S } else { GIVING_MAX_S });
@@ -79,7 +79,7 @@ pub async fn serve_state(
     if leading(node)?.term != asked.term {
         return Err(not_executed(Reason::LeaderChanged, "the leader changed; ask again"));
     }
-    log::info!(to:% = to, mark:% = mark; "giving the state to a board whose own is damaged");
+    log::info!(to:% = to, mark:% = mark; "sending the state to a board with a damaged database");
     let (pages, read) = mpsc::channel(PAGES_QUEUED);
     tokio::spawn(snapshots::give(copy, Vec::new(), pages));
     let (parts, stream) = response_stream();

@@ -80,7 +80,7 @@ pub async fn keep_buckets(node: Arc<Node>) {
     let mut keeper = Keeper::new(peak);
     while !node.is_stopping() {
         let pause = keeper.look(&node, member).await.unwrap_or_else(|status| {
-            log::debug!(reason = status.message(); "the rules of buckets wait");
+            log::debug!(reason = status.message(); "bucket rules cannot be applied now");
             PERIOD
         });
         // A new leader checks at once: disks may be nearly full.

@@ -65,7 +65,7 @@ pub async fn keep_expiry_time(node: Arc<Node>) {
     let mut seen = Seen::default();
     while !node.is_stopping() {
         let pause = look(&node, member, &mut seen).await.unwrap_or_else(|status| {
-            log::debug!(reason = status.message(); "the time by which values expire waits");
+            log::debug!(reason = status.message(); "the expiry clock cannot advance now");
             BEGIN_PERIOD
         });
         let _woken_early = timeout(pause, node.timekeeper.wake.notified()).await;

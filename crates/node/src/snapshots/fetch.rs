@@ -99,9 +99,8 @@ impl Fetcher {
                         let low_mark_bytes = self.node.disk.space.borrow().low_mark_bytes;
                         log::warn!(
                             message_id = events::DISK_SHORT, free_bytes = left_bytes, low_mark_bytes, needed_bytes;
-                            "what the cluster holds does not fit beside what this node held before; it lags \
-                             until needed_bytes are free, or its disk \
-                             is wiped and it joins again"
+                            "the snapshot does not fit on the disk beside this node's old state; it lags \
+                             until needed_bytes are free, or its disk is wiped and it joins again"
                         );
                         if let Err(error) = self.give_up(held).await {
                             return self.node.fatal.report("a snapshot", &error);

@@ -76,9 +76,9 @@ pub(super) fn open(config: &Config, home: HomeFactory, accept_damage: bool) -> R
         log::error!(
             message_id = events::DISK_FORGOT, reason = reason.as_str(), files:% = aside.display(),
             old = old.as_str(), new:% = new;
-            "the disk has forgotten what others may count on: this node is out under its old id, and the \
-             board a new node; its blobs stay. Replace the old node with `rusty-kv member replace OLD NEW`; \
-             in a closed cluster, first run `rusty-kv cluster join TOKEN` on this board"
+            "the disk has lost data that this node may have acknowledged: its old id is retired and the \
+             board starts as a new node; its blobs are kept. Replace the old node with `rusty-kv member \
+             replace OLD NEW`; in a closed cluster, first run `rusty-kv cluster join TOKEN` on this board"
         );
     }
 }

@@ -55,10 +55,10 @@ pub async fn watch(node: Arc<Node>) {
                 Some(part) => {
                     log::error!(
                         message_id = events::STALLED, part, seconds = limit.as_secs();
-                        "a part of this node does not get on; a watchdog would now restart it"
+                        "a part of this node is stalled; a watchdog would now restart it"
                     )
                 }
-                None => log::warn!("all parts of this node get on again"),
+                None => log::warn!("no part of this node is stalled any more"),
             }
             stalled_before = stalled;
         }

@@ -168,35 +168,33 @@ pub fn command() -> Command {
     }
     command
         .arg(
-            path("config", "FILE").help("Read this TOML file in place of /etc/rusty-kv/rusty-kv.toml; \
-                                         conf.d/*.toml beside it is read too"),
+            path("config", "FILE").help("Read this TOML file instead of /etc/rusty-kv/rusty-kv.toml; \
+                                        conf.d/*.toml beside it is read too"),
         )
         .arg(path("check-config", "FILE").num_args(0..=1).conflicts_with_all(["config", "forget-formation"]).help(
-            "Check the configuration, of this file if one is named, and start nothing: exit 0 if it is \
-             right, 78 with every error if not",
+            "Validate the configuration (FILE, if given) without starting: exit 0 if it is valid, else \
+             print all errors and exit 78",
         ))
         .arg(
             Arg::new("forget-formation")
                 .long("forget-formation")
                 .action(ArgAction::SetTrue)
-                .help("Give up a formation that cannot finish: the node gets a new id and ends. Refused once \
-                       it holds a log entry"),
+                .help("Abandon a cluster formation that cannot finish, assign a new node id, and exit. \
+                       Refused once the node has a log entry"),
         )
         .arg(
             Arg::new("describe-data")
                 .long("describe-data")
                 .action(ArgAction::SetTrue)
                 .conflicts_with_all(["check-config", "forget-formation"])
-                .help("Print what the data directory of this stopped node says of itself, as TOML for \
-                       programs, and end"),
+                .help("Print the metadata of this stopped node's data directory as TOML, and exit"),
         )
         .arg(
             Arg::new("describe-config")
                 .long("describe-config")
                 .action(ArgAction::SetTrue)
                 .conflicts_with_all(["check-config", "forget-formation", "describe-data"])
-                .help("Print what the configuration comes to, as TOML for programs, and end; the node may \
-                       run"),
+                .help("Print the effective configuration as TOML, and exit; works while the node is running"),
         )
         .arg(
             Arg::new("recover-accept-loss")
@@ -204,9 +202,8 @@ pub fn command() -> Command {
                 .value_name("CLUSTER")
                 .conflicts_with_all(["check-config", "forget-formation", "describe-data", "describe-config"])
                 .help(
-                    "When a majority of the cluster is gone for good: make a new cluster out of what this \
-                     stopped node holds, and end. \
-                     `rusty-kv cluster recover --accept-loss` asks the others first",
+                    "After the permanent loss of a majority: create a new cluster from this stopped node's \
+                     data, and exit. `rusty-kv cluster recover --accept-loss` asks the others first",
                 ),
         )
 }
@@ -248,12 +245,11 @@ fn default_for_people(key: &Key) -> &'static str {
     }
 }
 
-const AFTER_HELP: &str = "\
-Configuration, each over the one before: built-in defaults; /etc/rusty-kv/rusty-kv.toml or --config FILE; \
-                          conf.d/*.toml beside it in name order; \
-the environment, RUSTY_KV_SECTION_KEY (RUSTY_KV_NODE_PORT for node.port); flags. The key that a flag sets \
-                          follows it in brackets; the packaged rusty-kv.toml \
-explains all keys.
+const AFTER_HELP: &str = "Configuration sources, from lowest to highest precedence: built-in defaults; \
+                          /etc/rusty-kv/rusty-kv.toml or --config FILE; conf.d/*.toml beside it in name \
+                          order; the environment, RUSTY_KV_SECTION_KEY (RUSTY_KV_NODE_PORT for node.port); \
+                          flags. The key that a flag sets follows it in brackets; the packaged \
+                          rusty-kv.toml explains all keys.
 
 Three nodes on one machine:
   rusty-kvd --port 50051 --expect 3 --interface lo

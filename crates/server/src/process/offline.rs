@@ -28,9 +28,9 @@ pub fn recover(config: &Config, cluster_name: &str) -> ExitCode {
         let last = DataDir::recover(&config.data_dir, cluster_name, id, &*rocks_home(config))?;
         log::info!(
             data_dir:% = config.data_dir.display(), last:% = last;
-            "recovered: this node is a new cluster of one, with everything up to this entry. Start it; bring \
-             in others, those of the old cluster with empty data directories: by the line that `rusty-kv \
-             token new` prints; in an open cluster with `rusty-kv member add`"
+            "recovered: this node is a new cluster of one, with everything up to this entry. Start it, then \
+             add other nodes (empty the data directories of former members first): run the command that \
+             `rusty-kv token new` prints or, in an open cluster, `rusty-kv member add`"
         );
         Ok(())
     })

@@ -48,7 +48,7 @@ impl Reloader {
         new.warnings().for_each(|warning| log::warn!("{warning}"));
         log::info!(level:% = new.log_level, max_uploads = uploads; "configuration reloaded");
         if new != self.active {
-            log::warn!("other changes of the configuration wait for the next start");
+            log::warn!("other configuration changes take effect after a restart");
         }
     }
 }

@@ -55,7 +55,7 @@ async fn serve(config: Config, request: Request) -> Result<(), String> {
     if let Some(descriptors) = descriptors::raise(connections) {
         log::warn!(
             descriptors, connections;
-            "fewer files may be open than connections are allowed; raise LimitNOFILE or lower max_connections"
+            "the open file limit is below the connection limit; raise LimitNOFILE or lower max_connections"
         );
     }
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;

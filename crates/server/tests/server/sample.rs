@@ -15,7 +15,7 @@ const HEADER: &str = "\
 # Every key there is. Where a line begins with # it shows the default, or an example where there is
 # none; the others are set for boards with cards and Wi-Fi.
 #
-# Each over the one before: built-in defaults; this file; conf.d/*.toml beside it in name order; the
+# Lowest to highest precedence: defaults; this file; conf.d/*.toml beside it in name order; the
 # environment; flags. Settings of your own are best put into a file of their own in conf.d.
 #
 # Before a restart, `rusty-kvd --check-config` reports everything that is wrong.

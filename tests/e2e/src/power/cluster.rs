@@ -155,7 +155,9 @@ impl PowerCluster {
                 path.components().any(|part| part.as_os_str().to_string_lossy().starts_with("aside."))
             });
             let log = node.log_text();
-            let line = log.lines().find(|line| line.contains("has forgotten") || line.contains("suspect"));
+            let line = log.lines().find(|line| {
+                ["has forgotten", "has lost data", "suspect"].iter().any(|text| line.contains(*text))
+            });
             if aside.is_some() || line.is_some() {
                 return Err(format!(
                     "{} lost nothing that was synced, and is suspect: {line:?} {aside:?}",

@@ -245,7 +245,7 @@ async fn ca_rotation() {
     );
     assert!(expect_exit(&boards.ask("admin", 2, &["ca", "rotate"]), 0).contains("already"));
     let received =
-        async || expect_exit(&boards.ask("admin", 0, &["ca", "show"]), 0).matches("trusts them").count();
+        async || expect_exit(&boards.ask("admin", 0, &["ca", "show"]), 0).matches("trusts these").count();
     eventually(20, "every board trusts both authorities", received, |boards| *boards == 3).await;
     // Boards issue certificates of the new authority only after the time that all of them need to learn of
     // it.
@@ -394,7 +394,7 @@ async fn local_status_without_quorum() {
         "{joined}"
     );
     assert_eq!(mode(&files[0]), 0o600);
-    assert_eq!(boards.nodes[0].count_logged("others than the node's user could read its key"), 1);
+    assert_eq!(boards.nodes[0].count_logged("its key was readable by other users"), 1);
 
     boards.nodes[2].start();
     assert!(!boards.nodes[2].wait_for_end(20).success());

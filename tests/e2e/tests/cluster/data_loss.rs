@@ -206,7 +206,7 @@ async fn total_loss_forms_no_empty_cluster() {
 async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [String; 2] {
     let (blobs, asides, log) = {
         let node = &cluster.nodes[victim];
-        (node.blobs(), node.set_aside(), node.count_logged("the disk has forgotten"))
+        (node.blobs(), node.set_aside(), node.count_logged("the disk has lost data"))
     };
     assert_eq!(blobs.len() as u64, BLOBS, "there are images to keep");
     let before = cluster.leader_status().await;
@@ -217,7 +217,7 @@ async fn comes_back_as_a_new_node(cluster: &mut Cluster, victim: usize) -> [Stri
     let new = cluster.wait_pending(victim).await;
     let node = &cluster.nodes[victim];
     assert_eq!(
-        (node.set_aside(), node.count_logged("the disk has forgotten")),
+        (node.set_aside(), node.count_logged("the disk has lost data")),
         (asides + 1, log + 1),
         "{name}"
     );

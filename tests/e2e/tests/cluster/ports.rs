@@ -58,7 +58,7 @@ async fn node_waits_for_busy_ports() {
     assert!(!is_listening().await, "the other port is still held");
     drop(watched);
     eventually(NOTIFY_LIMIT_S, "the metrics listener is up", is_listening, |open| *open).await;
-    let warnings = cluster.nodes[0].log_text().matches("cannot listen for those who ask for metrics").count();
+    let warnings = cluster.nodes[0].log_text().matches("cannot listen for metrics requests").count();
     assert_eq!(warnings, 1, "it says so once");
     cluster.assert_no_panics();
 }

@@ -1,5 +1,5 @@
-//! Runs exactly the commands that the README gives to a new user: three nodes with a list of peers in one
-//! working directory, a key, a picture, and a restart.
+//! Runs exactly the commands that docs/installing.md gives to a new user: three nodes with a list of peers
+//! in one working directory, a key, a picture, and a restart.
 
 use e2e::{Node, Scratch, client, client_ok, eventually, free_ports, with_fixed_ports};
 use rustix::process::Signal;
@@ -21,19 +21,19 @@ fn data_survives_ctrl_c() {
         assert!(stop.status.success(), "{}: {}", node.name, stop.status);
         assert!(stop.took < STOP_LIMIT, "{} took {:?} to stop", node.name, stop.took);
     };
-    with_the_readmes_ports(|| scenario("ctrl-c", ctrl_c));
+    with_documented_ports(|| scenario("ctrl-c", ctrl_c));
 }
 
 #[test]
 #[ignore = "runs the cluster"]
 fn data_survives_sigkill() {
-    with_the_readmes_ports(|| scenario("sigkill", Node::kill));
+    with_documented_ports(|| scenario("sigkill", Node::kill));
 }
 
 #[test]
 #[ignore = "runs the cluster"]
 fn sigterm_stops_cleanly() {
-    with_the_readmes_ports(|| {
+    with_documented_ports(|| {
         let scratch = Scratch::new("verbatim-sigterm");
         let mut nodes = start(&scratch);
         wait_until_it_serves(&scratch);
@@ -58,7 +58,7 @@ async fn waits_for_busy_port() {
     let (incoming, _) = elsewhere.accept().unwrap();
     let mut node = Node::new(scratch.path(), "node", port);
     node.start();
-    node.logged("waiting for its end", 30).await;
+    node.logged("waiting for it to close", 30).await;
     // The side that closes a connection first keeps its port for a minute.
     drop(incoming);
     drop(outgoing);
@@ -66,7 +66,7 @@ async fn waits_for_busy_port() {
     assert!(node.stop(Signal::TERM).status.success());
 }
 
-fn with_the_readmes_ports(scenario: impl FnOnce() + Send) {
+fn with_documented_ports(scenario: impl FnOnce() + Send) {
     with_fixed_ports(PORTS[0]..=PORTS[2], scenario);
 }
 
@@ -99,7 +99,7 @@ fn scenario(test: &str, end: impl Fn(&mut Node)) {
     nodes.iter().for_each(Node::assert_no_panic);
 }
 
-/// Uses exactly the arguments of the README. The default data directory depends on the port.
+/// Uses exactly the arguments of docs/installing.md. The default data directory depends on the port.
 fn start(scratch: &Scratch) -> Vec<Node> {
     PORTS.map(|port| started(Node::new(scratch.path(), &format!("port{port}"), port))).into()
 }

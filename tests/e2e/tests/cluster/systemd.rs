@@ -144,7 +144,7 @@ async fn sighup_reloads_config() {
 
     for (written, logged) in [
         ("[log]\nlevel = \"debug\"\n", "configuration reloaded level=DEBUG"),
-        ("[timing]\ndisk_stall_ms = 3000\n", "wait for the next start"),
+        ("[timing]\ndisk_stall_ms = 3000\n", "take effect after a restart"),
         ("[log]\nlevel = \"loud\"\n", "keeping the previous one"),
     ] {
         fs::write(&file, written).unwrap();

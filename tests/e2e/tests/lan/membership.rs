@@ -58,7 +58,7 @@ fn changes_during_partitions() {
         assert!(snapshots > 0, "no node needed a snapshot");
         for node in &cluster.nodes {
             assert_eq!(
-                (node.set_aside(), node.count_logged("has forgotten")),
+                (node.set_aside(), node.count_logged("has lost data")),
                 (0, 0),
                 "{} lost nothing, and is suspect",
                 node.name
