@@ -10,7 +10,7 @@ use crate::{dir::Dir, error::Result};
 
 /// The most that is read at a time.
 const SCAN_ITEMS: usize = 64;
-/// Keys and folders that one page passes. A page may end here with fewer entries than asked for, even without
+/// Keys that one page leaves out at most. A page may end here with fewer entries than asked for, even without
 /// any.
 const PASSED_MAX: usize = 1_000;
 
@@ -58,11 +58,12 @@ fn page(browser: &Browser<'_>, dir: Dir<'_>, most: usize) -> Result<Page> {
         if entries.len() == most || passed == PASSED_MAX {
             return Ok(Page { entries, next: Some(position) });
         }
-        passed += 1;
-        entries.extend(match entry.folder() {
+        let entry = match entry.folder() {
             Some(folder) => String::from_utf8(folder.to_vec()).ok().map(|folder| Entry::Folder { folder }),
             None => File::of(browser, &entry.key, &entry.head).map(Entry::File),
-        });
+        };
+        passed += usize::from(entry.is_none());
+        entries.extend(entry);
     }
 }
 
