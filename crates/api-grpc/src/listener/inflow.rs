@@ -141,7 +141,7 @@ where
                         Reason::Overloaded,
                         "this node is receiving too much data; try again, or another node",
                     );
-                    return Poll::Ready(Some(Err(full.into())));
+                    return Poll::Ready(Some(Err(tonic::Status::from(full).into())));
                 }
                 inflow.framing.pass(&bytes);
                 Poll::Ready(Some(Ok(bytes)))
@@ -160,7 +160,7 @@ where
                             Reason::TooSlow,
                             "the request came too slowly, or not at all; nothing was stored",
                         );
-                        return Poll::Ready(Some(Err(slow.into())));
+                        return Poll::Ready(Some(Err(tonic::Status::from(slow).into())));
                     }
                 }
             }
