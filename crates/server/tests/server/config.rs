@@ -506,7 +506,7 @@ fn a_file_that_cannot_be_read_is_no_empty_one() {
     };
     assert!(load(Some(folder.join("absent.toml"))).unwrap_err().contains("absent.toml: cannot be read: "));
     assert!(
-        load(None).unwrap_err().contains("unreadable: cannot be read: "),
+        load(None).unwrap_err().contains(&format!("{}: cannot be read: ", folder.display())),
         "a folder instead of the default file"
     );
     std::os::unix::fs::symlink("nowhere", folder.join("rusty-kv.toml")).unwrap();
