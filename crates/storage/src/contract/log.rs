@@ -442,7 +442,9 @@ pub fn truncation_works_after_a_cut<D: LogDisk>() {
 }
 
 pub fn before_the_mark_nothing_is_truncated<D: LogDisk>() {
-    assert_bug("not after the log's mark", || drop(filled::<D>(5).log().persist(&[cut(3, 1), replace(3, [])])));
+    assert_bug("not after the log's mark", || {
+        drop(filled::<D>(5).log().persist(&[cut(3, 1), replace(3, [])]))
+    });
 }
 
 pub fn a_group_may_cut_what_it_appends<D: LogDisk>() {
