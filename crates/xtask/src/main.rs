@@ -18,6 +18,7 @@ mod http_clients;
 mod janitor;
 mod nodes;
 mod notices;
+mod npm;
 mod packages;
 mod pictures;
 mod repo;

@@ -90,6 +90,13 @@ const PYTHON_VENV: Package = Package {
 const CURL: Package =
     Package { name: "curl", why: "is the HTTP client of the tests", present: || has_tool("curl") };
 
+/// Depends on Node.js.
+const NPM: Package = Package {
+    name: "npm",
+    why: "fetches and runs clients in JavaScript",
+    present: || has_tool("npm") && has_tool("node"),
+};
+
 /// Needed by tests of the example scripts.
 pub const KEYS: &[Package] = &[PYTHON_VENV];
 
@@ -102,6 +109,9 @@ pub const PICTURES: &[Package] = &[
     PYTHON_VENV,
     E2FSPROGS,
     IPROUTE2,
+    NPM,
+    Package { name: "lftp", why: "is an FTP client of the tests", present: || has_tool("lftp") },
+    Package { name: "busybox", why: "has the FTP client of many cameras", present: || has_tool("busybox") },
     Package { name: "chromium", why: "shows the page", present: || has_tool("chromium") },
     Package {
         name: "chromium-driver",

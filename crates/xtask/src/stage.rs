@@ -12,6 +12,7 @@ use crate::dist::{self, Arch};
 use crate::emulators;
 use crate::engine::Engine;
 use crate::http_clients;
+use crate::npm;
 use crate::packages::{self, Package};
 use crate::pictures;
 use crate::unpacked::Unpacked;
@@ -287,6 +288,7 @@ fn keys(profile: Profile) -> Vec<Step> {
 fn cameras(profile: Profile) -> Vec<Step> {
     // The tests report what is missing as skipped.
     pictures::fetch();
+    npm::fetch("ftp", &["basic-ftp@6.2.8"]);
     vec![build(profile), e2e_tests(profile, &["pictures::"])]
 }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::AccessKey;
-use crate::binaries::{binary, http_client};
+use crate::binaries::{binary, http_client, installed, target_dir};
 use crate::cluster::Cluster;
 
 /// Longer than any call in the tests takes, so that only a hang exceeds it.
@@ -47,6 +47,14 @@ impl Program {
     /// `None` if the program is missing, which a test reports with [`skip`](crate::skip).
     pub fn find(name: &str, home: &Path) -> Option<Program> {
         Some(Program::at(http_client(name)?, home))
+    }
+
+    /// Node.js, whose `require` finds the npm packages that the stage has fetched under this name. `None` if
+    /// either is missing.
+    pub fn node(packages: &str, home: &Path) -> Option<Program> {
+        let dir = target_dir().join("npm").join(packages);
+        let node = Program::at(installed("node").filter(|_| dir.join("fetched").is_file())?, home);
+        Some(node.with("NODE_PATH", &dir.join("node_modules").to_string_lossy()))
     }
 
     pub fn at(path: impl Into<PathBuf>, home: &Path) -> Program {

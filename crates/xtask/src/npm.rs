@@ -1,0 +1,34 @@
+//! Client libraries from the npm registry, for tests that run them with Node.js. Nothing is installed outside
+//! the target directory, and no install script of a package runs.
+
+use std::fs;
+use std::process::Command;
+
+use crate::shell;
+use crate::workspace;
+
+/// Fetches `packages`, each as `NAME@VERSION`, into `npm/<dir>/node_modules` in the target directory, unless
+/// they are there. Prints why they could not be fetched; the tests that need them report that they were skipped.
+pub fn fetch(dir: &str, packages: &[&str]) {
+    if let Err(message) = install(dir, packages) {
+        println!("{message}");
+    }
+}
+
+fn install(dir: &str, packages: &[&str]) -> Result<(), String> {
+    let dir = workspace::target_dir().join("npm").join(dir);
+    let failed = |error: std::io::Error| format!("{}: {error}", dir.display());
+    // Written last, because the user may interrupt the download.
+    let (stamp, wanted) = (dir.join("fetched"), packages.join("\n"));
+    if fs::read_to_string(&stamp).is_ok_and(|fetched| fetched == wanted) {
+        return Ok(());
+    }
+    if dir.exists() {
+        fs::remove_dir_all(&dir).map_err(failed)?;
+    }
+    fs::create_dir_all(&dir).map_err(failed)?;
+    let mut npm = Command::new("npm");
+    npm.args(["install", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--prefix"]);
+    shell::run(npm.arg(&dir).args(packages))?;
+    fs::write(stamp, wanted).map_err(failed)
+}
