@@ -9,7 +9,7 @@
 //!    `address_book`; [`counters`]; and the rest of the [`shared`] data. [`Node`] holds them together.
 //! 3. **Requests.** [`requests`] to the engine; connections to [`peers`]; [`blobs`] and [`objects`].
 //! 4. **Features.** [`retention`], [`locks`], [`membership`], [`auth`], [`web_access`], [`backup`], [`scrub`],
-//!    `repair` of single values, `recovery` of a damaged state, `snapshots`.
+//!    `repair` of single values, `recovery` of a damaged state, `snapshots`, the `picture_index`.
 //! 5. **Operation.** [`status`], [`admin`], [`metrics`], [`supervision`] by systemd, the [`peer_service`], and
 //!    [`startup`].
 
@@ -49,6 +49,7 @@ pub mod web_access;
 
 mod address_book;
 mod node;
+mod picture_index;
 mod recovery;
 mod repair;
 mod snapshots;

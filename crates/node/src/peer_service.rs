@@ -403,6 +403,7 @@ fn level_asked_for(operation: &Operation) -> Option<u32> {
     use Operation::{Access, Backup, Bucket, Copy, Delete, Store, Transact, Upload};
     match operation {
         Operation::Lock(LockChange::RaiseFence { .. }) => Some(5),
+        Operation::Restore { .. } => Some(state::PICTURES_LEVEL),
         Transact(_) | Backup(_) => Some(3),
         Bucket(BucketChange::SetRules { .. }) => Some(2),
         Bucket(BucketChange::ListOlder { .. } | BucketChange::Retire { .. }) => None,

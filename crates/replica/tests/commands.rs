@@ -311,12 +311,35 @@ fn level_5_has_fixed_bytes() {
 }
 
 #[test]
+fn picture_commands_have_fixed_bytes() {
+    let (key, value) = (Key::new(*b"k").unwrap(), Value::Inline(b"v".to_vec()));
+    let (condition, about) = (Condition::Absent, About::default());
+    let restore = Operation::Restore { key, value, condition, about, expires: Some(9) };
+    let fixed: [(Operation, &[u8]); 2] = [
+        (Operation::IndexPictures { keys: 300 }, &[1, 0, 15, 0xac, 2]),
+        (restore, &[1, 0, 16, 1, b'k', 0, 1, b'v', 1, 0, 0, 0, 0, 1, 9]),
+    ];
+    for (operation, bytes) in fixed {
+        let command = Command { session: None, operation };
+        assert_eq!(command.encode(), bytes);
+        assert_eq!(Command::decode(bytes).unwrap().owned(), command);
+    }
+}
+
+#[test]
 fn no_command_gives_a_key_the_parts_of_another() {
     let (key, value) = (Key::new(*b"b/k").unwrap(), Value::Parts { hash: [1; 32], size: 9, list: 3 });
     let (condition, about) = (Condition::Always, About::default());
     let put = Operation::Put { key: key.clone(), value: value.clone(), condition, expires: None };
+    let restore = Operation::Restore {
+        key: key.clone(),
+        value: value.clone(),
+        condition,
+        about: about.clone(),
+        expires: None,
+    };
     let store = Operation::Store { key, value, condition, about, in_bucket: true };
-    for operation in [put, store] {
+    for operation in [put, store, restore] {
         let bytes = Command { session: None, operation }.encode();
         assert_eq!(Command::decode(&bytes).unwrap_err().to_string(), "malformed command");
     }

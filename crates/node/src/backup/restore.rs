@@ -66,7 +66,8 @@ pub async fn restore(
             Some(left_s) => Some(retention::date(node).await?.saturating_add(left_s)),
             None => None,
         };
-        match objects::write(node, operation(&wanted, condition, expires)?, blob.take().as_mut()).await? {
+        let operation = operation(&wanted, condition, expires, node.features.level())?;
+        match objects::write(node, operation, blob.take().as_mut()).await? {
             Outcome::Done(_) | Outcome::Committed { .. } => {
                 if let Some(at) = expires {
                     node.timekeeper.ends(at);
@@ -117,9 +118,17 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
     }
 }
 
-fn operation(wanted: &Restored, condition: Condition, expires: Option<u64>) -> Result<Operation, Error> {
+fn operation(
+    wanted: &Restored,
+    condition: Condition,
+    expires: Option<u64>,
+    level: u32,
+) -> Result<Operation, Error> {
     let Restored { key, value, about, .. } = wanted.clone();
     Ok(match (value, expires) {
+        (value, expires) if level >= state::PICTURES_LEVEL => {
+            Operation::Restore { key, value, condition, about, expires }
+        }
         (value, None) => Operation::Store { key, value, condition, about, in_bucket: false },
         // Of the commands that set an expiry, only this one preserves the value's metadata.
         (Value::Inline(value), expires) => {

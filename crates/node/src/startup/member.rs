@@ -18,6 +18,7 @@ use crate::{
     membership::{features::keep_level, replacement::replace_failed_voters},
     objects::expire_uploads,
     peers::Link,
+    picture_index::build_picture_index,
     recovery::watch_for_damage,
     repair::{PeerFallback, keep_repaired},
     retention::{keep_buckets, keep_expiry_time},
@@ -122,6 +123,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     tokio::spawn(Keeper::new(node.clone(), applied).run(news));
     tokio::spawn(replace_failed_voters(node.clone()));
     tokio::spawn(keep_level(node.clone()));
+    tokio::spawn(build_picture_index(node.clone()));
     tokio::spawn(expire_uploads(node.clone()));
     tokio::spawn(keep_buckets(node.clone()));
     tokio::spawn(keep_expiry_time(node.clone()));

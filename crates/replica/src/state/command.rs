@@ -98,6 +98,18 @@ pub enum Operation<B = Vec<u8>> {
         about: About,
         expires: u64,
     },
+    /// Level 6: looks at so many more of the keys from before that level, and indexes the pictures among them.
+    IndexPictures {
+        keys: u16,
+    },
+    /// Level 6: as `Store`, for a value from a backup. It does not count as its camera's last arrival.
+    Restore {
+        key: Key<B>,
+        value: Value<B>,
+        condition: Condition,
+        about: About,
+        expires: Option<u64>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,12 +158,13 @@ impl<'a> Command<&'a [u8]> {
 
     /// Only the state gives a key a list of parts, because each list belongs to one key.
     fn names_parts(&self) -> bool {
-        use Operation::{Put, Store, StoreUntil};
+        use Operation::{Put, Restore, Store, StoreUntil};
         matches!(
             &self.operation,
             Put { value: Value::Parts { .. }, .. }
                 | Store { value: Value::Parts { .. }, .. }
                 | StoreUntil { value: Value::Parts { .. }, .. }
+                | Restore { value: Value::Parts { .. }, .. }
         )
     }
 
@@ -198,6 +211,14 @@ impl<'a> Command<&'a [u8]> {
                 about: about.clone(),
                 expires: *expires,
             },
+            Operation::IndexPictures { keys } => Operation::IndexPictures { keys: *keys },
+            Operation::Restore { key, value, condition, about, expires } => Operation::Restore {
+                key: key.owned(),
+                value: value.owned(),
+                condition: *condition,
+                about: about.clone(),
+                expires: *expires,
+            },
         };
         Command { session: self.session, operation }
     }
@@ -232,9 +253,9 @@ impl<B: AsRef<[u8]>> Command<B> {
     /// Whether the command adds new data, which a cluster that is short of disk space refuses. Commands whose
     /// size is limited anyway are still accepted: admitting a board with free space is a way out.
     pub fn needs_space(&self) -> bool {
-        use Operation::{Copy, Put, Store, StoreUntil, Transact, Upload};
+        use Operation::{Copy, Put, Restore, Store, StoreUntil, Transact, Upload};
         match &self.operation {
-            Put { .. } | Store { .. } | StoreUntil { .. } | Copy { .. } => true,
+            Put { .. } | Store { .. } | StoreUntil { .. } | Restore { .. } | Copy { .. } => true,
             Transact(transaction) => transaction.adds_data(),
             Upload(change) => matches!(change, UploadChange::Begin { .. } | UploadChange::Part { .. }),
             _ => false,
@@ -246,6 +267,7 @@ impl<B: AsRef<[u8]>> Command<B> {
         match &self.operation {
             Operation::Put { value: Value::Blob { hash, .. }, .. }
             | Operation::Store { value: Value::Blob { hash, .. }, .. }
+            | Operation::Restore { value: Value::Blob { hash, .. }, .. }
             | Operation::StoreUntil { value: Value::Blob { hash, .. }, .. } => Some(*hash),
             Operation::Upload(UploadChange::Part { hash, .. }) => Some(*hash),
             _ => None,
@@ -264,6 +286,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 }
                 Operation::Put { key, .. } | Operation::Delete { key, .. } => key.as_bytes().len(),
                 Operation::Store { key, value, about, .. }
+                | Operation::Restore { key, value, about, .. }
                 | Operation::StoreUntil { key, value, about, .. } => {
                     let inline = if let Value::Inline(bytes) = value { bytes.as_ref().len() } else { 0 };
                     key.as_bytes().len() + inline + about.headers_bytes()

@@ -2,7 +2,7 @@
 
 use storage::{StateStore, Write};
 
-use super::{Outcome, Run, trust};
+use super::{Outcome, PICTURES_LEVEL, Run, trust};
 use crate::{Error, LEVEL, Malformed};
 
 const LEVEL_KEY: &[u8] = b"mlevel";
@@ -37,6 +37,9 @@ impl Run<'_> {
     pub(super) fn raise_level(&mut self, level: u32) -> Result<Outcome, Error> {
         check(level)?;
         self.tally.has_objects |= level >= 1;
+        if level >= PICTURES_LEVEL {
+            self.build_index(0)?;
+        }
         self.raise(LEVEL_KEY, level.into())
     }
 

@@ -43,6 +43,9 @@
 //! - `a` "revoked"            -> digests of the ids of the last access keys that were revoked;
 //! - `m` "fence"              -> how far fencing numbers are ahead of log indexes.
 //!
+//! Since feature level 6 there is also:
+//! - `i` ...                  -> the index of pictures; see `pictures`.
+//!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
 //!   randomness or on settings;
@@ -64,6 +67,7 @@ mod features;
 mod locks;
 mod members;
 mod outcome;
+mod pictures;
 mod record;
 mod references;
 mod repair;
@@ -104,6 +108,11 @@ pub use locks::{
 };
 pub use members::{is_removed, membership};
 pub use outcome::{ObjectOutcome, Outcome};
+use pictures::Candidate;
+pub use pictures::{
+    CameraTotals, Listed, PICTURES_LEVEL, Picture, PictureList, Taken, camera_of, camera_totals,
+    has_picture_index, pictures, pictures_in_last_day,
+};
 pub use record::{
     Head, HeadValue, Meta, Record, get, head, heads, heads_reverse, list, records, salvaged_records,
 };
@@ -324,6 +333,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 | Transact(_)
                 | Lock(_)
                 | Backup(_)
+                | Operation::IndexPictures { .. }
         )
     }
 }
@@ -341,6 +351,7 @@ struct Run<'a> {
     trust: Option<Ledger>,
     /// The buckets of the keys that this run has written; `None` for those without rules.
     ruled: HashMap<Vec<u8>, Option<ages::Listing>, Xxh3DefaultBuilder>,
+    pictures: pictures::Pending,
     /// The time by which values expire, once this run has read it.
     expiry_time: Option<u64>,
     tally: Tally,
@@ -364,6 +375,14 @@ struct New<B> {
     about: Option<About>,
     /// See [`Record::ordinal`].
     ordinal: u16,
+    /// It comes from a backup, and `about` has the time of its first write.
+    is_restored: bool,
+}
+
+impl<B> New<B> {
+    fn of(index: Index, value: Value<B>, expires: Option<u64>, about: Option<About>) -> New<B> {
+        New { index, value, expires, about, ordinal: 0, is_restored: false }
+    }
 }
 
 impl<'a> Run<'a> {
@@ -385,6 +404,7 @@ impl<'a> Run<'a> {
             membership: None,
             trust: None,
             ruled: HashMap::default(),
+            pictures: pictures::Pending::default(),
             expiry_time: None,
             tally,
             entry: Bytes::new(),
@@ -408,6 +428,7 @@ impl<'a> Run<'a> {
         self.stored = self.through;
         self.keys.clear();
         self.ruled.clear();
+        self.pictures.clear();
         (self.membership, self.trust, self.expiry_time) = (None, None, None);
         Ok(())
     }
@@ -466,7 +487,7 @@ impl<'a> Run<'a> {
     fn execute(&mut self, id: LogId, operation: Operation<&'a [u8]>) -> Result<Outcome, Error> {
         match operation {
             Operation::Put { key, value, condition, expires } => {
-                let new = New { index: id.index, value, expires, about: None, ordinal: 0 };
+                let new = New::of(id.index, value, expires, None);
                 self.put(key.borrowed(), condition, new)
             }
             Operation::Store { key, in_bucket: true, .. }
@@ -475,17 +496,17 @@ impl<'a> Run<'a> {
                 Ok(Outcome::Object(ObjectOutcome::NoBucket))
             }
             Operation::Store { key, value, condition, about, .. } => {
-                let new = New { index: id.index, value, expires: None, about: Some(about), ordinal: 0 };
+                let new = New::of(id.index, value, None, Some(about));
                 self.put(key.borrowed(), condition, new)
             }
             Operation::StoreUntil { key, value, condition, about, expires } => {
-                let (expires, about) = (Some(expires), Some(about));
-                self.put(
-                    key.borrowed(),
-                    condition,
-                    New { index: id.index, value, expires, about, ordinal: 0 },
-                )
+                self.put(key.borrowed(), condition, New::of(id.index, value, Some(expires), Some(about)))
             }
+            Operation::Restore { key, value, condition, about, expires } => {
+                let new = New { is_restored: true, ..New::of(id.index, value, expires, Some(about)) };
+                self.put(key.borrowed(), condition, new)
+            }
+            Operation::IndexPictures { keys } => self.index_older_pictures(keys),
             Operation::Delete { key, condition } => self.delete(id.index, key.borrowed(), condition),
             Operation::Copy { from, revision, key, condition, about } => {
                 self.copy(id.index, from, revision, key.borrowed(), condition, about)
@@ -570,7 +591,7 @@ impl<'a> Run<'a> {
             }
             value => value,
         };
-        let new = New { index, value, expires: source.expires, about: Some(about), ordinal: 0 };
+        let new = New::of(index, value, source.expires, Some(about));
         let meta = self.replace(key, old, new)?.meta;
         if is_planted(Bug::CopyWithoutReference) {
             self.writes.retain(|write| !matches!(write, Write::Put(key, _) if key[0] == REFERENCES));
@@ -580,7 +601,7 @@ impl<'a> Run<'a> {
 
     /// Gives the key a new value. The parts of a value that has them are in their list already.
     fn replace<B: AsRef<[u8]>>(&mut self, key: &[u8], old: Option<Held>, new: New<B>) -> Result<Held, Error> {
-        let New { index, value, expires, about, ordinal } = new;
+        let New { index, value, expires, about, ordinal, is_restored } = new;
         if let Some(held) = old {
             self.release(key, held)?;
         }
@@ -594,8 +615,18 @@ impl<'a> Run<'a> {
         let held = record.as_held(is_apart);
         self.list_by_age(key, held.meta, ordinal)?;
         self.list_by_expiry(key, expires)?;
-        let kept_bytes =
-            key.len() + if let Value::Inline(value) = &record.value { value.as_ref().len() } else { 0 };
+        let bytes = if let Value::Inline(value) = &record.value { Some(value.as_ref()) } else { None };
+        let (size, about) = (held.meta.size, record.about.as_ref());
+        self.index_picture(&Candidate {
+            key,
+            revision: index,
+            ordinal,
+            size,
+            bytes,
+            about,
+            is_old: is_restored,
+        })?;
+        let kept_bytes = key.len() + bytes.map_or(0, <[u8]>::len);
         let what = What::written(&record, |value| self.share(value, kept_bytes));
         self.changes.keys.push(Change { revision: index, key: self.share(key, kept_bytes), what });
         Ok(held)
@@ -630,6 +661,7 @@ impl<'a> Run<'a> {
     /// Removes what refers to a value that goes, and what it refers to.
     fn release(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
         self.forget_age(key, held)?;
+        self.forget_picture(key, held)?;
         self.forget_expiry(key, held.expires)?;
         if let Some((value, size)) = held.apart() {
             self.store.expect_delete(&value, size);

@@ -7,8 +7,9 @@ use super::{
     KEYS,
     apart::{self, Apart},
     end_of_prefix,
+    pictures::has_picture_signature,
 };
-use crate::{About, Error, Key, Malformed, Value};
+use crate::{About, Error, Etag, Key, Malformed, Value, WallTime};
 
 const RECORD_FORMAT: u8 = 1;
 /// As format 1, followed by what is known about the value.
@@ -181,7 +182,10 @@ impl<B: AsRef<[u8]>> Record<B> {
 
     pub(super) fn as_held(&self, is_apart: bool) -> Held {
         let list = if let Value::Parts { list, .. } = self.value { Some(list) } else { None };
-        Held { meta: self.meta(), list, expires: self.expires, ordinal: self.ordinal, is_apart }
+        let is_plain = !is_apart
+            && matches!(&self.value, Value::Inline(bytes) if !has_picture_signature(bytes.as_ref()))
+            && self.about.as_ref().is_none_or(|about| about.headers.is_empty());
+        Held { meta: self.meta(), list, expires: self.expires, ordinal: self.ordinal, is_apart, is_plain }
     }
 
     /// The record of a key whose value lies apart.
@@ -266,9 +270,15 @@ impl<'a> Record<&'a [u8]> {
     /// What a write has to know of the value that it replaces.
     pub(super) fn held(bytes: &'a [u8]) -> Result<Held, Malformed> {
         let (apart, bytes) = Apart::split(bytes)?;
-        let (record, _) = Record::first_part(bytes)?;
+        let (record, about) = Record::first_part(bytes)?;
         match (apart, &record.value) {
-            (None, _) => Ok(record.as_held(false)),
+            (None, _) => {
+                // The beginning of an `About`, up to the number of its headers.
+                let has_headers =
+                    matches!(postcard::from_bytes::<(WallTime, Etag, u64)>(about), Ok((_, _, 1..)));
+                let held = record.as_held(false);
+                Ok(Held { is_plain: held.is_plain && !has_headers, ..held })
+            }
             (Some(apart), Value::Inline([])) => {
                 let held = record.as_held(true);
                 Ok(Held { meta: Meta { size: apart.size.into(), ..held.meta }, ..held })
@@ -317,6 +327,8 @@ pub(super) struct Held {
     pub ordinal: u16,
     /// Whether the value lies apart.
     pub is_apart: bool,
+    /// It is stored with its key, has no headers, and does not begin like a picture.
+    pub is_plain: bool,
 }
 
 pub(super) fn record_key(key: &[u8]) -> Vec<u8> {

@@ -172,7 +172,11 @@ impl Run<'_> {
             match write {
                 TransactionWrite::Put { value, expires } => {
                     let (value, about) = (Value::Inline(value), Some(transaction.about.clone()));
-                    self.replace(key.as_bytes(), old, New { index, value, expires, about, ordinal })?;
+                    self.replace(
+                        key.as_bytes(),
+                        old,
+                        New { ordinal, ..New::of(index, value, expires, about) },
+                    )?;
                 }
                 TransactionWrite::Delete => {
                     if let Some(held) = old {
@@ -215,5 +219,6 @@ impl Run<'_> {
         self.changes.keys.truncate(changes);
         self.dereferenced = dereferenced;
         self.ruled.clear();
+        self.pictures.clear();
     }
 }

@@ -184,7 +184,7 @@ impl Run<'_> {
                 })?;
                 let about = About { written: at, etag, ..known.about };
                 let value = Value::<Vec<u8>>::Parts { hash, size, list: id };
-                let new = New { index, value, expires: None, about: Some(about), ordinal: 0 };
+                let new = New::of(index, value, None, Some(about));
                 let meta = self.replace(key, old, new)?.meta;
                 Ok(Outcome::Done(Some(meta)))
             }

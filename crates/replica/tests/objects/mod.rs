@@ -7,6 +7,7 @@ mod apart;
 mod expiry;
 mod fixture;
 mod locks;
+mod pictures;
 mod released;
 mod repair;
 mod sequences;

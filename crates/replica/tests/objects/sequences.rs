@@ -50,7 +50,7 @@ impl Draw {
 fn payload(store: &MemState, draw: &mut Draw) -> Payload {
     let applied = store.applied().unwrap().index;
     let is_newest = state::level(store).unwrap() == LEVEL;
-    let operation = match draw.below(if is_newest { 40 } else { 34 }) {
+    let operation = match draw.below(if is_newest { 41 } else { 34 }) {
         _ if applied as usize == RAISES => Operation::Level(LEVEL),
         0 => return Payload::Noop,
         1 => return Payload::Membership(Membership::of_voters([NodeId(draw.below(4) as u64)])),
@@ -67,6 +67,7 @@ fn payload(store: &MemState, draw: &mut Draw) -> Payload {
         32 | 33 => Operation::Clock { at: state::expiry_time(store).unwrap() + draw.below(3) as u64 },
         34..=37 => transaction(store, draw),
         38 => Operation::Lock(lock(store, draw)),
+        39 => Operation::IndexPictures { keys: draw.below(3) as u16 },
         _ => {
             let revision = draw.below(ENTRIES) as u64;
             Operation::Backup(BackupNote { at: WallTime::default(), revision, keys: 1, bytes: 1 })
@@ -92,6 +93,9 @@ fn write(store: &MemState, draw: &mut Draw) -> Operation {
     let value = if draw.below(2) == 0 { inline(name) } else { blob(draw.below(5) as u8) };
     match draw.below(8) {
         0 | 1 => Operation::Put { key, value, condition, expires: expires(store, draw) },
+        2 if state::level(store).unwrap() == LEVEL => {
+            Operation::Restore { key, value, condition, about: about(3), expires: expires(store, draw) }
+        }
         2 | 3 => Operation::Store { key, value, condition, about: about(4), in_bucket: draw.below(2) == 0 },
         4 => delete(name),
         _ => {
@@ -290,6 +294,7 @@ fn one_by_one(draw: &mut Draw) -> (Vec<Entry>, MemState, Effects, Vec<[u8; 32]>)
         log.push(entry);
         if index % 40 == 0 {
             audit(&store);
+            super::pictures::audit(&store);
         }
     }
     (log, store, effects, chain)
@@ -305,6 +310,7 @@ fn clear(store: &MemState) {
     }
     let left: Vec<_> = pairs(store).into_iter().filter(|(key, _)| b"krpquev".contains(&key[0])).collect();
     assert_eq!(left, []);
+    super::pictures::audit(store);
 }
 
 #[test]

@@ -192,7 +192,7 @@ impl ExactlyOnce {
                 }
             }
             Operation::Upload(change) => return Outcome::Object(self.uploads.change(index, change)),
-            Operation::Collect => return Outcome::Housekeeping,
+            Operation::Collect | Operation::IndexPictures { .. } => return Outcome::Housekeeping,
             Operation::Trust(change) => return Outcome::Trust(self.tokens.change(change)),
             Operation::Level(level) => {
                 self.level = self.level.max(*level);

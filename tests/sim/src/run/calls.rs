@@ -68,6 +68,7 @@ pub enum What {
     },
     SetRules(BucketRules),
     ListOlder,
+    IndexPictures,
     /// Deletes the value that the key had at this revision, because of the rules.
     Retire {
         revision: u64,
@@ -165,6 +166,7 @@ impl World {
                 (key, What::SetRules(if rng.chance(200) { BucketRules::default() } else { rules }))
             }
             2 => (key, What::ListOlder),
+            5 if aged.is_empty() => (key, What::IndexPictures),
             _ if aged.is_empty() => (key, What::ListOlder),
             _ => {
                 let oldest = &aged[rng.index(aged.len())];
@@ -240,6 +242,7 @@ impl Doing {
             What::Retire { revision } => {
                 Operation::Bucket(BucketChange::Retire { name: BUCKET.into(), revisions: vec![revision] })
             }
+            What::IndexPictures => Operation::IndexPictures { keys: 2 },
             What::RaiseLevel => Operation::Level(LEVEL),
             What::MakeBucket => {
                 Operation::Bucket(BucketChange::Make { name: BUCKET.into(), at: WallTime::default() })

@@ -1,0 +1,68 @@
+//! Which values the index holds. Frozen at feature level 6, so it shares no table with the code that serves files.
+
+use super::Candidate;
+
+const PICTURES: [&str; 9] = ["jpg", "jpeg", "png", "gif", "webp", "heic", "avif", "bmp", "tif"];
+const VIDEOS: [&str; 10] = ["mp4", "m4v", "mov", "avi", "mkv", "webm", "dav", "264", "h264", "mjpeg"];
+/// Types that say nothing. curl sends the second one by default.
+const UNKNOWN_TYPES: [&str; 3] = ["", "application/octet-stream", "application/x-www-form-urlencoded"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Also a large value with neither a type nor an extension. Readers look at its first bytes.
+    Picture,
+    Video,
+}
+
+impl Kind {
+    pub fn of(file: &Candidate<'_>) -> Option<Kind> {
+        // Some cameras create an empty file before they send the picture.
+        let name = file_name(file.key).filter(|_| file.size > 0)?;
+        let given = file.about.and_then(|about| about.header("content-type")).unwrap_or_default();
+        let given = given.split(';').next().unwrap_or_default().trim_ascii();
+        let is_typed = !is_among(given.as_bytes(), &UNKNOWN_TYPES);
+        let has_type = |wanted: &str| given.get(..6).is_some_and(|start| start.eq_ignore_ascii_case(wanted));
+        match extension(name) {
+            _ if has_type("image/") => Some(Kind::Picture),
+            _ if has_type("video/") => Some(Kind::Video),
+            Some(extension) if is_among(extension, &VIDEOS) => Some(Kind::Video),
+            _ if is_typed => None,
+            Some(extension) => is_among(extension, &PICTURES).then_some(Kind::Picture),
+            None => file.bytes.is_none_or(has_picture_signature).then_some(Kind::Picture),
+        }
+    }
+}
+
+/// False only if [`Kind::of`] has returned `None`. `is_plain`: see `Held`.
+pub(super) fn may_be_indexed(key: &[u8], is_plain: bool) -> bool {
+    let is_known = |extension| is_among(extension, &PICTURES) || is_among(extension, &VIDEOS);
+    file_name(key).is_some_and(|name| !is_plain || extension(name).is_some_and(is_known))
+}
+
+/// Whether a value begins like a JPEG, PNG, GIF or WebP file.
+pub(in crate::state) fn has_picture_signature(bytes: &[u8]) -> bool {
+    matches!(
+        bytes,
+        [0xff, 0xd8, 0xff, ..]
+            | [0x89, b'P', b'N', b'G', ..]
+            | [b'G', b'I', b'F', b'8', ..]
+            | [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..]
+    )
+}
+
+/// The last part of a key that is in a folder.
+fn file_name(key: &[u8]) -> Option<&[u8]> {
+    after_last(b'/', key).filter(|name| !name.is_empty())
+}
+
+fn extension(name: &[u8]) -> Option<&[u8]> {
+    after_last(b'.', name)
+}
+
+fn after_last(separator: u8, text: &[u8]) -> Option<&[u8]> {
+    Some(&text[text.iter().rposition(|byte| *byte == separator)? + 1..])
+}
+
+fn is_among(text: &[u8], known: &[&str]) -> bool {
+    known.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(text))
+}

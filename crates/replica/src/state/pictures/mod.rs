@@ -1,0 +1,338 @@
+//! The index of pictures: each camera's pictures in the order of time, and its totals (feature level 6).
+//!
+//! Layout, after the first byte `i`:
+//! - `b`                              -> how far older keys have been added;
+//! - `k` key                          -> how the key was indexed, so that a delete derives nothing again;
+//! - `c` camera                       -> [`CameraTotals`];
+//! - `l` camera, [`PictureList`], time, arrival, revision, ordinal -> a [`Picture`] and its name;
+//! - `h` camera, hour                 -> how many of its pictures were taken in that hour.
+//!
+//! Invariants:
+//! - a picture or video that is written at level 6 is in the index until it is replaced or deleted. Older ones are
+//!   added in steps, in the order of their keys. The `k` record says whether one is there already;
+//! - other values cause no write here, and small ones without headers no read;
+//! - what `kind` and `names` return is frozen. To change it takes a new feature level.
+
+mod kind;
+mod names;
+
+use std::collections::HashMap;
+
+use raft::Index;
+use serde::{Deserialize, Serialize};
+use storage::{Scan, StateStore, Write};
+
+use self::kind::Kind;
+pub(super) use self::kind::has_picture_signature;
+pub use self::names::{Taken, camera_of};
+use super::{HeadValue, Held, Outcome, Run, decode, encode, end_of_prefix, features, heads, record::Head};
+use crate::{About, Error, Malformed, Value, WallTime};
+
+/// The feature level of the index.
+pub const PICTURES_LEVEL: u32 = 6;
+const HOUR_MS: u64 = 3_600_000;
+/// How many bytes of older keys one entry reads.
+const STEP_BYTES: usize = 4 << 20;
+
+const BUILD_KEY: &[u8] = b"ib";
+const KEYS: &[u8] = b"ik";
+const CAMERAS: &[u8] = b"ic";
+const LISTS: &[u8] = b"il";
+const HOURS: &[u8] = b"ih";
+
+/// The records of the index that a run has written or deleted since its last commit.
+pub(super) type Pending = HashMap<Vec<u8>, Option<Vec<u8>>>;
+
+/// When a picture was taken and written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Picture {
+    pub taken: Taken,
+    pub written: WallTime,
+    /// The time of the write on a clock of its camera's own, which never goes back when the boards' clocks do.
+    pub arrival_ms: u64,
+    pub revision: Index,
+    pub ordinal: u16,
+}
+
+/// Times of different kinds cannot be compared exactly, so each kind has its own list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PictureList {
+    /// Pictures without a plausible time, by arrival.
+    Undated = 0,
+    /// By local time.
+    Local = 1,
+    /// By UTC.
+    Utc = 2,
+    /// The pictures of `Local` and `Utc` again, by arrival.
+    Arrivals = 3,
+}
+
+/// The pictures and videos of a camera.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CameraTotals {
+    pub files: u64,
+    pub bytes: u64,
+    /// Of the file that arrived last, even if it has been deleted since.
+    pub last_write: WallTime,
+    last_arrival_ms: u64,
+}
+
+/// A picture on a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listed {
+    pub key: Vec<u8>,
+    pub picture: Picture,
+    /// Where [`pictures`] continues after it.
+    pub position: Vec<u8>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Indexed {
+    Picture(Picture),
+    Video,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Build {
+    From(Vec<u8>),
+    Complete,
+}
+
+/// Whether the index has all pictures. Once it does, it always will.
+pub fn has_picture_index(store: &dyn StateStore) -> Result<bool, Error> {
+    Ok(matches!(build(store)?, Build::Complete))
+}
+
+/// The last pictures of a list before a position, the last one first. A time in big-endian is a position, too.
+pub fn pictures(
+    store: &dyn StateStore,
+    camera: &[u8],
+    list: PictureList,
+    before: Option<&[u8]>,
+    max_items: usize,
+) -> Result<Vec<Listed>, Error> {
+    let start = camera_key(LISTS, camera, &[list as u8]);
+    let skipped = start.len();
+    let end = before.map_or_else(|| end_of_prefix(&start), |before| Some([&start[..], before].concat()));
+    let listed = |(key, record): (Vec<u8>, Vec<u8>)| {
+        let (picture, name): (Picture, Vec<u8>) = decode(&record, "picture in the index")?;
+        Ok(Listed { key: [camera, &name].concat(), picture, position: key[skipped..].to_vec() })
+    };
+    store
+        .scan_reverse(&Scan { start, end, max_items, max_bytes: usize::MAX })?
+        .into_iter()
+        .map(listed)
+        .collect()
+}
+
+/// The cameras whose folders begin with `prefix`, in the order of their names.
+pub fn camera_totals(
+    store: &dyn StateStore,
+    prefix: &[u8],
+    max_items: usize,
+) -> Result<Vec<(Vec<u8>, CameraTotals)>, Error> {
+    let start = [CAMERAS, prefix].concat();
+    let end = end_of_prefix(&start);
+    let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
+    let totals = |(key, record): (Vec<u8>, Vec<u8>)| {
+        Ok((key[CAMERAS.len()..].to_vec(), decode(&record, "totals of a camera")?))
+    };
+    found.into_iter().map(totals).collect()
+}
+
+/// How many of a camera's pictures were taken in the 24 hours before `now_ms`. The hour in which these begin
+/// counts in proportion.
+pub fn pictures_in_last_day(store: &dyn StateStore, camera: &[u8], now_ms: u64) -> Result<u64, Error> {
+    let since_ms = now_ms.saturating_sub(24 * HOUR_MS);
+    let first = hour_key(camera, since_ms);
+    let end = Some(hour_key(camera, now_ms.saturating_add(HOUR_MS)));
+    let mut sum = 0_u64;
+    for (key, record) in
+        store.scan(&Scan { start: first.clone(), end, max_items: 25, max_bytes: usize::MAX })?
+    {
+        let count: u64 = decode(&record, "pictures of an hour")?;
+        let before = if key == first { count.saturating_mul(since_ms % HOUR_MS) / HOUR_MS } else { 0 };
+        sum = sum.saturating_add(count - before);
+    }
+    Ok(sum)
+}
+
+impl Picture {
+    /// The latest time at which it can have been taken, on the clock of `arrival_ms`.
+    pub fn taken_by_ms(&self) -> u64 {
+        self.arrival_ms.saturating_sub(self.taken.min_delay_ms(self.written))
+    }
+
+    fn list_keys(&self, camera: &[u8]) -> Vec<Vec<u8>> {
+        let key = |list: PictureList, ms: u64| {
+            let numbers = [ms, self.arrival_ms, self.revision].map(u64::to_be_bytes).concat();
+            camera_key(LISTS, camera, &[&[list as u8], &numbers[..], &self.ordinal.to_be_bytes()].concat())
+        };
+        let (list, ms) = match self.taken {
+            Taken::Unknown => return vec![key(PictureList::Undated, self.arrival_ms)],
+            Taken::Day(ms) | Taken::Local(ms) => (PictureList::Local, ms),
+            Taken::Utc(ms) => (PictureList::Utc, ms),
+        };
+        vec![key(list, ms), key(PictureList::Arrivals, self.arrival_ms)]
+    }
+
+    fn hour_key(&self, camera: &[u8]) -> Vec<u8> {
+        hour_key(camera, self.written.ms.saturating_sub(self.taken.min_delay_ms(self.written)))
+    }
+}
+
+impl CameraTotals {
+    /// Returns the arrival of a write. An old one, from a backup or from before the index, is placed by its own
+    /// time. Any other comes after all so far, whatever the clock of the board that received it says.
+    fn arrive(&mut self, written: WallTime, is_old: bool) -> u64 {
+        let arrival_ms = match is_old {
+            true => written.ms,
+            false => self.last_arrival_ms.saturating_add(written.ms.saturating_sub(self.last_write.ms)),
+        };
+        if arrival_ms >= self.last_arrival_ms && written.ms > 0 {
+            (self.last_write, self.last_arrival_ms) = (written, arrival_ms);
+        }
+        arrival_ms
+    }
+}
+
+/// A value as the index sees it.
+pub(super) struct Candidate<'a> {
+    pub key: &'a [u8],
+    pub revision: Index,
+    pub ordinal: u16,
+    pub size: u64,
+    /// `None` if apply cannot see them.
+    pub bytes: Option<&'a [u8]>,
+    pub about: Option<&'a About>,
+    /// It was first written before this entry.
+    pub is_old: bool,
+}
+
+impl Run<'_> {
+    /// Adds a value that is written now, if it is a picture or a video.
+    pub(super) fn index_picture(&mut self, file: &Candidate<'_>) -> Result<(), Error> {
+        match Kind::of(file) {
+            Some(kind) if features::level(self.store)? >= PICTURES_LEVEL => self.add_to_index(file, kind),
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes a value that is replaced or deleted.
+    pub(super) fn forget_picture(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
+        if !kind::may_be_indexed(key, held.is_plain) {
+            return Ok(());
+        }
+        let own_key = [KEYS, key].concat();
+        let Some(indexed) = self.index_record(&own_key)? else { return Ok(()) };
+        self.write_index(own_key, None);
+        let camera = camera_of(key);
+        let totals_key = [CAMERAS, camera].concat();
+        let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
+        (totals.files, totals.bytes) = (minus(totals.files, 1)?, totals.bytes.saturating_sub(held.meta.size));
+        self.write_index(totals_key, (totals.files > 0).then(|| encode(&totals)));
+        if let Indexed::Picture(picture) = indexed {
+            self.writes.extend(picture.list_keys(camera).into_iter().map(Write::Delete));
+            let hour_key = picture.hour_key(camera);
+            let count = minus(self.index_record(&hour_key)?.unwrap_or(0), 1)?;
+            self.write_index(hour_key, (count > 0).then(|| encode(&count)));
+        }
+        Ok(())
+    }
+
+    /// Looks at the next `keys` keys, and adds the pictures among them that the index lacks.
+    pub(super) fn index_older_pictures(&mut self, keys: u16) -> Result<Outcome, Error> {
+        if features::level(self.store)? >= PICTURES_LEVEL {
+            self.build_index(keys)?;
+        }
+        Ok(Outcome::Housekeeping)
+    }
+
+    /// A step of 0 keys completes the index of a state without keys, so a new cluster needs no entry for that.
+    pub(super) fn build_index(&mut self, keys: u16) -> Result<(), Error> {
+        let Build::From(mut from) = build(self.store)? else { return Ok(()) };
+        for (key, head) in heads(self.store, b"", &from, keys.into(), STEP_BYTES)? {
+            let Head { meta, about, value, ordinal } = &head;
+            let bytes =
+                if let HeadValue::Whole(Value::Inline(bytes)) = value { Some(&bytes[..]) } else { None };
+            let (revision, size, about) = (meta.modified, meta.size, about.as_ref());
+            let file = Candidate { key: &key, revision, ordinal: *ordinal, size, bytes, about, is_old: true };
+            if let Some(kind) = Kind::of(&file)
+                && self.index_record::<Indexed>(&[KEYS, &key].concat())?.is_none()
+            {
+                self.add_to_index(&file, kind)?;
+            }
+            from = [&key[..], &[0]].concat();
+        }
+        let is_complete = heads(self.store, b"", &from, 1, usize::MAX)?.is_empty();
+        let build = if is_complete { Build::Complete } else { Build::From(from) };
+        self.writes.push(Write::Put(BUILD_KEY.to_vec(), encode(&build)));
+        Ok(())
+    }
+
+    fn add_to_index(&mut self, file: &Candidate<'_>, kind: Kind) -> Result<(), Error> {
+        let camera = camera_of(file.key);
+        let written = file.about.map(|about| about.written).unwrap_or_default();
+        let totals_key = [CAMERAS, camera].concat();
+        let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
+        let arrival_ms = totals.arrive(written, file.is_old);
+        (totals.files, totals.bytes) =
+            (totals.files.saturating_add(1), totals.bytes.saturating_add(file.size));
+        self.write_index(totals_key, Some(encode(&totals)));
+        let indexed = match kind {
+            Kind::Video => Indexed::Video,
+            Kind::Picture => {
+                let name = &file.key[camera.len()..];
+                let taken = Taken::of(name, file.about);
+                let picture =
+                    Picture { taken, written, arrival_ms, revision: file.revision, ordinal: file.ordinal };
+                for key in picture.list_keys(camera) {
+                    self.writes.push(Write::Put(key, encode(&(picture, name))));
+                }
+                let hour_key = picture.hour_key(camera);
+                let count: u64 = self.index_record(&hour_key)?.unwrap_or(0);
+                self.write_index(hour_key, Some(encode(&count.saturating_add(1))));
+                Indexed::Picture(picture)
+            }
+        };
+        self.write_index([KEYS, file.key].concat(), Some(encode(&indexed)));
+        Ok(())
+    }
+
+    /// A record of the index as this run has left it.
+    fn index_record<T: for<'de> Deserialize<'de>>(&self, key: &[u8]) -> Result<Option<T>, Error> {
+        let read = |record: &[u8]| decode(record, "index of pictures");
+        let found = match self.pictures.get(key) {
+            Some(pending) => pending.as_deref().map(read),
+            None => self.store.peek(key, read)?,
+        };
+        Ok(found.transpose()?)
+    }
+
+    fn write_index(&mut self, key: Vec<u8>, record: Option<Vec<u8>>) {
+        self.pictures.insert(key.clone(), record.clone());
+        self.writes.push(match record {
+            Some(record) => Write::Put(key, record),
+            None => Write::Delete(key),
+        });
+    }
+}
+
+fn build(store: &dyn StateStore) -> Result<Build, Error> {
+    let found = store.peek(BUILD_KEY, |record| decode(record, "progress of the index of pictures"))?;
+    Ok(found.transpose()?.unwrap_or(Build::From(Vec::new())))
+}
+
+/// A state that counts wrongly is damaged.
+fn minus(count: u64, less: u64) -> Result<u64, Malformed> {
+    count.checked_sub(less).ok_or(Malformed("number of pictures"))
+}
+
+/// The length keeps the records of a camera apart from those of the cameras below it.
+fn camera_key(kind: &[u8], camera: &[u8], rest: &[u8]) -> Vec<u8> {
+    [kind, &(camera.len() as u16).to_be_bytes(), camera, rest].concat()
+}
+
+fn hour_key(camera: &[u8], ms: u64) -> Vec<u8> {
+    camera_key(HOURS, camera, &(ms / HOUR_MS).to_be_bytes())
+}

@@ -1,0 +1,98 @@
+//! The index of pictures. The tests of `store::folders` check which picture is the newest.
+
+use replica::{
+    About, Condition, LEVEL, Operation, Value,
+    state::{self, PictureList},
+};
+use storage::MemState;
+
+use super::fixture::{blob, delete, fixture, inline, key, pairs, put, run, store};
+
+fn records(state: &MemState, prefix: &[u8]) -> Vec<Vec<u8>> {
+    pairs(state).into_iter().filter_map(|(key, _)| Some(key.strip_prefix(prefix)?.to_vec())).collect()
+}
+
+/// The index refers to no value that is gone, counts what it lists, and has every picture once it is complete.
+pub fn audit(state: &MemState) {
+    let indexed = records(state, b"ik");
+    let mut bytes = 0;
+    let heads = state::heads(state, b"", b"", usize::MAX, usize::MAX).unwrap();
+    let mut expected = Vec::new();
+    for (key, head) in heads {
+        let is_typed = head.about.is_some_and(|about| about.header("content-type") == Some("image/jpeg"));
+        if indexed.contains(&key) {
+            bytes += head.meta.size;
+            expected.push((key, head.meta.modified));
+        } else if is_typed && head.meta.size > 0 && key.contains(&b'/') {
+            assert!(!state::has_picture_index(state).unwrap(), "{} is missing", key.escape_ascii());
+        }
+    }
+    assert_eq!(expected.len(), indexed.len());
+    let cameras = state::camera_totals(state, b"", usize::MAX).unwrap();
+    let mut listed = Vec::new();
+    for (camera, totals) in &cameras {
+        let lists = [PictureList::Undated, PictureList::Arrivals];
+        let found =
+            lists.map(|list| state::pictures(state, camera, list, None, usize::MAX).unwrap()).concat();
+        assert_eq!(totals.files, found.len() as u64);
+        listed.extend(found.into_iter().map(|listed| (listed.key, listed.picture.revision)));
+    }
+    listed.sort();
+    assert_eq!(listed, expected);
+    assert_eq!(cameras.iter().map(|(_, totals)| totals.bytes).sum::<u64>(), bytes);
+    assert!(!indexed.is_empty() || records(state, b"i").iter().all(|key| key == b"b"));
+}
+
+#[test]
+fn nothing_is_indexed_below_level_6() {
+    let state = fixture();
+    for operation in [Operation::Level(5), store("cams/1.jpg", blob(1)), Operation::IndexPictures { keys: 9 }]
+    {
+        run(&state, operation);
+    }
+    assert!(records(&state, b"i").is_empty());
+    run(&state, Operation::Level(LEVEL));
+    assert!(!state::has_picture_index(&state).unwrap());
+    run(&state, Operation::IndexPictures { keys: 1 });
+    assert!(state::has_picture_index(&state).unwrap());
+    assert_eq!(records(&state, b"ik"), [b"cams/1.jpg"]);
+}
+
+#[test]
+fn only_pictures_and_videos_are_indexed() {
+    let state = fixture();
+    run(&state, Operation::Level(LEVEL));
+    assert!(state::has_picture_index(&state).unwrap(), "a state without keys needs no build");
+    let typed = |name, content_type: &str| {
+        let about = About { headers: vec![("content-type".into(), content_type.into())], ..About::default() };
+        let (value, condition) = (inline("x"), Condition::Always);
+        Operation::Store { key: key(name), value, condition, about, in_bucket: false }
+    };
+    for operation in [
+        put("app/config", inline("x")),
+        put("app/large", Value::Inline(vec![0; 9_000])),
+        put("app/data.bin", blob(1)),
+        put("1.jpg", inline("x")),
+        put("cams/empty.jpg", inline("")),
+        typed("cams/page.jpg", "text/html"),
+    ] {
+        run(&state, operation);
+    }
+    assert_eq!(records(&state, b"i"), [b"b"]);
+    for operation in [
+        put("cams/a.JPG", inline("x")),
+        put("cams/b.mp4", inline("x")),
+        put("cams/c", inline("GIF89a")),
+        put("cams/d", blob(1)),
+        typed("cams/e.cgi", "Image/JPEG; q=1"),
+        typed("cams/f.png", "application/octet-stream"),
+    ] {
+        run(&state, operation);
+    }
+    let indexed = records(&state, b"ik");
+    assert_eq!(indexed.len(), 6);
+    for name in indexed {
+        run(&state, delete(str::from_utf8(&name).unwrap()));
+    }
+    assert_eq!(records(&state, b"i"), [b"b"]);
+}
