@@ -35,14 +35,20 @@ impl Fixture {
 
     pub(crate) fn applying(operations: impl IntoIterator<Item = Operation>) -> Fixture {
         let bucket = Operation::Bucket(BucketChange::Make { name: "cams".into(), at: WallTime::default() });
+        let principal = Principal::Caller(Caller { remote: None, proven: Proven::Open });
+        let fixture = Fixture { state: MemState::new(), principal };
+        fixture.apply([bucket].into_iter().chain(operations));
+        fixture
+    }
+
+    pub(crate) fn apply(&self, operations: impl IntoIterator<Item = Operation>) {
         let entry = |(index, operation)| Entry {
             id: LogId::new(Term(1), index),
             payload: Payload::Command(Command { session: None, operation }.encode().into()),
         };
-        let entries: Vec<Entry> = (1..).zip([bucket].into_iter().chain(operations)).map(entry).collect();
-        let state = MemState::new();
-        state::apply(&state, &entries).expect("memory does not fail");
-        Fixture { state, principal: Principal::Caller(Caller { remote: None, proven: Proven::Open }) }
+        let next = self.view().revision().expect("memory does not fail") + 1;
+        let entries: Vec<Entry> = (next..).zip(operations).map(entry).collect();
+        state::apply(&self.state, &entries).expect("memory does not fail");
     }
 
     pub fn with_access_key(self, role: AccessRole, prefix: &str) -> Fixture {

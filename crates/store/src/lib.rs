@@ -6,7 +6,8 @@
 //!   after each of its writes. A [`Keyring`] passes its barrier on, so authenticating costs no second one.
 //! - **Permissions.** Every operation checks the principal. Access keys see only keys in buckets.
 //! - **Limits.** Values that can never fit are rejected early, and large transfers need a permit.
-//! - **Metrics.** `get` and `head` count as reads, and a streamed value as an upload. The leader counts writes.
+//! - **Metrics.** `get`, `head` and a `latest` that finds nothing count as reads, and a streamed value as an upload.
+//!   The leader counts writes.
 //!
 //! Writes are relayed to the leader, unless the client follows redirects itself ([`Handle::at_leader`]).
 //! Several lookups after one barrier go through a [`View`]. The replicated state itself never leaves this crate.

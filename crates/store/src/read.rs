@@ -86,7 +86,7 @@ impl Handle {
         .await
     }
 
-    fn counted<T>(&self, found: Result<T>) -> Result<T> {
+    pub(crate) fn counted<T>(&self, found: Result<T>) -> Result<T> {
         if let Ok(_) | Err(Error::NotFound | Error::NoBucket(_)) = found {
             self.node().counts().reads.add(self.started.elapsed());
         }

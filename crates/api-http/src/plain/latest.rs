@@ -1,7 +1,6 @@
 //! `/BUCKET/PATH/latest`: the newest picture of a folder, for pages and screens that always show it.
 //!
-//! Only pictures that lie directly in the folder count, not those in folders below it. A key of this name goes
-//! before.
+//! A key of this name takes precedence.
 
 use hyper::Uri;
 use s3s::{S3Error, s3_error};
@@ -21,7 +20,7 @@ pub async fn find(store: &Handle, uri: &Uri) -> Result<Option<String>, S3Error> 
     if visible(store.view(move |view| view.head(&key)).await).map_err(to_s3)?.is_some() {
         return Ok(None);
     }
-    match store.newest(folder.to_owned()).await.map_err(to_s3)? {
+    match store.latest(folder.to_owned()).await.map_err(to_s3)? {
         Some(picture) => Ok(Some(picture.key)),
         None => Err(s3_error!(NoSuchKey, "there is no picture in this folder")),
     }

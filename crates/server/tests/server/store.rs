@@ -148,6 +148,17 @@ async fn newest_is_the_latest_readable_picture() {
 }
 
 #[tokio::test]
+async fn latest_without_a_picture_counts_as_a_read() {
+    let (cluster, at) = cluster_with(&["cams/front/1.jpg"]).await;
+    // The download of a picture that was found is what counts.
+    for (folder, reads) in [("cams/front/", 0), ("cams/back/", 1)] {
+        let before = cluster.node(at).counts().reads.tally().count;
+        retry(async || cluster.admin(at).latest(folder.into()).await).await.unwrap();
+        assert_eq!(cluster.node(at).counts().reads.tally().count - before, reads, "{folder}");
+    }
+}
+
+#[tokio::test]
 async fn relayed_requests_are_counted_once() {
     let (cluster, at) = cluster_with(&[]).await;
     let observe = || {

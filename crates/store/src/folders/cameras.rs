@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use replica::state::Head;
 use serde::Serialize;
 
-use super::{Browser, File, Folder, Kind, SCAN_BYTES, camera_of, newest, parent};
+use super::{Browser, File, Folder, Kind, SCAN_BYTES, camera_of, newest::cover, parent};
 use crate::{
     error::Result,
     keys::{prefix_end, successor},
@@ -24,6 +24,7 @@ const SNIFFED_MAX: usize = 2;
 pub struct Camera {
     /// With the slash at its end.
     pub folder: String,
+    /// Or one shortly before, if the newest cannot be shown.
     pub newest: File,
 }
 
@@ -77,8 +78,8 @@ pub fn cameras(
                 *steps = steps.saturating_sub(browser.reads.get() - reads);
             }
             if camera != folder && seen.contains(camera) {
-                // All folders that the camera has begun by the time.
-                from = prefix_end(&[camera, b"20"].concat());
+                // All folders that the camera has begun in this century.
+                from = prefix_end(&folder[..camera.len() + "20".len()]);
                 run = None;
                 break;
             }
@@ -106,7 +107,7 @@ pub fn cameras(
 /// The camera with its newest picture.
 fn look(browser: &Browser<'_>, readable: &[u8], camera: &[u8], is_deep: bool) -> Result<Option<Camera>> {
     let folder = Folder { is_deep, ..Folder::new(camera, readable.max(camera)) };
-    let newest = newest(browser, &folder)?;
+    let newest = cover(browser, &folder)?;
     Ok(newest.zip(String::from_utf8(camera.to_vec()).ok()).map(|(newest, folder)| Camera { folder, newest }))
 }
 

@@ -4,7 +4,8 @@
 //! navigated by key.
 //!
 //! - `sorting`: whether a folder is ordered by time or by name; `timeline`: a small folder; `days`: a large one;
-//! - `newest`: the newest picture; `cameras`: all folders with pictures; `listing`: one page by name;
+//! - `newest`: the newest picture; `index`: the same from the index; `summary`: a camera's totals;
+//! - `cameras`: all folders with pictures; `listing`: one page by name;
 //! - `file`: what is shown of a file; `stamp`, `datetime`: timestamps in names; `browser`: the state of one request.
 
 mod browser;
@@ -12,10 +13,14 @@ mod cameras;
 mod datetime;
 mod days;
 mod file;
+mod index;
 mod listing;
 mod newest;
 mod sorting;
 mod stamp;
+mod summary;
+#[cfg(test)]
+mod test_newest;
 mod timeline;
 
 pub use browser::Browser;
@@ -25,8 +30,10 @@ pub use days::{Day, Days, beside, days, span};
 pub use file::{File, Kind, MODIFIED};
 pub use listing::{Entry, Page, backwards, forwards};
 pub use newest::{last_by_name, newest};
+pub use replica::state::camera_of;
 pub use sorting::{Sorting, sorting};
 pub use stamp::{Stamp, is_date_folder};
+pub use summary::{Summary, summary};
 pub use timeline::{Span, Timeline};
 
 use crate::{
@@ -97,19 +104,6 @@ impl<'a> Folder<'a> {
 /// The folder that a key lies in directly, with the slash at its end; empty if there is none.
 pub fn parent(key: &[u8]) -> &[u8] {
     &key[..key.iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1)]
-}
-
-/// The folder of the camera that a folder belongs to: the one in which a folder for each year or day begins,
-/// or else the folder itself.
-pub fn camera_of(folder: &[u8]) -> &[u8] {
-    let mut begin = 0;
-    for part in folder.split_inclusive(|byte| *byte == b'/') {
-        if begin > 0 && part.strip_suffix(b"/").is_some_and(is_date_folder) {
-            return &folder[..begin];
-        }
-        begin += part.len();
-    }
-    folder
 }
 
 #[cfg(test)]

@@ -1,24 +1,76 @@
-//! The newest picture of a folder. In a large folder whose names have no timestamps, it is the last one by name.
+//! The newest picture of a folder, for `latest` and for the web page.
+//!
+//! It comes from the index. Where that cannot answer, a small folder is read in full, and in a large one the last
+//! picture by name counts.
 
-use super::{Browser, File, Folder, Kind, Sorting, sorting};
+use replica::state::Head;
+
+use super::{
+    Browser, File, Folder, Kind, Sorting,
+    index::{self, Search},
+    sorting,
+};
 use crate::{error::Result, handle::Handle, keys::prefix_end};
 
 /// From the end of a folder: how many files that are not wanted, and folders, are passed.
 const PASSED_MAX: usize = 64;
+/// How many pictures are examined for a cover. Each takes a disk read.
+const COVERS_MAX: usize = 8;
+/// Enough to recognize a picture.
+const SIGNATURE_BYTES: usize = 12;
 const SCAN_ITEMS: usize = 4;
 
 impl Handle {
-    /// The newest picture that lies directly in a folder.
+    /// The newest picture of a folder.
     pub async fn newest(&self, folder: String) -> Result<Option<File>> {
-        self.view(move |view| newest(&Browser::new(view, 0), &Folder::open(view, folder.as_bytes())?)).await
+        self.view(move |view| {
+            newest(&Browser::new(view, 0), &Folder::open(view, folder.as_bytes())?.of_camera(view)?)
+        })
+        .await
+    }
+
+    /// As [`Handle::newest`], for a client that reads the picture next. That counts as a read, and so does
+    /// finding none.
+    pub async fn latest(&self, folder: String) -> Result<Option<File>> {
+        match self.newest(folder).await {
+            Ok(Some(file)) => Ok(Some(file)),
+            none => self.counted(none),
+        }
     }
 }
 
 pub fn newest(browser: &Browser<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
+    if index::covers(browser.view, folder)? {
+        let found =
+            Search { browser, is_wanted: &|_, _| true, passed_max: PASSED_MAX }.in_folder(folder.name)?;
+        if !found.gave_up {
+            return Ok(found.file());
+        }
+    }
     match sorting(browser, folder)? {
         Sorting::ByTime { timeline, .. } => Ok(timeline.newest_picture()),
         Sorting::ByName { .. } => last_by_name(browser, folder, |file| file.kind == Kind::Picture),
     }
+}
+
+/// The newest picture. If that cannot have a thumbnail, one shortly before it that can.
+pub(super) fn cover(browser: &Browser<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
+    let can_be_shown = |key: &[u8], head: &Head| {
+        // A blob that is not on this disk yet will be fetched.
+        let bytes = || browser.view.first_bytes(key, &head.value, SIGNATURE_BYTES);
+        head.meta.size <= thumbnails::FILE_MAX_BYTES as u64
+            && bytes().is_none_or(|bytes| thumbnails::is_picture(&bytes))
+    };
+    if index::covers(browser.view, folder)? {
+        let found =
+            Search { browser, is_wanted: &can_be_shown, passed_max: COVERS_MAX }.in_folder(folder.name)?;
+        if !found.gave_up
+            && let Some(file) = found.file()
+        {
+            return Ok(Some(file));
+        }
+    }
+    newest(browser, folder)
 }
 
 /// The last file by name that is wanted, if there is one among the last ones.

@@ -123,6 +123,25 @@ async fn pictures_are_sorted_by_time() {
     cluster.assert_no_panics();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn damaged_picture_is_no_cover() {
+    let cluster = Cluster::new("pictures-cover", 3, Discovery::Peers).serving_http().formed().await;
+    let key = prepared(&cluster).await;
+    let client = cluster.client(CALL_TIMEOUT).await;
+    // Only the decoder notices what is wrong with the second one.
+    for (name, bytes) in [("cams/yard/1.png", view(9, 0)), ("cams/yard/2.png", view(10, 0)[..20].to_vec())] {
+        client.put(name.as_bytes(), Source::Bytes(bytes.into()), None, &mut |_, _| {}).await.unwrap();
+    }
+    let Some(mut session) = PageSession::begin(&cluster, PHONE, 1, &key).await else {
+        return skip(NO_BROWSER);
+    };
+    session.logs_in_by_key().await;
+    let cover = [json!(".newest[href*='1.png'] img"), json!(1)];
+    session.browser.wait_until("the earlier picture is shown", ALL_SHOWN, &cover).await;
+    cluster.assert_no_panics();
+}
+
 /// Names that misbehave if they are not escaped. An injected script would set `window.struck`.
 const TRICKS: [&str; 7] = [
     "<img src=x onerror=window.struck=1>.png",

@@ -18,8 +18,8 @@ export function icon(which) {
   return svg;
 }
 
-// A small picture of a file, or a sign of what it is.
-export function thumbnail(file, alt = KINDS[file.kind]) {
+// A small picture of a file, or a sign of what it is. `onBroken` is called if the picture has no thumbnail.
+export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
   const box = el('span', { class: 'thumbnail' });
   if (file.kind !== 'picture') {
     box.append(icon(file.kind), el('span', { class: 'unseen' }, alt));
@@ -33,6 +33,7 @@ export function thumbnail(file, alt = KINDS[file.kind]) {
     const { why, line } = await whyNot(src);
     if (['picture', 'gone', 'changed'].includes(why)) {
       box.replaceChildren(icon('broken'), el('span', { class: 'reason' }, line));
+      if (why === 'picture') onBroken();
     } else {
       if (why === 'silent') await answered();
       setTimeout(() => {

@@ -7,6 +7,8 @@ import { age, ahead, full } from './times.js';
 
 // Looking through very many folders takes several calls.
 const CALLS_MAX = 10;
+// How many earlier files are tried if the newest picture turns out to be damaged.
+const EARLIER_MAX = 8;
 
 // `within`: only the cameras in this folder, whose name is left out.
 export function start(view, title = 'Cameras', within = undefined) {
@@ -52,6 +54,28 @@ function tileOf(folder, within = '') {
     el('p', {}, when),
   );
   let shown = null;
+  const show = (file, tries) => {
+    const newest = shown;
+    const tryEarlier = async () => {
+      let earlier = file;
+      for (let left = tries; left > 0; left--) {
+        ({ earlier } = await read('/-/file', { key: earlier.key, ahead: ahead() }).catch(() => ({})));
+        if (!earlier || shown !== newest) return;
+        if (earlier.kind === 'picture') return show(earlier, left - 1);
+      }
+    };
+    const next = thumbnail(file, `Newest picture of ${title}`, tryEarlier);
+    const image = next.querySelector('img');
+    const change = () => {
+      picture.href = toFile(file.key);
+      picture.replaceChildren(next);
+    };
+    // The old picture stays until the new one is there.
+    if (!picture.firstChild || !image) return change();
+    image.loading = 'eager';
+    image.addEventListener('load', change, { once: true });
+    image.addEventListener('error', change, { once: true });
+  };
   return {
     root,
     remove: () => root.remove(),
@@ -64,17 +88,7 @@ function tileOf(folder, within = '') {
       }
       if (shown === file.revision) return;
       shown = file.revision;
-      const next = thumbnail(file, `Newest picture of ${title}`);
-      const image = next.querySelector('img');
-      const change = () => {
-        picture.href = toFile(file.key);
-        picture.replaceChildren(next);
-      };
-      // The old picture stays until the new one is there.
-      if (!picture.firstChild || !image) return change();
-      image.loading = 'eager';
-      image.addEventListener('load', change, { once: true });
-      image.addEventListener('error', change, { once: true });
+      show(file, EARLIER_MAX);
     },
   };
 }

@@ -1,0 +1,167 @@
+//! Finds a camera's newest picture in the index (`replica::state::pictures`), with a bounded number of reads.
+//!
+//! The index lists pictures by the time that they carry, or by arrival if that time is missing or implausible.
+//! The newest picture is at the end of one of these lists, unless the camera's clock was set back. That looks like
+//! a late upload at first, and is recognized when later pictures keep pace with the boards' clocks.
+
+use std::cmp::Reverse;
+
+use replica::state::{self, CameraTotals, Listed, Picture, PictureList, Taken};
+
+use super::{Browser, File, Folder, Kind, Time, camera_of};
+use crate::{error::Result, view::View};
+
+/// Folders below one folder whose totals are read.
+const FOLDERS_MAX: usize = 4_096;
+/// Of these, how many are searched: the ones that were written last.
+const SEARCHED_MAX: usize = 16;
+/// How many of the last arrivals are examined for a clock that was set back.
+const ARRIVALS_MAX: usize = 16;
+/// Two pictures show the pace of their camera's clock if they arrived at least so far apart.
+const PACE_MIN_MS: u64 = 60_000;
+/// They keep pace if the interval between their times differs from that by a tenth at most, and by at most this.
+const JITTER_MAX_MS: u64 = 60_000;
+
+type Totals = Vec<(Vec<u8>, CameraTotals)>;
+
+/// Whether the index may answer for this folder. It knows nothing of parts of a camera, such as one day, or what
+/// an access key with a longer prefix may see.
+pub(super) fn covers(view: View<'_>, folder: &Folder<'_>) -> Result<bool> {
+    let is_camera = folder.readable == folder.name && camera_of(folder.name) == folder.name;
+    Ok(is_camera && state::has_picture_index(view.state)?)
+}
+
+/// The cameras in and below a folder that the index covers, the one written last first, and whether these are all.
+pub(super) fn cameras_in(view: View<'_>, folder: &[u8]) -> Result<(Totals, bool)> {
+    let mut cameras = state::camera_totals(view.state, folder, FOLDERS_MAX + 1)?;
+    let is_complete = cameras.len() <= FOLDERS_MAX;
+    cameras.sort_by_key(|(_, totals)| Reverse(totals.last_write.ms));
+    Ok((cameras, is_complete))
+}
+
+/// One search for the newest picture that is wanted.
+pub(super) struct Search<'a> {
+    pub browser: &'a Browser<'a>,
+    pub is_wanted: &'a dyn Fn(&[u8], &state::Head) -> bool,
+    /// How many pictures it looks at on each list.
+    pub passed_max: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Found {
+    newest: Option<(Picture, File)>,
+    /// A list has more unwanted pictures at its end than the search may pass.
+    pub gave_up: bool,
+}
+
+impl Found {
+    /// A time in its name that did not count is not shown either.
+    pub fn file(self) -> Option<File> {
+        let (picture, mut file) = self.newest?;
+        if picture.taken == Taken::Unknown && file.is_dated {
+            file.time = i64::try_from(picture.written.ms).ok().and_then(Time::of_unix_ms);
+            file.is_dated = false;
+        }
+        Some(file)
+    }
+
+    /// Keeps the later one of two pictures, by `time`.
+    fn offer(&mut self, other: Option<(Picture, File)>, time: fn(&Picture) -> u64) {
+        let both = self.newest.take().into_iter().chain(other);
+        self.newest = both.max_by_key(|(picture, _)| (time(picture), picture.revision, picture.ordinal));
+    }
+}
+
+impl Search<'_> {
+    /// The folder's own pictures count, with those in its day folders. Only if it has none, the folders below count:
+    /// many cameras create one with their serial number.
+    pub fn in_folder(&self, folder: &[u8]) -> Result<Found> {
+        let mut found = self.in_camera(folder)?;
+        if found.newest.is_none() && !found.gave_up {
+            for (camera, _) in cameras_in(self.browser.view, folder)?.0.iter().take(SEARCHED_MAX) {
+                // Arrivals are comparable only within one camera.
+                let taken_by_ms = |picture: &Picture| {
+                    picture.written.ms.saturating_sub(picture.arrival_ms - picture.taken_by_ms())
+                };
+                found.offer(self.in_camera(camera)?.newest, taken_by_ms);
+            }
+        }
+        Ok(found)
+    }
+
+    fn in_camera(&self, camera: &[u8]) -> Result<Found> {
+        let mut found = Found::default();
+        for list in [PictureList::Undated, PictureList::Local, PictureList::Utc] {
+            let last = self.last_of(camera, list)?;
+            found.gave_up |= last.gave_up;
+            found.offer(last.newest, Picture::taken_by_ms);
+        }
+        if let Some((newest, _)) = &found.newest
+            && let Some(later) = self.after_clock_was_set_back(camera, newest.arrival_ms)?
+        {
+            found.newest = Some(later);
+        }
+        Ok(found)
+    }
+
+    fn last_of(&self, camera: &[u8], list: PictureList) -> Result<Found> {
+        let mut before = None;
+        for _ in 0..self.passed_max {
+            let Some(listed) = self.last_before(camera, list, before.as_deref())? else {
+                return Ok(Found::default());
+            };
+            if let Some(file) = self.file(&listed)? {
+                return Ok(Found { newest: Some((listed.picture, file)), gave_up: false });
+            }
+            before = Some(listed.position);
+        }
+        Ok(Found { newest: None, gave_up: true })
+    }
+
+    /// The last picture that keeps pace with an earlier one, if both arrived after `since_ms`.
+    fn after_clock_was_set_back(&self, camera: &[u8], since_ms: u64) -> Result<Option<(Picture, File)>> {
+        let mut before = None;
+        for _ in 0..ARRIVALS_MAX {
+            let Some(listed) = self.last_before(camera, PictureList::Arrivals, before.as_deref())? else {
+                break;
+            };
+            let until_ms = listed.picture.arrival_ms.saturating_sub(PACE_MIN_MS);
+            if until_ms <= since_ms {
+                break;
+            }
+            let earlier =
+                self.last_before(camera, PictureList::Arrivals, Some(&(until_ms + 1).to_be_bytes()))?;
+            let Some(earlier) = earlier.filter(|earlier| earlier.picture.arrival_ms > since_ms) else {
+                break;
+            };
+            if keeps_pace(&earlier.picture, &listed.picture)
+                && let Some(file) = self.file(&listed)?
+            {
+                return Ok(Some((Picture { taken: Taken::Unknown, ..listed.picture }, file)));
+            }
+            before = Some(listed.position);
+        }
+        Ok(None)
+    }
+
+    fn last_before(&self, camera: &[u8], list: PictureList, before: Option<&[u8]>) -> Result<Option<Listed>> {
+        Ok(state::pictures(self.browser.view.state, camera, list, before, 1)?.pop())
+    }
+
+    /// `None` also if it has just been deleted, or turns out to be no picture.
+    fn file(&self, listed: &Listed) -> Result<Option<File>> {
+        let Some(head) = state::head(self.browser.view.state, &listed.key)? else { return Ok(None) };
+        let file = File::of(self.browser, &listed.key, &head);
+        Ok(file.filter(|file| file.kind == Kind::Picture && (self.is_wanted)(&listed.key, &head)))
+    }
+}
+
+fn keeps_pace(earlier: &Picture, later: &Picture) -> bool {
+    let ((Taken::Local(from_ms), Taken::Local(to_ms)) | (Taken::Utc(from_ms), Taken::Utc(to_ms))) =
+        (earlier.taken, later.taken)
+    else {
+        return false;
+    };
+    let passed_ms = later.arrival_ms - earlier.arrival_ms;
+    to_ms.saturating_sub(from_ms).abs_diff(passed_ms) <= JITTER_MAX_MS.min(passed_ms / 10)
+}
