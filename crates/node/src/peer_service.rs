@@ -406,6 +406,7 @@ fn level_asked_for(operation: &Operation) -> Option<u32> {
         Operation::Restore { .. } => Some(state::PICTURES_LEVEL),
         Transact(_) | Backup(_) => Some(3),
         Bucket(BucketChange::SetRules { .. }) => Some(2),
+        Bucket(BucketChange::SetCors { .. }) => Some(6),
         Bucket(BucketChange::ListOlder { .. } | BucketChange::Retire { .. }) => None,
         Store { .. } | Copy { .. } | Delete { .. } | Bucket(_) | Access(_) | Upload(_) => Some(1),
         _ => None,

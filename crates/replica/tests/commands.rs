@@ -5,9 +5,9 @@ use replica::{
     About, AuthorityRecord, Command, Condition, Etag, KEY_MAX_BYTES, Key, KeySize, Operation, Stamp,
     TokenGrant, TokenRecord, TrustChange, TrustOutcome, Value, WallTime,
     state::{
-        AccessChange, AccessKey, AccessRole, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock,
-        LockChange, LockOutcome, Meta, ObjectOutcome, Outcome, Transaction, TransactionWrite, UploadChange,
-        WhenFull,
+        AccessChange, AccessKey, AccessRole, BackupNote, BucketChange, BucketRules, Check, Chosen, CorsRule,
+        Lock, LockChange, LockOutcome, Meta, ObjectOutcome, Outcome, Transaction, TransactionWrite,
+        UploadChange, WhenFull,
     },
 };
 
@@ -324,6 +324,25 @@ fn picture_commands_have_fixed_bytes() {
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(bytes).unwrap().owned(), command);
     }
+}
+
+#[test]
+fn cors_rules_have_fixed_bytes() {
+    let list = |text: &str| vec![text.to_owned()];
+    let rule = CorsRule {
+        id: Some("i".into()),
+        origins: list("o"),
+        methods: list("m"),
+        headers: list("h"),
+        expose_headers: list("e"),
+        max_age_s: Some(9),
+    };
+    let operation = Operation::Bucket(BucketChange::SetCors { name: "b".into(), rules: vec![rule] });
+    let command: Command = Command { session: None, operation };
+    assert_eq!(
+        command.encode(),
+        b"\x01\0\x07\x05\x01b\x01\x01\x01i\x01\x01o\x01\x01m\x01\x01h\x01\x01e\x01\x09"
+    );
 }
 
 #[test]

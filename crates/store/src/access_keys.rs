@@ -16,7 +16,7 @@ use crate::{
 /// What a listener may look up before it knows who sends a request.
 #[derive(Clone)]
 pub struct Keyring {
-    store: Store,
+    pub(crate) store: Store,
     started: Instant,
     is_current: bool,
 }

@@ -63,7 +63,7 @@ impl Handle {
         if name == KEPT_BUCKET && rules.deletes() { Err(Error::KeptBucket) } else { Ok(()) }
     }
 
-    async fn change_bucket(&self, level: u32, change: BucketChange) -> Result<bool> {
+    pub(crate) async fn change_bucket(&self, level: u32, change: BucketChange) -> Result<bool> {
         self.store.require_level(level).await?;
         changed(self.commit(Operation::Bucket(change), None).await?)
     }

@@ -15,6 +15,7 @@
 mod access_keys;
 pub mod batch;
 mod buckets;
+mod cors;
 mod dir;
 mod download;
 mod error;
@@ -32,6 +33,7 @@ mod view;
 mod write;
 
 pub use access_keys::Keyring;
+pub use cors::{InvalidCors, check_cors};
 pub use dir::{Dir, DirEntry};
 pub use download::Download;
 pub use error::{Error, Result, optional, visible};
@@ -46,8 +48,8 @@ pub use read::Object;
 pub use replica::{
     About, Condition, Etag, HEADERS_MAX_BYTES, Key, Value, WallTime,
     state::{
-        AccessKey, AccessRole, Bucket, BucketRules, Check, Head, HeadValue, Meta, PARTS_MAX, Part, Record,
-        TransactionWrite, Upload as Multipart, WhenFull,
+        AccessKey, AccessRole, Bucket, BucketRules, Check, CorsRule, Head, HeadValue, Meta, PARTS_MAX, Part,
+        Record, TransactionWrite, Upload as Multipart, WhenFull,
     },
 };
 pub use upload::{Upload, Uploaded};

@@ -173,6 +173,33 @@ impl backup_server::Backup for BackupService {
         Ok(Response::new(wire::RestoreAccessKeysResponse { results }))
     }
 
+    async fn restore_cors(
+        &self,
+        request: Request<wire::RestoreCorsRequest>,
+    ) -> Result<Response<wire::RestoreCorsResponse>, Status> {
+        self.admit(&request).await?;
+        let store = store::Store::new(self.node.clone()).handle(Caller::of(&request));
+        let wire::RestoreCorsRequest { cors, overwrite } = request.into_inner();
+        let wire::BucketCors { bucket, rules } = cors.unwrap_or_default();
+        let rules: Vec<_> = rules.into_iter().map(node::convert::cors::from_wire).collect();
+        let failure = |error| match error {
+            store::Error::NoBucket(_) => {
+                rejected(Reason::Malformed, "there is no such bucket; create it first")
+            }
+            other => messages::failure(other),
+        };
+        let present = store.cors(&bucket).await.map_err(failure)?;
+        let result = if present == rules {
+            RestoreResult::Unchanged
+        } else if present.is_empty() || overwrite {
+            store.set_cors(&bucket, rules).await.map_err(failure)?;
+            RestoreResult::Done
+        } else {
+            RestoreResult::Kept
+        };
+        Ok(Response::new(wire::RestoreCorsResponse { result: result.into() }))
+    }
+
     async fn raise_fence(
         &self,
         request: Request<wire::RaiseFenceRequest>,

@@ -60,6 +60,18 @@ pub struct Bucket {
     /// 0: no limit.
     pub max_bytes: u64,
     pub deletes_oldest: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    cors: Vec<CorsRule>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct CorsRule {
+    id: Option<String>,
+    origins: Vec<String>,
+    methods: Vec<String>,
+    headers: Vec<String>,
+    expose_headers: Vec<String>,
+    max_age_s: Option<u32>,
 }
 
 /// An access key with its secret.
@@ -96,7 +108,7 @@ impl Manifest {
             keys: 0,
             bytes: 0,
             expiry_time: head.expiry_time,
-            buckets: head.buckets.iter().map(Bucket::from).collect(),
+            buckets: head.buckets.iter().map(|bucket| Bucket::new(bucket, &head.cors)).collect(),
             access_keys: head.access_keys.iter().map(AccessKey::from).collect(),
             files: Vec::new(),
             lost: BTreeSet::new(),
@@ -142,15 +154,36 @@ impl Manifest {
     }
 }
 
-impl From<&v1::Bucket> for Bucket {
-    fn from(bucket: &v1::Bucket) -> Bucket {
+impl Bucket {
+    /// `cors`: of all buckets.
+    fn new(bucket: &v1::Bucket, cors: &[v1::BucketCors]) -> Bucket {
+        let rule = |rule| {
+            let v1::CorsRule { id, origins, methods, headers, expose_headers, max_age_s } = rule;
+            CorsRule { id, origins, methods, headers, expose_headers, max_age_s }
+        };
+        let own = cors.iter().filter(|cors| cors.bucket == bucket.name);
+        let cors = own.flat_map(|cors| cors.rules.clone()).map(rule).collect();
         let rules = bucket.rules.unwrap_or_default();
         let deletes_oldest = rules.when_full() == WhenFull::DeleteOldest;
-        Bucket { name: bucket.name.clone(), keep_s: rules.keep_s, max_bytes: rules.max_bytes, deletes_oldest }
+        Bucket {
+            name: bucket.name.clone(),
+            keep_s: rules.keep_s,
+            max_bytes: rules.max_bytes,
+            deletes_oldest,
+            cors,
+        }
     }
-}
 
-impl Bucket {
+    /// `None` if it has no CORS rules.
+    pub fn cors(&self) -> Option<v1::BucketCors> {
+        let rule = |rule| {
+            let CorsRule { id, origins, methods, headers, expose_headers, max_age_s } = rule;
+            v1::CorsRule { id, origins, methods, headers, expose_headers, max_age_s }
+        };
+        let rules: Vec<_> = self.cors.iter().cloned().map(rule).collect();
+        (!rules.is_empty()).then(|| v1::BucketCors { bucket: self.name.clone(), rules })
+    }
+
     pub fn rules(&self) -> v1::BucketRules {
         let when_full = if self.deletes_oldest { WhenFull::DeleteOldest } else { WhenFull::Refuse };
         v1::BucketRules { keep_s: self.keep_s, max_bytes: self.max_bytes, when_full: when_full.into() }

@@ -15,7 +15,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use super::{
     fence,
-    manifest::Manifest,
+    manifest::{Bucket, Manifest},
     order::{Order, ROUNDS},
     record::{hash_of, records_of, size_of},
     store::{Kept, Store},
@@ -88,7 +88,22 @@ impl Restorer<'_> {
                     }
                 },
             }
+            self.cors(bucket).await?;
         }
+        Ok(())
+    }
+
+    /// A cluster that cannot store CORS rules yet still gets its data back.
+    async fn cors(&self, bucket: &Bucket) -> Result<(), Error> {
+        let Some(cors) = bucket.cors() else { return Ok(()) };
+        let problem = match self.client.restore_cors(cors, self.overwrite).await {
+            Ok(RestoreResult::Kept) => "has different CORS rules now; --overwrite replaces them",
+            Err(error) if matches!(error.reason, Reason::Busy | Reason::ProtocolVersion) => {
+                "does not get its CORS rules; upgrade all members, and restore again"
+            }
+            restored => return restored.map(drop),
+        };
+        self.console.warn(&format!("the bucket {} {problem}", bucket.name));
         Ok(())
     }
 

@@ -86,6 +86,10 @@ impl backup_server::Backup for Service {
         Ok(Response::new(v1::RestoreAccessKeysResponse { results }))
     }
 
+    async fn restore_cors(&self, _: Request<v1::RestoreCorsRequest>) -> Reply<v1::RestoreCorsResponse> {
+        Err(Status::unimplemented("level 6"))
+    }
+
     async fn raise_fence(&self, _: Request<v1::RaiseFenceRequest>) -> Reply<v1::RaiseFenceResponse> {
         Err(Status::unimplemented("level 5"))
     }

@@ -43,6 +43,14 @@ impl Client {
         Ok(answer.results().collect())
     }
 
+    /// Gives a bucket its CORS rules. Other rules that it has are kept unless `overwrite`. Needs feature level 6.
+    pub async fn restore_cors(&self, cors: v1::BucketCors, overwrite: bool) -> Result<RestoreResult, Error> {
+        let request = v1::RestoreCorsRequest { cors: Some(cors), overwrite };
+        let answer =
+            self.repeat(request, async |node, request| node.backup().restore_cors(request).await).await?;
+        Ok(answer.result())
+    }
+
     /// Makes the fences of all locks that are taken from now on larger than `floor`. Needs feature level 5.
     pub async fn raise_fence(&self, floor: u64) -> Result<(), Error> {
         let request = v1::RaiseFenceRequest { floor };

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::records::{page, value_of};
 use crate::{
     Error, Node, clock,
-    convert::{shown, shown_bucket},
+    convert::{cors, shown, shown_bucket},
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, read_barrier},
@@ -57,8 +57,20 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
         buckets: state::buckets(state)?.into_iter().map(shown_bucket).collect(),
         access_keys: state::access_keys(state)?.into_iter().map(secret).collect(),
         fence_offset: state::fence_offset(state)?,
+        cors: cors_of(state)?,
         ..wire::FreezeResponse::default()
     })
+}
+
+fn cors_of(state: &dyn StateStore) -> Result<Vec<wire::BucketCors>, replica::Error> {
+    let mut all = Vec::new();
+    for bucket in state::buckets(state)? {
+        let rules: Vec<_> = state::cors(state, &bucket.name)?.into_iter().map(cors::to_wire).collect();
+        if !rules.is_empty() {
+            all.push(wire::BucketCors { bucket: bucket.name, rules });
+        }
+    }
+    Ok(all)
 }
 
 /// Takes a snapshot. The first message describes it; a second one is the error that ends it.

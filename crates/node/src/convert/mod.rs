@@ -11,6 +11,7 @@ use replica::{
 };
 use storage::entry_crc;
 
+pub mod cors;
 mod identity;
 pub mod page;
 

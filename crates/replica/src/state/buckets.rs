@@ -8,7 +8,7 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{KEYS, ObjectOutcome, Run, ages, encode, end_of_prefix, features};
+use super::{CorsRule, KEYS, ObjectOutcome, Run, ages, encode, end_of_prefix, features};
 use crate::{Error, Malformed, WallTime};
 
 /// How many buckets a cluster can have.
@@ -44,6 +44,11 @@ pub enum BucketChange {
     Retire {
         name: String,
         revisions: Vec<Index>,
+    },
+    /// Level 6: replaces all CORS rules of the bucket.
+    SetCors {
+        name: String,
+        rules: Vec<CorsRule>,
     },
 }
 
@@ -176,6 +181,10 @@ impl Run<'_> {
             BucketChange::SetRules { name, rules, now } => self.set_rules(index, &name, rules, now),
             BucketChange::ListOlder { name } => self.list_older(&name),
             BucketChange::Retire { name, revisions } => self.retire(index, &name, &revisions),
+            BucketChange::SetCors { name, rules } => match bucket(self.store, &name)? {
+                Some(_) => self.replace_cors(&name, &rules),
+                None => Ok(ObjectOutcome::NoBucket),
+            },
         }
     }
 
@@ -198,6 +207,7 @@ impl Run<'_> {
             return Ok(ObjectOutcome::BucketNotEmpty);
         }
         self.writes.push(Write::Delete(bucket_key(name.as_bytes())));
+        self.replace_cors(name, &[])?;
         if bucket.usage.is_some() {
             self.writes.push(Write::Delete(ages::usage_key(name.as_bytes())));
         }

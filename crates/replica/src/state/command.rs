@@ -73,7 +73,7 @@ pub enum Operation<B = Vec<u8>> {
         condition: Condition,
         about: About,
     },
-    /// Level 1; its changes from `SetRules` on level 2.
+    /// Level 1; its changes from `SetRules` on level 2, and `SetCors` on level 6.
     Bucket(BucketChange),
     /// Level 1.
     Access(AccessChange),

@@ -43,8 +43,9 @@
 //! - `a` "revoked"            -> digests of the ids of the last access keys that were revoked;
 //! - `m` "fence"              -> how far fencing numbers are ahead of log indexes.
 //!
-//! Since feature level 6 there is also:
-//! - `i` ...                  -> the index of pictures; see `pictures`.
+//! Since feature level 6 there are also:
+//! - `i` ...                  -> the index of pictures; see `pictures`;
+//! - `h` bucket               -> its CORS rules.
 //!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
@@ -62,6 +63,7 @@ mod backups;
 mod buckets;
 mod changes;
 pub(crate) mod command;
+mod cors;
 mod expiry;
 mod features;
 mod locks;
@@ -100,6 +102,7 @@ pub use buckets::{
     buckets, has_bucket, rules_of,
 };
 pub use changes::{Change, Changes, What, Why};
+pub use cors::{CORS_MAX_BYTES, CorsRule, cors, cors_fits};
 pub use expiry::next_expiry;
 pub use features::{cluster_time, expiry_time, level};
 pub use locks::{

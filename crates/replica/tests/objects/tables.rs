@@ -5,7 +5,7 @@ use replica::{
     AuthorityRecord, Command, Error, KEY_MAX_BYTES, LEVEL, Operation, TrustChange, WallTime,
     state::{
         self, ACCESS_KEYS_MAX, AUTHORITY_MAX_BYTES, AccessChange, AccessKey, AccessRole,
-        BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, Bucket, BucketChange, BucketRules,
+        BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, Bucket, BucketChange, BucketRules, CORS_MAX_BYTES, CorsRule,
         ObjectOutcome::{self, BucketNotEmpty, Changed, NoBucket, TooMany, Unchanged},
         Outcome, Upload,
     },
@@ -88,6 +88,22 @@ fn only_a_bucket_without_keys_is_removed() {
     assert_eq!(change(&db, remove("cams")), NoBucket);
     assert_eq!(change(&db, remove("docs")), BucketNotEmpty);
     assert_eq!(state::buckets(&db).unwrap().len(), 1);
+}
+
+#[test]
+fn cors_rules_are_bounded_and_deleted_with_their_bucket() {
+    let store = MemState::new();
+    let rules = |origin: &str| vec![CorsRule { origins: vec![origin.into()], ..CorsRule::default() }];
+    let set = |rules| change(&store, Operation::Bucket(BucketChange::SetCors { name: "cams".into(), rules }));
+    assert_eq!(set(rules("*")), NoBucket);
+    change(&store, make("cams"));
+    assert_eq!([set(rules("*")), set(rules("*"))], [Changed, Unchanged]);
+    assert_eq!(set(rules(&"a".repeat(CORS_MAX_BYTES))), TooMany);
+    assert_eq!(state::cors(&store, "cams").unwrap(), rules("*"));
+    assert_eq!([set(vec![]), set(vec![]), set(rules("*"))], [Changed, Unchanged, Changed]);
+    change(&store, remove("cams"));
+    change(&store, make("cams"));
+    assert_eq!(state::cors(&store, "cams").unwrap(), []);
 }
 
 #[test]

@@ -1,0 +1,60 @@
+//! The CORS rules of a bucket, from feature level 6 on. The state only stores them, and deletes them with their
+//! bucket. They have a record of their own, because every write of a key reads the bucket's.
+
+use serde::{Deserialize, Serialize};
+use storage::{StateStore, Write};
+
+use super::{ObjectOutcome, Run, decode, encode};
+use crate::Error;
+
+/// The size of a bucket's rules as they are stored, which is about that of their text.
+pub const CORS_MAX_BYTES: usize = 3 << 10;
+
+const CORS: u8 = b'h';
+
+/// Which requests the pages of other origins may send, as in S3.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CorsRule {
+    pub id: Option<String>,
+    /// Each may contain one `*`.
+    pub origins: Vec<String>,
+    pub methods: Vec<String>,
+    /// Request headers. Each may contain one `*`.
+    pub headers: Vec<String>,
+    /// Response headers that scripts may read.
+    pub expose_headers: Vec<String>,
+    /// How long a browser may cache the response to a preflight request.
+    pub max_age_s: Option<u32>,
+}
+
+/// Empty if the bucket has no rules or does not exist.
+pub fn cors(store: &dyn StateStore, bucket: &str) -> Result<Vec<CorsRule>, Error> {
+    let rules = store.peek(&cors_key(bucket), |record| decode(record, "CORS rules"))?;
+    Ok(rules.transpose()?.unwrap_or_default())
+}
+
+/// Whether the rules are within [`CORS_MAX_BYTES`].
+pub fn cors_fits(rules: &[CorsRule]) -> bool {
+    encode(&rules).len() <= CORS_MAX_BYTES
+}
+
+impl Run<'_> {
+    /// Writes nothing if nothing changes, so removing a bucket without rules has the same state hash at every level.
+    pub(super) fn replace_cors(&mut self, bucket: &str, rules: &[CorsRule]) -> Result<ObjectOutcome, Error> {
+        if !cors_fits(rules) {
+            return Ok(ObjectOutcome::TooMany);
+        }
+        if cors(self.store, bucket)? == rules {
+            return Ok(ObjectOutcome::Unchanged);
+        }
+        self.writes.push(match rules {
+            [] => Write::Delete(cors_key(bucket)),
+            _ => Write::Put(cors_key(bucket), encode(&rules)),
+        });
+        Ok(ObjectOutcome::Changed)
+    }
+}
+
+fn cors_key(bucket: &str) -> Vec<u8> {
+    [&[CORS], bucket.as_bytes()].concat()
+}
