@@ -2,15 +2,18 @@
 //! requests and the S3 API, over http and https on one port. It parses requests, calls the [`store`], and maps its
 //! errors.
 //!
-//! - `listener`: connections, their limits, and authentication; `body`: request bodies; [`parse`]: pure parsers;
+//! - `listener`: connections, their limits, and authentication; `body`, `form_reader`: request bodies;
+//!   [`parse`]: pure parsers;
 //! - `plain`: requests with a user name and a password, and posted pictures;
 //! - `page`: the web page; [`thumbnails`]: its small pictures;
-//! - `s3`: the S3 calls; `errors`: how failures are reported.
+//! - `s3`: the S3 calls; `cors`: requests from other origins; `errors`: how failures are reported.
 //!
 //! Nobody is served without an access key.
 
 mod body;
+mod cors;
 mod errors;
+mod form_reader;
 mod rate_timeout;
 mod responses;
 

@@ -3,11 +3,17 @@
 //!
 //! The lines name no nodes, files or addresses, because nobody may have proven anything yet.
 
+use std::net::IpAddr;
+
 use hyper::{
     HeaderMap, Response, StatusCode,
     header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS},
 };
 use s3s::{Body, S3Error};
+
+/// The player that a browser shows for a video or a sound requests the file again. From the opaque origin of a full
+/// sandbox, that request is cross-origin, and fails. Scripts stay forbidden.
+const MEDIA_POLICY: &str = "sandbox allow-same-origin";
 
 pub fn text_response(status: StatusCode, line: &str) -> Response<Body> {
     let mut response = Response::new(Body::from(format!("{line}\n")));
@@ -29,10 +35,33 @@ pub fn refusal(error: S3Error, is_signed: bool) -> Response<Body> {
 }
 
 /// A stored page or SVG must not act with the login of whoever looks at it. So browsers are instructed to trust
-/// the type that is sent, and to run nothing.
-pub fn harden(headers: &mut HeaderMap) {
+/// the type that is sent, and to run nothing. This looks at the finished response, because a URL can replace the type.
+pub fn harden(response: &mut Response<Body>) {
+    // Its headers would replace those of the cached response, which has the right policy for its type.
+    if response.status() == StatusCode::NOT_MODIFIED {
+        return;
+    }
+    let headers = response.headers_mut();
+    let policy = if is_playable(headers) { MEDIA_POLICY } else { "sandbox" };
     headers.entry(X_CONTENT_TYPE_OPTIONS).or_insert(HeaderValue::from_static("nosniff"));
-    headers.entry(CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static("sandbox"));
+    headers.entry(CONTENT_SECURITY_POLICY).or_insert(HeaderValue::from_static(policy));
+}
+
+/// Whether the type is video or audio, and nothing else. Browsers take the last type of a list, and render any type
+/// that ends with `+xml` as a document.
+fn is_playable(headers: &HeaderMap) -> bool {
+    let is_media = |value: &HeaderValue| {
+        let text = value.to_str().unwrap_or_default().to_ascii_lowercase();
+        (text.starts_with("video/") || text.starts_with("audio/")) && !text.contains([',', '+'])
+    };
+    headers.contains_key(CONTENT_TYPE) && headers.get_all(CONTENT_TYPE).iter().all(is_media)
+}
+
+/// Gives a response the request id that S3 clients show with errors, and logs it.
+pub fn identify(response: &mut Response<Body>, from: IpAddr) {
+    let id = format!("{:016X}", getrandom::u64().unwrap_or_default());
+    log::debug!(id = id.as_str(), from:%, status = response.status().as_u16(); "answered an S3 request");
+    response.headers_mut().insert("x-amz-request-id", HeaderValue::try_from(id).expect("digits are ASCII"));
 }
 
 #[cfg(test)]
@@ -43,6 +72,23 @@ mod tests {
 
     fn line(response: Response<Body>) -> String {
         String::from_utf8(response.into_body().bytes().unwrap().to_vec()).unwrap()
+    }
+
+    #[test]
+    fn only_media_keeps_its_origin() {
+        let policy = |status, content_type: &str| {
+            let response = Response::builder().status(status).header(CONTENT_TYPE, content_type);
+            let mut response = response.body(Body::empty()).unwrap();
+            harden(&mut response);
+            response.headers_mut().remove(CONTENT_SECURITY_POLICY)
+        };
+        for media in ["video/mp4", "Audio/Ogg; codecs=opus"] {
+            assert_eq!(policy(StatusCode::OK, media).unwrap(), MEDIA_POLICY);
+        }
+        for other in ["text/html", "image/svg+xml", "video/mp4, text/html", "video/a+xml", ""] {
+            assert_eq!(policy(StatusCode::OK, other).unwrap(), "sandbox", "{other}");
+        }
+        assert_eq!(policy(StatusCode::NOT_MODIFIED, ""), None);
     }
 
     #[test]

@@ -18,6 +18,13 @@ const FROM_DEBIAN: [Unpacked; 2] = [
 /// are for programs that speak gRPC.
 const IN_PYTHON: [&str; 5] = ["awscli", "boto3", "s3cmd", "grpcio", "grpcio-reflection"];
 
+/// Later versions need a newer Node.js than Debian 12 has.
+pub const IN_JAVASCRIPT: [&str; 3] = [
+    "@aws-sdk/client-s3@3.967.0",
+    "@aws-sdk/s3-presigned-post@3.967.0",
+    "@aws-sdk/s3-request-presigner@3.967.0",
+];
+
 /// Fetches what is missing, and prints why something could not be fetched.
 pub fn fetch() {
     let from_debian = FROM_DEBIAN.iter().map(|program| program.fetch().map(drop));

@@ -101,7 +101,7 @@ const NPM: Package = Package {
 pub const KEYS: &[Package] = &[PYTHON_VENV];
 
 /// Needed by tests with HTTP and S3 clients.
-pub const HTTP: &[Package] = &[CURL, PYTHON_VENV];
+pub const HTTP: &[Package] = &[CURL, IPROUTE2, NPM, PYTHON_VENV];
 
 /// Needed by tests of cameras and the web page.
 pub const PICTURES: &[Package] = &[

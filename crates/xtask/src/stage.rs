@@ -274,6 +274,7 @@ fn cluster(profile: Profile) -> Vec<Step> {
 fn http(profile: Profile) -> Vec<Step> {
     // The tests report the programs that are missing as skipped.
     http_clients::fetch();
+    npm::fetch("s3", &http_clients::IN_JAVASCRIPT);
     vec![build(profile), e2e_tests(profile, &["http::"])]
 }
 

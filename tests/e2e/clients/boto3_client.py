@@ -145,6 +145,17 @@ class Scenario:
         ask("put_object", b"value")
         equal(ask("get_object", None), b"value")
 
+        def chunked(request: Any, **_: Any) -> None:
+            request.headers["Transfer-Encoding"] = "chunked"
+
+        signer.meta.events.register("before-sign.s3.PutObject", chunked)
+        signer.put_object(Bucket=self.bucket, Key="by address", Body=b"without a length")
+        equal(ask("get_object", None), b"without a length")
+
+        config = Config(signature_version="s3")
+        old: Any = boto3.client("s3", endpoint_url=self.url, verify=self.authority, config=config)
+        equal(refusal(old.list_objects, Bucket=self.bucket), "InvalidRequest")
+
         # With the bucket in the host name, an empty file looks like a new bucket.
         virtual = Config(signature_version="s3v4", s3={"addressing_style": "virtual"})
         signer = boto3.client("s3", endpoint_url="http://example.com", config=virtual)

@@ -2,7 +2,10 @@
 //!
 //! http and https share one port, because a TLS client begins with a byte that no HTTP client begins with.
 //! Everything is limited:
-//! - a connection beyond a limit is closed at once, so that its client tries again or goes to another node;
+//! - requests beyond a limit wait (`queue`), and get `SlowDown` when the queue is full. The limit on connections is
+//!   well above that, so that clients get this response; a connection beyond it is closed at once;
+//! - only some connections are kept alive, so idle ones cannot use up the limit. The others end with a response that
+//!   says so, because closing an idle connection would race with its client's next request;
 //! - a client must send its first byte and finish its TLS handshake in [`HELLO_TIMEOUT_MS`], and the head of
 //!   each request within [`HEAD_TIMEOUT_MS`] after the previous answer;
 //! - it must neither send a body too slowly (`body`) nor stop reading (`socket`).
@@ -11,13 +14,24 @@
 //! them.
 
 mod browser;
+mod queue;
 mod server;
 mod socket;
 mod throttle;
 
-use std::{convert::Infallible, io, net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    io,
+    net::IpAddr,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
-use hyper::{server::conn::http1, service::service_fn};
+use hyper::{
+    header::{CONNECTION, HeaderValue},
+    server::conn::http1,
+    service::service_fn,
+};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use node::{
     Node,
@@ -35,9 +49,12 @@ use self::{
     socket::TimedSocket,
 };
 
-const CONNECTIONS_MAX: usize = 128;
+const CONNECTIONS_MAX: usize = 1_024;
 /// From one address. This board itself is not counted by address.
-const CONNECTIONS_PER_ADDRESS_MAX: usize = 32;
+const CONNECTIONS_PER_ADDRESS_MAX: usize = 512;
+const KEEP_ALIVE_MAX: usize = 256;
+/// The AWS SDK for JavaScript has a pool of 50.
+const KEEP_ALIVE_PER_ADDRESS_MAX: usize = 64;
 const HELLO_TIMEOUT_MS: u64 = 10_000;
 const HEAD_TIMEOUT_MS: u64 = 60_000;
 /// The request line and all headers; longer ones are answered with 431.
@@ -58,7 +75,9 @@ pub async fn serve(node: Arc<Node>) {
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
     let watching = server.clone();
     let watch = tokio::spawn(async move { watching.page.watch(watching.store.node()).await });
-    net::serve(listener, limits, node.stopped(), |socket, from| converse(server.clone(), socket, from)).await;
+    let keep_alive = Arc::new(ConnectionLimits::new(KEEP_ALIVE_MAX, KEEP_ALIVE_PER_ADDRESS_MAX));
+    let handle = |socket, from| converse(server.clone(), keep_alive.clone(), socket, from);
+    net::serve(listener, limits, node.stopped(), handle).await;
     // It ends with the node, too.
     let _ = watch.await;
 }
@@ -68,14 +87,23 @@ trait Wire: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Wire for T {}
 
-async fn converse(server: Arc<Server>, socket: TcpStream, from: IpAddr) {
+async fn converse(server: Arc<Server>, keep_alive: Arc<ConnectionLimits>, socket: TcpStream, from: IpAddr) {
     let hello = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), hello(&server, socket));
     let Ok(Ok((wire, is_encrypted))) = hello.await else { return };
     let node = server.store.node().clone();
     let client = Client { from, is_encrypted };
-    let service = service_fn(move |request| {
-        let server = server.clone();
-        async move { Ok::<_, Infallible>(server.answer(client, request).await) }
+    let permits = OnceLock::new();
+    let is_kept_alive = || {
+        permits.get().is_some()
+            || keep_alive.at(from).zip(keep_alive.client()).is_some_and(|taken| permits.set(taken).is_ok())
+    };
+    let (server, is_kept_alive) = (&server, &is_kept_alive);
+    let service = service_fn(move |request| async move {
+        let mut response = server.answer(client, request).await;
+        if !response.headers().contains_key(CONNECTION) && !is_kept_alive() {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        Ok::<_, Infallible>(response)
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

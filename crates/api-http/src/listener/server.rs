@@ -5,7 +5,8 @@
 //!   answer at all;
 //! - beyond this board, a secret that crosses the network in clear opens nothing, unless its access key is
 //!   made for that;
-//! - signed requests are passed on as they are, because the signature covers them.
+//! - signed requests are passed on as they are, because the signature covers them;
+//! - CORS rules apply only to signed requests, so they never open a browser's session or password to another origin.
 
 use std::{
     net::IpAddr,
@@ -22,14 +23,18 @@ use s3s::{Body, S3Error, s3_error, service::S3Service};
 use store::{AccessKey, Keyring, Store};
 use tokio::time::{Instant, sleep};
 
-use super::throttle::Throttle;
+use super::{
+    queue::{Permitted, Queue},
+    throttle::Throttle,
+};
 use crate::{
     body::RequestBody,
+    cors,
     errors::{to_s3, with_status},
     page::{self, Page},
     parse::claim::{Claim, is_from_foreign_page},
     plain,
-    responses::{harden, refusal, text_response},
+    responses::{harden, identify, refusal, text_response},
     s3,
 };
 
@@ -48,6 +53,35 @@ pub struct Server {
     pub page: Page,
     pub(super) s3: S3Service,
     throttle: Throttle,
+    queue: Queue,
+}
+
+/// How a request is authenticated.
+enum Route {
+    /// By an S3 signature in its URL or headers.
+    Signed,
+    /// By an S3 signature in its body, if it has one.
+    Form,
+    /// Not at all: a browser asks whether it may send a request.
+    Preflight,
+    /// By this id and secret, or by the cookie of a browser session.
+    Unsigned(Option<(String, String)>),
+}
+
+impl Route {
+    fn of<B>(request: &Request<B>) -> Route {
+        match Claim::of(request.uri(), request.headers()) {
+            _ if cors::is_preflight(request) => Route::Preflight,
+            Claim::Signed => Route::Signed,
+            Claim::Nobody if s3::is_form(request) => Route::Form,
+            Claim::Nobody => Route::Unsigned(None),
+            // Browsers also send a password that they know with the signed form of another site.
+            Claim::Password { .. } if s3::is_form(request) && is_from_foreign_page(request.headers()) => {
+                Route::Form
+            }
+            Claim::Password { id, secret } => Route::Unsigned(Some((id, secret))),
+        }
+    }
 }
 
 /// What matters of a connection for its requests.
@@ -68,33 +102,73 @@ impl Server {
     pub fn new(node: Arc<Node>) -> Server {
         let store = Store::new(node);
         let s3 = s3::service(&store);
-        Server { store, https: Https::default(), page: Page::new(), s3, throttle: Throttle::default() }
+        Server {
+            store,
+            https: Https::default(),
+            page: Page::new(),
+            s3,
+            throttle: Throttle::default(),
+            queue: Queue::new(),
+        }
     }
 
-    pub async fn answer(&self, client: Client, request: Request<Incoming>) -> Response<Body> {
-        let request = request.map(RequestBody::new);
+    pub async fn answer(&self, client: Client, request: Request<Incoming>) -> Response<Permitted<Body>> {
+        let mut request = request.map(RequestBody::new);
+        let endpoint = s3::Endpoint::of(client.is_encrypted, request.headers());
+        request.extensions_mut().insert(endpoint);
         let is_read = request.body().is_read();
-        let claim = Claim::of(request.uri(), request.headers());
-        let is_signed = claim == Claim::Signed;
-        let answered = match claim {
-            Claim::Signed => self.signed(request).await,
-            Claim::Password { id, secret } => self.unsigned(client, Some((id, secret)), request).await,
-            Claim::Nobody => self.unsigned(client, None, request).await,
+        let route = Route::of(&request);
+        let is_s3 = !matches!(route, Route::Unsigned(_));
+        // Only these routes ignore cookies and passwords, which browsers add by themselves.
+        let cors = matches!(route, Route::Signed | Route::Form).then(|| cors::Actual::of(&request));
+        let permit = self.queue.enter(client.from).await;
+        let answered = match route {
+            _ if permit.is_none() => Err(s3_error!(SlowDown, "too many requests are waiting; try again")),
+            Route::Signed => self.signed(request).await,
+            Route::Form => self.form(client, request).await,
+            Route::Preflight => self.preflight(request).await,
+            Route::Unsigned(password) => self.unsigned(client, password, request).await,
         };
-        let mut answer = answered.unwrap_or_else(|error| refusal(error, is_signed));
-        if !is_read.load(Ordering::Relaxed) {
+        let mut answer = answered.unwrap_or_else(|error| refusal(error, is_s3));
+        if permit.is_none() || !is_read.load(Ordering::Relaxed) {
             // Nobody will read the rest of the body, so no other request can follow it.
             answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        harden(answer.headers_mut());
-        answer
+        if let Some(cors) = cors {
+            cors.allow(&self.store.local_keyring(), answer.headers_mut()).await;
+        }
+        if is_s3 {
+            identify(&mut answer, client.from);
+        }
+        harden(&mut answer);
+        answer.map(|body| Permitted::new(body, permit))
+    }
+
+    async fn keyring(&self) -> Result<Keyring, S3Error> {
+        self.is_open().await?;
+        self.store.keyring().await.map_err(to_s3)
     }
 
     async fn signed(&self, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
-        self.is_open().await?;
-        let keyring = self.store.keyring().await.map_err(to_s3)?;
+        let keyring = self.keyring().await?;
         request.extensions_mut().insert(keyring);
         s3::call(&self.s3, request).await
+    }
+
+    async fn form(&self, client: Client, request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
+        let is_foreign = is_from_foreign_page(request.headers());
+        match s3::SignedForm::read(request).await? {
+            Some(form) => form.store(&self.keyring().await?).await,
+            None if is_foreign => Err(foreign()),
+            None => {
+                self.is_open().await?;
+                Ok(refusal(unproven(client, &self.keys().await?), false))
+            }
+        }
+    }
+
+    async fn preflight(&self, request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
+        cors::preflight(&self.keyring().await?, &request.into_parts().0).await
     }
 
     async fn unsigned(
@@ -117,7 +191,7 @@ impl Server {
             return Ok(text_response(StatusCode::OK, WELCOME));
         }
         if !reads && is_from_foreign_page(request.headers()) {
-            return Err(s3_error!(AccessDenied, "cross-origin requests may not change anything"));
+            return Err(foreign());
         }
         let Some((id, secret)) = password else { return self.show(client, request).await };
         let keyring = self.store.keyring().await.map_err(to_s3)?;
@@ -173,6 +247,10 @@ impl Server {
              with --allow-http for a device that cannot"
         ))
     }
+}
+
+fn foreign() -> S3Error {
+    s3_error!(AccessDenied, "cross-origin requests may not change anything")
 }
 
 /// The error for an unauthenticated client.

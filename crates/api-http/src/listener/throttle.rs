@@ -1,7 +1,7 @@
 //! Makes guessing of secrets slow.
 //!
 //! A wrong secret is answered later each time, a right one always at once: nobody can lock out others, not
-//! even those behind the same address. The connections of one address are limited, so guessing at the same
+//! even those behind the same address. The requests of one address are limited, so guessing at the same
 //! time does not help much.
 
 use std::{

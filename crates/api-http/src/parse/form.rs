@@ -1,7 +1,4 @@
-//! The only file in a form, as browsers and cameras send it (`multipart/form-data`, RFC 7578).
-//!
-//! Browsers also send fields in which no file was chosen. So files without a byte are passed over. The form
-//! is read to its end, and a second file makes it malformed at its first byte.
+//! The parts of a form, as browsers and cameras send it (`multipart/form-data`, RFC 7578).
 //!
 //! What arrives is passed on at once, and only the head of a part and as much as could be a boundary stay in
 //! memory.
@@ -24,18 +21,14 @@ pub struct Form {
     /// Of the bytes held, the end of a head is not among so many.
     searched: usize,
     at: At,
-    /// The file is complete.
-    has_file: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum At {
-    /// Before the first boundary, or in a part that is no file.
-    Other,
+    /// Before the first boundary.
+    Preamble,
     Head,
-    /// Before the first byte of a file, if it has one.
-    Begin(About),
-    File,
+    Content,
     /// After the last boundary.
     Epilogue,
 }
@@ -48,39 +41,38 @@ enum Ahead {
     Unknown,
 }
 
-/// What a head is about.
-enum Head {
-    File(About),
-    Other,
-    /// There is none after the last boundary.
-    None,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Nothing can be said before more bytes arrive.
     More,
-    /// The file begins.
-    File(About),
+    /// A part begins, so the one before it is complete.
+    Part(Part),
+    /// Never empty.
     Bytes(Bytes),
-    /// The form is complete, and so is its file.
+    /// The form is complete.
     End,
 }
 
-/// What the head of a part says about its file.
+/// What the head of a part says about it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct About {
-    pub name: Option<String>,
+pub struct Part {
+    /// The name of the form's field.
+    pub field: String,
+    pub file_name: Option<String>,
     /// Without control characters, so that it can be sent as a header.
     pub content_type: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Malformed {
-    NoFile,
-    SecondFile,
-    Head,
+impl Part {
+    /// Some devices give their pictures no file name.
+    pub fn is_file(&self) -> bool {
+        self.file_name.is_some() || self.content_type.as_deref().is_some_and(is_image)
+    }
 }
+
+/// The head of a part is too long, or is not UTF-8.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Malformed;
 
 /// The boundary that a request's content type names; `None` if it is no form.
 pub fn boundary(content_type: &str) -> Option<&str> {
@@ -94,7 +86,7 @@ impl Form {
     pub fn new(boundary: &str) -> Form {
         let delimiter = [LINE_END, b"--", boundary.as_bytes()].concat();
         // The first boundary may be at the very beginning, where no line ends before it.
-        Form { delimiter, held: LINE_END.into(), searched: 0, at: At::Other, has_file: false }
+        Form { delimiter, held: LINE_END.into(), searched: 0, at: At::Preamble }
     }
 
     pub fn take(&mut self, bytes: &[u8]) {
@@ -109,44 +101,29 @@ impl Form {
 
     /// Whether the form may end with the bytes taken so far. Its last boundary may lack the two dashes.
     pub fn may_end(&self) -> bool {
-        let is_between = self.at == At::Head && self.held.trim_ascii().is_empty();
-        self.has_file && (is_between || self.at == At::Epilogue)
+        self.at == At::Epilogue || self.at == At::Head && self.held.trim_ascii().is_empty()
     }
 
     /// To be called until it needs more bytes.
     pub fn step(&mut self) -> Result<Step, Malformed> {
         loop {
-            if self.at == At::Epilogue {
-                return if self.has_file { Ok(Step::End) } else { Err(Malformed::NoFile) };
-            }
-            if self.at == At::Head {
-                self.at = match self.head()? {
-                    None => return Ok(Step::More),
-                    Some(Head::File(about)) => At::Begin(about),
-                    Some(Head::Other) => At::Other,
-                    Some(Head::None) => At::Epilogue,
-                };
-                continue;
-            }
-            let known = match self.ahead() {
-                Ahead::Unknown => return Ok(Step::More),
-                Ahead::Boundary => {
-                    self.held.advance(self.delimiter.len());
-                    self.has_file |= self.at == At::File;
-                    self.at = At::Head;
-                    continue;
+            match self.at {
+                At::Epilogue => return Ok(Step::End),
+                At::Head if self.held.starts_with(b"--") => self.at = At::Epilogue,
+                At::Head => {
+                    let Some(part) = self.head()? else { return Ok(Step::More) };
+                    self.at = At::Content;
+                    return Ok(Step::Part(part));
                 }
-                Ahead::Bytes(known) => known,
-            };
-            match &mut self.at {
-                At::Begin(_) if self.has_file => return Err(Malformed::SecondFile),
-                At::Begin(about) => {
-                    let about = std::mem::take(about);
-                    self.at = At::File;
-                    return Ok(Step::File(about));
-                }
-                At::File => return Ok(Step::Bytes(self.held.split_to(known).freeze())),
-                _ => self.held.advance(known),
+                At::Preamble | At::Content => match self.ahead() {
+                    Ahead::Unknown => return Ok(Step::More),
+                    Ahead::Boundary => {
+                        self.held.advance(self.delimiter.len());
+                        self.at = At::Head;
+                    }
+                    Ahead::Bytes(known) if self.at == At::Preamble => self.held.advance(known),
+                    Ahead::Bytes(known) => return Ok(Step::Bytes(self.held.split_to(known).freeze())),
+                },
             }
         }
     }
@@ -162,15 +139,12 @@ impl Form {
     }
 
     /// The head of the next part, once it is here.
-    fn head(&mut self) -> Result<Option<Head>, Malformed> {
-        if self.held.starts_with(b"--") {
-            return Ok(Some(Head::None));
-        }
+    fn head(&mut self) -> Result<Option<Part>, Malformed> {
         let found = find(&self.held[self.searched..], HEAD_END);
         let found = found.map(|end| self.searched + end + HEAD_END.len());
         // Judged by the length of the head alone, however many bytes came with it.
         if found.unwrap_or(self.held.len() + 1) > HEAD_MAX_BYTES {
-            return Err(Malformed::Head);
+            return Err(Malformed);
         }
         let Some(end) = found else {
             // A client may send a byte at a time, and what has come is not searched again for each.
@@ -179,7 +153,7 @@ impl Form {
         };
         self.searched = 0;
         let head = self.held.split_to(end);
-        let head = std::str::from_utf8(&head).map_err(|_| Malformed::Head)?;
+        let head = std::str::from_utf8(&head).map_err(|_| Malformed)?;
         let header = |name: &str| {
             let mut lines = head.lines().filter_map(|line| line.split_once(':'));
             lines.find(|(known, _)| known.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
@@ -187,10 +161,11 @@ impl Form {
         let disposition = header("content-disposition").unwrap_or_default();
         let name = parameter(disposition, "filename").or_else(|| parameter(disposition, "filename*"));
         let content_type = header("content-type").filter(|given| !given.contains(char::is_control));
-        // Some devices name no file.
-        let is_file = name.is_some() || content_type.is_some_and(is_image);
-        let about = || About { name: name.map(str::to_owned), content_type: content_type.map(str::to_owned) };
-        Ok(Some(if is_file { Head::File(about()) } else { Head::Other }))
+        Ok(Some(Part {
+            field: parameter(disposition, "name").unwrap_or_default().to_owned(),
+            file_name: name.map(str::to_owned),
+            content_type: content_type.map(str::to_owned),
+        }))
     }
 }
 
@@ -240,19 +215,20 @@ fn find(bytes: &[u8], pattern: &[u8]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// What a form says and contains that arrives in blocks of this length; `None` if it breaks off.
-    fn read(form: &[u8], block: usize) -> Result<Option<(About, Vec<u8>)>, Malformed> {
-        let (mut parser, mut blocks) = (Form::new("xyz"), form.chunks(block));
-        let (mut about, mut bytes) = (None, Vec::new());
+    type Parts = Vec<(Part, Vec<u8>)>;
+
+    /// The parts of a form that arrives in blocks of this length; `None` if it breaks off.
+    fn read(form: &[u8], block: usize) -> Result<Option<Parts>, Malformed> {
+        let (mut parser, mut blocks, mut parts) = (Form::new("xyz"), form.chunks(block), Parts::new());
         loop {
             match parser.step()? {
                 Step::More => match blocks.next() {
                     Some(block) => parser.take(block),
-                    None => return Ok(about.filter(|_| parser.may_end()).map(|about| (about, bytes))),
+                    None => return Ok(parser.may_end().then_some(parts)),
                 },
-                Step::File(found) => about = Some(found),
-                Step::Bytes(part) => bytes.extend_from_slice(&part),
-                Step::End => return Ok(Some((about.unwrap(), bytes))),
+                Step::Part(part) => parts.push((part, Vec::new())),
+                Step::Bytes(bytes) => parts.last_mut().unwrap().1.extend_from_slice(&bytes),
+                Step::End => return Ok(Some(parts)),
             }
         }
     }
@@ -262,30 +238,31 @@ mod tests {
         Content-Type: image/jpeg\r\n\r\n\r\n--xy\r\n\r\n--x\r\n--xyz--\r\n";
 
     #[test]
-    fn the_file_is_found_wherever_the_form_is_cut() {
+    fn parts_are_found_wherever_the_form_is_cut() {
+        let field = Part { field: "camera".into(), ..Part::default() };
+        let file = Part {
+            field: "f;1".into(),
+            file_name: Some("a b.jpg".into()),
+            content_type: Some("image/jpeg".into()),
+        };
+        assert!(file.is_file() && !field.is_file());
+        let parts = vec![(field, b"front".to_vec()), (file, b"\r\n--xy\r\n\r\n--x".to_vec())];
         for block in 1..=FORM.len() {
-            let (about, bytes) = read(FORM, block).unwrap().unwrap();
-            assert_eq!(about.name.as_deref(), Some("a b.jpg"), "{block}");
-            assert_eq!(about.content_type.as_deref(), Some("image/jpeg"), "{block}");
-            assert_eq!(bytes, b"\r\n--xy\r\n\r\n--x", "{block}");
+            assert_eq!(read(FORM, block), Ok(Some(parts.clone())), "{block}");
         }
     }
 
     #[test]
     fn truncated_form_has_no_file() {
+        let has_file = |length| read(&FORM[..length], 7).unwrap().is_some_and(|parts| parts.len() == 2);
         let end = FORM.len() - b"--\r\n".len();
-        for length in 0..end {
-            assert_eq!(read(&FORM[..length], 7), Ok(None), "{length}");
-        }
-        assert!(read(&FORM[..end], 7).unwrap().is_some());
+        assert_eq!((0..=end).position(has_file), Some(end));
     }
 
     #[test]
-    fn a_form_without_a_file_or_with_an_endless_head_is_refused() {
-        let texts = b"--xyz\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n--xyz--\r\n";
-        assert_eq!(read(texts, 5), Err(Malformed::NoFile));
+    fn endless_head_is_refused() {
         let endless = [&b"--xyz\r\n"[..], &[b'a'; 2 * HEAD_MAX_BYTES]].concat();
-        assert_eq!(read(&endless, 1_000), Err(Malformed::Head));
+        assert_eq!(read(&endless, 1_000), Err(Malformed));
     }
 
     #[test]
@@ -306,38 +283,15 @@ mod tests {
         let form =
             b"--xyz\r\nContent-Disposition: form-data; name=\"a\\\"b\"; filename=\"c:\\d\\\"e.jpg\"\r\n\r\n\
             1\r\n--xyz--";
-        let (about, _) = read(form, 9).unwrap().unwrap();
-        assert_eq!(about.name.as_deref(), Some("c:\\d\\\"e.jpg"));
-    }
-
-    #[test]
-    fn fields_without_a_file_are_passed_over_and_a_second_file_is_refused() {
-        let part = |name: &str, bytes: &str| {
-            format!(
-                "--xyz\r\nContent-Disposition: form-data; name=\"f\"; filename=\"{name}\"\r\n\
-                 Content-Type: application/octet-stream\r\n\r\n{bytes}\r\n"
-            )
-        };
-        let form = |parts: &[(&str, &str)]| {
-            let parts: String = parts.iter().map(|(name, bytes)| part(name, bytes)).collect();
-            parts + "--xyz--\r\n"
-        };
-        for block in [1, 7, 1_000] {
-            let read = |parts: &[(&str, &str)]| read(form(parts).as_bytes(), block);
-            let (about, bytes) = read(&[("", ""), ("1.jpg", "1"), ("", "")]).unwrap().unwrap();
-            assert_eq!((about.name.as_deref(), &bytes[..]), (Some("1.jpg"), &b"1"[..]), "{block}");
-            assert_eq!(read(&[("1.jpg", "1"), ("", ""), ("2.jpg", "2")]), Err(Malformed::SecondFile));
-            assert_eq!(read(&[("", ""), ("1.jpg", "")]), Err(Malformed::NoFile));
-        }
-        // The second file need not arrive completely.
-        let begun = part("1.jpg", "1") + &part("2.jpg", "more than could be a boundary");
-        assert_eq!(read(&begun.as_bytes()[..begun.len() - 9], 7), Err(Malformed::SecondFile));
+        let (part, _) = read(form, 9).unwrap().unwrap().remove(0);
+        assert_eq!(part.file_name.as_deref(), Some("c:\\d\\\"e.jpg"));
     }
 
     #[test]
     fn a_picture_without_a_file_name_is_a_file() {
         let form = b"ignored\r\n--xyz\r\nContent-Type: image/png\r\n\r\n123\r\n--xyz--";
-        assert_eq!(read(form, 9).unwrap().unwrap().1, b"123");
+        let (part, bytes) = read(form, 9).unwrap().unwrap().remove(0);
+        assert!(part.is_file() && bytes == b"123");
     }
 
     #[test]

@@ -32,7 +32,7 @@ pub fn kept(headers: &HeaderMap, is_signed: bool) -> Result<Vec<(String, String)
         let Some(value) = headers.get(name) else { continue };
         let value = std::str::from_utf8(value.as_bytes()).map_err(|_| NotText(name.to_owned()))?;
         let value = if name == ENCODING { encoding(value) } else { value.to_owned() };
-        if !value.is_empty() && (is_signed || value != CURL_TYPE) {
+        if name.starts_with(OF_THE_CLIENT) || !value.is_empty() && (is_signed || value != CURL_TYPE) {
             kept.push((name.to_owned(), value));
         }
     }
@@ -86,6 +86,12 @@ mod tests {
             [("content-encoding", "gzip"), ("content-type", "image/jpeg"), ("x-amz-meta-mtime", "1.5")];
         assert_eq!(kept(&sent, true).unwrap(), pairs(&expected));
         assert_eq!(kept(&request(&[("content-encoding", "aws-chunked")]), true).unwrap(), pairs(&[]));
+    }
+
+    #[test]
+    fn metadata_may_be_empty() {
+        let sent = request(&[("x-amz-meta-note", ""), ("content-type", "")]);
+        assert_eq!(kept(&sent, true).unwrap(), pairs(&[("x-amz-meta-note", "")]));
     }
 
     #[test]

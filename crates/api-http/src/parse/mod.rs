@@ -1,8 +1,9 @@
 //! What HTTP clients send, as far as the node reads it itself. `hyper` reads the heads of requests, and `s3s`
 //! the calls of S3.
 //!
-//! - [`form`]: files in posted forms; [`chunks`]: bodies that come in chunks with a length each;
+//! - [`form`]: the parts of posted forms; [`chunks`]: bodies that come in chunks with a length each;
 //! - [`claim`]: who a request says that it is from; [`signature`]: what its signature covers;
+//! - [`policy`]: the signature and the conditions of a presigned form;
 //! - [`percent`]: text in URLs; [`media_type`]: what kind of file something is;
 //! - [`headers`]: the headers that are kept with a file;
 //! - [`host`], [`query`], [`lifecycle`]: what `s3s` would misread in an S3 request.
@@ -20,5 +21,6 @@ pub mod percent;
 pub use store::media_type;
 pub mod chunks;
 pub mod lifecycle;
+pub mod policy;
 pub mod query;
 pub mod signature;

@@ -19,6 +19,7 @@ pub fn unexpected(call: &str, uri: &Uri, is_signed: bool) -> Option<String> {
         "ListBuckets" => (&["bucket-region", "continuation-token", "max-buckets", "prefix"], false),
         "CreateBucket" | "DeleteBucket" => (&[], false),
         "PutBucketLifecycleConfiguration" | "DeleteBucketLifecycle" => (&["lifecycle"], false),
+        "PutBucketCors" | "DeleteBucketCors" => (&["cors"], false),
         "DeleteObject" => (&["versionId"], !is_signed),
         "PutObject" | "CopyObject" => (&[], true),
         _ => return None,

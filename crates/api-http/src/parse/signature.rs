@@ -6,12 +6,32 @@
 
 use http::{
     HeaderMap, Uri,
-    header::{AUTHORIZATION, HeaderName},
+    header::{AUTHORIZATION, HeaderName, HeaderValue},
 };
+
+use crate::parse::percent::decoded;
 
 /// Headers that describe how the body is sent. Clients may add them after signing.
 const AROUND_THE_BODY: [&str; 4] =
     ["x-amz-content-sha256", "x-amz-decoded-content-length", "x-amz-trailer", "x-amz-checksum-algorithm"];
+/// The parameters of a presigned URL that belong to its signature.
+const OF_THE_SIGNATURE: [&str; 7] = [
+    "x-amz-algorithm",
+    "x-amz-credential",
+    "x-amz-date",
+    "x-amz-expires",
+    "x-amz-security-token",
+    "x-amz-signature",
+    "x-amz-signedheaders",
+];
+/// CRC32, CRC64, SHA-1 and SHA-256 of no bytes. The AWS SDK for JavaScript puts one into the URL for an upload whose
+/// file it does not know.
+const EMPTY_CHECKSUMS: [&str; 4] = [
+    "AAAAAA==",
+    "AAAAAAAAAAA=",
+    "2jmj7l5rSw0yVb/vlWAYkK/YBwk=",
+    "47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=",
+];
 
 /// Whether the signature covers all headers with a meaning, and ends some time. Version 4 covers what the
 /// client names, the host must be among it. Version 2 always covers such headers, but ends only in an
@@ -37,6 +57,33 @@ pub fn is_fully_signed(uri: &Uri, headers: &HeaderMap) -> bool {
 /// Whether the URL has a signature, of version 4 or 2.
 pub fn is_in_url(uri: &Uri) -> bool {
     has_parameter(uri, "X-Amz-Signature") || has_parameter(uri, "Signature")
+}
+
+pub fn is_version_2(uri: &Uri, headers: &HeaderMap) -> bool {
+    let in_header = headers.get(AUTHORIZATION).is_some_and(|value| value.as_bytes().starts_with(b"AWS "));
+    in_header || has_parameter(uri, "Signature")
+}
+
+/// The `x-amz` headers that a presigned URL has as parameters, unless they were also sent. `None` if one is invalid.
+pub fn hoisted_headers(uri: &Uri, sent: &HeaderMap) -> Option<HeaderMap> {
+    let mut hoisted = HeaderMap::new();
+    if !is_in_url(uri) {
+        return Some(hoisted);
+    }
+    for (name, value) in parameters(uri) {
+        let name = name.to_ascii_lowercase();
+        let is_other = OF_THE_SIGNATURE.contains(&name.as_str()) || AROUND_THE_BODY.contains(&name.as_str());
+        if !name.starts_with("x-amz-") || is_other || sent.contains_key(&name) {
+            continue;
+        }
+        // As `s3s` reads it for the signature.
+        let value = decoded(&value.replace('+', " "))?;
+        if !(name.starts_with("x-amz-checksum-") && EMPTY_CHECKSUMS.contains(&value.as_str())) {
+            let value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
+            hoisted.try_append(HeaderName::try_from(name).ok()?, value).ok()?;
+        }
+    }
+    Some(hoisted)
 }
 
 /// Whether a list of signed headers has this name. `s3s` passes over names in capitals, as if there were no
@@ -76,6 +123,19 @@ mod tests {
             map.insert(*name, value.parse().unwrap());
         }
         is_fully_signed(&uri.parse().unwrap(), &map)
+    }
+
+    #[test]
+    fn presigned_url_carries_headers() {
+        let hoisted =
+            |query: &str| hoisted_headers(&format!("/cams/1?{query}").parse().unwrap(), &HeaderMap::new());
+        let signed =
+            |query: &str| hoisted(&format!("X-Amz-Date=1&X-Amz-Signature=00&x-id=PutObject&{query}"));
+        let found = signed("X-Amz-Meta-Owner=ann+b%2B&x-amz-checksum-crc32=AAAAAA%3D%3D").unwrap();
+        assert_eq!((found.len(), found["x-amz-meta-owner"].to_str().unwrap()), (1, "ann b+"));
+        assert_eq!(signed("x-amz-checksum-crc32=DUoRhQ%3D%3D").unwrap().len(), 1);
+        assert_eq!(signed("x-amz-meta-owner=a%0D%0Ab"), None);
+        assert!(hoisted("x-amz-copy-source=secrets/diary").unwrap().is_empty());
     }
 
     #[test]

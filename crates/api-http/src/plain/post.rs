@@ -1,9 +1,11 @@
-//! `POST /BUCKET/PATH/`: stores a picture under its time of arrival.
+//! `POST /BUCKET/PATH/`: stores a picture, or all files of a form, under their time of arrival.
 //!
 //! Invariants:
-//! - an incomplete picture is not stored, nor is one of several in a form: their sender would
-//!   take the others for stored, too;
+//! - nothing is stored before the whole request has arrived;
+//! - success means that every file is stored, also the event that some cameras send with their pictures;
 //! - no key is replaced: if two pictures come at the same time, the second is `...-2`.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use hyper::{
@@ -11,17 +13,16 @@ use hyper::{
     header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, LOCATION},
 };
 use s3s::{Body, S3Error, s3_error};
-use store::{
-    About, Condition, Error, Handle, Key, Upload, Uploaded, WallTime, keys::OBJECT_KEY_MAX_BYTES, now,
-};
+use store::{About, Condition, Error, Handle, Key, Uploaded, WallTime, keys::OBJECT_KEY_MAX_BYTES, now};
 
 use super::{damage, names::stem};
 use crate::{
     body::RequestBody,
     errors::to_s3,
+    form_reader::{FormReader, boundary_of, broken_off},
     parse::{
-        form::{Form, Malformed, Step, boundary},
-        media_type::{EXTENSION_MAX_BYTES, extension, known_type},
+        form::Part,
+        media_type::{EXTENSION_MAX_BYTES, extension, is_picture, known_type},
         percent::{decoded, encoded},
     },
     responses::text_response,
@@ -29,8 +30,10 @@ use crate::{
 
 /// How many pictures can have the same time in one folder.
 const SAME_TIME_MAX: usize = 100;
+/// In one form. Small ones stay in memory until it ends.
+const FILES_MAX: usize = 16;
 const TYPE_MAX_BYTES: usize = 100;
-/// Assumed for all of a form but its file.
+/// Assumed for all of a form but its files.
 const FORM_EXTRA_BYTES: u64 = 1 << 20;
 /// Longest name of a picture in its folder.
 const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100.".len() + EXTENSION_MAX_BYTES;
@@ -44,18 +47,33 @@ pub async fn store(store: &Handle, mut request: Request<RequestBody>) -> Result<
     store.existing(&stem_key).await.map_err(to_s3)?;
     damage::refuse(&mut request).await?;
     let (head, body) = request.into_parts();
-    let mut picture = Picture::open(&head.headers, body).await?;
-    let Some(first) = picture.next().await? else {
-        return Err(s3_error!(InvalidRequest, "the picture is empty; nothing was stored"));
-    };
-    let extension = extension(picture.content_type.as_deref(), picture.name.as_deref(), &first);
-    let upload = store.upload(&stem_key, picture.least_size(&head.headers)).await.map_err(to_s3)?;
-    let uploaded = receive(upload, first, &mut picture).await?;
-    let key = keep(store, &stem, &extension, about(came, picture.content_type.as_deref()), uploaded).await?;
-    let mut answer = text_response(StatusCode::CREATED, &format!("stored as /{key}"));
-    let url = HeaderValue::try_from(format!("/{}", encoded(&key))).expect("an encoded path is ASCII");
-    answer.headers_mut().insert(LOCATION, url);
+    let files = receive(store, &stem_key, &head.headers, body).await?;
+    let is_shown = |file: &File| is_picture(&format!(".{}", file.extension), file.content_type.as_deref());
+    let first_picture = files.iter().position(is_shown).unwrap_or(0);
+    let (mut names, mut numbers) = (Vec::new(), BTreeMap::new());
+    for file in files {
+        let number = numbers.entry(file.extension.clone()).or_insert(0);
+        let name = keep(store, &stem, number, came, file).await.map_err(|error| after(&names, error))?;
+        names.push(name);
+    }
+    let mut answer = text_response(StatusCode::CREATED, &stored(&names));
+    let url = HeaderValue::try_from(format!("/{}", encoded(&names[first_picture])));
+    answer.headers_mut().insert(LOCATION, url.expect("an encoded path is ASCII"));
     Ok(answer)
+}
+
+fn stored(names: &[String]) -> String {
+    names.iter().map(|name| format!("stored as /{name}")).collect::<Vec<_>>().join("\n")
+}
+
+/// The error for a file of a form, with the files before it, which stay.
+fn after(names: &[String], mut error: S3Error) -> S3Error {
+    if !names.is_empty() {
+        let message =
+            format!("{}\nthe next file failed: {}", stored(names), error.message().unwrap_or_default());
+        error.set_message(message);
+    }
+    error
 }
 
 /// The beginning of the keys in the folder that a URL names. An error if nobody could read them, because
@@ -75,95 +93,96 @@ fn folder(path: &str) -> Result<String, S3Error> {
     Ok(folder)
 }
 
-/// A picture on its way in, by itself or in a form.
-struct Picture {
-    name: Option<String>,
+/// A file that has arrived, and has no key yet.
+struct File {
+    extension: String,
     content_type: Option<String>,
-    body: RequestBody,
-    form: Option<Form>,
+    uploaded: Uploaded,
 }
 
-impl Picture {
-    /// The size by the request's length, less what the rest of a form may take.
-    fn least_size(&self, headers: &HeaderMap) -> Option<u64> {
-        let length: u64 = headers.get(CONTENT_LENGTH)?.to_str().ok()?.parse().ok()?;
-        length.checked_sub(if self.form.is_some() { FORM_EXTRA_BYTES } else { 0 })
-    }
+/// A body that is one file, or a form.
+enum Files {
+    Bare { head: Option<Part>, body: RequestBody },
+    Form(FormReader),
+}
 
-    async fn open(headers: &HeaderMap, body: RequestBody) -> Result<Picture, S3Error> {
-        let given = headers.get(CONTENT_TYPE).and_then(|given| given.to_str().ok());
-        let Some(boundary) = given.and_then(boundary) else {
-            return Ok(Picture { name: None, content_type: given.map(str::to_owned), body, form: None });
-        };
-        let form = Some(Form::new(boundary));
-        let mut picture = Picture { name: None, content_type: None, body, form };
-        match picture.step().await? {
-            Step::File(file) => (picture.name, picture.content_type) = (file.name, file.content_type),
-            step => unreachable!("a form begins with its file and not with {step:?}"),
-        }
-        Ok(picture)
-    }
-
-    /// The next bytes; `None` at the end of a complete picture.
-    async fn next(&mut self) -> Result<Option<Bytes>, S3Error> {
-        loop {
-            let bytes = if self.form.is_none() {
-                self.body.next().await.transpose().map_err(|_| broken_off())?
-            } else if let Step::Bytes(bytes) = self.step().await? {
-                Some(bytes)
-            } else {
-                None
-            };
-            if bytes.as_ref().is_none_or(|bytes| !bytes.is_empty()) {
-                return Ok(bytes);
-            }
-        }
-    }
-
-    async fn step(&mut self) -> Result<Step, S3Error> {
-        let form = self.form.as_mut().expect("the picture is in a form");
-        loop {
-            match form.step() {
-                Ok(Step::More) => {}
-                Ok(step) => return Ok(step),
-                Err(Malformed::NoFile) => {
-                    return Err(s3_error!(
-                        InvalidRequest,
-                        "there is no file in this form, or an empty one; nothing was stored"
-                    ));
+impl Files {
+    /// Skips to the next file.
+    async fn file(&mut self) -> Result<Option<Part>, S3Error> {
+        match self {
+            Files::Bare { head, .. } => Ok(head.take()),
+            Files::Form(form) => loop {
+                match form.part().await? {
+                    Some(part) if !part.is_file() => {}
+                    file => return Ok(file),
                 }
-                Err(Malformed::SecondFile) => {
-                    return Err(s3_error!(
-                        InvalidRequest,
-                        "this form has several files; send one picture a request. Nothing was stored"
-                    ));
-                }
-                Err(Malformed::Head) => return Err(s3_error!(InvalidRequest, "this form cannot be read")),
-            }
-            match self.body.next().await {
-                Some(Ok(bytes)) => form.take(&bytes),
-                None if form.may_end() => return Ok(Step::End),
-                _ => return Err(broken_off()),
-            }
+            },
         }
+    }
+
+    /// The next bytes; `None` at the end of a complete file.
+    async fn bytes(&mut self) -> Result<Option<Bytes>, S3Error> {
+        match self {
+            Files::Form(form) => form.bytes().await,
+            Files::Bare { body, .. } => loop {
+                match body.next().await.transpose().map_err(|_| broken_off())? {
+                    Some(bytes) if bytes.is_empty() => {}
+                    bytes => return Ok(bytes),
+                }
+            },
+        }
+    }
+}
+
+/// Receives all files of a request, at least one. Their keys will begin with `stem`.
+async fn receive(
+    store: &Handle,
+    stem: &Key,
+    headers: &HeaderMap,
+    body: RequestBody,
+) -> Result<Vec<File>, S3Error> {
+    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    let (mut source, extra_bytes) = match boundary_of(headers) {
+        Some(boundary) => (Files::Form(FormReader::new(boundary, body)), FORM_EXTRA_BYTES),
+        None => {
+            let head = Part { content_type: text(CONTENT_TYPE).map(str::to_owned), ..Part::default() };
+            (Files::Bare { head: Some(head), body }, 0)
+        }
+    };
+    // Of all files together, so that a form that can never fit is rejected at once.
+    let mut least_size =
+        text(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok()?.checked_sub(extra_bytes));
+    let mut files = Vec::new();
+    while let Some(Part { file_name, content_type, .. }) = source.file().await? {
+        // Browsers also send the fields in which no file was chosen.
+        let Some(first) = source.bytes().await? else { continue };
+        if files.len() == FILES_MAX {
+            return Err(s3_error!(
+                InvalidRequest,
+                "a form has at most {FILES_MAX} files; nothing was stored"
+            ));
+        }
+        let extension = extension(content_type.as_deref(), file_name.as_deref(), &first);
+        let mut upload = store.upload(stem, least_size.take()).await.map_err(to_s3)?;
+        let mut next = Some(first);
+        while let Some(bytes) = next {
+            upload.write(bytes).await.map_err(to_s3)?;
+            next = source.bytes().await?;
+        }
+        files.push(File { extension, content_type, uploaded: upload.finish(None).await.map_err(to_s3)? });
+    }
+    match source {
+        _ if !files.is_empty() => Ok(files),
+        Files::Bare { .. } => Err(s3_error!(InvalidRequest, "the picture is empty; nothing was stored")),
+        Files::Form(_) => Err(s3_error!(
+            InvalidRequest,
+            "there is no file in this form, or an empty one; nothing was stored"
+        )),
     }
 }
 
 fn key(name: &str) -> Result<Key, S3Error> {
     Key::new(name).map_err(|_| s3_error!(KeyTooLongError, "this URL is too long"))
-}
-
-fn broken_off() -> S3Error {
-    s3_error!(IncompleteBody, "the picture is incomplete, or came too slowly; nothing was stored")
-}
-
-async fn receive(mut upload: Upload, first: Bytes, picture: &mut Picture) -> Result<Uploaded, S3Error> {
-    let mut bytes = Some(first);
-    while let Some(part) = bytes {
-        upload.write(part).await.map_err(to_s3)?;
-        bytes = picture.next().await?;
-    }
-    upload.finish(None).await.map_err(to_s3)
 }
 
 fn about(came: WallTime, content_type: Option<&str>) -> About {
@@ -173,17 +192,20 @@ fn about(came: WallTime, content_type: Option<&str>) -> About {
     About { headers: headers.into_iter().collect(), ..About::written(came) }
 }
 
-/// Writes the picture under the first free name, and returns it.
+/// Writes the file under the first free name after `number`, and returns it.
 async fn keep(
     store: &Handle,
     stem: &str,
-    extension: &str,
-    about: About,
-    mut uploaded: Uploaded,
+    number: &mut usize,
+    came: WallTime,
+    file: File,
 ) -> Result<String, S3Error> {
-    for number in 1..=SAME_TIME_MAX {
+    let File { extension, content_type, mut uploaded } = file;
+    let about = about(came, content_type.as_deref());
+    while *number < SAME_TIME_MAX {
+        *number += 1;
         let name =
-            if number == 1 { format!("{stem}.{extension}") } else { format!("{stem}-{number}.{extension}") };
+            if *number == 1 { format!("{stem}.{extension}") } else { format!("{stem}-{number}.{extension}") };
         match store.put(key(&name)?, &mut uploaded, Condition::Absent, about.clone()).await {
             Ok(_) => return Ok(name),
             Err(Error::ConditionFalse(_)) => {}

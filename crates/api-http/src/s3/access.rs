@@ -5,17 +5,20 @@
 //! - every header that S3 gives a meaning is covered by the signature (`crate::parse::signature`);
 //! - a header that demands a promise which this store does not keep is rejected, not ignored.
 
-use hyper::header::HeaderName;
+use hyper::{HeaderMap, header::HeaderName};
 use s3s::{
-    S3Result,
+    HttpRequest, S3Result,
     access::{S3Access, S3AccessContext},
     auth::{S3Auth, SecretKey},
     s3_error,
 };
 use store::{Access, AccessKey, Handle, Key, Keyring, Store, keys::OBJECT_KEY_MAX_BYTES};
 
-use super::{checksums::uncheckable, lifecycle, routing};
-use crate::{errors::to_s3, parse::signature::is_fully_signed};
+use super::{checksums::uncheckable, lifecycle, payload, routing};
+use crate::{
+    errors::to_s3,
+    parse::signature::{hoisted_headers, is_fully_signed, is_in_url, is_version_2},
+};
 
 /// Header prefixes that we reject instead of ignoring: encryption, protection from being deleted,
 /// appending, and conditions that only some kinds of buckets have.
@@ -31,7 +34,7 @@ const REJECTED_HEADERS: [&str; 6] = [
 /// The access keys in the state, as `s3s` asks for them.
 pub struct Gate(pub Store);
 
-async fn find_key(keyring: &Keyring, id: &str) -> S3Result<AccessKey> {
+pub async fn find_key(keyring: &Keyring, id: &str) -> S3Result<AccessKey> {
     let key = keyring.find(id).await.map_err(to_s3)?;
     key.ok_or_else(|| s3_error!(InvalidAccessKeyId, "there is no such access key, or it was revoked"))
 }
@@ -48,7 +51,7 @@ impl S3Auth for Gate {
 impl S3Access for Gate {
     async fn check(&self, request: &mut S3AccessContext<'_>) -> S3Result<()> {
         if let Some(id) = request.credentials().map(|proven| proven.access_key.clone()) {
-            if !is_fully_signed(request.uri(), request.headers()) {
+            if !matches!(request.extensions_mut().get(), Some(FullySigned(true))) {
                 return Err(s3_error!(
                     AccessDenied,
                     "a signature of version 4 must cover the host and every x-amz header"
@@ -64,21 +67,53 @@ impl S3Access for Gate {
         }
         routing::check(&self.0, request).await?;
         lifecycle::check_inspected(request)?;
-        // Forms are read in full before anybody asks whether they are allowed, so they are not.
-        let is_form = request.s3_op().name() == "PostObject";
-        let is_rejected =
-            |name: &HeaderName| REJECTED_HEADERS.iter().any(|start| name.as_str().starts_with(start));
-        if let Some(name) = uncheckable(request.headers()) {
+        payload::check_withheld(request)?;
+        // `super::form` serves the forms that are signed by their fields alone.
+        if request.s3_op().name() == "PostObject" {
             return Err(s3_error!(
-                NotImplemented,
-                "{name} cannot be checked here; use CRC32, CRC32C, CRC64NVME, SHA1 or SHA256"
+                InvalidRequest,
+                "a form is signed by its fields, not in its URL or headers"
             ));
         }
-        match request.headers().keys().find(|name| is_rejected(name)) {
-            Some(name) => Err(s3_error!(NotImplemented, "the header {name} is not supported")),
-            None if is_form => Err(s3_error!(NotImplemented, "form uploads are not supported")),
-            None => Ok(()),
-        }
+        check_headers(request.headers())
+    }
+}
+
+/// Whether the signature covers the request as it came, if it is right.
+#[derive(Clone)]
+struct FullySigned(bool);
+
+/// Notes what the signature covers, and then turns the parameters of a presigned URL that stand for headers into
+/// headers. Version 4 covers them as parameters, and version 2 as headers.
+pub fn prepare_signed(request: &mut HttpRequest) -> S3Result<()> {
+    if is_version_2(request.uri(), request.headers()) && !is_in_url(request.uri()) {
+        return Err(s3_error!(
+            InvalidRequest,
+            "signatures of version 2 are supported only in URLs; set the client to version 4 (AWS4-HMAC-SHA256)"
+        ));
+    }
+    let is_covered = is_fully_signed(request.uri(), request.headers());
+    request.extensions_mut().insert(FullySigned(is_covered));
+    let hoisted = hoisted_headers(request.uri(), request.headers()).ok_or_else(|| {
+        s3_error!(InvalidArgument, "an x-amz parameter of the URL is not valid as a header")
+    })?;
+    request.headers_mut().extend(hoisted);
+    Ok(())
+}
+
+/// An error if a header asks for something that this store does not do.
+pub fn check_headers(headers: &HeaderMap) -> S3Result<()> {
+    if let Some(name) = uncheckable(headers) {
+        return Err(s3_error!(
+            NotImplemented,
+            "{name} cannot be checked here; use CRC32, CRC32C, CRC64NVME, SHA1 or SHA256"
+        ));
+    }
+    let is_rejected =
+        |name: &&HeaderName| REJECTED_HEADERS.iter().any(|start| name.as_str().starts_with(start));
+    match headers.keys().find(is_rejected) {
+        Some(name) => Err(s3_error!(NotImplemented, "the header {name} is not supported")),
+        None => Ok(()),
     }
 }
 

@@ -1,20 +1,16 @@
 //! Takes in the body of a request and compares it with what the client has said about it: its length, its MD5
 //! and checksums, which come before the body or after it.
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
 use hyper::{
     HeaderMap,
     header::{CONTENT_LENGTH, CONTENT_RANGE, HeaderName, HeaderValue, TRANSFER_ENCODING},
 };
-use s3s::{
-    S3Result, TrailingHeaders,
-    checksum::ChecksumHasher,
-    dto::{Checksum, StreamingBlob},
-    s3_error,
-};
+use s3s::{S3Result, TrailingHeaders, checksum::ChecksumHasher, dto::Checksum, s3_error};
 use store::{Upload, Uploaded};
-use tokio_stream::StreamExt as _;
 
-use super::{errors::broken_body, headers::CHECKSUM};
+use super::headers::CHECKSUM;
 use crate::errors::to_s3;
 
 struct Algorithm {
@@ -124,7 +120,7 @@ impl Sums {
 /// What a client has said about the body that it sends.
 pub struct Promise {
     pub length: Option<u64>,
-    md5: Option<String>,
+    md5: Option<[u8; 16]>,
     sums: Sums,
     trailers: Option<TrailingHeaders>,
 }
@@ -158,45 +154,47 @@ impl Promise {
             Some(_) => headers.get("x-amz-decoded-content-length"),
             None => headers.get(CONTENT_LENGTH),
         };
-        Ok(Promise {
-            length: length.and_then(|length| length.to_str().ok()?.parse().ok()),
-            md5: headers.get("content-md5").map(|md5| String::from_utf8_lossy(md5.as_bytes()).into_owned()),
-            sums: Sums::of(headers),
-            trailers,
-        })
+        let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
+        Ok(Promise { length, trailers, ..Promise::of_form(headers)? })
     }
+
+    /// For a file whose length is not announced. `headers`: the form's fields.
+    pub fn of_form(headers: &HeaderMap) -> S3Result<Promise> {
+        let md5 = headers.get("content-md5").map(|sent| {
+            let md5 = STANDARD.decode(sent.as_bytes()).ok().and_then(|md5| <[u8; 16]>::try_from(md5).ok());
+            md5.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 must be 16 bytes in base64"))
+        });
+        Ok(Promise { length: None, md5: md5.transpose()?, sums: Sums::of(headers), trailers: None })
+    }
+}
+
+/// The bytes of an upload.
+pub trait Source: Send {
+    /// `None` once all have arrived intact.
+    fn bytes(&mut self) -> impl Future<Output = S3Result<Option<Bytes>>> + Send;
 }
 
 /// Takes in a body of any length. Returns also the checksums that it was compared with, as headers.
 pub async fn receive(
     mut upload: Upload,
-    body: Option<StreamingBlob>,
+    mut body: impl Source,
     mut promise: Promise,
 ) -> S3Result<(Uploaded, Vec<(String, String)>)> {
-    let mut size = 0;
-    if let Some(mut body) = body {
-        while let Some(bytes) = body.next().await {
-            let bytes = bytes.map_err(|error| broken_body(&error))?;
-            size += bytes.len() as u64;
-            promise.sums.update(&bytes);
-            upload.write(bytes).await.map_err(to_s3)?;
-        }
+    while let Some(bytes) = body.bytes().await? {
+        promise.sums.update(&bytes);
+        upload.write(bytes).await.map_err(to_s3)?;
     }
+    let size = upload.size();
     if promise.length.is_some_and(|length| length != size) {
         return Err(s3_error!(IncompleteBody, "{size} bytes came, and not as many as announced"));
     }
     let trailers = promise.trailers.and_then(|trailers| trailers.take());
     let checked = promise.sums.check(trailers.as_ref())?;
     let received = upload.finish(None).await.map_err(to_s3)?;
-    if promise.md5.is_some_and(|sent| sent != base64(&received.md5())) {
+    if promise.md5.is_some_and(|sent| sent != received.md5()) {
         return Err(s3_error!(BadDigest, "the bytes received do not have the MD5 sent"));
     }
     Ok((received, checked))
-}
-
-fn base64(bytes: &[u8]) -> String {
-    use base64::{Engine as _, engine::general_purpose::STANDARD};
-    STANDARD.encode(bytes)
 }
 
 #[cfg(test)]
@@ -266,6 +264,8 @@ mod tests {
         assert_eq!(refusal(&[("content-length", "0")], None), None);
         assert_eq!(refusal(&[("transfer-encoding", "chunked")], None), None);
         assert_eq!(refusal(&[], None), Some(S3ErrorCode::MissingContentLength));
+        let short = [("content-length", "6"), ("content-md5", "c2hvcnQ=")];
+        assert_eq!(refusal(&short, None), Some(S3ErrorCode::InvalidDigest));
         let resumed = [("content-length", "6"), ("content-range", "bytes 4-9/10")];
         assert_eq!(refusal(&resumed, None), Some(S3ErrorCode::InvalidRequest));
         let chunks =

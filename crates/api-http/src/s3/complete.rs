@@ -23,6 +23,7 @@ use super::{
     access::object_key,
     checksums::Sums,
     conditions::{Demand, listed_etag},
+    endpoint::Endpoint,
     errors::conflict,
     objects::TRIES_MAX,
 };
@@ -47,6 +48,7 @@ pub async fn complete(
         key,
         bucket: input.bucket.clone(),
         name: input.key.clone(),
+        url: request.extensions.get::<Endpoint>().map(|endpoint| endpoint.url(&input.bucket, &input.key)),
         id: input.upload_id.clone(),
         wanted: input.multipart_upload.clone().and_then(|upload| upload.parts).unwrap_or_default(),
         size: input.mpu_object_size,
@@ -67,6 +69,7 @@ struct Completion {
     store: Handle,
     bucket: String,
     name: String,
+    url: Option<String>,
     key: Key,
     id: String,
     demand: Demand,
@@ -116,7 +119,7 @@ impl Completion {
         CompleteMultipartUploadOutput {
             bucket: Some(self.bucket.clone()),
             key: Some(self.name.clone()),
-            location: Some(format!("/{}/{}", self.bucket, self.name)),
+            location: self.url.clone(),
             e_tag: Some(etag),
             ..Default::default()
         }

@@ -21,25 +21,31 @@ const MEANINGS: [(&str, &str); 11] = [
     ("MaxMessageLengthExceeded", "the body is too long for this call"),
     ("InternalError", "the request may or may not have taken effect; check before you retry"),
 ];
+/// Clients disagree about what a signature of version 2 covers, so the secret may be right.
+const VERSION_2_MISMATCH: &str =
+    "the signature of version 2 does not match; set the client to version 4, and then check the secret";
 
 /// Gives an error a message if it has none: `aws` and others would call it unknown.
-pub fn explained(mut answer: HttpResponse) -> HttpResponse {
+pub fn explained(mut answer: HttpResponse, is_version_2: bool) -> HttpResponse {
     let is_error = answer.status().is_client_error() || answer.status().is_server_error();
     let body = answer.body().bytes().filter(|body| is_error && body.len() <= ERROR_MAX_BYTES);
-    if let Some(xml) = body.and_then(|body| with_message(str::from_utf8(&body).ok()?)) {
+    if let Some(xml) = body.and_then(|body| with_message(str::from_utf8(&body).ok()?, is_version_2)) {
         *answer.body_mut() = Body::from(xml);
     }
     answer
 }
 
-fn with_message(xml: &str) -> Option<String> {
+fn with_message(xml: &str, is_version_2: bool) -> Option<String> {
     if xml.contains("<Message>") {
         return None;
     }
     let (before, after) = xml.split_once("</Code>")?;
     let (_, code) = before.split_once("<Code>")?;
     let meaning = MEANINGS.iter().find(|(known, _)| *known == code);
-    let meaning = meaning.map_or("the request cannot be carried out", |(_, meaning)| meaning);
+    let meaning = match code {
+        "SignatureDoesNotMatch" if is_version_2 => VERSION_2_MISMATCH,
+        _ => meaning.map_or("the request cannot be carried out", |(_, meaning)| meaning),
+    };
     Some(format!("{before}</Code><Message>{meaning}</Message>{after}"))
 }
 
@@ -54,16 +60,20 @@ pub fn conflict() -> S3Error {
 pub fn broken_body(error: &StdError) -> S3Error {
     let text = error.to_string();
     if text.contains("Sha256Mismatch") {
-        with_status(
-            StatusCode::BAD_REQUEST,
-            "XAmzContentSHA256Mismatch",
-            "the bytes received do not have the SHA-256 sent",
-        )
+        sha256_mismatch()
     } else if text.contains("SignatureMismatch") {
         s3_error!(SignatureDoesNotMatch, "the bytes received do not have the signature sent")
     } else {
         s3_error!(IncompleteBody, "the body is truncated, or its length or chunks are not as announced")
     }
+}
+
+pub fn sha256_mismatch() -> S3Error {
+    with_status(
+        StatusCode::BAD_REQUEST,
+        "XAmzContentSHA256Mismatch",
+        "the bytes received do not have the SHA-256 sent",
+    )
 }
 
 #[cfg(test)]
@@ -73,7 +83,7 @@ mod tests {
     #[test]
     fn an_error_without_a_message_gets_one() {
         let text = |error: S3Error| {
-            let answer = explained(error.to_http_response().unwrap());
+            let answer = explained(error.to_http_response().unwrap(), false);
             String::from_utf8(answer.into_body().bytes().unwrap().to_vec()).unwrap()
         };
         let wrong = text(s3_error!(SignatureDoesNotMatch));

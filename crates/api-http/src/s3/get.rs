@@ -19,7 +19,7 @@ use s3s::{
     s3_error,
     stream::{ByteStream, RemainingLength},
 };
-use store::{Download, Handle, Object};
+use store::{Download, Etag, Handle, Object};
 use tokio_stream::{Stream, StreamExt as _};
 
 use super::{
@@ -29,6 +29,22 @@ use super::{
     lifecycle::expiration,
 };
 use crate::errors::to_s3;
+
+/// The fields that the outputs of GET and HEAD share. `s3s` has two unrelated types for them.
+macro_rules! output {
+    ($output:ident, $found:ident) => {
+        $output {
+            accept_ranges: Some("bytes".into()),
+            content_length: Some($found.span.length as i64),
+            content_range: $found.span.header(),
+            e_tag: Some($found.etag),
+            expiration: $found.expiration,
+            last_modified: Some($found.date),
+            parts_count: $found.parts,
+            ..Default::default()
+        }
+    };
+}
 
 pub async fn get(
     store: &Handle,
@@ -43,17 +59,7 @@ pub async fn get(
         0 => None,
         length => Some(open(store, &found.object, found.span.start, length).await?),
     };
-    let output = GetObjectOutput {
-        body: body.map(StreamingBlob::new),
-        accept_ranges: Some("bytes".into()),
-        content_length: Some(found.span.length as i64),
-        content_range: found.span.header(),
-        e_tag: Some(found.etag),
-        expiration: found.expiration,
-        last_modified: Some(found.date),
-        parts_count: found.parts,
-        ..Default::default()
-    };
+    let output = GetObjectOutput { body: body.map(StreamingBlob::new), ..output!(GetObjectOutput, found) };
     Ok(S3Response::with_headers(output, without_replaced(found.headers, &request.uri)))
 }
 
@@ -66,17 +72,7 @@ pub async fn head(
     // A range is of what is sent, and here nothing is.
     let wanted = Wanted { part: input.part_number, range: None, headers: &request.headers };
     let found = look(store, &input.bucket, &input.key, wanted).await?;
-    let output = HeadObjectOutput {
-        accept_ranges: Some("bytes".into()),
-        content_length: Some(found.span.length as i64),
-        content_range: found.span.header(),
-        e_tag: Some(found.etag),
-        expiration: found.expiration,
-        last_modified: Some(found.date),
-        parts_count: found.parts,
-        ..Default::default()
-    };
-    Ok(S3Response::with_headers(output, found.headers))
+    Ok(S3Response::with_headers(output!(HeadObjectOutput, found), found.headers))
 }
 
 /// Objects have no tags. `aws` asks for them before it copies a large object.
@@ -91,8 +87,7 @@ pub async fn tags(
     Ok(S3Response::new(GetObjectTaggingOutput::default()))
 }
 
-/// Headers that the URL replaces (`response-content-type` and others) are left to `s3s`. No URL takes
-/// away those that protect the viewer.
+/// Headers that the URL replaces (`response-content-type` and others) are left to `s3s`.
 fn without_replaced(mut headers: HeaderMap, uri: &Uri) -> HeaderMap {
     for pair in uri.query().unwrap_or_default().split('&') {
         let name = pair.strip_prefix("response-").and_then(|pair| pair.split_once('='));
@@ -187,7 +182,9 @@ async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S
         }
         Some(number) => {
             let sizes = store.part_sizes(&object).await.map_err(to_s3)?;
-            (part(number, &sizes)?, (sizes.len() > 1).then_some(sizes.len() as i32))
+            let is_multipart =
+                record.about.as_ref().is_some_and(|about| matches!(about.etag, Etag::Parts { .. }));
+            (part(number, &sizes)?, (is_multipart || sizes.len() > 1).then_some(sizes.len() as i32))
         }
         None => (span(range, record.meta().size)?, None),
     };
@@ -299,10 +296,9 @@ mod tests {
     }
 
     #[test]
-    fn url_overrides_type_but_not_security_headers() {
-        let uri = "/cams/1?response-content-type=text%2Fhtml&response-content-security-policy=x";
+    fn url_overrides_type() {
+        let uri = "/cams/1?response-content-type=text%2Fhtml";
         let headers = without_replaced(served(None, "1.jpg", false), &uri.parse().unwrap());
         assert!(!headers.contains_key("content-type"));
-        assert!(headers.contains_key("content-security-policy"));
     }
 }

@@ -2,7 +2,7 @@
 
 use hyper::{
     HeaderMap,
-    header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS},
+    header::{CONTENT_TYPE, HeaderValue},
 };
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use store::{About, HEADERS_MAX_BYTES};
@@ -59,8 +59,7 @@ pub fn kept(headers: &HeaderMap, is_signed: bool) -> S3Result<Vec<(String, Strin
     Ok(kept)
 }
 
-/// The headers to send with an object. A stored page or SVG must not act with its viewer's login, so browsers
-/// are instructed to trust the type and to run nothing.
+/// The headers to send with an object. The listener adds those that protect its viewer.
 pub fn served(about: Option<&About>, key: &str, with_checksum: bool) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(type_of(key)));
@@ -70,8 +69,6 @@ pub fn served(about: Option<&About>, key: &str, with_checksum: bool) -> HeaderMa
         // Backups that somebody has changed may have others.
         false => is_kept(name),
     })));
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox"));
     headers
 }
 
@@ -113,13 +110,11 @@ mod tests {
     fn what_is_served_cannot_act_and_shows_its_checksum_only_if_asked() {
         let about = About { headers: pairs(&[("x-amz-checksum-crc32", "AAAAAA==")]), ..About::default() };
         let headers = served(Some(&about), "a.svg", false);
-        assert_eq!(headers[X_CONTENT_TYPE_OPTIONS], "nosniff");
-        assert_eq!(headers[CONTENT_SECURITY_POLICY], "sandbox");
         assert!(!headers.contains_key("x-amz-checksum-crc32"));
         let forged = [("content-security-policy", "default-src *"), ("set-cookie", "a=b")];
         let forged = About { headers: pairs(&forged), ..About::default() };
         let forged = served(Some(&forged), "a.svg", false);
-        assert_eq!(forged[CONTENT_SECURITY_POLICY], "sandbox");
+        assert!(!forged.contains_key("content-security-policy"));
         assert!(!forged.contains_key("set-cookie"));
         assert!(served(Some(&about), "a.svg", true).contains_key("x-amz-checksum-crc32"));
     }

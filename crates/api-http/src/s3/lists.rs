@@ -51,7 +51,7 @@ pub async fn first_version(
         is_truncated: Some(is_truncated),
         contents: Some(contents),
         common_prefixes: Some(common_prefixes),
-        delimiter: input.delimiter.clone().map(|delimiter| text.show(delimiter)),
+        delimiter: text.delimiter(input.delimiter.clone()),
         next_marker: next_marker.map(|marker| text.show(marker)),
         encoding_type: input.encoding_type.clone(),
         ..Default::default()
@@ -87,7 +87,7 @@ pub async fn second_version(
         next_continuation_token: next,
         contents: Some(contents),
         common_prefixes: Some(common_prefixes),
-        delimiter: input.delimiter.clone().map(|delimiter| text.show(delimiter)),
+        delimiter: text.delimiter(input.delimiter.clone()),
         encoding_type: input.encoding_type.clone(),
         start_after: input.start_after.clone().map(|after| text.show(after)),
         ..Default::default()

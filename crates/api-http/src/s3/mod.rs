@@ -3,10 +3,11 @@
 //! The object `PATH` of the bucket `NAME` is the key `NAME/PATH`. `s3s` parses requests, checks signatures and
 //! writes responses; calls that are not here are answered with `NotImplemented`.
 //!
-//! - `access`: authentication; `aside`: headers that `s3s` would reject; `framing`: chunked bodies;
+//! - `access`: authentication; `aside`: headers that `s3s` would reject; `framing`, `payload`: chunked bodies;
 //!   `checksums`: whether a body arrived as it was sent; `early_response`: responses that begin early;
 //! - `routing`: requests that were meant as another call;
 //! - `buckets`, `objects`, `get`, `copy`: calls for buckets and objects; `lifecycle`: expiration rules;
+//! - `cors`: CORS rules; `form`: presigned POST; `endpoint`: the URLs of objects;
 //! - `listing`: one page of a bucket; `lists`: the calls that show it; `text`: keys in XML;
 //! - `parts`, `uploads`, `complete`: multipart uploads;
 //! - `headers`, `conditions`: an object's metadata, and conditional requests; `errors`.
@@ -18,8 +19,11 @@ mod checksums;
 mod complete;
 mod conditions;
 mod copy;
+mod cors;
 mod early_response;
+mod endpoint;
 mod errors;
+mod form;
 mod framing;
 mod get;
 mod headers;
@@ -28,6 +32,7 @@ mod listing;
 mod lists;
 mod objects;
 mod parts;
+mod payload;
 mod routing;
 mod text;
 
@@ -46,7 +51,11 @@ use s3s::{
 use store::{Handle, Store, now};
 
 use self::{access::Gate, errors::explained};
-use crate::body::RequestBody;
+pub use self::{
+    endpoint::Endpoint,
+    form::{SignedForm, is_form},
+};
+use crate::{body::RequestBody, parse::signature::is_version_2};
 
 /// Longest XML of a request: enough to complete an upload of 10,000 parts, with a checksum for each.
 const XML_MAX_BYTES: usize = 2 << 20;
@@ -69,12 +78,16 @@ pub async fn call(service: &S3Service, request: Request<RequestBody>) -> S3Resul
     if request.extensions().get::<Handle>().is_some() {
         // `s3s` rejects every authorization that is not a signature.
         request.headers_mut().remove(AUTHORIZATION);
+    } else {
+        access::prepare_signed(&mut request)?;
+        payload::withhold(&mut request);
     }
+    let is_version_2 = is_version_2(request.uri(), request.headers());
     aside::set_aside(&mut request);
     lifecycle::inspect(&mut request).await;
     let response = service.call(framing::in_small_chunks(request)).await;
     let response = response.map_err(|_| s3_error!(InternalError, "the response could not be written"))?;
-    Ok(early_response::declared_once(explained(response)))
+    Ok(early_response::declared_once(explained(response, is_version_2)))
 }
 
 /// Settings of `s3s`. Without a synchronized clock the dates of signatures cannot be judged: a board that
@@ -90,7 +103,7 @@ impl Default for Settings {
             let mut config = S3Config::default();
             config.xml_max_body_size = XML_MAX_BYTES;
             config.presigned_url_max_skew_time_secs = seconds;
-            // Form uploads are rejected, and these keep them from being read first.
+            // The forms that reach `s3s` are rejected, and these keep them from being read first.
             config.post_object_max_file_size = 0;
             config.form_max_field_size = 1 << 10;
             config.form_max_fields_size = 8 << 10;
@@ -135,6 +148,9 @@ calls! {
     put_bucket_lifecycle_configuration(PutBucketLifecycleConfigurationInput) ->
         PutBucketLifecycleConfigurationOutput = lifecycle::put;
     delete_bucket_lifecycle(DeleteBucketLifecycleInput) -> DeleteBucketLifecycleOutput = lifecycle::delete;
+    get_bucket_cors(GetBucketCorsInput) -> GetBucketCorsOutput = cors::get;
+    put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput = cors::put;
+    delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput = cors::delete;
 
     list_objects(ListObjectsInput) -> ListObjectsOutput = lists::first_version;
     list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = lists::second_version;

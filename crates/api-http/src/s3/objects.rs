@@ -1,5 +1,6 @@
 //! Calls that store and delete objects.
 
+use hyper::HeaderMap;
 use s3s::{
     S3Error, S3Request, S3Response, S3Result,
     dto::{
@@ -14,10 +15,11 @@ use tokio::task::JoinSet;
 use super::{
     access::{may, no_version, object_key},
     buckets::known,
-    checksums::{Promise, receive},
+    checksums::{Promise, Source, receive},
     conditions::{Demand, etags},
     errors::conflict,
     headers::{kept, map},
+    payload::Payload,
     text::readable,
 };
 use crate::errors::to_s3;
@@ -33,15 +35,41 @@ pub async fn put(
     store: &Handle,
     request: S3Request<PutObjectInput>,
 ) -> S3Result<S3Response<PutObjectOutput>> {
-    let (bucket, headers) = (&request.input.bucket, &request.headers);
-    let key = object_key(bucket, &request.input.key)?;
+    let (input, headers) = (request.input, &request.headers);
+    let promise = Promise::of(headers, request.trailing_headers)?;
+    let is_signed = request.credentials.is_some();
+    let object =
+        NewObject { bucket: &input.bucket, name: &input.key, headers, is_signed, size: promise.length };
+    let (md5, sums) = write(store, object, promise, Payload::of(&request.extensions, input.body)).await?;
+    let output = PutObjectOutput { e_tag: Some(ETag::Strong(md5)), ..Default::default() };
+    Ok(S3Response::with_headers(output, map(&sums)))
+}
+
+/// An object to be stored by one request.
+pub struct NewObject<'a> {
+    pub bucket: &'a str,
+    pub name: &'a str,
+    pub headers: &'a HeaderMap,
+    pub is_signed: bool,
+    /// It has at least this many bytes.
+    pub size: Option<u64>,
+}
+
+/// Receives and stores an object. Returns its MD5 in hex, and the checksums that it was compared with.
+pub async fn write(
+    store: &Handle,
+    object: NewObject<'_>,
+    promise: Promise,
+    body: impl Source,
+) -> S3Result<(String, Vec<(String, String)>)> {
+    let NewObject { bucket, name, headers, is_signed, size } = object;
+    let key = object_key(bucket, name)?;
     let demand = Demand::of(headers, store, &key)?;
-    let mut own = kept(headers, request.credentials.is_some())?;
+    let mut own = kept(headers, is_signed)?;
     // Looked at before the bytes come, so that none are sent in vain.
     let condition = demand.condition(store, bucket, &key).await?;
-    let promise = Promise::of(headers, request.trailing_headers.clone())?;
-    let upload = store.upload(&key, promise.length).await.map_err(to_s3)?;
-    let (mut uploaded, sums) = receive(upload, request.input.body, promise).await?;
+    let upload = store.upload(&key, size).await.map_err(to_s3)?;
+    let (mut uploaded, sums) = receive(upload, body, promise).await?;
     own.extend(sums.iter().cloned());
     let about = About { headers: own, ..About::written(now()) };
     match store.put(key.clone(), &mut uploaded, condition, about).await {
@@ -51,9 +79,7 @@ pub async fn put(
         }
         stored => stored.map_err(to_s3)?,
     };
-    let output =
-        PutObjectOutput { e_tag: Some(ETag::Strong(hex::encode(uploaded.md5()))), ..Default::default() };
-    Ok(S3Response::with_headers(output, map(&sums)))
+    Ok((hex::encode(uploaded.md5()), sums))
 }
 
 /// Deleting an object that does not exist is no error, unless it is demanded to be a certain one.

@@ -21,6 +21,7 @@ use super::{
     conditions::{Conditions, Demand, date},
     copy::{source, source_key},
     headers::{kept, map},
+    payload::Payload,
     text::Text,
 };
 use crate::errors::to_s3;
@@ -64,7 +65,8 @@ pub async fn put(
     let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
     let promise = Promise::of(&request.headers, request.trailing_headers.clone())?;
     let part = store.upload_part(&upload, number, promise.length).await.map_err(to_s3)?;
-    let (received, sums) = receive(part, request.input.body, promise).await?;
+    let (received, sums) =
+        receive(part, Payload::of(&request.extensions, request.input.body), promise).await?;
     let etag = add(store, &upload, number, received).await?;
     let output = UploadPartOutput { e_tag: Some(etag), ..Default::default() };
     Ok(S3Response::with_headers(output, map(&sums)))

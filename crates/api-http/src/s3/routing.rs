@@ -88,7 +88,7 @@ async fn exists(store: &Store, bucket: &str) -> S3Result<bool> {
     store.local_keyring().has_bucket(bucket).await.map_err(to_s3)
 }
 
-fn not_path_style() -> S3Error {
+pub fn not_path_style() -> S3Error {
     s3_error!(
         InvalidRequest,
         "the bucket seems to be in the host name, which is not supported. Set the client to path-style \

@@ -29,6 +29,11 @@ impl Text {
         self == Text::Encoded || key.chars().all(is_plain)
     }
 
+    /// As in S3, an empty delimiter is none.
+    pub fn delimiter(self, sent: Option<String>) -> Option<String> {
+        sent.filter(|sent| !sent.is_empty()).map(|sent| self.show(sent))
+    }
+
     /// A space becomes `%20`, which every client reads; `+` would be another character to some.
     pub fn show(self, key: String) -> String {
         if self == Text::Plain {

@@ -84,7 +84,7 @@ pub async fn list(
     Ok(S3Response::new(ListMultipartUploadsOutput {
         bucket: Some(input.bucket.clone()),
         prefix: Some(text.show(prefix)),
-        delimiter: input.delimiter.clone().map(|delimiter| text.show(delimiter)),
+        delimiter: text.delimiter(input.delimiter.clone()),
         key_marker: Some(text.show(marker.to_owned())),
         upload_id_marker: input.upload_id_marker.clone().map(readable),
         max_uploads: Some(max),

@@ -80,6 +80,18 @@ async fn put_get_resume_and_post() {
     }
     assert_eq!(camera.ask(&[&url(0, &first)]).0, "403", "the camera may only store");
 
+    // An event with two pictures. All are stored, and the response points to the first picture.
+    fs::write(file("event.xml"), "<event>motion</event>").unwrap();
+    let event = ["-F", "event=@event.xml;type=application/xml", "-F", "scene=@1.jpg", "-F", "plate=@2.jpg"];
+    let scene = posted(&camera, &[&["-i", &front], &event[..]].concat());
+    for (end, sent) in [(".jpg", "1.jpg"), ("-2.jpg", "2.jpg"), (".xml", "event.xml")] {
+        user.run_ok(&["-o", "fetched", &url(0, &scene.replace(".jpg", end))]);
+        assert_same(&file("fetched"), &file(sent));
+    }
+    let too_many = ["-F", "event=@event.xml"].repeat(17);
+    assert_eq!(user.ask(&[&[url(0, "/cams/many/").as_str()], &too_many[..]].concat()).0, "400");
+    assert!(!user.run_ok(&[&url(0, "/cams?list-type=2")]).contains("many/"));
+
     // https is on the same port.
     export_authority(&cluster, &file("ca.pem"));
     let encrypted = stored.replace("http:", "https:");

@@ -4,6 +4,8 @@
 mod authentication;
 pub mod aws;
 mod conditional_writes;
+mod connections;
+pub mod cors;
 mod cross_protocol;
 mod curl;
 mod errors;
@@ -11,6 +13,7 @@ pub mod failover;
 pub mod files;
 mod hung_leader;
 mod invalid_requests;
+mod javascript;
 mod key_examples;
 mod memory;
 mod rclone;

@@ -7,6 +7,7 @@ mod folders;
 mod ftp;
 mod ftp_protocol;
 mod full_disks;
+mod origins;
 mod page;
 mod page_https;
 mod page_session;

@@ -1,7 +1,7 @@
-//! A posted form with a file.
+//! A posted form with fields and files.
 
 use api_http::parse::{
-    form::{About, BOUNDARY_MAX_BYTES, Form, HEAD_MAX_BYTES, Malformed, Step, boundary},
+    form::{BOUNDARY_MAX_BYTES, Form, HEAD_MAX_BYTES, Malformed, Part, Step, boundary},
     headers, media_type,
 };
 
@@ -16,14 +16,12 @@ const FORM_MAX_BYTES: usize = 12 << 10;
 /// What a form contains, as far as it came.
 #[derive(Debug, PartialEq, Eq)]
 struct Found {
-    about: Option<About>,
-    bytes: Vec<u8>,
-    /// Whether the file is complete.
+    parts: Vec<(Part, Vec<u8>)>,
+    /// Whether the form is complete.
     ended: Result<bool, Malformed>,
 }
 
-/// The result does not depend on where the form is cut, little of it stays in memory, and the file is a part
-/// of it.
+/// The result does not depend on where the form is cut, little of it stays in memory, and each part was in it.
 pub fn http_form(bytes: &[u8]) {
     let mut script = Script::new(bytes);
     let content_type = String::from_utf8_lossy(script.bytes()).into_owned();
@@ -41,15 +39,15 @@ pub fn http_form(bytes: &[u8]) {
         .collect();
     let whole = read(boundary, &form, form.len().max(1));
     assert_eq!(read(boundary, &form, block), whole, "blocks of {block} bytes have another result");
-    let file = &whole.bytes;
     // A search in text takes linear time.
     let text = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
-    assert!(text(&form).contains(&text(file)), "bytes that nobody sent");
-    if let Some(about) = whole.about {
+    let sent = text(&form);
+    for (part, file) in &whole.parts {
+        assert!(sent.contains(&text(file)), "bytes that nobody sent");
         let kept: Vec<_> =
-            about.content_type.iter().map(|given| ("content-type".into(), given.clone())).collect();
+            part.content_type.iter().map(|given| ("content-type".into(), given.clone())).collect();
         assert_eq!(headers::map(&kept).len(), kept.len(), "a type that cannot be sent: {kept:?}");
-        let extension = media_type::extension(about.content_type.as_deref(), about.name.as_deref(), file);
+        let extension = media_type::extension(part.content_type.as_deref(), part.file_name.as_deref(), file);
         let is_plain = extension.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9'));
         assert!(
             is_plain && (1..=media_type::EXTENSION_MAX_BYTES).contains(&extension.len()),
@@ -60,7 +58,7 @@ pub fn http_form(bytes: &[u8]) {
 
 fn read(boundary: &str, form: &[u8], block: usize) -> Found {
     let (mut parser, mut blocks) = (Form::new(boundary), form.chunks(block));
-    let mut found = Found { about: None, bytes: Vec::new(), ended: Ok(false) };
+    let mut found = Found { parts: Vec::new(), ended: Ok(false) };
     loop {
         match parser.step() {
             Ok(Step::More) => {
@@ -70,8 +68,10 @@ fn read(boundary: &str, form: &[u8], block: usize) -> Found {
                 };
                 parser.take(block);
             }
-            Ok(Step::File(about)) => assert!(found.about.replace(about).is_none(), "a second file"),
-            Ok(Step::Bytes(bytes)) => found.bytes.extend_from_slice(&bytes),
+            Ok(Step::Part(part)) => found.parts.push((part, Vec::new())),
+            Ok(Step::Bytes(bytes)) => {
+                found.parts.last_mut().expect("bytes of a part").1.extend_from_slice(&bytes)
+            }
             Ok(Step::End) => return Found { ended: Ok(true), ..found },
             Err(malformed) => return Found { ended: Err(malformed), ..found },
         }

@@ -1,0 +1,73 @@
+//! Reads a posted form part by part, as it arrives (`parse::form`). A part that breaks off ends with an error.
+
+use bytes::Bytes;
+use hyper::{HeaderMap, header::CONTENT_TYPE};
+use s3s::{S3Error, S3Result, s3_error};
+
+use crate::{
+    body::RequestBody,
+    parse::form::{Form, Malformed, Part, Step, boundary},
+};
+
+pub struct FormReader {
+    body: RequestBody,
+    form: Form,
+    /// The head that ended the current part.
+    next: Option<Part>,
+    allowed_bytes: u64,
+}
+
+/// `None` if the request is not a form.
+pub fn boundary_of(headers: &HeaderMap) -> Option<&str> {
+    boundary(headers.get(CONTENT_TYPE)?.to_str().ok()?)
+}
+
+impl FormReader {
+    pub fn new(boundary: &str, body: RequestBody) -> FormReader {
+        FormReader { body, form: Form::new(boundary), next: None, allowed_bytes: u64::MAX }
+    }
+
+    /// From now on, fails instead of waiting for more of the body once this many bytes have arrived.
+    pub fn limit(&mut self, bytes: u64) {
+        self.allowed_bytes = bytes;
+    }
+
+    /// Skips to the next part; `None` at the end of a complete form.
+    pub async fn part(&mut self) -> S3Result<Option<Part>> {
+        while self.bytes().await?.is_some() {}
+        Ok(self.next.take())
+    }
+
+    /// The next bytes of the current part; `None` when it is complete.
+    pub async fn bytes(&mut self) -> S3Result<Option<Bytes>> {
+        while self.next.is_none() {
+            match self
+                .form
+                .step()
+                .map_err(|Malformed| s3_error!(InvalidRequest, "this form cannot be read"))?
+            {
+                Step::Bytes(bytes) => return Ok(Some(bytes)),
+                Step::Part(part) => self.next = Some(part),
+                Step::End => break,
+                Step::More if self.allowed_bytes == 0 => return Err(fields_too_large()),
+                Step::More => match self.body.next().await {
+                    Some(Ok(bytes)) => {
+                        self.allowed_bytes = self.allowed_bytes.saturating_sub(bytes.len() as u64);
+                        self.form.take(&bytes);
+                    }
+                    None if self.form.may_end() => break,
+                    _ => return Err(broken_off()),
+                },
+            }
+        }
+        Ok(None)
+    }
+}
+
+pub fn fields_too_large() -> S3Error {
+    s3_error!(MaxPostPreDataLengthExceededError, "the fields of this form are too large; nothing was stored")
+}
+
+pub fn broken_off() -> S3Error {
+    s3_error!(IncompleteBody, "the upload is incomplete, or came too slowly; nothing was stored")
+}

@@ -1,0 +1,181 @@
+//! Limits the requests that are handled at a time. Further ones wait in a bounded queue.
+//!
+//! - Permits belong to requests, so an idle connection holds none.
+//! - A request first waits for a permit of its address, and then for one of the listener. So the backlog of one
+//!   address does not delay others. This board itself is not counted by address.
+//! - A request keeps its permit until the last bytes of its response are written.
+
+use std::{
+    collections::BTreeMap,
+    net::IpAddr,
+    pin::Pin,
+    sync::{Arc, Mutex, Weak},
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use hyper::body::{Body, Frame, SizeHint};
+use node::net::{self, ConnectionLimits};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    time::timeout,
+};
+
+const ACTIVE_MAX: usize = 128;
+const ACTIVE_PER_ADDRESS_MAX: usize = 32;
+const WAITING_MAX: usize = 384;
+const WAITING_PER_ADDRESS_MAX: usize = 128;
+/// Shorter than the read timeouts of S3 clients, so that they get the error.
+const WAIT_TIMEOUT_MS: u64 = 30_000;
+
+pub struct Queue {
+    /// Counts active and waiting requests together.
+    admitted: ConnectionLimits,
+    active: Arc<Semaphore>,
+    /// An address is forgotten when it has no more requests.
+    active_by_address: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
+}
+
+pub struct Permit {
+    _admitted: (net::Permit, net::Permit),
+    _active: (Option<OwnedSemaphorePermit>, OwnedSemaphorePermit),
+}
+
+impl Queue {
+    pub fn new() -> Queue {
+        let per_address_max = ACTIVE_PER_ADDRESS_MAX + WAITING_PER_ADDRESS_MAX;
+        Queue {
+            admitted: ConnectionLimits::new(ACTIVE_MAX + WAITING_MAX, per_address_max),
+            active: Arc::new(Semaphore::new(ACTIVE_MAX)),
+            active_by_address: Mutex::default(),
+        }
+    }
+
+    /// `None` if the queue is full, or the request has waited too long.
+    pub async fn enter(&self, from: IpAddr) -> Option<Permit> {
+        let admitted = self.admitted.at(from).zip(self.admitted.client())?;
+        let active = async {
+            let own = match from.is_loopback() {
+                true => None,
+                false => Some(self.permits_of(from).acquire_owned().await.ok()?),
+            };
+            Some((own, self.active.clone().acquire_owned().await.ok()?))
+        };
+        let active = timeout(Duration::from_millis(WAIT_TIMEOUT_MS), active).await.ok()??;
+        Some(Permit { _admitted: admitted, _active: active })
+    }
+
+    fn permits_of(&self, address: IpAddr) -> Arc<Semaphore> {
+        let mut all = self.active_by_address.lock().unwrap();
+        all.get(&address).and_then(Weak::upgrade).unwrap_or_else(|| {
+            all.retain(|_, permits| permits.strong_count() > 0);
+            let permits = Arc::new(Semaphore::new(ACTIVE_PER_ADDRESS_MAX));
+            all.insert(address, Arc::downgrade(&permits));
+            permits
+        })
+    }
+}
+
+/// A response body, or bytes of it, with the permit of its request. `hyper` drops a body as soon as it has taken
+/// the last bytes, which may be a whole listing, so the bytes hold the permit too.
+pub struct Permitted<T> {
+    inner: T,
+    permit: Option<Arc<Permit>>,
+}
+
+impl<T> Permitted<T> {
+    pub fn new(inner: T, permit: Option<Permit>) -> Permitted<T> {
+        Permitted { inner, permit: permit.map(Arc::new) }
+    }
+}
+
+impl AsRef<[u8]> for Permitted<Bytes> {
+    fn as_ref(&self) -> &[u8] {
+        &self.inner
+    }
+}
+
+impl Body for Permitted<s3s::Body> {
+    type Data = Bytes;
+    type Error = s3s::StdError;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, s3s::StdError>>> {
+        let frame = Pin::new(&mut self.inner).poll_frame(cx);
+        let with_permit = |inner: Bytes| Bytes::from_owner(Permitted { inner, permit: self.permit.clone() });
+        frame.map_ok(|frame| frame.map_data(with_permit))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.inner.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        Body::size_hint(&self.inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    type Entering<'a> = Pin<Box<dyn Future<Output = Option<Permit>> + 'a>>;
+
+    fn poll(request: &mut Entering<'_>) -> Poll<Option<Permit>> {
+        request.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    /// The requests of one address that become active, and those that wait, until one is refused.
+    fn fill(queue: &Queue, host: u8) -> (Vec<Permit>, Vec<Entering<'_>>) {
+        let (mut active, mut waiting) = (Vec::new(), Vec::new());
+        loop {
+            let entering = queue.enter([192, 168, 1, host].into());
+            let mut request: Entering<'_> = Box::pin(tokio::task::unconstrained(entering));
+            match poll(&mut request) {
+                Poll::Ready(Some(permit)) => active.push(permit),
+                Poll::Ready(None) => return (active, waiting),
+                Poll::Pending => waiting.push(request),
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn backlog_of_one_address_does_not_delay_others() {
+        let queue = Queue::new();
+        let (mut active, mut waiting) = fill(&queue, 1);
+        assert_eq!((active.len(), waiting.len()), (ACTIVE_PER_ADDRESS_MAX, WAITING_PER_ADDRESS_MAX));
+        assert_eq!(fill(&queue, 2).0.len(), ACTIVE_PER_ADDRESS_MAX);
+        active.pop();
+        assert!(poll(&mut waiting[1]).is_pending(), "the oldest request is first");
+        assert!(matches!(poll(&mut waiting[0]), Poll::Ready(Some(_))));
+    }
+
+    #[tokio::test]
+    async fn queue_is_bounded_and_forgets_addresses() {
+        let queue = Queue::new();
+        let all: Vec<_> = (1..=9).map(|host| fill(&queue, host)).collect();
+        let count = |(active, waiting): &(Vec<_>, Vec<_>)| active.len() + waiting.len();
+        assert_eq!(all.iter().map(|(active, _)| active.len()).sum::<usize>(), ACTIVE_MAX);
+        assert_eq!(all.iter().map(count).sum::<usize>(), ACTIVE_MAX + WAITING_MAX);
+        drop(all);
+        assert_eq!(fill(&queue, 10).0.len(), ACTIVE_PER_ADDRESS_MAX);
+        assert_eq!(queue.active_by_address.lock().unwrap().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn unsent_bytes_keep_the_permit() {
+        let queue = Queue::new();
+        let permit = queue.enter([192, 168, 1, 1].into()).await;
+        let mut body = Permitted::new(s3s::Body::from("listing".to_owned()), permit);
+        let frame = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await;
+        drop(body);
+        assert_eq!(queue.active.available_permits(), ACTIVE_MAX - 1);
+        drop(frame);
+        assert_eq!(queue.active.available_permits(), ACTIVE_MAX);
+    }
+}

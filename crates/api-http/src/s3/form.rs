@@ -1,0 +1,256 @@
+//! Presigned POST: an upload in a form whose fields carry a signed policy (`crate::parse::policy`).
+//!
+//! `s3s` would read the whole file into memory. Here only the fields are read before the signature is checked, and
+//! the file is streamed. The form can do no more than the access key that has signed it.
+
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use hyper::{
+    HeaderMap, Method, Request, Response, StatusCode,
+    header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG, HeaderName, HeaderValue, LOCATION},
+};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use s3s::{Body, S3Error, S3Result, s3_error, xml::Serializer};
+use store::{Keyring, now};
+
+use super::{
+    access::{check_headers, find_key},
+    checksums::{Promise, Source},
+    conditions::date,
+    endpoint::Endpoint,
+    headers::is_kept,
+    objects::{NewObject, write},
+    routing::not_path_style,
+    text::readable,
+};
+use crate::{
+    body::RequestBody,
+    form_reader::{FormReader, boundary_of, fields_too_large},
+    parse::{
+        percent::decoded,
+        policy::{self, Fields, Signature, field},
+    },
+};
+
+/// Names and values of the fields before the file, as in S3.
+const FIELDS_MAX_BYTES: usize = 20 << 10;
+/// What may come before the file, and again after it, with boundaries and heads.
+const MARGIN_MAX_BYTES: u64 = 64 << 10;
+const FILE_NAME: &str = "${filename}";
+
+/// Whether the request posts a form to a bucket, and not to a folder in one.
+pub fn is_form<B>(request: &Request<B>) -> bool {
+    request.method() == Method::POST
+        && !request.uri().path().trim_matches('/').contains('/')
+        && boundary_of(request.headers()).is_some()
+}
+
+/// A form that is read up to its file. Nothing in it is proven yet.
+pub struct SignedForm {
+    bucket: String,
+    fields: Fields,
+    endpoint: Endpoint,
+    length: Option<u64>,
+    reader: FormReader,
+}
+
+impl SignedForm {
+    /// `None` if the form has no policy, such as that of a camera that waits to be asked for its password.
+    pub async fn read(request: Request<RequestBody>) -> S3Result<Option<SignedForm>> {
+        let (head, body) = request.into_parts();
+        let Some(boundary) = boundary_of(&head.headers) else { return Ok(None) };
+        let (mut reader, mut fields) = (FormReader::new(boundary, body), Fields::new());
+        reader.limit(MARGIN_MAX_BYTES);
+        let file_name = read_fields(&mut reader, &mut fields).await;
+        if !fields.contains_key("policy") {
+            return Ok(None);
+        }
+        insert_file_name(&mut fields, &file_name?)?;
+        let bucket = decoded(head.uri.path().trim_matches('/')).filter(|bucket| !bucket.contains('/'));
+        let bucket = bucket.filter(|bucket| !bucket.is_empty()).ok_or_else(not_path_style)?;
+        if fields.insert("bucket".into(), bucket.clone()).is_some_and(|sent| sent != bucket) {
+            return Err(s3_error!(AccessDenied, "the form is for another bucket than its URL"));
+        }
+        let length = head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        let endpoint = head.extensions.get::<Endpoint>().cloned().unwrap_or_default();
+        Ok(Some(SignedForm { bucket, fields, endpoint, length, reader }))
+    }
+
+    pub async fn store(self, keyring: &Keyring) -> S3Result<Response<Body>> {
+        let SignedForm { bucket, fields, endpoint, length, mut reader } = self;
+        let signature = Signature::of(&fields)?;
+        let key = find_key(keyring, signature.id).await?;
+        let sizes = policy::check(&signature.verify(&key.secret)?, &fields, &date(now()))?;
+        // The store takes a small announced size for exact, and then applies no limit while it receives.
+        let least_size = length.map(|length| length.saturating_sub(2 * MARGIN_MAX_BYTES));
+        let least_size = least_size.filter(|size| *size > MARGIN_MAX_BYTES);
+        if least_size.is_some_and(|size| size > *sizes.end()) {
+            return Err(too_large(&sizes));
+        }
+        let (name, headers) = (field(&fields, "key")?, headers_of(&fields)?);
+        check_headers(&headers)?;
+        let object =
+            NewObject { bucket: &bucket, name, headers: &headers, is_signed: true, size: least_size };
+        reader.limit(u64::MAX);
+        let file = File { reader, sizes, size: 0 };
+        let (md5, _) = write(&keyring.handle(key), object, Promise::of_form(&headers)?, file).await?;
+        respond(&fields, &endpoint.url(&bucket, name), &bucket, name, &format!("\"{md5}\""))
+    }
+}
+
+/// Reads the fields before the file, and returns the file's name without its folders.
+async fn read_fields(reader: &mut FormReader, fields: &mut Fields) -> S3Result<String> {
+    let mut total_bytes = 0;
+    while let Some(part) = reader.part().await? {
+        let name = part.field.to_ascii_lowercase();
+        if name == "file" {
+            let path = part.file_name.unwrap_or_default();
+            return Ok(path.rsplit(['/', '\\']).next().unwrap_or_default().to_owned());
+        }
+        let mut value = Vec::new();
+        total_bytes += name.len();
+        while total_bytes + value.len() <= FIELDS_MAX_BYTES
+            && let Some(bytes) = reader.bytes().await?
+        {
+            value.extend_from_slice(&bytes);
+        }
+        total_bytes += value.len();
+        if total_bytes > FIELDS_MAX_BYTES {
+            return Err(fields_too_large());
+        }
+        let value = String::from_utf8(value).map_err(|_| invalid_field(&name))?;
+        if fields.insert(name.clone(), value).is_some() {
+            return Err(s3_error!(InvalidArgument, "the form has the field {name:?} twice"));
+        }
+    }
+    Err(not_one_file())
+}
+
+/// As in S3, the policy is checked against the result.
+fn insert_file_name(fields: &mut Fields, file_name: &str) -> S3Result<()> {
+    let count: usize = fields.values().map(|value| value.matches(FILE_NAME).count()).sum();
+    if count * file_name.len() > FIELDS_MAX_BYTES {
+        return Err(fields_too_large());
+    }
+    fields.values_mut().for_each(|value| *value = value.replace(FILE_NAME, file_name));
+    Ok(())
+}
+
+/// The fields that stand for the headers of an upload.
+fn headers_of(fields: &Fields) -> S3Result<HeaderMap> {
+    let is_header = |name: &str| is_kept(name) || name.starts_with("x-amz-") || name == "content-md5";
+    let header = |(name, value): (&String, &String)| {
+        let header = HeaderName::try_from(name).ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
+        header.ok_or_else(|| invalid_field(name))
+    };
+    fields.iter().filter(|(name, _)| is_header(name)).map(header).collect()
+}
+
+/// The file of a form. It ends with an error unless its size is allowed and the rest of the form arrives.
+struct File {
+    reader: FormReader,
+    sizes: RangeInclusive<u64>,
+    size: u64,
+}
+
+impl Source for File {
+    async fn bytes(&mut self) -> S3Result<Option<Bytes>> {
+        if let Some(bytes) = self.reader.bytes().await? {
+            self.size += bytes.len() as u64;
+            return if self.size > *self.sizes.end() { Err(too_large(&self.sizes)) } else { Ok(Some(bytes)) };
+        }
+        if self.size < *self.sizes.start() {
+            let least = self.sizes.start();
+            return Err(s3_error!(
+                EntityTooSmall,
+                "the policy requires at least {least} bytes; nothing was stored"
+            ));
+        }
+        // S3 ignores the fields after the file, such as the form's button.
+        self.reader.limit(MARGIN_MAX_BYTES);
+        while let Some(part) = self.reader.part().await? {
+            if part.field.eq_ignore_ascii_case("file") {
+                return Err(not_one_file());
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The response that the form asks for. As in S3, an invalid redirect or status is ignored.
+fn respond(fields: &Fields, url: &str, bucket: &str, name: &str, etag: &str) -> S3Result<Response<Body>> {
+    let target = fields.get("success_action_redirect").or_else(|| fields.get("redirect"));
+    let redirect =
+        target.and_then(|target| redirect(target, [("bucket", bucket), ("key", name), ("etag", etag)]));
+    let status = match fields.get("success_action_status").map(String::as_str) {
+        _ if redirect.is_some() => StatusCode::SEE_OTHER,
+        Some("200") => StatusCode::OK,
+        Some("201") => StatusCode::CREATED,
+        _ => StatusCode::NO_CONTENT,
+    };
+    let location = redirect.as_deref().unwrap_or(url);
+    let mut response = Response::builder().status(status).header(ETAG, etag).header(LOCATION, location);
+    let mut xml = Vec::new();
+    if status == StatusCode::CREATED {
+        let key = readable(name.to_owned());
+        let elements = [("Location", url), ("Bucket", bucket), ("Key", key.as_str()), ("ETag", etag)];
+        let mut writer = Serializer::new(&mut xml);
+        writer.decl().map_err(S3Error::internal_error)?;
+        writer
+            .element("PostResponse", |writer| {
+                elements.iter().try_for_each(|(name, text)| writer.content(name, text))
+            })
+            .map_err(S3Error::internal_error)?;
+        response = response.header(CONTENT_TYPE, "application/xml");
+    }
+    response.body(Body::from(xml)).map_err(S3Error::internal_error)
+}
+
+/// The target with these parameters added; `None` if it is not a URL.
+fn redirect(target: &str, parameters: [(&str, &str); 3]) -> Option<String> {
+    let is_web = target.starts_with("http://") || target.starts_with("https://");
+    (is_web && !target.contains(char::is_control)).then(|| {
+        let (url, fragment) = target.split_at(target.find('#').unwrap_or(target.len()));
+        let query = parameters
+            .map(|(name, value)| format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC)));
+        format!("{url}{}{}{fragment}", if url.contains('?') { '&' } else { '?' }, query.join("&"))
+    })
+}
+
+fn too_large(sizes: &RangeInclusive<u64>) -> S3Error {
+    s3_error!(EntityTooLarge, "the policy allows at most {} bytes; nothing was stored", sizes.end())
+}
+
+fn not_one_file() -> S3Error {
+    s3_error!(
+        IncorrectNumberOfFilesInPostRequest,
+        "a signed form has exactly one field `file`; nothing was stored"
+    )
+}
+
+fn invalid_field(name: &str) -> S3Error {
+    s3_error!(InvalidArgument, "the field {name:?} has characters that are not allowed")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redirect_keeps_query_and_fragment() {
+        let to = |target| redirect(target, [("bucket", "b"), ("key", "a&b"), ("etag", "1")]);
+        assert_eq!(to("https://app/done").unwrap(), "https://app/done?bucket=b&key=a%26b&etag=1");
+        assert_eq!(to("http://app/?a=1#top").unwrap(), "http://app/?a=1&bucket=b&key=a%26b&etag=1#top");
+        assert_eq!([to("javascript:alert(1)"), to("http://app/\r\na: b"), to("")], [None, None, None]);
+    }
+
+    #[test]
+    fn file_name_cannot_inflate_the_fields() {
+        let mut fields = Fields::from([("key".into(), format!("ann/{FILE_NAME}"))]);
+        insert_file_name(&mut fields, "1.jpg").unwrap();
+        assert_eq!(fields["key"], "ann/1.jpg");
+        fields.insert("key".into(), FILE_NAME.repeat(1_000));
+        assert!(insert_file_name(&mut fields, &"a".repeat(1_000)).is_err());
+    }
+}

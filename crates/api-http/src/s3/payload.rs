@@ -1,0 +1,114 @@
+//! The body of an upload, which may come without a length (`Transfer-Encoding: chunked`).
+//!
+//! `s3s` checks the SHA-256 that a signature covers only if it knows the length, and rejects other bodies. So those
+//! are kept from it, and checked here.
+
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use hyper::{
+    Method,
+    header::{CONTENT_LENGTH, TRANSFER_ENCODING},
+    http::Extensions,
+};
+use s3s::{
+    HttpRequest, S3Result,
+    access::S3AccessContext,
+    crypto::{Checksum as _, Sha256},
+    dto::StreamingBlob,
+    s3_error,
+};
+use tokio_stream::StreamExt as _;
+
+use super::{
+    checksums::Source,
+    errors::{broken_body, sha256_mismatch},
+};
+
+const UPLOADS: [&str; 4] = ["PutObject", "UploadPart", "CopyObject", "UploadPartCopy"];
+
+pub struct Payload {
+    body: Option<StreamingBlob>,
+    /// With the hash that the client has signed, unless `s3s` checks it.
+    sha256: Option<(Sha256, Vec<u8>)>,
+}
+
+/// Extensions of a request must be `Clone`.
+#[derive(Clone)]
+struct Withheld(Arc<Mutex<Option<Payload>>>);
+
+/// Takes the body out of a signed upload that has no length.
+pub fn withhold(request: &mut HttpRequest) {
+    let headers = request.headers();
+    let has_no_length = headers.contains_key(TRANSFER_ENCODING) && !headers.contains_key(CONTENT_LENGTH);
+    let hashes: Vec<_> = headers.get_all("x-amz-content-sha256").iter().map(|hash| hash.as_bytes()).collect();
+    let sha256 = match hashes[..] {
+        _ if request.method() != Method::PUT || !has_no_length => return,
+        [b"UNSIGNED-PAYLOAD"] => None,
+        [hash] if !hash.starts_with(b"STREAMING-") => {
+            Some((Sha256::new(), hex::decode(hash).unwrap_or_default()))
+        }
+        _ => return,
+    };
+    let body = Some(std::mem::take(request.body_mut()).into());
+    request.extensions_mut().insert(Withheld(Arc::new(Mutex::new(Some(Payload { body, sha256 })))));
+}
+
+/// An error if the call would miss the body that was withheld.
+pub fn check_withheld(request: &mut S3AccessContext<'_>) -> S3Result<()> {
+    let is_upload = UPLOADS.contains(&request.s3_op().name());
+    match request.extensions_mut().get::<Withheld>() {
+        Some(_) if !is_upload => Err(s3_error!(MissingContentLength, "this call needs a Content-Length")),
+        _ => Ok(()),
+    }
+}
+
+impl Payload {
+    /// `body`: the one that `s3s` has passed to the call.
+    pub fn of(extensions: &Extensions, body: Option<StreamingBlob>) -> Payload {
+        let withheld = extensions.get::<Withheld>().and_then(|withheld| withheld.0.lock().unwrap().take());
+        withheld.unwrap_or(Payload { body, sha256: None })
+    }
+}
+
+impl Source for Payload {
+    async fn bytes(&mut self) -> S3Result<Option<Bytes>> {
+        let Some(body) = &mut self.body else { return Ok(None) };
+        let bytes = body.next().await.transpose().map_err(|error| broken_body(&error))?;
+        if let (Some(bytes), Some((hasher, _))) = (&bytes, &mut self.sha256) {
+            hasher.update(bytes);
+        }
+        match self.sha256.take_if(|_| bytes.is_none()).map(|(hasher, signed)| signed == hasher.finalize()) {
+            Some(false) => Err(sha256_mismatch()),
+            _ => Ok(bytes),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::Request;
+    use s3s::Body;
+
+    use super::*;
+
+    async fn read(hash: &str) -> S3Result<Option<Bytes>> {
+        let request = Request::put("/cams/1").header(TRANSFER_ENCODING, "chunked");
+        let body = Body::from("picture".to_owned());
+        let mut request = request.header("x-amz-content-sha256", hash).body(body).unwrap();
+        withhold(&mut request);
+        let mut payload = Payload::of(request.extensions(), None);
+        assert_eq!(payload.bytes().await?.unwrap(), "picture");
+        payload.bytes().await
+    }
+
+    #[tokio::test]
+    async fn body_without_length_is_checked_against_its_hash() {
+        for right in [&hex::encode(Sha256::checksum(b"picture")), "UNSIGNED-PAYLOAD"] {
+            assert_eq!(read(right).await.unwrap(), None);
+        }
+        for wrong in [&hex::encode(Sha256::checksum(b"")), "no hash"] {
+            assert_eq!(read(wrong).await.unwrap_err().code().as_str(), "XAmzContentSHA256Mismatch");
+        }
+    }
+}
