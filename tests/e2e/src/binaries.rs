@@ -53,9 +53,14 @@ pub fn binary(name: &str) -> PathBuf {
         path.is_file(),
         "{} is missing; build it first: cargo build --workspace --bins{}",
         path.display(),
-        if cfg!(debug_assertions) { "" } else { " --release" }
+        if is_optimized() { " --release" } else { "" }
     );
     path
+}
+
+/// Whether the tests and the programs were built with the release profile.
+pub fn is_optimized() -> bool {
+    !profile_dir().ends_with("debug")
 }
 
 /// The Debian packages for this machine's architecture.

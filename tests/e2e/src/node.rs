@@ -225,7 +225,7 @@ impl Node {
     pub fn assert_little_memory(&self) {
         let memory = self.memory();
         // Unoptimized code is several times as large as the code that runs on a board.
-        let peak = if cfg!(debug_assertions) { memory.peak - memory.code } else { memory.peak };
+        let peak = if crate::binaries::is_optimized() { memory.peak } else { memory.peak - memory.code };
         println!("{}: peak memory {} MiB", self.name, peak >> 20);
         assert!(peak < PEAK_MEMORY_MAX_BYTES, "{}: {memory:?}", self.name);
     }
