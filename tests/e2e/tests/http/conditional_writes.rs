@@ -256,10 +256,15 @@ fn fate(response: io::Result<Response>) -> Fate {
             200 => Fate::Done,
             409 | 412 => Fate::Refused,
             503 => Fate::NotExecuted,
-            500.. => Fate::Unknown,
+            500.. => unknown(response),
             _ => panic!("an unexpected answer to a conditional write: {response}"),
         },
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Fate::NotExecuted,
-        Err(_) => Fate::Unknown,
+        Err(error) => unknown(error),
     }
+}
+
+fn unknown(cause: impl std::fmt::Display) -> Fate {
+    println!("outcome unknown: {cause}");
+    Fate::Unknown
 }
