@@ -16,6 +16,7 @@ mod engine;
 mod failures;
 mod http_clients;
 mod janitor;
+mod lint;
 mod nodes;
 mod notices;
 mod npm;

@@ -97,6 +97,12 @@ const NPM: Package = Package {
     present: || has_tool("npm") && has_tool("node"),
 };
 
+/// Needed by the linters for scripts.
+pub const LINT: &[Package] = &[
+    PYTHON_VENV,
+    Package { name: "shellcheck", why: "checks shell scripts", present: || has_tool("shellcheck") },
+];
+
 /// Needed by tests of the example scripts.
 pub const KEYS: &[Package] = &[PYTHON_VENV];
 

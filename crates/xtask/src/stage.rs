@@ -12,6 +12,7 @@ use crate::dist::{self, Arch};
 use crate::emulators;
 use crate::engine::Engine;
 use crate::http_clients;
+use crate::lint;
 use crate::npm;
 use crate::packages::{self, Package};
 use crate::pictures;
@@ -54,10 +55,17 @@ pub const DEFAULT: [&str; 3] = ["unit", "sim", "stories"];
 pub const ALL: &[Stage] = &[
     Stage {
         name: "unit",
-        about: "format, lints, documentation, and every test that needs no running cluster",
+        about: "rustfmt, clippy, and every test that needs no running cluster",
         packages: &[],
         minutes: 8,
         steps: unit,
+    },
+    Stage {
+        name: "lint",
+        about: "rustdoc, ShellCheck and Ruff",
+        packages: packages::LINT,
+        minutes: 2,
+        steps: lint::steps,
     },
     Stage {
         name: "sim",
@@ -192,18 +200,15 @@ impl Stage {
 fn unit(profile: Profile) -> Vec<Step> {
     let mut fmt = workspace::cargo();
     fmt.args(["fmt", "--all", "--check"]);
-    // Neither clippy nor rustdoc generates code, so the profile does not matter. They share the checked
-    // dependencies with each other and with an editor's `cargo check`.
+    // Clippy generates no code, so the profile does not matter. It shares the checked dependencies with an
+    // editor's `cargo check`. Its incremental cache would cost more to write than one run gains from it.
     let mut clippy = Profile::Dev.cargo("clippy");
-    clippy.args(["--all-targets", "--", "-D", "warnings"]);
-    let mut doc = Profile::Dev.cargo("doc");
-    doc.args(["--no-deps", "--lib"]).env("RUSTDOCFLAGS", "-D warnings");
+    clippy.args(["--all-targets", "--", "-D", "warnings"]).env("CARGO_INCREMENTAL", "0");
     let mut doctests = profile.cargo("test");
     doctests.arg("--doc");
     vec![
         if_installed("cargo-fmt", Step { name: "fmt", command: fmt, kind: Kind::Check }),
         if_installed("cargo-clippy", Step { name: "clippy", command: clippy, kind: Kind::Check }),
-        Step { name: "doc", command: doc, kind: Kind::Check },
         // `--all-targets` would also link a test binary without tests for each program and example.
         Step { name: "test", command: timed_tests(profile, &["--tests"]), kind: Kind::Tests(&[]) },
         Step { name: "examples", command: doctests, kind: Kind::Tests(&[]) },

@@ -11,8 +11,8 @@ CAMERA_SECRET. The pictures are files in this folder.
 from __future__ import annotations
 
 import os
-import struct
 import socket
+import struct
 import sys
 import time
 from ftplib import FTP
