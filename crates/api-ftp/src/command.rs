@@ -1,17 +1,30 @@
 //! Turns the bytes of a control connection into commands (RFC 959, 2428 and 3659). Pure.
 //!
-//! - Every line becomes exactly one command, wherever the network has cut the input. A line that cannot be
-//!   parsed is a command too, so it gets its reply and the session goes on.
+//! - Every line that is not blank becomes exactly one request, wherever the network has cut the input. A line
+//!   that cannot be parsed is a request too, so it gets its reply and the session goes on.
 //! - No input causes a panic, and at most [`LINE_MAX_BYTES`] of a line are kept.
 
-use std::{collections::VecDeque, mem};
+use std::{
+    collections::VecDeque,
+    mem,
+    net::{IpAddr, SocketAddr},
+};
 
 /// The longest command has the path of a file.
-const LINE_MAX_BYTES: usize = 4 << 10;
+pub const LINE_MAX_BYTES: usize = 4 << 10;
+/// What MLST and MLSD can show.
+pub const FACTS: [&str; 3] = ["type", "size", "modify"];
 /// Telnet's "interpret as command", and the commands that are followed by an option: WILL to DONT.
 const IAC: u8 = 0xff;
 const WILL: u8 = 0xfb;
 const DONT: u8 = 0xfe;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Request {
+    /// For the log: up to four capital letters. Empty for any other word, which might be a secret.
+    pub verb: String,
+    pub command: Command,
+}
 
 /// Paths are as the client sent them; an empty one is the working directory. Bytes that are not UTF-8 have
 /// become U+FFFD, which no name may contain.
@@ -19,8 +32,13 @@ const DONT: u8 = 0xfe;
 pub enum Command {
     User(String),
     Pass(String),
+    Rein,
     Quit,
     Feat,
+    /// OPTS MLST, with those of its facts that are among [`FACTS`].
+    SelectFacts(Vec<&'static str>),
+    /// Unknown, unsupported or malformed; with its reply.
+    Invalid(u16, &'static str, Cancels),
     /// Changes nothing, and always has this reply, also before the login.
     Fixed(u16, &'static str),
     Pwd,
@@ -36,10 +54,25 @@ pub enum Command {
     Mlst(String),
     Stat(String),
     Pasv,
-    Epsv,
+    /// With the number of the network protocol, if the client names one.
+    Epsv(Option<u8>),
+    EpsvAll,
+    /// PORT or EPRT.
+    Port(SocketAddr),
     Rest(u64),
     Abor,
     Transfer(Transfer),
+}
+
+/// What an invalid command cancels, as it would by failing later. Otherwise the next command would act on what
+/// was prepared for an earlier one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cancels {
+    Nothing,
+    Rename,
+    Offset,
+    DataPort,
+    OffsetAndDataPort,
 }
 
 /// A command that needs a data connection.
@@ -68,26 +101,33 @@ pub enum Format {
 pub struct Decoder {
     /// The incomplete last line. One byte more than the limit marks it as too long.
     line: Vec<u8>,
-    queue: VecDeque<Command>,
+    queue: VecDeque<Request>,
 }
 
 impl Decoder {
     pub fn push(&mut self, bytes: &[u8]) {
         for byte in bytes {
             match byte {
-                b'\n' => self.queue.push_back(Command::parse(&mem::take(&mut self.line))),
+                // Clients that end their lines twice, or with NUL, expect no reply to that.
+                b'\n' | b'\r' | b'\0' | b' ' | b'\t' if self.line.is_empty() => {}
+                b'\n' => self.queue.push_back(Request::parse(&mem::take(&mut self.line))),
                 _ if self.line.len() <= LINE_MAX_BYTES => self.line.push(*byte),
                 _ => {}
             }
         }
     }
 
-    pub fn pop(&mut self) -> Option<Command> {
+    pub fn pop(&mut self) -> Option<Request> {
         self.queue.pop_front()
     }
 
-    pub fn queued(&self) -> &VecDeque<Command> {
-        &self.queue
+    pub fn queued(&self) -> impl ExactSizeIterator<Item = &Command> {
+        self.queue.iter().map(|request| &request.command)
+    }
+
+    /// The length of the incomplete last line, as far as it is kept.
+    pub fn held_bytes(&self) -> usize {
+        self.line.len()
     }
 
     /// Whether the incomplete last line may become ABOR. Clients send that in up to three segments, and TCP
@@ -97,25 +137,37 @@ impl Decoder {
     }
 }
 
-impl Command {
+impl Request {
     /// `line`: without its line feed.
-    fn parse(line: &[u8]) -> Command {
-        use self::{Command::*, Transfer::*};
-        if line.len() > LINE_MAX_BYTES {
-            return Fixed(500, "The line is too long");
-        }
-        let line = String::from_utf8_lossy(without_telnet(line));
-        let line = line.trim_end_matches('\r');
+    fn parse(line: &[u8]) -> Request {
+        let text = String::from_utf8_lossy(without_telnet(line));
+        let text = text.trim_end_matches(['\r', '\0']);
         // Further spaces are part of a name (RFC 3659, section 2.2).
-        let (verb, argument) = line.split_once(' ').unwrap_or((line, ""));
+        let (verb, argument) = text.split_once(' ').unwrap_or((text, ""));
+        let is_verb = verb.len() <= 4 && verb.bytes().all(|byte| byte.is_ascii_alphabetic());
+        let verb = if is_verb { verb.to_ascii_uppercase() } else { String::new() };
+        let command = match line.len() > LINE_MAX_BYTES {
+            true => invalid(&verb, 500, "The line is too long"),
+            false => Command::parse(&verb, argument),
+        };
+        Request { verb, command }
+    }
+}
+
+impl Command {
+    fn parse(verb: &str, argument: &str) -> Command {
+        use self::{Command::*, Transfer::*};
         let (text, keyword) = (argument.to_owned(), argument.trim().to_ascii_uppercase());
+        let reject = |code, why| invalid(verb, code, why);
         let with_path = |command: fn(String) -> Command| match argument {
-            "" => Fixed(501, "This command needs a path"),
+            "" => reject(501, "This command needs a path"),
             path => command(path.to_owned()),
         };
-        match (verb.to_ascii_uppercase().as_str(), keyword.as_str()) {
-            ("USER", _) => User(text),
+        let list = |format| Command::Transfer(List(format, without_options(argument).to_owned()));
+        match (verb, keyword.as_str()) {
+            ("USER", _) => User(argument.trim().to_owned()),
             ("PASS", _) => Pass(text),
+            ("REIN", _) => Rein,
             ("QUIT" | "BYE", _) => Quit,
             ("FEAT", _) => Feat,
             ("PWD" | "XPWD", _) => Pwd,
@@ -131,30 +183,84 @@ impl Command {
             ("MLST", _) => Mlst(text),
             ("STAT", _) => Stat(without_options(argument).to_owned()),
             ("PASV", _) => Pasv,
-            ("EPSV", "ALL") => Fixed(200, "OK"),
-            ("EPSV", _) => Epsv,
-            ("REST", offset) => offset.parse().map_or(Fixed(501, "REST needs a number of bytes"), Rest),
+            ("EPSV", "") => Epsv(None),
+            ("EPSV", "ALL") => EpsvAll,
+            ("EPSV", number) => number.parse().map_or(reject(501, "Malformed protocol"), |n| Epsv(Some(n))),
+            ("PORT", address) => port(address).map_or(reject(501, "Malformed address"), Port),
+            ("EPRT", address) => extended_port(address).map_or_else(|(code, why)| reject(code, why), Port),
+            ("REST", offset) => offset.parse().map_or(reject(501, "REST needs a number of bytes"), Rest),
             ("ABOR", _) => Abor,
             ("RETR", _) => with_path(|path| Command::Transfer(Retr(path))),
             ("STOR", _) => with_path(|path| Command::Transfer(Stor(path))),
             ("APPE", _) => with_path(|path| Command::Transfer(Appe(path))),
             ("STOU", _) => Command::Transfer(Stou),
-            ("LIST", _) => Command::Transfer(List(Format::Long, without_options(argument).to_owned())),
-            ("NLST", _) => Command::Transfer(List(Format::Names, text)),
+            ("LIST", _) => list(Format::Long),
+            ("NLST", _) => list(Format::Names),
             ("MLSD", _) => Command::Transfer(List(Format::Facts, text)),
-            ("NOOP" | "ALLO" | "PBSZ", _) | ("MODE", "S") | ("STRU", "F") => Fixed(200, "OK"),
-            ("TYPE", _) => Fixed(200, "Always in binary mode"),
-            ("MODE" | "STRU", _) => Fixed(504, "Only MODE S and STRU F are supported"),
-            ("OPTS", "UTF8" | "UTF8 ON") => Fixed(200, "Always in UTF-8 mode"),
-            ("OPTS", "UTF8 OFF") => Fixed(504, "Always in UTF-8 mode"),
-            ("OPTS", _) => Fixed(501, "Unknown option"),
+            // Dahua's cameras hang up if ALLO gets 202.
+            ("NOOP" | "ALLO" | "PBSZ", _) | ("MODE", "S") | ("STRU", "F") | ("PROT", "C") => Fixed(200, "OK"),
+            ("TYPE", kind) if kind.starts_with(['A', 'I', 'L']) => Fixed(200, "Always in binary mode"),
+            ("TYPE", _) => reject(504, "Only TYPE A, I and L are supported"),
+            ("MODE" | "STRU", _) => reject(504, "Only MODE S and STRU F are supported"),
+            ("OPTS", option) => match option.split_once(' ').unwrap_or((option, "")) {
+                ("UTF8", "" | "ON") => Fixed(200, "Always in UTF-8 mode"),
+                ("UTF8", "OFF") => reject(504, "Always in UTF-8 mode"),
+                ("MLST", names) => {
+                    let is_named = |fact: &&str| names.split(';').any(|name| name.eq_ignore_ascii_case(fact));
+                    SelectFacts(FACTS.into_iter().filter(is_named).collect())
+                }
+                _ => reject(501, "Unknown option"),
+            },
             ("SYST", _) => Fixed(215, "UNIX Type: L8"),
             ("HELP", _) => Fixed(214, "This is rusty-kv; FEAT lists the extensions"),
-            ("AUTH" | "PROT" | "CCC", _) => Fixed(502, "TLS is not supported; turn encryption off"),
-            ("PORT" | "EPRT", _) => Fixed(502, "Active mode is not supported; use passive mode (PASV)"),
-            ("ACCT" | "SITE", _) => Fixed(502, "Command not implemented"),
-            _ => Fixed(500, "Unknown command"),
+            ("AUTH" | "PROT" | "CCC", _) => reject(502, "TLS is not supported; turn encryption off"),
+            ("ACCT" | "SITE" | "SMNT", _) => reject(502, "Command not implemented"),
+            _ => reject(500, "Unknown command"),
         }
+    }
+
+    /// The path that the client has sent, if any.
+    pub fn path(&self) -> &str {
+        use self::{Command::*, Transfer::*};
+        match self {
+            Cwd(path) | Mkd(path) | Rmd(path) | Dele(path) | Rnfr(path) | Rnto(path) => path,
+            Size(path) | Mdtm(path) | Mlst(path) | Stat(path) => path,
+            Command::Transfer(Retr(path) | Stor(path) | Appe(path) | List(_, path)) => path,
+            _ => "",
+        }
+    }
+}
+
+fn invalid(verb: &str, code: u16, why: &'static str) -> Command {
+    let cancels = match verb {
+        "RNFR" | "RNTO" => Cancels::Rename,
+        "REST" => Cancels::Offset,
+        "PORT" | "EPRT" | "PASV" | "EPSV" => Cancels::DataPort,
+        "RETR" | "STOR" | "APPE" | "STOU" => Cancels::OffsetAndDataPort,
+        _ => Cancels::Nothing,
+    };
+    Command::Invalid(code, why, cancels)
+}
+
+/// `192,168,1,7,200,1`.
+fn port(argument: &str) -> Option<SocketAddr> {
+    let numbers: Vec<u8> =
+        argument.split(',').map(|number| number.trim().parse().ok()).collect::<Option<_>>()?;
+    let [a, b, c, d, high, low] = numbers[..] else { return None };
+    Some(SocketAddr::from(([a, b, c, d], u16::from_be_bytes([high, low]))))
+}
+
+/// `|1|192.168.1.7|51201|`, with any delimiter (RFC 2428, section 2).
+fn extended_port(argument: &str) -> Result<SocketAddr, (u16, &'static str)> {
+    let malformed = (501, "Malformed address");
+    let fields: Vec<&str> = argument.split(argument.chars().next().ok_or(malformed)?).collect();
+    let ["", protocol, address, port, ""] = fields[..] else { return Err(malformed) };
+    match (protocol, address.parse(), port.parse()) {
+        ("1", Ok(address @ IpAddr::V4(_)), Ok(port)) | ("2", Ok(address @ IpAddr::V6(_)), Ok(port)) => {
+            Ok(SocketAddr::new(address, port))
+        }
+        ("1" | "2", ..) => Err(malformed),
+        _ => Err((522, "Network protocol not supported, use (1,2)")),
     }
 }
 
@@ -191,6 +297,10 @@ mod tests {
         decoder
     }
 
+    fn commands(bytes: &[u8]) -> Vec<Command> {
+        decoded(bytes).queued().cloned().collect()
+    }
+
     /// Xorshift; a number below `bound`.
     fn random(state: &mut u64, bound: usize) -> usize {
         *state ^= *state << 13;
@@ -209,18 +319,24 @@ mod tests {
             (b"LIST -- -a\r\n", list("-a")),
             (b"LIST -la\r\n", list("")),
             (b"REST 12\r\n", Command::Rest(12)),
+            (b"PORT 127,0,0,1,4,1\r\n", Command::Port("127.0.0.1:1025".parse().unwrap())),
+            (b"EPRT !2!::1!1025!\r\n", Command::Port("[::1]:1025".parse().unwrap())),
+            (b"OPTS mlst Size;perm;type;\r\n", Command::SelectFacts(vec!["type", "size"])),
+            (b"\r\n\0 pwd\0\r\n\r\n\0", Command::Pwd),
         ] {
-            assert_eq!(decoded(line).queue, [command]);
+            assert_eq!(commands(line), [command]);
         }
-        for line in ["CWD \r\n", "STOR\r\n", "REST -1\r\n", "OPTS MLST type;\r\n"] {
-            assert!(matches!(decoded(line.as_bytes()).pop(), Some(Command::Fixed(501, _))), "{line}");
+        for line in
+            ["CWD \n", "STOR\n", "REST -1\n", "PORT 127,0,0,1,256,1\n", "EPRT |1|::1|1025|\n", "EPRT\n"]
+        {
+            assert!(matches!(commands(line.as_bytes())[..], [Command::Invalid(501, ..)]), "{line}");
         }
     }
 
     #[test]
     fn abort_is_seen_from_its_first_byte() {
         for line in [&b"ABOR\r\n"[..], b"abor\n", b"\xff\xf4\xff\xf2ABOR\r\n", b"\xff\xf4\xf2ABOR\r\n"] {
-            assert_eq!(decoded(line).queue, [Command::Abor]);
+            assert_eq!(commands(line), [Command::Abor]);
             assert!((1..line.len()).all(|end| decoded(&line[..end]).has_partial_abort()), "{line:?}");
         }
         for other in [&b""[..], b"NOOP\r\n", b"QU", b"\0", b"\xff\xf4\xff\xf2ST"] {
@@ -248,6 +364,7 @@ mod tests {
                     continue;
                 }
                 let words = if random(state, 50) == 0 { LINE_MAX_BYTES } else { random(state, 8) };
+                input.push(b'X');
                 (0..words).for_each(|_| input.extend_from_slice(noise[random(state, noise.len())]));
                 input.push(b'\n');
                 expected.push(None);
@@ -261,7 +378,7 @@ mod tests {
             }
             assert_eq!(decoder.queue, decoded(&input).queue, "seed {seed}");
             assert_eq!(decoder.queue.len(), expected.len(), "seed {seed}");
-            for (found, expected) in decoder.queue.iter().zip(expected) {
+            for (found, expected) in decoder.queued().zip(expected) {
                 assert!(expected.map_or(*found != Command::Abor, |command| found == command), "seed {seed}");
             }
         }
@@ -269,10 +386,16 @@ mod tests {
 
     #[test]
     fn long_line_is_not_truncated() {
-        let line = format!("DELE {}\r\nPWD\r\n", "a".repeat(LINE_MAX_BYTES));
-        assert_eq!(
-            decoded(line.as_bytes()).queue,
-            [Command::Fixed(500, "The line is too long"), Command::Pwd]
-        );
+        let line = format!("RNFR {}\r\nPWD\r\n", "a".repeat(LINE_MAX_BYTES));
+        let too_long = Command::Invalid(500, "The line is too long", Cancels::Rename);
+        assert_eq!(commands(line.as_bytes()), [too_long, Command::Pwd]);
+    }
+
+    #[test]
+    fn secrets_are_not_offered_to_the_log() {
+        for (line, verb) in [("pass secret\n", "PASS"), ("USER secret\n", "USER"), ("secret\n", "")] {
+            let request = decoded(line.as_bytes()).pop().unwrap();
+            assert_eq!((request.verb.as_str(), request.command.path()), (verb, ""));
+        }
     }
 }

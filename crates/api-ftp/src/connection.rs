@@ -1,7 +1,15 @@
 //! The commands of one connection, executed one after the other. Each gets exactly one final reply, and a
-//! failed one leaves the session usable.
+//! failed one is logged and leaves the session usable.
+//!
+//! What REST, RNFR and a data port prepare is for the next command of the matching kind, even if that fails. Other
+//! commands may come in between.
 
-use std::{io, mem, net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    io, mem,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use store::now;
 use tokio::{
@@ -11,20 +19,21 @@ use tokio::{
 use tokio_stream::StreamExt as _;
 
 use crate::{
-    command::{Command, Format, Transfer},
+    command::{Cancels, Command, FACTS, Format, Request, Transfer},
     control::{Control, Reply, send},
     data::DataPort,
     error::FtpError,
     lines,
     login::Login,
     lookup, modify,
+    own::Own,
     paths::Path,
+    rejections::Context,
     session::{Session, User},
-    upload::{Mode, Upload},
+    upload::{Mode, Unfinished, Upload},
 };
 
 const GREETING: &str = "rusty-kv: log in with the id of an access key and its secret";
-const FEATURES: &str = "Extensions supported:\nEPSV\nMDTM\nMLSD\nMLST\nREST STREAM\nSIZE\nUTF8\nEND";
 /// From the greeting until the login, whatever the client sends.
 const LOGIN_TIMEOUT_MS: u64 = 30_000;
 const IDLE_TIMEOUT_MS: u64 = 300_000;
@@ -33,28 +42,45 @@ struct Connection {
     session: Arc<Session>,
     control: Control,
     login: Login,
+    state: State,
+}
+
+/// What a new login resets.
+struct State {
     user: Option<User>,
     /// The working directory, as an absolute path.
     cwd: String,
     data_port: Option<DataPort>,
+    /// After EPSV ALL.
+    is_epsv_only: bool,
     /// From REST, for the next file.
     offset: u64,
-    rename_from: Option<Path>,
+    /// From RNFR, with whether it is a folder.
+    rename_from: Option<(Path, bool)>,
+    /// For MLST and MLSD.
+    facts: Vec<&'static str>,
+    unfinished: Option<Unfinished>,
+}
+
+impl State {
+    fn new() -> State {
+        State {
+            user: None,
+            cwd: "/".into(),
+            data_port: None,
+            is_epsv_only: false,
+            offset: 0,
+            rename_from: None,
+            facts: FACTS.to_vec(),
+            unfinished: None,
+        }
+    }
 }
 
 /// Serves a client until it leaves or times out, or the node stops. An error concerns only this client.
 pub async fn run(session: Session, socket: TcpStream) -> io::Result<()> {
     let node = session.server.store.node().clone();
-    let mut connection = Connection {
-        session: Arc::new(session),
-        control: Control::new(socket)?,
-        login: Login::default(),
-        user: None,
-        cwd: "/".into(),
-        data_port: None,
-        offset: 0,
-        rename_from: None,
-    };
+    let mut connection = Connection::new(session, socket)?;
     let mut deadline = Instant::now() + Duration::from_millis(LOGIN_TIMEOUT_MS);
     let mut reply = Reply::new(220, GREETING);
     loop {
@@ -62,47 +88,83 @@ pub async fn run(session: Session, socket: TcpStream) -> io::Result<()> {
         if matches!(reply.code, 221 | 421) {
             return Ok(());
         }
-        if connection.user.is_some() {
-            deadline = Instant::now() + Duration::from_millis(IDLE_TIMEOUT_MS);
-        }
-        let command = tokio::select! {
-            biased;
-            () = node.stopped() => Some(Command::Fixed(421, "The node is shutting down")),
-            () = sleep_until(deadline) => Some(Command::Fixed(421, "Timeout")),
-            command = connection.control.next() => command,
+        let timed_out = match connection.state.user {
+            Some(_) => {
+                deadline = Instant::now() + Duration::from_millis(IDLE_TIMEOUT_MS);
+                Command::Fixed(421, "Timeout")
+            }
+            None => Command::Invalid(421, "No login in time", Cancels::Nothing),
         };
-        let Some(command) = command else { return Ok(()) };
-        reply = connection.execute(command).await.unwrap_or_else(Reply::from);
+        let unasked = |command| Some(Request { verb: String::new(), command });
+        let request = tokio::select! {
+            biased;
+            () = node.stopped() => unasked(Command::Fixed(421, "The node is shutting down")),
+            () = sleep_until(deadline) => unasked(timed_out),
+            request = connection.control.next() => request,
+        };
+        let Some(Request { verb, command }) = request else { return Ok(()) };
+        let path = command.path().to_owned();
+        let result = connection.execute(command).await;
+        reply = result.unwrap_or_else(|error| connection.rejection(&verb, &path, error));
     }
 }
 
+/// Rejects a client beyond the limit on connections, with a reply that lets it retry.
+pub async fn turn_away(session: Session, socket: TcpStream) -> io::Result<()> {
+    let mut connection = Connection::new(session, socket)?;
+    let reply = connection.rejection("", "", FtpError::new(421, "too many connections; try again later"));
+    connection.control.reply(&reply).await
+}
+
 impl Connection {
+    fn new(session: Session, socket: TcpStream) -> io::Result<Connection> {
+        let (session, control) = (Arc::new(session), Control::new(socket)?);
+        Ok(Connection { session, control, login: Login::default(), state: State::new() })
+    }
+
     async fn execute(&mut self, command: Command) -> Result<Reply, FtpError> {
         let session = self.session.clone();
+        if let Some(unfinished) = &mut self.state.unfinished {
+            unfinished.expire(Instant::now());
+        }
         Ok(match command {
             Command::Fixed(code, text) => Reply::new(code, text),
-            Command::Feat => Reply::new(211, FEATURES),
+            Command::Invalid(code, why, cancels) => {
+                self.cancel(cancels);
+                return Err(FtpError::new(code, why));
+            }
+            Command::Feat => Reply::new(211, features(&self.state.facts)),
+            Command::SelectFacts(facts) => {
+                let names: String = facts.iter().map(|fact| format!("{fact};")).collect();
+                self.state.facts = facts;
+                Reply::new(200, format!("MLST OPTS {names}"))
+            }
             Command::Quit => Reply::new(221, "Bye"),
-            Command::User(_) | Command::Pass(_) if self.user.is_some() => {
-                Reply::new(503, "Already logged in; open a new connection for another access key")
+            Command::Rein => {
+                self.log_out();
+                Reply::new(220, GREETING)
             }
             Command::User(id) => {
+                if self.state.user.is_some() {
+                    self.log_out();
+                }
                 self.login.user(id);
                 Reply::new(331, "Password required")
             }
+            Command::Pass(_) if self.state.user.is_some() => Reply::new(230, "Already logged in"),
             Command::Pass(secret) => {
-                self.user = Some(self.login.pass(&session, secret).await?);
+                self.state.user = Some(self.login.pass(&session, secret).await?);
                 Reply::new(230, "Logged in")
             }
             Command::Pwd => Reply::new(257, quoted(&self.resolve("")?)),
             Command::Cwd(path) => {
                 let target = self.resolve(&path)?;
                 lookup::enter(session, self.user()?, target.clone()).await?;
-                self.cwd = target.path().to_owned();
+                self.state.cwd = target.path().to_owned();
                 Reply::new(250, "OK")
             }
             Command::Cdup => {
-                self.cwd = self.resolve("..")?.path().to_owned();
+                self.state.cwd = self.resolve("..")?.path().to_owned();
                 Reply::new(250, "OK")
             }
             Command::Mkd(path) => {
@@ -120,58 +182,79 @@ impl Connection {
             }
             Command::Rnfr(path) => {
                 // If this fails, RNTO must not rename the file of an earlier RNFR.
-                self.rename_from = None;
+                self.state.rename_from = None;
                 let target = self.resolve(&path)?;
-                lookup::facts(session, self.user()?, target.clone()).await?;
-                self.rename_from = Some(target);
+                let facts = lookup::facts(session, self.user()?, target.clone()).await?;
+                self.state.rename_from = Some((target, facts.is_folder));
                 Reply::new(350, "Ready for RNTO")
             }
             Command::Rnto(path) => {
                 let user = self.user()?;
-                let from = self.rename_from.take().ok_or_else(|| FtpError::new(503, "send RNFR first"))?;
-                let renamed = async { modify::rename(session, user, from, self.resolve(&path)?).await };
-                renamed.await.inspect_err(|error| self.log(error))?;
+                let from = self.state.rename_from.take();
+                match from.ok_or_else(|| FtpError::new(503, "send RNFR first"))? {
+                    (from, true) => modify::rename_folder(session, user, from, self.resolve(&path)?).await?,
+                    (from, false) => modify::rename(session, user, from, self.resolve(&path)?).await?,
+                }
                 Reply::new(250, "Renamed")
             }
             Command::Size(path) => {
-                let facts = lookup::facts(session, self.user()?, self.resolve(&path)?).await?;
+                let facts = lookup::file_facts(session, self.user()?, self.resolve(&path)?).await?;
                 Reply::new(213, facts.size.to_string())
             }
             Command::Mdtm(path) => {
-                let facts = lookup::facts(session, self.user()?, self.resolve(&path)?).await?;
+                let facts = lookup::file_facts(session, self.user()?, self.resolve(&path)?).await?;
                 Reply::new(213, lines::timestamp(facts.written))
             }
             Command::Mlst(path) => {
                 let target = self.resolve(&path)?;
                 let facts = lookup::facts(session, self.user()?, target.clone()).await?;
-                let line = lines::line(Format::Facts, target.path(), &facts, now());
+                let line = lines::line(Format::Facts, &self.state.facts, target.path(), &facts, now());
                 Reply::new(250, format!("Listing\n{line}\nEnd"))
             }
             Command::Stat(path) if path.is_empty() => {
                 Reply::new(211, format!("Logged in as {}", self.user()?.key.id))
             }
             Command::Stat(path) => {
-                let listing = lookup::list(session, self.user()?, self.resolve(&path)?).await?;
-                Reply::new(213, format!("Status\n{}End", lines::listing(Format::Long, &listing, now())))
+                let listing = lookup::list(session, self.user()?, self.resolve(&path)?, Format::Long).await?;
+                Reply::new(213, format!("Status\n{}End", lines::listing(Format::Long, &[], &listing, now())))
             }
             Command::Pasv => {
-                let (address, port) = self.passive().await?;
-                let IpAddr::V4(address) = address else { return Err(FtpError::new(425, "IPv6 needs EPSV")) };
-                let ([a, b, c, d], [high, low]) = (address.octets(), port.to_be_bytes());
+                let local = self.replace_data_port(false)?;
+                let IpAddr::V4(address) = local.ip().to_canonical() else {
+                    return Err(FtpError::new(425, "IPv6 needs EPSV"));
+                };
+                let ([a, b, c, d], [high, low]) = (address.octets(), self.listen(local).await?.to_be_bytes());
                 Reply::new(227, format!("Entering Passive Mode ({a},{b},{c},{d},{high},{low})"))
             }
-            Command::Epsv => {
-                let (_, port) = self.passive().await?;
-                Reply::new(229, format!("Entering Extended Passive Mode (|||{port}|)"))
+            Command::Epsv(wanted) => {
+                let local = self.replace_data_port(true)?;
+                let protocol = if local.ip().to_canonical().is_ipv4() { 1 } else { 2 };
+                if wanted.is_some_and(|wanted| wanted != protocol) {
+                    return Err(FtpError::new(
+                        522,
+                        format!("Network protocol not supported, use ({protocol})"),
+                    ));
+                }
+                Reply::new(229, format!("Entering Extended Passive Mode (|||{}|)", self.listen(local).await?))
+            }
+            Command::EpsvAll => {
+                self.state.is_epsv_only = true;
+                Reply::new(200, "OK")
+            }
+            Command::Port(wanted) => {
+                let local = self.replace_data_port(false)?;
+                let client = self.control.peer_addr().map_err(|_| FtpError::broken())?;
+                self.state.data_port = Some(DataPort::active(local, client, wanted)?);
+                Reply::new(200, "OK")
             }
             Command::Rest(offset) => {
                 self.user()?;
-                self.offset = offset;
+                self.state.offset = offset;
                 Reply::new(350, format!("Restarting at {offset}"))
             }
             // The transfer that it was for has had its own reply.
             Command::Abor => {
-                (self.data_port, self.offset) = (None, 0);
+                self.cancel(Cancels::OffsetAndDataPort);
                 Reply::new(226, "No transfer is in progress")
             }
             Command::Transfer(transfer) => {
@@ -182,60 +265,98 @@ impl Connection {
     }
 
     fn user(&self) -> Result<User, FtpError> {
-        self.user.clone().ok_or_else(|| FtpError::new(530, "log in first"))
+        self.state.user.clone().ok_or_else(|| FtpError::new(530, "log in first"))
     }
 
     fn resolve(&self, path: &str) -> Result<Path, FtpError> {
-        self.user()?.root.resolve(&self.cwd, path).ok_or_else(FtpError::bad_name)
+        self.user()?.root.resolve(&self.state.cwd, path).ok_or_else(FtpError::bad_name)
     }
 
-    /// For a failure that the operator should know of: a camera shows it to nobody.
-    fn log(&self, error: &FtpError) {
-        let id = self.user.as_ref().map_or("", |user| &user.key.id);
-        self.session.server.log_failure(id, self.session.from, &error.why);
+    /// Logs a failure, and returns its reply.
+    fn rejection(&self, verb: &str, path: &str, error: FtpError) -> Reply {
+        let access_key = self.state.user.as_ref().map_or("", |user| &user.key.id);
+        self.session
+            .server
+            .rejections
+            .log(&Context { from: self.session.from, access_key, verb, path }, &error);
+        error.into()
     }
 
-    async fn passive(&mut self) -> Result<(IpAddr, u16), FtpError> {
+    /// The next access key inherits nothing, least of all the rights to the files of this one.
+    fn log_out(&mut self) {
+        self.state = State::new();
+        *self.session.own.lock().unwrap() = Own::default();
+    }
+
+    fn cancel(&mut self, cancels: Cancels) {
+        let state = &mut self.state;
+        match cancels {
+            Cancels::Nothing => {}
+            Cancels::Rename => state.rename_from = None,
+            Cancels::Offset => state.offset = 0,
+            Cancels::DataPort => state.data_port = None,
+            Cancels::OffsetAndDataPort => (state.offset, state.data_port) = (0, None),
+        }
+    }
+
+    /// Closes the data port for a command that sets a new one. Returns this end of the control connection.
+    fn replace_data_port(&mut self, is_epsv: bool) -> Result<SocketAddr, FtpError> {
         self.user()?;
-        self.data_port = None;
-        let address = self.control.local_addr().map_err(|_| FtpError::broken())?;
-        let (data_port, port) = DataPort::passive(&self.session, address).await?;
-        self.data_port = Some(data_port);
-        Ok((address.ip().to_canonical(), port))
+        self.state.data_port = None;
+        if self.state.is_epsv_only && !is_epsv {
+            return Err(FtpError::new(503, "only EPSV may follow EPSV ALL"));
+        }
+        self.control.local_addr().map_err(|_| FtpError::broken())
     }
 
-    /// The data port serves one command, also one that fails: the client may have sent bytes for it.
+    async fn listen(&mut self, local: SocketAddr) -> Result<u16, FtpError> {
+        let (data_port, port) = DataPort::passive(&self.session, local).await?;
+        self.state.data_port = Some(data_port);
+        Ok(port)
+    }
+
     async fn transfer(&mut self, transfer: Transfer) -> Result<(), FtpError> {
-        let (session, user) = (self.session.clone(), self.user()?);
-        let port = self.data_port.take().ok_or_else(|| FtpError::new(425, "send PASV or EPSV first"))?;
-        let (path, mode) = match transfer {
-            Transfer::List(format, path) => {
-                let listing = lookup::list(session, user, self.resolve(&path)?).await?;
-                let text = lines::listing(format, &listing, now());
-                let mut data = self.open(port, "Sending the listing").await?;
-                let sending =
-                    async { send(&mut data, text.as_bytes()).await.map_err(|_| FtpError::broken()) };
-                return self.control.abortable(sending).await;
-            }
-            Transfer::Retr(path) => return self.download(port, &path).await,
-            Transfer::Stor(path) => (path, Mode::Replace),
-            Transfer::Appe(path) => (path, Mode::Append),
-            Transfer::Stou => (unique_name()?, Mode::Unique),
-        };
-        self.upload(port, &path, mode).await.inspect_err(|error| self.log(error))
+        match transfer {
+            Transfer::List(format, path) => self.list(format, &path).await,
+            Transfer::Retr(path) => self.download(&path).await,
+            Transfer::Stor(path) => self.upload(&path, Mode::Replace).await,
+            Transfer::Appe(path) => self.upload(&path, Mode::Append).await,
+            Transfer::Stou => self.upload(&unique_name()?, Mode::Unique).await,
+        }
     }
 
-    /// Sends the preliminary reply, and waits for the data connection.
-    async fn open(&mut self, port: DataPort, text: &str) -> Result<TcpStream, FtpError> {
-        // A camera that has left may have sent a complete picture all the same.
-        let _ = self.control.reply(&Reply::new(150, text)).await;
+    /// Opens the data connection, and sends the preliminary reply.
+    async fn open(&mut self, port: Option<DataPort>, text: &str) -> Result<TcpStream, FtpError> {
+        let port = port.ok_or_else(no_data_port)?;
+        let reply = Reply::new(150, text);
+        // After this reply, an active client waits for the connection, and would not notice a failure.
+        if port.is_active() {
+            let data = self.control.abortable(port.open()).await?;
+            self.control.reply(&reply).await.map_err(|_| FtpError::broken())?;
+            return Ok(data);
+        }
+        self.control.reply(&reply).await.map_err(|_| FtpError::broken())?;
         self.control.abortable(port.open()).await
     }
 
-    async fn download(&mut self, port: DataPort, path: &str) -> Result<(), FtpError> {
-        let offset = mem::take(&mut self.offset);
-        let opened = lookup::open(self.session.clone(), self.user()?, self.resolve(path)?, offset);
-        let mut chunks = opened.await?;
+    /// A listing or a download that is rejected leaves the data port to the next command.
+    async fn list(&mut self, format: Format, path: &str) -> Result<(), FtpError> {
+        let listing = lookup::list(self.session.clone(), self.user()?, self.resolve(path)?, format).await?;
+        let text = lines::listing(format, &self.state.facts, &listing, now());
+        let port = self.state.data_port.take();
+        let mut data = self.open(port, "Sending the listing").await?;
+        let sending = async { send(&mut data, text.as_bytes()).await.map_err(|_| FtpError::broken()) };
+        self.control.abortable(sending).await
+    }
+
+    async fn download(&mut self, path: &str) -> Result<(), FtpError> {
+        let (offset, user) = (mem::take(&mut self.state.offset), self.user()?);
+        if self.state.data_port.is_none() {
+            return Err(no_data_port());
+        }
+        let opening = lookup::open(self.session.clone(), user, self.resolve(path)?, offset);
+        let mut chunks = self.control.abortable(opening).await?;
+        let port = self.state.data_port.take();
         let mut data = self.open(port, "Sending the file").await?;
         let sending = async {
             while let Some(chunk) = chunks.next().await {
@@ -246,15 +367,29 @@ impl Connection {
         self.control.abortable(sending).await
     }
 
-    async fn upload(&mut self, port: DataPort, path: &str, mode: Mode) -> Result<(), FtpError> {
-        if mem::take(&mut self.offset) > 0 {
-            return Err(FtpError::not_resumable());
-        }
-        let session = self.session.clone();
-        let upload = Upload::prepare(&session, &self.user()?, &self.resolve(path)?, mode).await?;
+    /// An upload uses up the data port even if it is rejected: the client may have sent bytes for it.
+    async fn upload(&mut self, path: &str, mode: Mode) -> Result<(), FtpError> {
+        let (session, port) = (self.session.clone(), self.state.data_port.take());
+        let mode = match mem::take(&mut self.state.offset) {
+            0 => mode,
+            offset => Mode::Resume(offset),
+        };
+        let (user, target) = (self.user()?, self.resolve(path)?);
+        let upload = Upload::prepare(&session, user, &target, mode, &mut self.state.unfinished).await?;
         let data = self.open(port, if mode == Mode::Unique { path } else { "Ready for the file" }).await?;
-        upload.store(&session, data, &mut self.control).await
+        upload.run(&session, data, &mut self.control, &mut self.state.unfinished).await
     }
+}
+
+fn no_data_port() -> FtpError {
+    FtpError::new(425, "send PASV, EPSV, PORT or EPRT first")
+}
+
+/// An asterisk marks the selected facts (RFC 3659, section 7.8).
+fn features(selected: &[&str]) -> String {
+    let facts =
+        FACTS.map(|fact| format!("{fact}{};", if selected.contains(&fact) { "*" } else { "" })).concat();
+    format!("Extensions supported:\nEPRT\nEPSV\nMDTM\nMLSD\nMLST {facts}\nREST STREAM\nSIZE\nUTF8\nEND")
 }
 
 /// A path in a reply 257 (RFC 959, appendix II).

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use crate::{
-    command::{Command, Decoder},
+    command::{Command, Decoder, Request},
     error::FtpError,
 };
 
@@ -24,6 +24,8 @@ const RATE_MAX_BYTES_PER_S: u64 = 128 << 10;
 const QUEUED_MAX: usize = 1_024;
 /// How long a client may read nothing of a reply, a listing or a download.
 const SEND_TIMEOUT_MS: u64 = 60_000;
+/// How long the rest of a line that may become ABOR is awaited at the end of an upload.
+const PARTIAL_ABORT_TIMEOUT_MS: u64 = 500;
 
 pub struct Reply {
     pub code: u16,
@@ -50,13 +52,8 @@ impl Reply {
 }
 
 impl From<FtpError> for Reply {
-    /// Errors of the cluster may name nodes and files, so only the log has them.
     fn from(error: FtpError) -> Reply {
-        match error.code {
-            451 => Reply::new(451, "Local error; try again"),
-            452 => Reply::new(452, "Insufficient storage space"),
-            code => Reply::new(code, error.why),
-        }
+        Reply::new(error.code, error.reply.map_or(error.why, Into::into))
     }
 }
 
@@ -82,16 +79,25 @@ impl Control {
         self.socket.local_addr()
     }
 
+    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
+        self.socket.peer_addr()
+    }
+
     /// `None` once the client is gone. Cancel safe.
-    pub async fn next(&mut self) -> Option<Command> {
-        while self.decoder.queued().is_empty() && !self.is_closed {
+    pub async fn next(&mut self) -> Option<Request> {
+        while self.decoder.queued().len() == 0 && !self.is_closed {
             self.receive().await;
         }
         self.decoder.pop()
     }
 
+    /// Fails only if the client has stopped reading. One that has left without waiting for replies still gets
+    /// its commands executed, such as the rename after an upload.
     pub async fn reply(&mut self, reply: &Reply) -> io::Result<()> {
-        send(&mut self.socket, reply.encode().as_bytes()).await
+        match send(&mut self.socket, reply.encode().as_bytes()).await {
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Runs a part of a transfer, and drops it if the client aborts. A closed control connection does not
@@ -117,7 +123,7 @@ impl Control {
 
     /// An error if anything that has reached this board by now aborts the transfer. Asks the kernel, because
     /// the runtime may learn of the two connections in any order.
-    pub fn check_not_aborted(&mut self) -> Result<(), FtpError> {
+    pub async fn check_not_aborted(&mut self) -> Result<(), FtpError> {
         let mut buffer = [0; READ_BYTES];
         // The bound is for a line without an end.
         for _ in 0..QUEUED_MAX {
@@ -129,17 +135,24 @@ impl Control {
                 read => self.take(&buffer[..read.unwrap_or(0)]),
             }
         }
+        // The beginning of ABOR is also that of ALLO and APPE.
+        let rest = async {
+            while self.decoder.has_partial_abort() && !self.is_closed && !self.has_abort() {
+                self.receive().await;
+            }
+        };
+        let _ = timeout(Duration::from_millis(PARTIAL_ABORT_TIMEOUT_MS), rest).await;
         if self.has_abort() || self.decoder.has_partial_abort() { Err(FtpError::aborted()) } else { Ok(()) }
     }
 
     /// Whether the client waits for a reply, or has said that it leaves.
     pub fn is_client_here(&self) -> bool {
-        !self.is_closed || self.decoder.queued().contains(&Command::Quit)
+        !self.is_closed || self.decoder.queued().any(|command| *command == Command::Quit)
     }
 
     fn has_abort(&self) -> bool {
-        let queued = self.decoder.queued();
-        queued.len() > QUEUED_MAX || queued.contains(&Command::Abor)
+        let mut queued = self.decoder.queued();
+        queued.len() > QUEUED_MAX || queued.any(|command| *command == Command::Abor)
     }
 
     async fn receive(&mut self) {
@@ -211,8 +224,18 @@ mod tests {
             let (mut client, mut control) = connected().await;
             client.write_all(sent.as_bytes()).unwrap();
             control.socket.peek(&mut [0]).await.unwrap();
-            assert_eq!(control.check_not_aborted().is_err(), is_aborted, "{sent}");
+            assert_eq!(control.check_not_aborted().await.is_err(), is_aborted, "{sent}");
         }
+    }
+
+    #[tokio::test]
+    async fn split_command_is_no_abort() {
+        let (mut client, mut control) = connected().await;
+        client.write_all(b"A").unwrap();
+        control.socket.peek(&mut [0]).await.unwrap();
+        let rest = async { client.write_all(b"LLO 7\r\n").unwrap() };
+        let (checked, ()) = tokio::join!(biased; control.check_not_aborted(), rest);
+        checked.unwrap();
     }
 
     #[test]

@@ -1,4 +1,7 @@
-//! Data connections: one for each file and each listing. Only the client of the session can open one.
+//! Data connections: one for each file and each listing.
+//!
+//! The other end is always at the address of the session's client. In active mode it is never a privileged port, so
+//! nobody can make the node talk to a third machine or to a system service (RFC 2577).
 
 use std::{
     io,
@@ -8,19 +11,20 @@ use std::{
 };
 
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpSocket, TcpStream},
     time::timeout,
 };
 
 use crate::{error::FtpError, session::Session};
 
-/// From the command for a transfer until the client has connected.
+/// From the command for a transfer until its connection is open.
 const CONNECT_TIMEOUT_MS: u64 = 30_000;
+const UNPRIVILEGED_PORT_MIN: u16 = 1_024;
 
 /// Where the next data connection comes from. A session has at most one.
-pub struct DataPort {
-    listener: TcpListener,
-    client: IpAddr,
+pub enum DataPort {
+    Passive { listener: TcpListener, client: IpAddr },
+    Active { local: SocketAddr, client: SocketAddr },
 }
 
 impl DataPort {
@@ -33,34 +37,83 @@ impl DataPort {
         for port in ports.clone().cycle().skip(first).take(ports.len()) {
             address.set_port(port);
             if let Ok(listener) = TcpListener::bind(address).await {
-                return Ok((DataPort { listener, client: session.from }, port));
+                return Ok((DataPort::Passive { listener, client: session.from }, port));
             }
         }
-        log::warn!("no port is free for an FTP client; network.ftp_passive_ports can name more");
-        Err(FtpError::new(425, "no port is free for a data connection"))
+        Err(FtpError::new(
+            425,
+            "no port is free for a data connection; network.ftp_passive_ports can name more",
+        ))
+    }
+
+    /// `local` and `client`: the ends of the control connection. `wanted`: from PORT or EPRT.
+    pub fn active(
+        mut local: SocketAddr,
+        mut client: SocketAddr,
+        wanted: SocketAddr,
+    ) -> Result<DataPort, FtpError> {
+        if wanted.ip().to_canonical() != client.ip().to_canonical() {
+            let why = "active mode connects only to the address of the control connection; behind NAT, use \
+                       passive mode";
+            return Err(FtpError::new(504, why));
+        }
+        if wanted.port() < UNPRIVILEGED_PORT_MIN {
+            return Err(FtpError::new(504, "active mode connects to no port below 1024"));
+        }
+        // Clients expect the connection from the address that they have connected to.
+        local.set_port(0);
+        client.set_port(wanted.port());
+        Ok(DataPort::Active { local, client })
+    }
+
+    pub fn is_active(&self) -> bool {
+        matches!(self, DataPort::Active { .. })
     }
 
     pub async fn open(self) -> Result<TcpStream, FtpError> {
-        let accepted = async {
-            loop {
-                let (socket, from) = self.listener.accept().await?;
-                if from.ip().to_canonical() == self.client {
-                    return io::Result::Ok(socket);
-                }
-            }
+        let why = match self.is_active() {
+            true => "cannot connect to the client's data port; a firewall may block it, so try passive mode",
+            false => "no data connection came; a firewall may block the passive ports",
         };
-        match timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), accepted).await {
+        match timeout(Duration::from_millis(CONNECT_TIMEOUT_MS), self.connection()).await {
             Ok(Ok(socket)) => Ok(socket),
-            _ => Err(FtpError::new(425, "no data connection came; a firewall may block the passive ports")),
+            Ok(Err(error)) => Err(FtpError::new(425, format!("{why} ({error})"))),
+            Err(_) => Err(FtpError::new(425, why)),
+        }
+    }
+
+    async fn connection(self) -> io::Result<TcpStream> {
+        match self {
+            DataPort::Passive { listener, client } => loop {
+                let (socket, from) = listener.accept().await?;
+                if from.ip().to_canonical() == client {
+                    return Ok(socket);
+                }
+            },
+            DataPort::Active { local, client } => {
+                let socket = if local.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+                socket.bind(local)?;
+                socket.connect(client).await
+            }
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpSocket;
-
     use super::*;
+
+    /// Opens no socket.
+    #[test]
+    fn active_mode_goes_only_to_unprivileged_ports_of_the_client() {
+        let at = |address: &str| address.parse::<SocketAddr>().unwrap();
+        let active = |wanted| DataPort::active(at("127.0.0.1:21"), at("127.0.0.2:40000"), at(wanted)).ok();
+        for wanted in ["127.0.0.1:1024", "127.0.0.3:1024", "[::1]:1024", "127.0.0.2:1023", "127.0.0.2:0"] {
+            assert!(active(wanted).is_none(), "{wanted}");
+        }
+        let Some(DataPort::Active { local, client }) = active("127.0.0.2:1024") else { panic!("rejected") };
+        assert_eq!((local, client), (at("127.0.0.1:0"), at("127.0.0.2:1024")));
+    }
 
     #[tokio::test]
     async fn other_addresses_are_not_accepted() {
@@ -72,7 +125,7 @@ mod tests {
             socket.bind(from.parse().unwrap()).unwrap();
             connections.push(socket.connect(address).await.unwrap());
         }
-        let opened = DataPort { listener, client: address.ip() }.open().await.unwrap();
+        let opened = DataPort::Passive { listener, client: address.ip() }.open().await.unwrap();
         assert_eq!(opened.peer_addr().unwrap(), connections[1].local_addr().unwrap());
     }
 }

@@ -9,11 +9,23 @@ use store::Error;
 pub struct FtpError {
     pub code: u16,
     pub why: Cow<'static, str>,
+    /// What the client gets instead of `why`, if that is only for the log.
+    pub reply: Option<&'static str>,
 }
 
 impl FtpError {
     pub fn new(code: u16, why: impl Into<Cow<'static, str>>) -> FtpError {
-        FtpError { code, why: why.into() }
+        // Errors of the cluster may name nodes and files.
+        let reply = match code {
+            451 => Some("Local error; try again"),
+            452 => Some("Insufficient storage space"),
+            _ => None,
+        };
+        FtpError { code, why: why.into(), reply }
+    }
+
+    pub fn replying(self, code: u16, reply: &'static str) -> FtpError {
+        FtpError { code, why: self.why, reply: Some(reply) }
     }
 
     pub fn no_such_file() -> FtpError {
@@ -38,8 +50,8 @@ impl FtpError {
         FtpError::new(426, "the connection broke, or was too slow; nothing was changed")
     }
 
-    pub fn not_resumable() -> FtpError {
-        FtpError::new(502, "an upload cannot be resumed, and nothing can be added to a file")
+    pub fn changed() -> FtpError {
+        FtpError::new(450, "the file has changed meanwhile")
     }
 
     pub fn forbidden() -> FtpError {
@@ -56,9 +68,7 @@ impl From<Error> for FtpError {
             Error::NoBucket(_) => {
                 return FtpError::new(550, "there is no such bucket; `rusty-kv bucket create` makes one");
             }
-            Error::ConditionFalse(_) | Error::SourceChanged => {
-                return FtpError::new(450, "the file has changed meanwhile");
-            }
+            Error::ConditionFalse(_) | Error::SourceChanged => return FtpError::changed(),
             Error::TooMany => return FtpError::new(451, "the cluster has the maximum number of buckets"),
             Error::NeedsUpgrade(_) => {
                 let why = "not every node of the cluster has the version that this needs; upgrade them all";

@@ -4,9 +4,9 @@
 //! - `command`: the parser; `control`, `data`: the two connections; `connection`: executes the commands;
 //! - `login`: who comes in; `session`: what commands share; `paths`: what keys are called; `own`: what a
 //!   session has stored itself;
-//! - `lookup` (facts, downloads), `listing` and its `lines`, `upload` (uploads), `modify` (names and
-//!   folders);
-//! - `shape`: whether a picture is complete; `error`: why something fails.
+//! - `lookup` (facts, downloads), `listing` and its `lines`, `upload` and its `incoming` bytes,
+//!   `modify` (names and folders);
+//! - `shape`: whether a picture is complete; `error`: why something fails; `rejections`: its line in the log.
 //!
 //! Invariants:
 //! - nobody is served without an access key, and beyond this board only with one whose secret may cross the
@@ -16,11 +16,12 @@
 //!   of a file is the end of its connection;
 //! - a write to the cluster that has begun is never cancelled, so the reply says what became of the file.
 
-mod command;
+pub mod command;
 mod connection;
 mod control;
 mod data;
 mod error;
+mod incoming;
 mod lines;
 mod listing;
 mod login;
@@ -28,6 +29,7 @@ mod lookup;
 mod modify;
 mod own;
 mod paths;
+mod rejections;
 mod session;
 mod shape;
 mod upload;
@@ -44,6 +46,8 @@ use crate::session::{Server, Session};
 const CONNECTIONS_MAX: usize = 64;
 /// From one address. This board itself is not counted by address.
 const CONNECTIONS_PER_ADDRESS_MAX: usize = 16;
+/// Connections beyond these limits that are getting their 421. More are closed without a reply.
+const TURNED_AWAY_MAX: usize = 16;
 
 /// Serves FTP at the configured address until the node stops, and ends once the transfers in progress have
 /// gone.
@@ -56,10 +60,19 @@ pub async fn serve(node: Arc<Node>) {
     log::info!(address:%; "answering over FTP");
     let server = Arc::new(Server::new(node.clone()));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
-    net::serve(listener, limits, node.stopped(), |socket, from| {
-        let session = Session::new(server.clone(), from);
-        // Errors of a connection concern only its client.
-        async move { drop(connection::run(session, socket).await) }
+    let accepted = ConnectionLimits::new(
+        CONNECTIONS_MAX + TURNED_AWAY_MAX,
+        CONNECTIONS_PER_ADDRESS_MAX + TURNED_AWAY_MAX,
+    );
+    net::serve(listener, accepted, node.stopped(), |socket, from| {
+        let (session, permits) = (Session::new(server.clone(), from), limits.at(from).zip(limits.client()));
+        async move {
+            // Errors of a connection concern only its client.
+            let _ = match permits {
+                Some(_permits) => connection::run(session, socket).await,
+                None => connection::turn_away(session, socket).await,
+            };
+        }
     })
     .await;
 }

@@ -4,24 +4,27 @@ use store::WallTime;
 use time::{OffsetDateTime, macros::format_description};
 
 use crate::{
-    command::Format,
+    command::{FACTS, Format},
     listing::{Facts, Listing},
 };
 
 /// The last second that a year of four digits can show.
 const LAST_S: u64 = 253_402_300_799;
 
-pub fn listing(format: Format, listing: &Listing, now: WallTime) -> String {
-    listing.iter().map(|((name, _), facts)| line(format, name, facts, now) + "\r\n").collect()
+/// `selected`: the facts of [`Format::Facts`].
+pub fn listing(format: Format, selected: &[&str], listing: &Listing, now: WallTime) -> String {
+    listing.iter().map(|((name, _), facts)| line(format, selected, name, facts, now) + "\r\n").collect()
 }
 
-pub fn line(format: Format, name: &str, facts: &Facts, now: WallTime) -> String {
+pub fn line(format: Format, selected: &[&str], name: &str, facts: &Facts, now: WallTime) -> String {
     let size = facts.size;
     match format {
         Format::Names => name.to_owned(),
         Format::Facts => {
             let kind = if facts.is_folder { "dir" } else { "file" };
-            format!("type={kind};size={size};modify={}; {name}", timestamp(facts.written))
+            let values = [kind.to_owned(), size.to_string(), timestamp(facts.written)];
+            let shown = FACTS.iter().zip(values).filter(|(fact, _)| selected.contains(*fact));
+            shown.map(|(fact, value)| format!("{fact}={value};")).collect::<String>() + " " + name
         }
         Format::Long => {
             let mode = if facts.is_folder { "drwxr-xr-x" } else { "-rw-r--r--" };
@@ -58,11 +61,12 @@ mod tests {
         let now = at(1_797_759_492_345);
         let file = Facts { is_folder: false, size: 7, written: now };
         let words =
-            |facts| line(Format::Long, "a", facts, now).split_whitespace().collect::<Vec<_>>().join(" ");
+            |facts| line(Format::Long, &[], "a", facts, now).split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(words(&file), "-rw-r--r-- 1 0 0 7 Dec 20 09:38 a");
         let folder = Facts::folder(at(0));
         assert_eq!(words(&folder), "drwxr-xr-x 1 0 0 0 Jan 01 1970 a");
-        assert_eq!(line(Format::Facts, "a", &file, now), "type=file;size=7;modify=20261220093812; a");
+        assert_eq!(line(Format::Facts, &FACTS, "a", &file, now), "type=file;size=7;modify=20261220093812; a");
+        assert_eq!(line(Format::Facts, &["size"], "a", &file, now), "size=7; a");
         assert_eq!(timestamp(at(u64::MAX)), "99991231235959");
     }
 }

@@ -31,28 +31,33 @@ impl Login {
         self.id = Some(id);
     }
 
-    /// Every failure has the same reply, which reveals nothing about the secret. The log has the reason.
+    /// Every rejection has the same reply, which reveals nothing about the secret. The log has the reason.
     pub async fn pass(&mut self, session: &Session, secret: String) -> Result<User, FtpError> {
         let id = self.id.take().ok_or_else(|| FtpError::new(503, "send USER first"))?;
         let Session { server, from, .. } = session;
-        let failed = || FtpError::new(530, "Authentication failed");
-        let verified = async { server.store.keyring().await?.verify(&id, &secret).await };
-        let key = verified.await.map_err(|error| {
-            server.log_failure("", *from, &FtpError::from(error).why);
-            failed()
-        })?;
-        let Some(key) = key else {
+        let rejected = |why: String| FtpError::new(530, why).replying(530, "Authentication failed");
+        // Cameras stop trying after a 530. The only transient reply to PASS is 421.
+        let unavailable = |error: store::Error| {
+            FtpError::from(error).replying(421, "The cluster is unavailable; try again later")
+        };
+        let keyring = server.store.keyring().await.map_err(unavailable)?;
+        let Some(key) = keyring.verify(&id, &secret).await.map_err(unavailable)? else {
             server.store.node().tls().refused(*from, "a wrong access key or secret, over FTP");
+            // An unknown user name stays out of the log: it may be the secret, entered in the wrong field.
+            let why = match keyring.find(&id).await.map_err(unavailable)? {
+                Some(key) => format!("the password is not the secret of the access key {}", key.id),
+                None => "the user name is not the id of an access key".to_owned(),
+            };
             let delay_ms = (FIRST_DELAY_MS << self.wrong).min(DELAY_MAX_MS);
             self.wrong = (self.wrong + 1).min(DOUBLINGS_MAX);
             sleep(Duration::from_millis(delay_ms)).await;
-            return Err(failed());
+            return Err(rejected(why));
         };
         if !from.is_loopback() && !key.allow_http {
-            let why = "everybody in the network can read the secret of an access key that is used for FTP; \
-                       make one with `rusty-kv key new NAME --allow-http`";
-            server.log_failure(&id, *from, why);
-            return Err(failed());
+            return Err(rejected(format!(
+                "the access key {id} may not be sent unencrypted; make one with `rusty-kv camera add NAME` or \
+                 `rusty-kv key new NAME --allow-http`"
+            )));
         }
         Ok(User::new(key))
     }

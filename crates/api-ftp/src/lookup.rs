@@ -8,6 +8,7 @@ use store::{Access, Download, Handle, WallTime, visible};
 use tokio::time::Instant;
 
 use crate::{
+    command::Format,
     error::FtpError,
     listing::{Facts, Listing, read, show},
     own::Own,
@@ -34,13 +35,20 @@ pub async fn facts(session: Arc<Session>, user: User, target: Path) -> Result<Fa
     found.or_else(|| made(&session.own.lock().unwrap(), &target)).ok_or_else(FtpError::no_such_file)
 }
 
+/// For commands that apply only to files. Clients use them to distinguish files from folders.
+pub async fn file_facts(session: Arc<Session>, user: User, target: Path) -> Result<Facts, FtpError> {
+    let facts = facts(session, user, target).await?;
+    if facts.is_folder { Err(FtpError::new(550, "this is a folder, not a file")) } else { Ok(facts) }
+}
+
 /// The client's `/`, or a folder that it has made in this connection.
 fn made(own: &Own, target: &Path) -> Option<Facts> {
     let is_there = target.name().is_none() || own.has_folder(&target.folder());
     is_there.then(|| Facts::folder(WallTime::default()))
 }
 
-/// An error unless there is such a folder. Who only adds files learns of none, so each will do.
+/// An error unless there is such a folder, or the user could store a file in it. Cameras expect their folder to
+/// exist, but an empty one is stored nowhere: it may have been prepared by hand, or emptied by a bucket's rules.
 pub async fn enter(session: Arc<Session>, user: User, target: Path) -> Result<(), FtpError> {
     let store = session.admit(&user).await?;
     if made(&session.own.lock().unwrap(), &target).is_some() {
@@ -50,11 +58,24 @@ pub async fn enter(session: Arc<Session>, user: User, target: Path) -> Result<()
         let is_reached = user.reaches(&target.folder());
         return if is_reached { Ok(()) } else { Err(FtpError::no_such_folder()) };
     }
-    folder(&store, &target).await?.map(|_| ()).ok_or_else(FtpError::no_such_folder)
+    if folder(&store, &target).await?.is_some() {
+        return Ok(());
+    }
+    let key = target.file().ok_or_else(FtpError::no_such_folder)?;
+    match visible(store.existing(&key).await)? {
+        Some(None) => Ok(()),
+        Some(Some(_)) => Err(FtpError::new(550, "this is a file, not a folder")),
+        None => Err(FtpError::no_such_folder()),
+    }
 }
 
-/// What lies in a folder; of a file, the file itself.
-pub async fn list(session: Arc<Session>, user: User, target: Path) -> Result<Listing, FtpError> {
+/// What lies in a folder; of a file, the file itself, except for MLSD.
+pub async fn list(
+    session: Arc<Session>,
+    user: User,
+    target: Path,
+    format: Format,
+) -> Result<Listing, FtpError> {
     let store = session.admit(&user).await?;
     let folder = target.folder();
     let mut listing = Listing::new();
@@ -64,11 +85,12 @@ pub async fn list(session: Arc<Session>, user: User, target: Path) -> Result<Lis
     }
     show_own(&mut listing, &session.own.lock().unwrap(), &folder, user.only_adds());
     if let Some(name) = target.name().map(str::to_owned).filter(|_| listing.is_empty()) {
-        let (only_adds, found) = (user.only_adds(), facts(session, user, target).await);
-        match found {
-            Ok(facts) if !facts.is_folder => _ = listing.insert((name, false), facts),
-            Err(error) if !only_adds => return Err(error),
-            _ => {}
+        match facts(session.clone(), user.clone(), target.clone()).await {
+            Ok(facts) if facts.is_folder => {}
+            Ok(_) if format == Format::Facts => return Err(FtpError::new(501, "MLSD needs a folder")),
+            Ok(facts) => _ = listing.insert((name, false), facts),
+            Err(error) if error.code == 550 => enter(session, user, target).await?,
+            Err(error) => return Err(error),
         }
     }
     Ok(listing)
@@ -89,11 +111,9 @@ pub async fn open(session: Arc<Session>, user: User, target: Path, start: u64) -
     store.principal().check_any(Access::Read)?;
     let key = target.file().ok_or_else(FtpError::no_such_file)?;
     let object = visible(store.get(&key).await)?.ok_or_else(FtpError::no_such_file)?;
-    if start > object.record.value.size() {
-        return Err(FtpError::new(451, "the file is shorter"));
-    }
-    // A connection transfers one file at a time, so the limit on connections applies.
-    Ok(store.stream(&object, start).await?)
+    let length = object.record.value.size().checked_sub(start);
+    let length = length.ok_or_else(|| FtpError::new(554, "the file is shorter than the offset of REST"))?;
+    Ok(store.download(&object, start, length).await?)
 }
 
 async fn folder(store: &Handle, target: &Path) -> Result<Option<Facts>, FtpError> {
@@ -108,14 +128,19 @@ async fn folder(store: &Handle, target: &Path) -> Result<Option<Facts>, FtpError
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::own::OwnFile;
+    use crate::own::{OwnFile, Right};
 
     #[test]
     fn who_only_adds_sees_what_its_session_has_stored() {
         let mut own = Own::default();
         own.make_folder(b"cams/2026/".to_vec());
-        let file =
-            OwnFile { key: b"cams/1.jpg".to_vec(), revision: 1, size: 7, written: WallTime::default() };
+        let file = OwnFile {
+            key: b"cams/1.jpg".to_vec(),
+            revision: 1,
+            size: 7,
+            written: WallTime::default(),
+            right: Right::See,
+        };
         own.note(file, Instant::now());
         let mut listing = Listing::new();
         show_own(&mut listing, &own, b"cams/", true);

@@ -4,10 +4,11 @@
 
 use std::sync::Arc;
 
-use store::{Access, Condition, Error, Handle, Key, visible};
+use store::{Access, Condition, Error, Handle, Key, is_same_value, visible};
 
 use crate::{
     error::FtpError,
+    own::Right,
     paths::Path,
     session::{Session, User},
 };
@@ -17,7 +18,7 @@ fn required_revision(session: &Session, store: &Handle, key: &Key) -> Result<Opt
     if store.principal().may(Access::Change, key.as_bytes()) {
         return Ok(None);
     }
-    session.own_revision(key).map(Some).ok_or_else(FtpError::forbidden)
+    session.own_revision(key, Right::Change).map(Some).ok_or_else(FtpError::forbidden)
 }
 
 pub async fn rename(session: Arc<Session>, user: User, from: Path, to: Path) -> Result<(), FtpError> {
@@ -36,14 +37,19 @@ pub async fn rename(session: Arc<Session>, user: User, from: Path, to: Path) -> 
     // The delete needs no second read barrier. One that timed out would leave both names.
     let deleting = store.clone();
     match store.copy(&source, to.clone(), condition, about).await {
-        Err(Error::ConditionFalse(_)) => {
-            return Err(FtpError::new(
-                550,
-                "a file with the new name already \
-                                        exists",
-            ));
-        }
-        copied => session.note_own(&to, copied?, written),
+        // A test file that is sent again, under a temporary name first.
+        Err(Error::ConditionFalse(_)) => match (store.existing(&from).await?, store.existing(&to).await?) {
+            (Some(old), Some(new)) if is_same_value(&old, &new) => {
+                session.note_own(&to, new.meta, written, Right::See);
+            }
+            _ => {
+                return Err(FtpError::new(
+                    550,
+                    "another file has the new name, and the role add replaces none",
+                ));
+            }
+        },
+        copied => session.note_own(&to, copied?, written, Right::Continue),
     }
     match remove(&session, &deleting, from, Condition::Revision(source.record.modified)).await {
         // A new file that somebody has written under the old name meanwhile stays.
@@ -89,21 +95,40 @@ pub async fn make_folder(session: Arc<Session>, user: User, target: Path) -> Res
     Ok(())
 }
 
-/// Removes a folder without files. Such a folder is either one that this connection has made, or a bucket.
+/// Graphical clients make "New folder" and rename it. Folders with files cannot be renamed.
+pub async fn rename_folder(session: Arc<Session>, user: User, from: Path, to: Path) -> Result<(), FtpError> {
+    if user.only_adds() || from.bucket().is_some() {
+        return Err(FtpError::new(550, "this folder cannot be renamed"));
+    }
+    remove_folder(session.clone(), user.clone(), from).await?;
+    make_folder(session, user, to).await
+}
+
+/// Removes a folder without files. Its last file has usually taken it along, which clients do not expect.
 pub async fn remove_folder(session: Arc<Session>, user: User, target: Path) -> Result<(), FtpError> {
     let store = session.admit(&user).await?;
     if let Some(name) = target.bucket() {
         return if store.delete_bucket(name).await? { Ok(()) } else { Err(FtpError::no_such_folder()) };
     }
     let folder = target.folder();
-    let was_made = session.own.lock().unwrap().remove_folder(&folder);
     if user.only_adds() {
+        let was_made = session.own.lock().unwrap().remove_folder(&folder);
         return if was_made { Ok(()) } else { Err(FtpError::forbidden()) };
     }
-    let is_empty = visible(store.view(move |view| view.first(&folder)).await)?.flatten().is_none();
-    match (is_empty, was_made) {
-        (true, true) => Ok(()),
-        (true, false) => Err(FtpError::no_such_folder()),
-        (false, _) => Err(FtpError::new(550, "the folder is not empty")),
+    store.principal().check(Access::Change, &folder)?;
+    let key = target.file().ok_or_else(FtpError::no_such_folder)?;
+    let prefix = folder.clone();
+    let keys = store.view(move |view| view.list(&prefix, &prefix, 2, usize::MAX)).await?;
+    match &keys[..] {
+        [] if store.existing(&key).await?.is_some() => return Err(FtpError::no_such_folder()),
+        [] => {}
+        // S3 clients mark a folder with an empty key of its name.
+        [(marker, head)] if *marker == folder && head.meta.size == 0 => {
+            let marker = Key::new(folder.clone()).map_err(|_| FtpError::bad_name())?;
+            store.delete(marker, Condition::Revision(head.meta.modified)).await?;
+        }
+        _ => return Err(FtpError::new(550, "the folder is not empty")),
     }
+    session.own.lock().unwrap().remove_folder(&folder);
+    Ok(())
 }

@@ -10,10 +10,19 @@ use std::time::Duration;
 use store::WallTime;
 use tokio::time::Instant;
 
-const OWN_FOR_MS: u64 = 600_000;
+pub const OWN_FOR_MS: u64 = 600_000;
 /// Beyond these numbers, the oldest one is forgotten.
 const FILES_MAX: usize = 256;
 const FOLDERS_MAX: usize = 64;
+
+/// What a session may do with a file. Each right includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Right {
+    /// The session has sent the bytes that the file had already. Knowing a picture must not suffice to delete it.
+    See,
+    Change,
+    Continue,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnFile {
@@ -22,6 +31,7 @@ pub struct OwnFile {
     pub revision: u64,
     pub size: u64,
     pub written: WallTime,
+    pub right: Right,
 }
 
 #[derive(Debug, Default)]
@@ -39,6 +49,12 @@ impl Own {
 
     pub fn forget(&mut self, key: &[u8]) {
         self.files.retain(|(file, _)| file.key != key);
+    }
+
+    pub fn restrict(&mut self, key: &[u8], right: Right) {
+        for (file, _) in self.files.iter_mut().filter(|(file, _)| file.key == key) {
+            file.right = file.right.min(right);
+        }
     }
 
     pub fn find(&self, key: &[u8], now: Instant) -> Option<&OwnFile> {
@@ -83,7 +99,7 @@ mod tests {
     use super::*;
 
     fn file(key: &str, revision: u64) -> OwnFile {
-        OwnFile { key: key.into(), revision, size: 1, written: WallTime::default() }
+        OwnFile { key: key.into(), revision, size: 1, written: WallTime::default(), right: Right::Continue }
     }
 
     #[test]

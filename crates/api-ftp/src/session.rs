@@ -1,10 +1,8 @@
 //! What the commands of one connection share, and what all connections share.
 
 use std::{
-    collections::BTreeMap,
     net::IpAddr,
     sync::{Arc, Mutex, atomic::AtomicUsize},
-    time::Duration,
 };
 
 use node::Node;
@@ -13,22 +11,17 @@ use tokio::time::Instant;
 
 use crate::{
     error::FtpError,
-    own::{Own, OwnFile},
+    own::{Own, OwnFile, Right},
     paths::Root,
+    rejections::Rejections,
 };
-
-/// The log has the same reason for the same access key once in this time, however often its client tries.
-const LOG_PERIOD_MS: u64 = 60_000;
-/// And no more lines than this.
-const LOGGED_MAX: usize = 64;
 
 /// What all connections share.
 pub struct Server {
     pub store: Store,
     /// How many ports were opened for files.
     pub ports: AtomicUsize,
-    /// When the log last had a reason for an access key.
-    logged: Mutex<BTreeMap<(String, String), Instant>>,
+    pub rejections: Rejections,
 }
 
 /// A client that has logged in.
@@ -64,18 +57,7 @@ pub struct Session {
 
 impl Server {
     pub fn new(node: Arc<Node>) -> Server {
-        Server { store: Store::new(node), ports: AtomicUsize::default(), logged: Mutex::default() }
-    }
-
-    /// Logs why a client fails: a camera shows its replies to nobody.
-    pub fn log_failure(&self, id: &str, from: IpAddr, why: &str) {
-        let (mut logged, now) = (self.logged.lock().unwrap(), Instant::now());
-        logged.retain(|_, at| now - *at < Duration::from_millis(LOG_PERIOD_MS));
-        let line = (id.to_owned(), why.to_owned());
-        if logged.len() < LOGGED_MAX && !logged.contains_key(&line) {
-            logged.insert(line, now);
-            log::warn!(access_key = id, address:% = from, reason = why; "an FTP client failed");
-        }
+        Server { store: Store::new(node), ports: AtomicUsize::default(), rejections: Rejections::default() }
     }
 }
 
@@ -93,14 +75,14 @@ impl Session {
         }
     }
 
-    /// The revision of a file that this connection has stored recently.
-    pub fn own_revision(&self, key: &Key) -> Option<u64> {
-        self.own.lock().unwrap().find(key.as_bytes(), Instant::now()).map(|own| own.revision)
+    /// The revision of a file that this connection has stored recently, if it has this right to it.
+    pub fn own_revision(&self, key: &Key, right: Right) -> Option<u64> {
+        let own = self.own.lock().unwrap();
+        own.find(key.as_bytes(), Instant::now()).filter(|file| file.right >= right).map(|file| file.revision)
     }
 
-    pub fn note_own(&self, key: &Key, meta: Meta, written: WallTime) {
-        let file =
-            OwnFile { key: key.as_bytes().to_vec(), revision: meta.modified, size: meta.size, written };
-        self.own.lock().unwrap().note(file, Instant::now());
+    pub fn note_own(&self, key: &Key, meta: Meta, written: WallTime, right: Right) {
+        let (key, revision, size) = (key.as_bytes().to_vec(), meta.modified, meta.size);
+        self.own.lock().unwrap().note(OwnFile { key, revision, size, written, right }, Instant::now());
     }
 }

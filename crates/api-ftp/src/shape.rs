@@ -5,19 +5,21 @@
 //! whether a JPEG has its end. Half of one is not stored, so that it neither replaces a complete one nor is in
 //! its way when the camera tries again.
 
-use store::Condition;
-
 use crate::error::FtpError;
 
 const BEGINNING: u8 = 0xd8;
 const SCAN: u8 = 0xda;
 const END: u8 = 0xd9;
+/// Enough to distinguish the beginning of a JPEG from that of the thumbnail in it.
+pub const FIRST_BYTES: usize = 4;
 
 /// What has come of a file. A JPEG is a row of segments, each with a marker and its length, up to the first
-/// scan. In the bytes after that, the marker of the end stands for nothing else.
+/// scan. In the bytes after that, the marker of the end stands for nothing else. Anything may follow it.
 #[derive(Debug, Default)]
 pub struct Shape {
     part: Part,
+    /// Up to [`FIRST_BYTES`].
+    pub first_bytes: Vec<u8>,
     /// The beginning of a segment, up to its length.
     segment: Vec<u8>,
     /// Bytes of the segment that are still to come.
@@ -37,6 +39,7 @@ enum Part {
 
 impl Shape {
     pub fn note(&mut self, mut bytes: &[u8]) {
+        self.first_bytes.extend(bytes.iter().take(FIRST_BYTES - self.first_bytes.len()));
         while let Some((first, rest)) = bytes.split_first() {
             match self.part {
                 Part::CompletePicture | Part::Other => return,
@@ -85,24 +88,24 @@ impl Shape {
         self.part == Part::CompletePicture
     }
 
-    /// The condition under which the file is stored, if it would be stored under `wanted`. `is_client_here`:
-    /// the client waits for the answer, or has said goodbye.
-    pub fn judge(&self, wanted: Condition, is_client_here: bool) -> Result<Condition, FtpError> {
-        let is_empty = self.part == Part::Beginning && self.segment.is_empty();
-        let broken_off = |why: &'static str| Err(FtpError::new(426, why));
-        match self.part {
-            Part::CompletePicture => Ok(wanted),
-            Part::Segments | Part::Scans(_) => {
-                broken_off("the picture is truncated (no end marker); nothing was stored")
+    pub fn is_truncated_picture(&self) -> bool {
+        matches!(self.part, Part::Segments | Part::Scans(_))
+    }
+
+    /// An error if the file may be incomplete. `is_client_here`: the client waits for the reply, or has said
+    /// goodbye.
+    pub fn check(&self, is_client_here: bool) -> Result<(), FtpError> {
+        let why = match self.part {
+            _ if self.is_truncated_picture() => {
+                "the picture is truncated (no end marker); nothing was stored"
             }
-            _ if !is_client_here => broken_off(
-                "the client disconnected before the end of the transfer; the file may be incomplete, and \
-                 was not stored",
-            ),
-            _ if is_empty && wanted == Condition::Always => Ok(Condition::Absent),
-            _ if is_empty => broken_off("the file is empty; nothing was stored"),
-            _ => Ok(wanted),
-        }
+            Part::Beginning | Part::Other if !is_client_here => {
+                "the client disconnected before the end of the transfer; the file may be incomplete, and was \
+                 not stored"
+            }
+            _ => return Ok(()),
+        };
+        Err(FtpError::new(426, why))
     }
 }
 
@@ -114,43 +117,40 @@ mod tests {
     const PICTURE: &[u8] =
         b"\xff\xd8\xff\xe1\0\x08\xff\xd8\xff\xd9..\xff\xff\xdb\0\x03.\xff\xda\0\x02.\xff\0..\xff\xd9";
 
-    /// What becomes of a file that comes in chunks of this length.
-    fn judged(file: &[u8], chunks: usize, wanted: Condition, is_client_here: bool) -> Option<Condition> {
+    /// Whether a file that comes in chunks of this length passes.
+    fn passes(file: &[u8], chunks: usize, is_client_here: bool) -> bool {
         let mut shape = Shape::default();
         file.chunks(chunks).for_each(|chunk| shape.note(chunk));
-        shape.judge(wanted, is_client_here).ok()
+        assert_eq!(shape.first_bytes, file[..file.len().min(FIRST_BYTES)]);
+        shape.check(is_client_here).is_ok()
     }
 
     #[test]
     fn half_a_picture_is_not_stored() {
         for chunks in 1..=PICTURE.len() {
             for length in 2..PICTURE.len() {
-                let half = judged(&PICTURE[..length], chunks, Condition::Always, true);
-                assert_eq!(half, None, "{length} bytes by {chunks}");
+                assert!(!passes(&PICTURE[..length], chunks, true), "{length} bytes by {chunks}");
             }
-            assert_eq!(judged(PICTURE, chunks, Condition::Always, true), Some(Condition::Always));
-            let followed = [PICTURE, b"\0\0 a motion photo's video"].concat();
-            assert_eq!(judged(&followed, chunks, Condition::Absent, true), Some(Condition::Absent));
+            assert!(passes(PICTURE, chunks, true));
         }
+    }
+
+    #[test]
+    fn trailer_may_follow_the_end_marker_but_not_replace_it() {
+        for trailer in [&[0; 512][..], b"\xff\xff", b"\0\0\0\x18ftypmp42", &PICTURE[..20]] {
+            for chunks in 1..=PICTURE.len() {
+                assert!(passes(&[PICTURE, trailer].concat(), chunks, false), "{trailer:?} by {chunks}");
+            }
+        }
+        assert!(!passes(&[&PICTURE[..PICTURE.len() - 2], &[0; 512]].concat(), 9, true));
     }
 
     #[test]
     fn departed_client_stores_only_complete_pictures() {
         for (file, is_stored) in [(PICTURE, true), (b"\xff\xfb sound", false), (b"text", false), (b"", false)]
         {
-            assert_eq!(judged(file, 9, Condition::Always, false).is_some(), is_stored, "{file:?}");
+            assert_eq!(passes(file, 9, false), is_stored, "{file:?}");
         }
-        assert_eq!(judged(b"\xff\xfb sound", 1, Condition::Always, true), Some(Condition::Always));
-    }
-
-    #[test]
-    fn an_empty_file_replaces_nothing() {
-        assert_eq!(judged(b"", 1, Condition::Always, true), Some(Condition::Absent));
-        assert_eq!(judged(b"", 1, Condition::Revision(7), true), None);
-        assert_eq!(
-            judged(b"", 1, Condition::Absent, true),
-            None,
-            "the file would be in the way of a complete one"
-        );
+        assert!(passes(b"\xff\xfb sound", 1, true));
     }
 }

@@ -1,151 +1,291 @@
 //! Uploads. A file is stored when its data connection has ended in order, unless the client has aborted it or
 //! its `shape` shows that it is incomplete.
+//!
+//! - A file that the access key may not replace is compared instead. Sending the same bytes again succeeds, as
+//!   cameras do with a test file, or with a picture whose reply was lost.
+//! - Only bytes that came on this connection are continued. Interrupted uploads store nothing, so any other file
+//!   of that name is an older one, and the result would be a mix of both.
 
 use std::time::Duration;
 
-use bytes::BytesMut;
-use store::{About, Access, Condition, Error, Handle, Key, now};
-use tokio::{
-    io::{self, AsyncReadExt as _},
-    net::TcpStream,
-    time::{Instant, sleep, timeout},
+use store::{
+    About, Access, Comparison, Condition, Download, Error, Handle, Head, Key, Uploaded,
+    media_type::is_picture, now,
 };
+use tokio::{
+    net::TcpStream,
+    time::{Instant, sleep},
+};
+use tokio_stream::StreamExt as _;
 
 use crate::{
     control::Control,
     error::FtpError,
+    incoming::Incoming,
+    own::{OWN_FOR_MS, Right},
     paths::Path,
     session::{Session, User},
     shape::Shape,
 };
 
-const CHUNK_BYTES: usize = 64 << 10;
-/// How long the node waits for the next bytes.
-const SILENCE_MAX_MS: u64 = 60_000;
-/// In a second, on average of the time in which the node waits.
-const RATE_MIN_BYTES: u64 = 1 << 10;
-/// How long a client whose file is refused may go on sending. If its connection were closed at once, it might
-/// never read the answer.
-const PARTING_TIMEOUT_MS: u64 = 5_000;
 /// A client that gives up closes the data connection and sends ABOR, or is killed and closes both. The end of
 /// the data can arrive first, so a file that does not show its own end waits this long for the rest.
 const ABORT_GRACE_MS: u64 = 20;
+/// Values are immutable, so continuing a file writes all of it again.
+const CONTINUED_MAX_BYTES: u64 = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// STOR.
     Replace,
-    /// APPE, which can only create a file or fill an empty one.
+    /// APPE.
     Append,
     /// STOU: under a name that the node has chosen.
     Unique,
+    /// STOR or APPE after REST with this offset, which is not 0.
+    Resume(u64),
+}
+
+/// The last JPEG of a connection that was rejected for lack of its end. Small clients send a picture in pieces,
+/// and the later ones must not become a file of their own.
+pub struct Unfinished {
+    key: Key,
+    first_bytes: Vec<u8>,
+    /// `None` once a piece is lost, or the time is up.
+    bytes: Option<Uploaded>,
+    until: Instant,
+}
+
+impl Unfinished {
+    /// Lets the disks reclaim the bytes when they are too old.
+    pub fn expire(&mut self, now: Instant) {
+        if now >= self.until {
+            self.bytes = None;
+        }
+    }
+}
+
+/// What comes before the bytes of the data connection.
+enum Base {
+    Nothing,
+    /// So many bytes of the stored file.
+    Stored(u64),
+    Unfinished(Box<Unfinished>),
 }
 
 /// An upload that is allowed, before any bytes are taken in.
 pub struct Upload {
+    user: User,
     store: Handle,
     key: Key,
-    /// What the access key may replace.
-    allowed: Condition,
-    /// What the command may replace, if the access key may replace anything.
-    meant: Condition,
+    mode: Mode,
+    existing: Option<Head>,
+    base: Base,
+    /// Whether the existing file stays, and is only compared.
+    is_protected: bool,
 }
 
 impl Upload {
     pub async fn prepare(
         session: &Session,
-        user: &User,
+        user: User,
         target: &Path,
         mode: Mode,
+        unfinished: &mut Option<Unfinished>,
     ) -> Result<Upload, FtpError> {
-        let store = session.admit(user).await?;
         let key = target.file().ok_or_else(FtpError::bad_name)?;
-        let own = session.own_revision(&key);
-        let allowed = match own {
-            _ if store.principal().may(Access::Change, key.as_bytes()) => Condition::Always,
-            Some(revision) => Condition::Revision(revision),
-            None => Condition::Absent,
+        // Both come before anything that can fail: a client that then goes on would leave a gap, or add the end
+        // of a new file to the old one.
+        let unfinished = unfinished.as_mut().filter(|last| last.key == key).map(|last| Unfinished {
+            key: key.clone(),
+            first_bytes: last.first_bytes.clone(),
+            bytes: last.bytes.take(),
+            until: last.until,
+        });
+        if mode == Mode::Replace {
+            session.own.lock().unwrap().restrict(key.as_bytes(), Right::Change);
+        }
+
+        let store = session.admit(&user).await?;
+        let existing = store.existing(&key).await?;
+        let revision = existing.as_ref().map(|head| head.meta.modified);
+        let size = existing.as_ref().map_or(0, |head| head.meta.size);
+        let has = |right| session.own_revision(&key, right).is_some_and(|own| Some(own) == revision);
+        let base = match (mode, unfinished) {
+            (Mode::Replace | Mode::Unique, _) => Base::Nothing,
+            (_, Some(unfinished)) if size == 0 => Base::Unfinished(Box::new(unfinished)),
+            (Mode::Append, _) if size == 0 => Base::Nothing,
+            _ if !has(Right::Continue) => return Err(not_continuable(mode)),
+            _ => Base::Stored(kept_bytes(mode, size)?),
         };
-        let meant = match (mode, store.existing(&key).await?) {
-            (_, Some(_)) if allowed == Condition::Absent => return Err(in_the_way()),
-            (Mode::Replace, _) => Condition::Always,
-            (Mode::Append, Some(head)) if head.meta.size > 0 => return Err(FtpError::not_resumable()),
-            (Mode::Append, Some(head)) => Condition::Revision(head.meta.modified),
-            (Mode::Append | Mode::Unique, _) => Condition::Absent,
-        };
-        Ok(Upload { store: store.owning(&key, own), key, allowed, meant })
+        // Filling an empty file destroys nothing, and an empty one must not keep the complete one out.
+        let is_own = has(Right::Change) || size == 0;
+        let is_protected = !is_own && !store.principal().may(Access::Change, key.as_bytes());
+        let store = store.owning(&key, revision.filter(|_| is_own));
+        Ok(Upload { user, store, key, mode, existing, base, is_protected })
     }
 
-    pub async fn store(
+    pub async fn run(
         self,
         session: &Session,
         data: TcpStream,
         control: &mut Control,
+        unfinished: &mut Option<Unfinished>,
     ) -> Result<(), FtpError> {
-        let Upload { store, key, allowed, meant } = self;
-        let mut upload = store.upload(&key, None).await?;
-        let shape = control.abortable(receive(data, &mut upload)).await?;
+        let mut incoming = Incoming::new(data);
+        if let Some(existing) = self.existing.as_ref().filter(|_| self.is_protected) {
+            return control.abortable(self.compare(session, existing, incoming)).await;
+        }
+        let receiving = async {
+            let received = self.receive(&mut incoming).await;
+            if received.as_ref().is_err_and(|error| error.code != 426) {
+                incoming.drain().await;
+            }
+            received
+        };
+        let (upload, shape) = control.abortable(receiving).await?;
+        drop(incoming);
         if !shape.is_complete_picture() {
             sleep(Duration::from_millis(ABORT_GRACE_MS)).await;
         }
-        control.check_not_aborted()?;
-        let condition = match shape.judge(allowed, control.is_client_here())? {
-            Condition::Always => meant,
-            narrower => narrower,
-        };
+        control.check_not_aborted().await?;
+        if let Err(error) = shape.check(control.is_client_here()) {
+            if shape.is_truncated_picture() {
+                let is_kept = self.existing_bytes() == 0
+                    && upload.size() <= CONTINUED_MAX_BYTES
+                    && control.is_client_here();
+                let bytes = if is_kept { upload.finish(None).await.ok() } else { None };
+                let until = Instant::now() + Duration::from_millis(OWN_FOR_MS);
+                *unfinished =
+                    Some(Unfinished { key: self.key, first_bytes: shape.first_bytes, bytes, until });
+            }
+            return Err(error);
+        }
+        let condition = self.condition(upload.size())?;
         let mut uploaded = upload.finish(None).await?;
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
-        control.check_not_aborted()?;
+        control.check_not_aborted().await?;
         let written = now();
-        match store.put(key.clone(), &mut uploaded, condition, About::written(written)).await {
-            Err(Error::ConditionFalse(_)) if condition == Condition::Absent => return Err(in_the_way()),
-            stored => session.note_own(&key, stored?, written),
+        match self.store.put(self.key.clone(), &mut uploaded, condition, About::written(written)).await {
+            Err(Error::ConditionFalse(_)) if condition == Condition::Absent => {
+                return Err(FtpError::new(550, "another client has stored a file of this name meanwhile"));
+            }
+            stored => session.note_own(&self.key, stored?, written, Right::Continue),
         }
+        unfinished.take_if(|last| last.key == self.key);
+        Ok(())
+    }
+
+    fn existing_bytes(&self) -> u64 {
+        self.existing.as_ref().map_or(0, |head| head.meta.size)
+    }
+
+    /// The condition under which a file of this size is stored.
+    fn condition(&self, size: u64) -> Result<Condition, FtpError> {
+        let may_change = self.store.principal().may(Access::Change, self.key.as_bytes());
+        if size == 0 && self.existing_bytes() > 0 {
+            return Err(FtpError::new(
+                550,
+                "there is such a file already, and an empty one does not replace it",
+            ));
+        }
+        if size == 0 && !may_change && is_picture(&String::from_utf8_lossy(self.key.as_bytes()), None) {
+            return Err(FtpError::new(426, "the picture is empty; nothing was stored"));
+        }
+        if self.mode != Mode::Replace && size < self.existing_bytes() {
+            return Err(FtpError::new(
+                554,
+                "the resumed upload ends before the file does; nothing was changed",
+            ));
+        }
+        Ok(match &self.existing {
+            _ if self.mode == Mode::Replace && may_change && size > 0 => Condition::Always,
+            Some(head) => Condition::Revision(head.meta.modified),
+            None => Condition::Absent,
+        })
+    }
+
+    /// Takes in the base, and the data connection up to its orderly end.
+    async fn receive(&self, incoming: &mut Incoming) -> Result<(store::Upload, Shape), FtpError> {
+        let (mut upload, mut shape) = (self.store.upload(&self.key, None).await?, Shape::default());
+        let mut next = incoming.chunk().await?;
+        if let Some(mut base) = self.open_base(next.as_deref().unwrap_or_default()).await? {
+            while let Some(chunk) = base.next().await.transpose()? {
+                shape.note(&chunk);
+                upload.write(chunk).await?;
+            }
+        }
+        while let Some(chunk) = next {
+            shape.note(&chunk);
+            upload.write(chunk).await?;
+            next = incoming.chunk().await?;
+        }
+        Ok((upload, shape))
+    }
+
+    /// `first`: how the new bytes begin.
+    async fn open_base(&self, first: &[u8]) -> Result<Option<Download>, FtpError> {
+        Ok(Some(match &self.base {
+            Base::Nothing => return Ok(None),
+            // If the file has changed since, the condition of the write fails.
+            Base::Stored(length) => {
+                let object = self.store.copy_source(&self.key, &self.key).await?;
+                self.store.download(&object, 0, object.record.value.size().min(*length)).await?
+            }
+            // A client that always uses APPE is starting over.
+            Base::Unfinished(last) if self.mode == Mode::Append && first.starts_with(&last.first_bytes) => {
+                return Ok(None);
+            }
+            Base::Unfinished(last) => {
+                let bytes = last.bytes.as_ref().ok_or_else(|| not_continuable(self.mode))?;
+                self.store.reread(bytes, kept_bytes(self.mode, bytes.size())?).await?
+            }
+        }))
+    }
+
+    async fn compare(
+        &self,
+        session: &Session,
+        existing: &Head,
+        mut incoming: Incoming,
+    ) -> Result<(), FtpError> {
+        let mut comparison = Comparison::with(existing);
+        while let Some(chunk) = incoming.chunk().await? {
+            comparison.update(&chunk);
+            if comparison.is_longer() {
+                incoming.drain().await;
+                break;
+            }
+        }
+        if !comparison.is_equal() {
+            let why = "there is another file of this name, and the role add replaces none; give each file a new \
+                       name, or use an access key with the role write";
+            return Err(FtpError::new(550, why));
+        }
+        // The reply promises that the file is there, and the transfer may have taken minutes.
+        let current = session.admit(&self.user).await?.existing(&self.key).await?;
+        if current.map(|head| head.meta) != Some(existing.meta) {
+            return Err(FtpError::changed());
+        }
+        let written = existing.about.as_ref().map(|about| about.written).unwrap_or_default();
+        session.note_own(&self.key, existing.meta, written, Right::See);
         Ok(())
     }
 }
 
-/// Takes in the data connection up to its orderly end.
-async fn receive(mut data: TcpStream, upload: &mut store::Upload) -> Result<Shape, FtpError> {
-    let (mut shape, mut buffer) = (Shape::default(), BytesMut::new());
-    let (mut waited, mut received) = (Duration::ZERO, 0);
-    loop {
-        buffer.reserve(CHUNK_BYTES);
-        let asked = Instant::now();
-        let read = timeout(Duration::from_millis(SILENCE_MAX_MS), data.read_buf(&mut buffer)).await;
-        waited += asked.elapsed();
-        received += buffer.len() as u64;
-        match read {
-            Ok(Ok(0)) => return Ok(shape),
-            Ok(Ok(_)) if !is_too_slow(received, waited) => shape.note(&buffer),
-            _ => return Err(FtpError::broken()),
-        }
-        if let Err(error) = upload.write(buffer.split().freeze()).await {
-            let mut sink = io::sink();
-            let _ = timeout(Duration::from_millis(PARTING_TIMEOUT_MS), io::copy(&mut data, &mut sink)).await;
-            return Err(error.into());
-        }
+/// How much of a file of this size stays when it is continued.
+fn kept_bytes(mode: Mode, size: u64) -> Result<u64, FtpError> {
+    let kept = if let Mode::Resume(offset) = mode { offset } else { size };
+    if kept > size {
+        return Err(FtpError::new(554, "the file is shorter than the offset of REST"));
     }
-}
-
-fn is_too_slow(received: u64, waited: Duration) -> bool {
-    waited > Duration::from_millis(SILENCE_MAX_MS) && received < waited.as_secs() * RATE_MIN_BYTES
-}
-
-fn in_the_way() -> FtpError {
-    let why = "there is such a file already; neither an access key that only adds files (role add) nor an \
-               empty file replaces it";
-    FtpError::new(550, why)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_client_that_trickles_is_given_up_and_a_slow_one_is_not() {
-        let slow = |received, seconds| is_too_slow(received, Duration::from_secs(seconds));
-        assert!(!slow(0, 59) && !slow(100 << 10, 99));
-        assert!(slow(60, 3_600) && slow(61 << 10, 62));
+    if kept > CONTINUED_MAX_BYTES {
+        return Err(FtpError::new(552, "the file is too large to be continued; send it in one transfer"));
     }
+    Ok(kept)
+}
+
+fn not_continuable(mode: Mode) -> FtpError {
+    let why = "only a file that this connection has just stored can be continued; send all of it with STOR";
+    FtpError::new(if mode == Mode::Append { 550 } else { 554 }, why)
 }

@@ -20,6 +20,7 @@ use crate::{
     error::Result,
     handle::{Handle, Route},
     read::Object,
+    upload::Uploaded,
 };
 
 /// How long a client that cannot retry waits for a permit.
@@ -47,6 +48,12 @@ impl Handle {
         let value = &object.record.value;
         let length = value.size().saturating_sub(offset);
         Ok(Download::new(outgoing(self.node(), value, offset, length).await?, length, None))
+    }
+
+    /// Reads up to `length` bytes from the beginning of an upload that no key refers to.
+    pub async fn reread(&self, uploaded: &Uploaded, length: u64) -> Result<Download> {
+        let length = length.min(uploaded.size());
+        Ok(Download::new(outgoing(self.node(), &uploaded.received.value, 0, length).await?, length, None))
     }
 
     pub(crate) async fn download_permit(&self) -> Result<OwnedSemaphorePermit> {

@@ -111,7 +111,7 @@ impl Handle {
     }
 
     /// Lets a principal that may only add keys replace, copy and delete a value that it has just stored itself,
-    /// while the key still has that revision.
+    /// or an empty one, while the key still has that revision.
     pub fn owning(self, key: &Key, revision: Option<u64>) -> Handle {
         Handle { own: revision.map(|revision| (key.clone(), revision)), ..self }
     }

@@ -15,6 +15,7 @@
 mod access_keys;
 pub mod batch;
 mod buckets;
+mod comparison;
 mod cors;
 mod dir;
 mod download;
@@ -33,6 +34,7 @@ mod view;
 mod write;
 
 pub use access_keys::Keyring;
+pub use comparison::{Comparison, is_same_value};
 pub use cors::{InvalidCors, check_cors};
 pub use dir::{Dir, DirEntry};
 pub use download::Download;

@@ -59,6 +59,10 @@ impl Upload {
 }
 
 impl Uploaded {
+    pub fn size(&self) -> u64 {
+        self.received.size
+    }
+
     /// Not computed [at the leader](Handle::at_leader).
     pub fn md5(&self) -> [u8; 16] {
         self.received.md5.unwrap_or_default()

@@ -4,6 +4,7 @@ A failed step ends the script with a traceback. The access key is in the environ
 CAMERA_SECRET. The pictures are files in this folder.
 
     ftp_camera.py once HOST PORT PICTURE    one picture, with everything around it that cameras do
+    ftp_camera.py active HOST PORT PICTURE  the picture of `once` again, in active mode
     ftp_camera.py break HOST PORT PICTURE   half a picture, after which the network is gone
     ftp_camera.py steady HOST PORT PICTURE  pictures for some seconds; prints the name of each that was stored
 """
@@ -52,6 +53,17 @@ def once(host: str, port: int, picture: Path) -> None:
     camera.quit()
 
 
+def active(host: str, port: int, picture: Path) -> None:
+    """As if the reply to the first attempt had been lost."""
+    camera = connected(host, port)
+    camera.set_pasv(False)
+    camera.voidcmd(f"ALLO {picture.stat().st_size}")
+    with picture.open("rb") as content:
+        camera.storbinary(f"STOR {DAY}/101112.jpg", content)
+    equal(camera.nlst(DAY), ["101112.jpg"])
+    camera.quit()
+
+
 def broken(host: str, port: int, picture: Path) -> None:
     """Both connections are reset, as if the camera had lost its power and the board had noticed."""
     camera = connected(host, port)
@@ -81,7 +93,7 @@ def steady(host: str, port: int, picture: Path) -> None:
 
 def main() -> None:
     mode, host, port, picture = sys.argv[1:]
-    {"once": once, "break": broken, "steady": steady}[mode](host, int(port), Path(picture))
+    {"once": once, "active": active, "break": broken, "steady": steady}[mode](host, int(port), Path(picture))
 
 
 if __name__ == "__main__":

@@ -111,6 +111,24 @@ async fn copy_outlives_its_source() {
 }
 
 #[tokio::test]
+async fn large_download_holds_a_permit() {
+    let (cluster, _) = cluster_with(&["cams/small"]).await;
+    cluster.write(0, "cams/large", &[1; 300_000]).await.unwrap();
+    // Such a client does not wait for a permit.
+    let handle = cluster.admin(0).at_leader(None);
+    let large = retry(async || handle.get(&key("cams/large")).await).await.unwrap();
+    let small = handle.get(&key("cams/small")).await.unwrap();
+    let mut downloads = Vec::new();
+    while let Ok(download) = handle.download(&large, 0, 1).await {
+        downloads.push(download);
+        assert!(downloads.len() <= 24, "downloads are not limited");
+    }
+    handle.download(&small, 0, 1).await.expect("a small value needs no permit");
+    downloads.pop().expect("one download was possible");
+    handle.download(&large, 0, 1).await.expect("the permit is free again");
+}
+
+#[tokio::test]
 async fn list_dir_groups_folders_in_both_directions() {
     let (cluster, at) =
         cluster_with(&["cams/a", "cams/back/1", "cams/front/1", "cams/front/2", "cams/z", "camsx"]).await;

@@ -1,0 +1,92 @@
+//! Logs why clients are rejected: a camera shows its replies to nobody.
+//!
+//! The log grows by a bounded number of lines a minute, and one noisy address does not silence the others.
+
+use std::{net::IpAddr, sync::Mutex, time::Duration};
+
+use tokio::time::Instant;
+
+use crate::error::FtpError;
+
+/// The same rejection is logged once in this time, however often its client tries.
+const PERIOD_MS: u64 = 60_000;
+/// In one period.
+const LINES_MAX: usize = 64;
+const LINES_PER_ADDRESS_MAX: usize = 16;
+const PATH_MAX_CHARS: usize = 200;
+
+#[derive(Default)]
+pub struct Rejections(Mutex<Recent>);
+
+/// Who was rejected, and with which command. What is not known is empty.
+pub struct Context<'a> {
+    pub from: IpAddr,
+    pub access_key: &'a str,
+    pub verb: &'a str,
+    pub path: &'a str,
+}
+
+impl Rejections {
+    pub fn log(&self, context: &Context<'_>, error: &FtpError) {
+        let &Context { from, access_key, verb, path } = context;
+        // Without the path: a camera has a new one for each picture.
+        let kind = format!("{access_key} {verb} {}", error.why);
+        let Some(omitted) = self.0.lock().unwrap().admit(from, kind, Instant::now()) else { return };
+        let path: String = path.chars().take(PATH_MAX_CHARS).flat_map(char::escape_debug).collect();
+        let command = format!("{verb} {path}");
+        log::warn!(
+            access_key, address:% = from, command = command.trim(), reply = error.code, reason:% = error.why, omitted;
+            "an FTP client failed"
+        );
+    }
+}
+
+#[derive(Default)]
+struct Recent {
+    lines: Vec<(IpAddr, String, Instant)>,
+    /// Rejections since the last line.
+    omitted: u64,
+}
+
+impl Recent {
+    /// If this rejection gets a line: how many before it got none.
+    fn admit(&mut self, from: IpAddr, kind: String, now: Instant) -> Option<u64> {
+        self.lines.retain(|(.., at)| now - *at < Duration::from_millis(PERIOD_MS));
+        let own = || self.lines.iter().filter(|(address, ..)| *address == from);
+        let is_full = self.lines.len() >= LINES_MAX || own().count() >= LINES_PER_ADDRESS_MAX;
+        if is_full || own().any(|(_, logged, _)| *logged == kind) {
+            self.omitted += 1;
+            return None;
+        }
+        self.lines.push((from, kind, now));
+        Some(std::mem::take(&mut self.omitted))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn address(last: u8) -> IpAddr {
+        IpAddr::from([127, 0, 0, last])
+    }
+
+    #[test]
+    fn repeated_rejection_is_logged_once_a_period() {
+        let (mut recent, now) = (Recent::default(), Instant::now());
+        let mut admit =
+            |last, ms| recent.admit(address(last), "full".into(), now + Duration::from_millis(ms));
+        assert_eq!([admit(1, 0), admit(2, 0), admit(1, 1), admit(1, 2)], [Some(0), Some(0), None, None]);
+        assert_eq!(admit(1, PERIOD_MS), Some(2));
+    }
+
+    #[test]
+    fn flood_is_bounded_and_leaves_lines_for_others() {
+        let (mut recent, now) = (Recent::default(), Instant::now());
+        let flood =
+            |last| (0..100).filter_map(|kind| recent.admit(address(last), kind.to_string(), now)).count();
+        let lines: Vec<usize> = (1..=9).map(flood).collect();
+        assert_eq!(lines[..2], [LINES_PER_ADDRESS_MAX; 2]);
+        assert_eq!(lines.iter().sum::<usize>(), LINES_MAX);
+    }
+}

@@ -1,0 +1,44 @@
+//! Compares bytes with a stored value by its hash, without reading the value or storing the bytes.
+
+use replica::{
+    Value,
+    state::{Head, HeadValue},
+};
+
+pub struct Comparison {
+    size: u64,
+    hash: [u8; 32],
+    hasher: blake3::Hasher,
+}
+
+impl Comparison {
+    pub fn with(head: &Head) -> Comparison {
+        Comparison { size: head.meta.size, hash: hash(head), hasher: blake3::Hasher::new() }
+    }
+
+    pub fn update(&mut self, bytes: &[u8]) {
+        self.hasher.update(bytes);
+    }
+
+    /// Whether more bytes have come than the value has.
+    pub fn is_longer(&self) -> bool {
+        self.hasher.count() > self.size
+    }
+
+    pub fn is_equal(&self) -> bool {
+        self.hasher.finalize() == self.hash
+    }
+}
+
+pub fn is_same_value(one: &Head, other: &Head) -> bool {
+    hash(one) == hash(other)
+}
+
+fn hash(head: &Head) -> [u8; 32] {
+    match &head.value {
+        HeadValue::Whole(Value::Inline(bytes)) => blake3::hash(bytes).into(),
+        HeadValue::Whole(Value::Blob { hash, .. } | Value::Parts { hash, .. }) | HeadValue::Hash(hash) => {
+            *hash
+        }
+    }
+}
