@@ -39,7 +39,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("xtask", ""),
     ("linearizability", ""),
     ("sim", "raft storage replica linearizability"),
-    ("fuzz", "raft storage replica proto discovery trust client config node store api-http"),
+    ("fuzz", "raft storage replica proto discovery trust client config node store api-http api-ftp"),
     ("e2e", "proto discovery trust dial client linearizability"),
 ];
 

@@ -9,8 +9,8 @@
 //! - data from peers: [`peer_message`], [`snapshot_page`], [`discovery_record`], and after the parsers
 //!   [`any_message`];
 //! - data from anybody who can reach a node, or who is reached instead of one: [`tls_bytes`],
-//!   [`certificate`], [`certificate_request`], [`admission`], and over HTTP [`http_head`], [`http_form`],
-//!   [`http_chunks`];
+//!   [`certificate`], [`certificate_request`], [`admission`], [`ftp_commands`], and over HTTP [`http_head`],
+//!   [`http_form`], [`http_chunks`];
 //! - data from clients and operators: [`client_request`], [`config_file`], [`token_text`].
 //!
 //! An attacker who can write to a disk can also correct its checksums. The targets therefore correct
@@ -29,16 +29,16 @@ mod targets;
 
 pub use targets::{
     admission, anchor_slots, any_message, blob_name, certificate, certificate_request, client_request,
-    command, config_file, credentials_file, discovery_record, formation_record, http_chunks, http_form,
-    http_head, log_files, login_file, peer_message, snapshot_page, state_records, tls_bytes, token_text,
-    trust_records,
+    command, config_file, credentials_file, discovery_record, formation_record, ftp_commands, http_chunks,
+    http_form, http_head, log_files, login_file, peer_message, snapshot_page, state_records, tls_bytes,
+    token_text, trust_records,
 };
 
 /// A function that accepts any bytes and returns.
 pub type Target = fn(&[u8]);
 
 /// The name of each target, as used for programs and folders.
-pub const TARGETS: [(&str, Target); 23] = [
+pub const TARGETS: [(&str, Target); 24] = [
     ("admission", admission),
     ("anchor_slots", anchor_slots),
     ("any_message", any_message),
@@ -50,6 +50,7 @@ pub const TARGETS: [(&str, Target); 23] = [
     ("config_file", config_file),
     ("discovery_record", discovery_record),
     ("formation_record", formation_record),
+    ("ftp_commands", ftp_commands),
     ("http_form", http_form),
     ("http_head", http_head),
     ("http_chunks", http_chunks),

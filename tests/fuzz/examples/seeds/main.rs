@@ -32,6 +32,7 @@ fn main() {
     certificates::credential_files();
     certificates::trusts();
     texts::http();
+    texts::ftp();
 }
 
 fn put(target: &str, name: &str, bytes: &[u8]) {

@@ -1,4 +1,4 @@
-//! Configuration files, and what HTTP clients send.
+//! Configuration files, and what HTTP and FTP clients send.
 
 use super::{prefixed, put};
 
@@ -70,4 +70,18 @@ pub fn http() {
         ("file", "/cams/ä\ncontent-encoding: aws-chunked, gzip\nx-amz-meta-note: schön".to_owned()),
     ];
     heads.iter().for_each(|(name, head)| put("http_head", name, head.as_bytes()));
+}
+
+pub fn ftp() {
+    let dialogues: [(&str, &[u8]); 6] = [
+        ("camera", b"USER id\r\nPASS secret\r\nTYPE I\r\nALLO 9\r\nPASV\r\nSTOR a.tmp\r\nRNFR a.tmp\r\nRNTO a.jpg\r\nQUIT\r\n"),
+        ("active", b"PORT 127,0,0,1,200,1\r\nEPRT |2|::1|2000|\r\nEPSV 1\r\nREST 5\r\nAPPE a\r\n"),
+        ("listing", b"FEAT\r\nOPTS MLST type;size;\r\nOPTS UTF8 ON\r\nLIST -la -- a\r\nMLSD\r\n"),
+        ("abort", b"\xff\xf4\xff\xf2ABOR\r\n\xff\xfd\x03NOOP\n\xff\xf4"),
+        ("untidy", b"\r\n\0 cwd caf\xe9\0\n\rSTOR\r\n\r\n"),
+        ("long", b"RNFR \x01\x01\x01\x01\x01\r\nDELE \x01\x01\x01\x01\r\n"),
+    ];
+    for (name, dialogue) in dialogues {
+        put("ftp_commands", name, &[&prefixed(&[0, 6, 2]), dialogue].concat());
+    }
 }
