@@ -5,12 +5,14 @@
 //! - A picture that was cut short shows what is there, if that is at least a row.
 //!
 //! The decoders are those of the project image-rs. They do not promise that hostile pictures never make them
-//! panic, so call this where a panic does no harm, with limits on memory and time.
+//! panic, so call [`thumbnail`] where a panic does no harm, with limits on memory and time. [`exif`] uses none of them.
 
 mod canvas;
 mod encoder;
+pub mod exif;
 mod formats;
 pub mod orientation;
+mod segments;
 
 use thiserror::Error;
 

@@ -3,11 +3,6 @@
 
 use crate::canvas::Bitmap;
 
-/// As EXIF numbers it.
-const TAG: u16 = 0x0112;
-const TYPE_SHORT: u16 = 3;
-const ENTRY_BYTES: usize = 12;
-
 /// What to do to a picture, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Orientation {
@@ -30,29 +25,7 @@ impl Orientation {
 /// The orientation in EXIF data, which begins with a TIFF header. Whatever cannot be read changes
 /// nothing.
 pub fn of(exif: &[u8]) -> Orientation {
-    Orientation::numbered(number(exif).unwrap_or(1))
-}
-
-fn number(exif: &[u8]) -> Option<u16> {
-    // WebP may have the name that JPEG puts before the data.
-    let exif = exif.strip_prefix(b"Exif\0\0").unwrap_or(exif);
-    let is_little = match exif.get(..4)? {
-        b"II*\0" => true,
-        b"MM\0*" => false,
-        _ => return None,
-    };
-    let short = |at: usize| {
-        let bytes = exif.get(at..)?.first_chunk()?;
-        Some(if is_little { u16::from_le_bytes(*bytes) } else { u16::from_be_bytes(*bytes) })
-    };
-    let first = *exif.get(4..)?.first_chunk()?;
-    let directory = if is_little { u32::from_le_bytes(first) } else { u32::from_be_bytes(first) } as usize;
-    let entries = usize::from(short(directory)?);
-    let entry = (0..entries)
-        .map(|position| directory + 2 + position * ENTRY_BYTES)
-        .take_while(|at| at + ENTRY_BYTES <= exif.len())
-        .find(|at| short(*at) == Some(TAG))?;
-    (short(entry + 2)? == TYPE_SHORT).then(|| short(entry + 8))?
+    Orientation::numbered(crate::exif::orientation(exif).unwrap_or(1))
 }
 
 /// Turns a thumbnail as its camera was held.

@@ -8,6 +8,7 @@ use super::Drawn;
 use crate::{
     Error, admit,
     canvas::{Canvas, SIDE_MAX},
+    segments::{self, HUFFMAN_TABLES, SCAN},
 };
 
 /// At an eighth of its size, a picture takes a tenth of a byte for each of its pixels.
@@ -17,9 +18,16 @@ const PROGRESSIVE_PIXELS_MAX: u64 = 16_000_000;
 
 /// Some cameras leave out the marker at the end.
 const END: [u8; 2] = [0xFF, 0xD9];
+/// MJPEG frames omit their Huffman tables. The decoder assumes the standard ones only after this segment, which
+/// many USB cameras do not write.
+const MJPEG: &[u8] = b"\xFF\xE0\0\x07AVI1\0";
 
 pub fn draw(picture: &[u8]) -> Drawn {
-    let mut decoder = Decoder::new(picture.chain(&END[..]));
+    let (start, rest) = without_trailer(picture).split_at(2);
+    let mut headers = segments::of(picture).take_while(|segment| segment.marker != SCAN);
+    let has_tables = headers.any(|segment| segment.marker == HUFFMAN_TABLES);
+    let mjpeg = if has_tables { &[] } else { MJPEG };
+    let mut decoder = Decoder::new(start.chain(mjpeg).chain(rest).chain(&END[..]));
     decoder.read_info().map_err(classify)?;
     let info = decoder.info().ok_or(Error::Damaged)?;
     let is_progressive = info.coding_process == CodingProcess::DctProgressive;
@@ -44,6 +52,15 @@ pub fn draw(picture: &[u8]) -> Drawn {
         canvas.add(y, row.chunks_exact(samples).map(pixel));
     }
     Ok((canvas.finish(), exif))
+}
+
+/// The file up to the end of its last scan. Panoramas of phones have other data in place of the end marker.
+fn without_trailer(picture: &[u8]) -> &[u8] {
+    // A scan header has two bytes for each component and four more. A trailer rarely gets that right.
+    let is_scan_header =
+        |body: &[u8]| body.first().is_some_and(|count| body.len() == 2 * usize::from(*count) + 4);
+    let scans = segments::of(picture).filter(|segment| segment.marker == SCAN);
+    scans.take_while(|scan| is_scan_header(scan.body)).last().map_or(picture, |scan| &picture[..scan.end])
 }
 
 fn classify(error: JpegError) -> Error {

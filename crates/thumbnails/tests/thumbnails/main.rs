@@ -1,5 +1,6 @@
 //! Pictures in, thumbnails out.
 
+mod exif;
 mod hostile;
 mod painter;
 mod pictures;

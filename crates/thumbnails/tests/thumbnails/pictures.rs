@@ -50,6 +50,40 @@ fn jpegs_of_other_programs_are_read() {
     }
 }
 
+#[test]
+fn mjpeg_frames_need_no_huffman_tables() {
+    let picture = Picture::of_size(640, 480);
+    let mut frame = picture.jpeg();
+    let find = |marker: u8| frame.windows(2).position(|pair| pair == [0xFF, marker]).unwrap();
+    // The tables lie directly before the scan.
+    let tables = find(0xC4)..find(0xDA);
+    frame.drain(tables);
+    assert_eq!(thumbnail(&frame).unwrap(), thumbnail(&picture.jpeg()).unwrap());
+}
+
+#[test]
+fn trailers_of_jpegs_are_ignored() {
+    let baseline = Picture::of_size(64, 48).jpeg();
+    let other = Picture::of_size(16, 16).jpeg();
+    for file in
+        [&baseline[..], include_bytes!("samples/progressive.jpg"), include_bytes!("samples/restarts.jpg")]
+    {
+        let expected = thumbnail(file).unwrap();
+        let markers =
+            (0..=255).map(|marker| vec![0, 0xFF, marker, 0, 9, 7, 7, 7, 7, 7, 7, 7, 0xFF, marker, 1]);
+        for trailer in markers.chain([other.clone(), b"\xFF\xFF\0".to_vec()]) {
+            for kept in [file.len(), file.len() - 2] {
+                let found = thumbnail(&[&file[..kept], &trailer].concat());
+                assert!(
+                    found.as_ref() == Ok(&expected),
+                    "{:?} after {kept} bytes: {trailer:x?}",
+                    found.err()
+                );
+            }
+        }
+    }
+}
+
 fn lossy() -> EncoderParams {
     let mut params = EncoderParams::default();
     params.use_lossy = true;

@@ -1,0 +1,109 @@
+//! The few EXIF tags that we read. No input makes this panic, and the work is linear in its length.
+
+use time::{Date, PrimitiveDateTime, Time};
+
+use crate::segments::{self, APP1, SCAN};
+
+/// How much of a file [`taken`] reads. Cameras write the time within the first few KiB.
+pub const BEGINNING_BYTES: usize = 64 << 10;
+
+/// Precedes the TIFF header in JPEG and HEIF, and sometimes in WebP.
+const NAME: &[u8] = b"Exif\0\0";
+const ENTRY_BYTES: usize = 12;
+const ORIENTATION: u16 = 0x0112;
+const EXIF_DIRECTORY: u16 = 0x8769;
+/// `DateTimeOriginal` and `DateTimeDigitized`. The plain `DateTime` is that of the last edit.
+const TIMES: [u16; 2] = [0x9003, 0x9004];
+const TYPE_ASCII: u16 = 2;
+const TYPE_SHORT: u16 = 3;
+
+/// When a picture was taken, by the camera's clock and in its time zone. Reads JPEG, PNG, HEIF, AVIF and TIFF,
+/// which most raw formats are based on.
+pub fn taken(beginning: &[u8]) -> Option<PrimitiveDateTime> {
+    let tiff = finder(beginning)?(&beginning[..beginning.len().min(BEGINNING_BYTES)])?;
+    let directory = tiff.long(tiff.entry(tiff.long(4)?, EXIF_DIRECTORY)?.1)?;
+    TIMES.into_iter().find_map(|tag| {
+        let (_, value) = tiff.entry(directory, tag).filter(|(kind, _)| *kind == TYPE_ASCII)?;
+        parse_time(tiff.data.get(tiff.long(value)?..)?)
+    })
+}
+
+/// Whether [`taken`] reads files that begin with these bytes. Twelve are enough.
+pub fn is_supported(beginning: &[u8]) -> bool {
+    finder(beginning).is_some()
+}
+
+pub(crate) fn orientation(exif: &[u8]) -> Option<u16> {
+    let tiff = Tiff::new(exif.strip_prefix(NAME).unwrap_or(exif))?;
+    let (_, value) = tiff.entry(tiff.long(4)?, ORIENTATION).filter(|(kind, _)| *kind == TYPE_SHORT)?;
+    tiff.short(value)
+}
+
+type Finder = fn(&[u8]) -> Option<Tiff<'_>>;
+
+fn finder(beginning: &[u8]) -> Option<Finder> {
+    const HEIF_BRANDS: [&[u8]; 4] = [b"heic", b"heix", b"mif1", b"avif"];
+    match beginning {
+        [0xFF, 0xD8, 0xFF, ..] => Some(in_jpeg),
+        [0x89, b'P', b'N', b'G', ..] => Some(|file| after(file, b"eXIf")),
+        [b'I', b'I', b'*', 0, ..] | [b'M', b'M', 0, b'*', ..] => Some(|file| Tiff::new(file)),
+        [_, _, _, _, b'f', b't', b'y', b'p', brand @ ..] if HEIF_BRANDS.contains(&brand.get(..4)?) => {
+            Some(|file| after(file, NAME))
+        }
+        _ => None,
+    }
+}
+
+fn in_jpeg(file: &[u8]) -> Option<Tiff<'_>> {
+    let headers = segments::of(file).take_while(|segment| segment.marker != SCAN);
+    let mut candidates = headers.filter(|segment| segment.marker == APP1);
+    candidates.find_map(|segment| Tiff::new(segment.body.strip_prefix(NAME)?))
+}
+
+/// The first TIFF header that follows this label.
+fn after<'a>(file: &'a [u8], label: &[u8]) -> Option<Tiff<'a>> {
+    (0..file.len()).find_map(|at| Tiff::new(file[at..].strip_prefix(label)?))
+}
+
+/// `2026:12:20 09:38:12`. Some cameras use other separators.
+fn parse_time(text: &[u8]) -> Option<PrimitiveDateTime> {
+    let two = |at: usize| str::from_utf8(text.get(at..at + 2)?).ok()?.parse::<u8>().ok();
+    let year = i32::from(two(0)?) * 100 + i32::from(two(2)?);
+    let date = Date::from_calendar_date(year, two(5)?.try_into().ok()?, two(8)?).ok()?;
+    Some(date.with_time(Time::from_hms(two(11)?, two(14)?, two(17)?).ok()?))
+}
+
+struct Tiff<'a> {
+    data: &'a [u8],
+    is_little: bool,
+}
+
+impl Tiff<'_> {
+    fn new(data: &[u8]) -> Option<Tiff<'_>> {
+        let is_little = match data.get(..4)? {
+            b"II*\0" => true,
+            b"MM\0*" => false,
+            _ => return None,
+        };
+        Some(Tiff { data, is_little })
+    }
+
+    fn short(&self, at: usize) -> Option<u16> {
+        let bytes = *self.data.get(at..)?.first_chunk()?;
+        Some(if self.is_little { u16::from_le_bytes(bytes) } else { u16::from_be_bytes(bytes) })
+    }
+
+    fn long(&self, at: usize) -> Option<usize> {
+        let bytes = *self.data.get(at..)?.first_chunk()?;
+        Some(if self.is_little { u32::from_le_bytes(bytes) } else { u32::from_be_bytes(bytes) } as usize)
+    }
+
+    /// The type of a tag in the directory at this offset, and the offset of its value field.
+    fn entry(&self, directory: usize, tag: u16) -> Option<(u16, usize)> {
+        let entry = (0..usize::from(self.short(directory)?))
+            .map(|position| directory + 2 + position * ENTRY_BYTES)
+            .take_while(|at| at + ENTRY_BYTES <= self.data.len())
+            .find(|at| self.short(*at) == Some(tag))?;
+        Some((self.short(entry + 2)?, entry + 8))
+    }
+}

@@ -1,0 +1,49 @@
+//! The segments of a JPEG file, without decoding them. Any bytes are accepted.
+
+pub const HUFFMAN_TABLES: u8 = 0xC4;
+pub const SCAN: u8 = 0xDA;
+pub const APP1: u8 = 0xE1;
+const FIRST_RESTART: u8 = 0xD0;
+
+pub struct Segment<'a> {
+    pub marker: u8,
+    /// Shorter than declared if the file ends early. For a scan, only its header.
+    pub body: &'a [u8],
+    /// The offset after the segment; for a scan, after its entropy-coded data.
+    pub end: usize,
+}
+
+/// The segments after the start marker, up to the first marker that has no length, such as the end marker.
+pub fn of(file: &[u8]) -> impl Iterator<Item = Segment<'_>> {
+    let mut at = 2;
+    std::iter::from_fn(move || {
+        // As decoders do, this skips stray bytes between segments.
+        let is_marker = |pair: &[u8]| pair[0] == 0xFF && !matches!(pair[1], 0x00 | 0xFF);
+        at += file.get(at..)?.windows(2).position(is_marker)?;
+        let &[_, marker, high, low] = file[at..].first_chunk()?;
+        let length = usize::from(u16::from_be_bytes([high, low]));
+        if matches!(marker, 0x00..=0xBF | 0xD0..=0xD9) || length < 2 {
+            return None;
+        }
+        let end = file.len().min(at + 2 + length);
+        let body = &file[at + 4..end];
+        at = if marker == SCAN { end + coded_bytes(&file[end..]) } else { end };
+        Some(Segment { marker, body, end: at })
+    })
+}
+
+/// The length of the entropy-coded data at the start of `rest`. It includes restart markers while they count up.
+fn coded_bytes(rest: &[u8]) -> usize {
+    let (mut at, mut restarts) = (0, 0);
+    while let Some(before) = rest[at..].iter().position(|byte| *byte == 0xFF) {
+        at += before;
+        let fill = rest[at..].iter().take_while(|byte| **byte == 0xFF).count();
+        match rest.get(at + fill) {
+            Some(0x00) if fill == 1 => {}
+            Some(marker) if *marker == FIRST_RESTART + restarts => restarts = (restarts + 1) % 8,
+            _ => return at,
+        }
+        at += fill + 1;
+    }
+    rest.len()
+}
