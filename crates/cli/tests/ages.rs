@@ -48,6 +48,25 @@ fn keys_are_listed_and_deleted_by_their_age() {
 }
 
 #[test]
+fn unsynchronized_clock_lists_but_deletes_only_if_trusted() {
+    let (user, node) = (User::new("ages-uncertain"), Fake::start());
+    ten_days(&node);
+    node.state.clock.lock().unwrap().as_mut().unwrap().certain = false;
+    node.state.written.lock().unwrap().values_mut().for_each(|written| written.certain = false);
+    assert_eq!(run(&user, &node, &["list", "--newer-than", "2d"], 0).0, "cams/0\ncams/1\n");
+    let (stdout, _) = run(&user, &node, &["list", "--newer-than", "1d", "-o", "json"], 0);
+    assert_eq!(serde_json::from_str::<Value>(&stdout).unwrap().get("time"), None);
+
+    let delete = ["delete", "--prefix", "cams/", "--yes", "--older-than", "7d", "--trust-clock"];
+    let (_, stderr) = run(&user, &node, &delete[..6], 0);
+    assert!(stderr.contains("3 keys were left out") && stderr.contains("--trust-clock"), "{stderr}");
+    run(&user, &node, &[&delete[..4], &delete[6..]].concat(), 2);
+    assert_eq!(node.state.data.lock().unwrap().len(), 11);
+    run(&user, &node, &delete, 0);
+    assert_eq!(node.state.data.lock().unwrap().len(), 8, "the key of 1970 has no age, and stays");
+}
+
+#[test]
 fn age_filter_needs_timestamps() {
     let (user, node) = (User::new("ages-old"), Fake::start());
     ten_days(&node);

@@ -139,8 +139,17 @@ impl Client {
         value: impl Into<Bytes>,
         condition: Option<Condition>,
     ) -> Result<Written, Error> {
+        self.set_file(key, value.into(), condition, None).await
+    }
+
+    pub(crate) async fn set_file(
+        &self,
+        key: &[u8],
+        value: Bytes,
+        condition: Option<Condition>,
+        mtime_ns: Option<i64>,
+    ) -> Result<Written, Error> {
         check_key(key)?;
-        let value = value.into();
         if value.len() > INLINE_VALUE_BYTES {
             return Err(rejected(
                 Reason::ValueSize,
@@ -151,6 +160,7 @@ impl Client {
             key: Bytes::copy_from_slice(key),
             value,
             condition: Condition::to_wire(condition),
+            mtime_ns,
             ..Default::default()
         };
         self.write(|session| Call::Set(v1::SetRequest { session, ..request.clone() }), was_set).await
@@ -158,10 +168,15 @@ impl Client {
 
     /// Reads a key; None if there is no such key.
     pub async fn get(&self, key: &[u8]) -> Result<Option<Value>, Error> {
-        self.get_within(key, self.options.timeout).await
+        Ok(self.get_within(key, self.options.timeout).await?.map(|(value, _)| value))
     }
 
-    pub(crate) async fn get_within(&self, key: &[u8], time: Duration) -> Result<Option<Value>, Error> {
+    /// Also returns the modification time that was stored with the value.
+    pub(crate) async fn get_within(
+        &self,
+        key: &[u8],
+        time: Duration,
+    ) -> Result<Option<(Value, Option<i64>)>, Error> {
         check_key(key)?;
         let request = v1::GetRequest { key: Bytes::copy_from_slice(key) };
         let mut retry = Retry::new(&self.pool, time);
@@ -272,20 +287,20 @@ fn deleted(answer: Answer) -> Result<Deleted, Fault> {
     }
 }
 
-fn value(answer: Answer) -> Result<Option<Value>, Fault> {
+fn value(answer: Answer) -> Result<Option<(Value, Option<i64>)>, Fault> {
     let Answer::Get(response) = answer else {
         return Err(Fault::not_understood("another kind than the call"));
     };
     let Some(meta) = response.meta.map(Meta::from_wire).transpose()? else { return Ok(None) };
     if meta.hash.is_some() {
-        return Ok(Some(Value::Large(meta)));
+        return Ok(Some((Value::Large(meta), response.mtime_ns)));
     }
     if meta.size != response.value.len() as u64 {
         return Err(Fault::not_understood("a value of another size than it says"));
     }
     // Answers that arrive together share their memory. Copying lets the caller keep one value without keeping
     // them all.
-    Ok(Some(Value::Inline(meta, Bytes::copy_from_slice(&response.value))))
+    Ok(Some((Value::Inline(meta, Bytes::copy_from_slice(&response.value)), response.mtime_ns)))
 }
 
 /// Refuses a key that no node would accept, without asking the cluster.

@@ -1,8 +1,13 @@
 //! What is known of a key besides its value, and conditions on it.
 
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
 use proto::v1;
 
 use crate::fault::Fault;
+
+/// 2025-01-01. A clock that nobody has set yet shows an earlier time.
+const FIRST_PLAUSIBLE_MS: u64 = 1_735_689_600_000;
 
 /// A key's revisions, size and hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +64,24 @@ impl WallTime {
     pub fn certain_ms(&self) -> Option<u64> {
         self.is_certain.then_some(self.ms)
     }
+
+    /// The time, unless the clock was evidently never set. Good enough to show, but not to delete by.
+    pub fn plausible_ms(&self) -> Option<u64> {
+        (self.is_certain || self.ms >= FIRST_PLAUSIBLE_MS).then_some(self.ms)
+    }
+}
+
+/// Nanoseconds since 1970; `None` if they do not fit, as after the year 2262.
+pub(crate) fn mtime_to_wire(time: SystemTime) -> Option<i64> {
+    match time.duration_since(UNIX_EPOCH) {
+        Ok(after) => after.as_nanos().try_into().ok(),
+        Err(before) => i64::try_from(before.duration().as_nanos()).ok().map(|ns| -ns),
+    }
+}
+
+pub(crate) fn mtime_from_wire(ns: i64) -> SystemTime {
+    let distance = Duration::from_nanos(ns.unsigned_abs());
+    if ns < 0 { UNIX_EPOCH - distance } else { UNIX_EPOCH + distance }
 }
 
 pub(crate) fn hash_from_wire(hash: &[u8]) -> Result<[u8; 32], Fault> {

@@ -48,6 +48,15 @@ impl About {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
+    /// Replaces or removes a header. A value that would exceed [`HEADERS_MAX_BYTES`] is left out.
+    pub fn set_header(&mut self, name: &str, value: Option<String>) {
+        self.headers.retain(|(known, _)| known != name);
+        let bytes: usize = self.headers.iter().map(|(name, value)| name.len() + value.len()).sum();
+        if let Some(value) = value.filter(|value| bytes + name.len() + value.len() <= HEADERS_MAX_BYTES) {
+            self.headers.push((name.to_owned(), value));
+        }
+    }
+
     /// Length of the headers in a command, which precedes each text by its length.
     pub(crate) fn headers_bytes(&self) -> usize {
         self.headers.iter().map(|(name, value)| name.len() + value.len() + 4).sum()

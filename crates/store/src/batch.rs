@@ -1,25 +1,29 @@
 //! The commands of small writes, for gRPC's batched calls, which hand them to the engine themselves.
 
+use node::Node;
 use replica::{
     About, Command, Condition, Key, Operation, Stamp, Value, WallTime,
     state::{Meta, Outcome},
 };
 
 use crate::{
+    dates::{with_exif_time, with_mtime},
     error::{Result, done},
     write::put_operation,
 };
 
 /// `written`: the time of the write, if all members keep such times.
 pub fn set(
+    node: &Node,
     key: Key,
     value: Vec<u8>,
     condition: Condition,
     session: Option<Stamp>,
     written: Option<WallTime>,
+    mtime_ns: Option<i64>,
 ) -> Command {
-    let operation =
-        put_operation(key, Value::Inline(value), condition, written.map(About::written), None, false);
+    let about = written.map(|at| with_exif_time(node, with_mtime(About::written(at), mtime_ns), &value));
+    let operation = put_operation(key, Value::Inline(value), condition, about, None, false);
     Command { session, operation }
 }
 

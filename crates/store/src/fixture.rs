@@ -71,3 +71,17 @@ pub fn access_key(role: AccessRole, prefix: &str) -> AccessKey {
         made: WallTime::default(),
     }
 }
+
+/// A file of `size` bytes that begins as a JPEG with this EXIF time, `2025:07:13 10:15:42`.
+pub fn photograph(time: &str, size: usize) -> Vec<u8> {
+    let mut file = [
+        &b"\xff\xd8\xff\xe1\0\x48Exif\0\0MM\0*\0\0\0\x08"[..],
+        // Two directories of one entry: the offset of the second, and the offset of the time.
+        b"\0\x01\x87\x69\0\x04\0\0\0\x01\0\0\0\x1a\0\0\0\0",
+        b"\0\x01\x90\x03\0\x02\0\0\0\x14\0\0\0\x2c\0\0\0\0",
+        time.as_bytes(),
+    ]
+    .concat();
+    file.resize(size, 0);
+    file
+}

@@ -17,6 +17,7 @@ pub mod batch;
 mod buckets;
 mod comparison;
 mod cors;
+pub mod dates;
 mod dir;
 mod download;
 mod error;

@@ -6,19 +6,25 @@ use node::{
     retention::Limit,
 };
 use replica::Key;
+use time::PrimitiveDateTime;
 
 use crate::{
+    dates::ExifReader,
     error::Result,
     handle::{Handle, Route},
     principal::Access,
 };
 
 /// A value that is arriving. Memory use does not grow with its size.
-pub struct Upload(pub(crate) Intake);
+pub struct Upload {
+    intake: Intake,
+    exif: ExifReader,
+}
 
 /// A value that has arrived. A quorum holds it if it is large.
 pub struct Uploaded {
     pub(crate) received: Received,
+    pub(crate) exif_time: Option<PrimitiveDateTime>,
     is_counted: bool,
 }
 
@@ -28,7 +34,7 @@ impl Handle {
         self.principal().check(Access::Add, key.as_bytes())?;
         self.check_leader()?;
         let limit = Limit::of(self.node(), key.as_bytes(), size).await?;
-        Ok(Upload(match self.route {
+        Ok(Upload::new(match self.route {
             Route::Relayed => Intake::new(self.node(), limit),
             Route::Direct(_) => Intake::at_leader(self.node(), limit)?,
         }))
@@ -42,19 +48,25 @@ impl Handle {
 }
 
 impl Upload {
+    pub(crate) fn new(intake: Intake) -> Upload {
+        Upload { intake, exif: ExifReader::new() }
+    }
+
     /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
-        Ok(self.0.write(bytes).await?)
+        self.exif.write(&bytes);
+        Ok(self.intake.write(bytes).await?)
     }
 
     /// The number of bytes so far.
     pub fn size(&self) -> u64 {
-        self.0.size()
+        self.intake.size()
     }
 
     /// `hash`: the BLAKE3 hash that the bytes must have. Required [at the leader](Handle::at_leader).
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<Uploaded> {
-        Ok(Uploaded { received: self.0.finish_with(hash).await?, is_counted: false })
+        let exif_time = self.exif.finish();
+        Ok(Uploaded { received: self.intake.finish_with(hash).await?, exif_time, is_counted: false })
     }
 }
 

@@ -14,6 +14,7 @@ use replica::{
 };
 
 use crate::{
+    dates::{EXIF_TIME, exif_header, with_exif_time, with_mtime},
     error::{Error, Result, done, stored},
     handle::Handle,
     principal::Access,
@@ -24,12 +25,25 @@ use crate::{
 impl Handle {
     /// Stores a value that is small enough for the log.
     pub async fn set(&self, key: Key, value: Vec<u8>, condition: Condition) -> Result<Meta> {
+        self.set_file(key, value, condition, None).await
+    }
+
+    /// As [`Handle::set`], with the modification time of a file in nanoseconds since 1970.
+    pub async fn set_file(
+        &self,
+        key: Key,
+        value: Vec<u8>,
+        condition: Condition,
+        mtime_ns: Option<i64>,
+    ) -> Result<Meta> {
         self.check_put(&key, condition)?;
-        let operation = self.put_operation(key, Value::Inline(value), condition, About::written(now()), None);
+        let about = with_exif_time(self.node(), with_mtime(About::written(now()), mtime_ns), &value);
+        let operation = self.put_operation(key, Value::Inline(value), condition, about, None);
         stored(self.commit(operation, None).await?)
     }
 
-    /// Stores an uploaded value, and sets the ETag in `about`. After a false condition, the value can be put again.
+    /// Stores an uploaded value, and sets the ETag and the EXIF time in `about`. After a false condition, the value
+    /// can be put again.
     pub async fn put(
         &self,
         key: Key,
@@ -39,7 +53,8 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
         let received = &mut uploaded.received;
-        let about = About { etag: received.etag(), ..about };
+        let mut about = About { etag: received.etag(), ..about };
+        about.set_header(EXIF_TIME, exif_header(self.node(), uploaded.exif_time));
         let operation = self.put_operation(key, received.value.clone(), condition, about, None);
         let outcome = self.commit(operation, received.blob.as_mut()).await?;
         if let Outcome::Done(_) | Outcome::ConditionFalse(_) = outcome {
@@ -76,9 +91,20 @@ impl Handle {
     /// In a bucket, the entry names the source and is void if that has changed when it is applied. Elsewhere it
     /// names the value, and a quorum confirms first that it still holds the blob. Either way no collection can
     /// come between.
-    pub async fn copy(&self, source: &Object, to: Key, condition: Condition, about: About) -> Result<Meta> {
+    pub async fn copy(
+        &self,
+        source: &Object,
+        to: Key,
+        condition: Condition,
+        mut about: About,
+    ) -> Result<Meta> {
         self.check_put(&to, condition)?;
         let Object { key: from, record, .. } = source;
+        // It follows from the bytes, so it stays when a client replaces the headers.
+        about.set_header(
+            EXIF_TIME,
+            record.about.as_ref().and_then(|old| old.header(EXIF_TIME)).map(Into::into),
+        );
         Limit::check_copy(self.node(), to.as_bytes(), record.value.size()).await?;
         let key = to.clone();
         let is_in_bucket = self.principal().is_limited_to_buckets()

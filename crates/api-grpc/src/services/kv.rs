@@ -13,7 +13,7 @@ use node::{
     stream::{ResponseStream, Source, response_stream},
 };
 use proto::v1::{self as wire, Reason, kv_server};
-use store::{About, Access, Download, Handle, Meta, Store, now, optional};
+use store::{About, Access, Download, Handle, Meta, Store, dates, now, optional};
 use tokio::sync::Semaphore;
 use tokio_stream::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
@@ -49,8 +49,10 @@ impl kv_server::Kv for KvService {
 
     async fn set(&self, request: Request<wire::SetRequest>) -> Result<Response<wire::SetResponse>, Status> {
         let store = self.handle(&request);
+        let mtime_ns = request.get_ref().mtime_ns;
         let (Put { key, condition, session }, value) = messages::set(request.into_inner())?;
-        let (result, meta) = messages::written(store.at_leader(session).set(key, value, condition).await)?;
+        let (result, meta) =
+            messages::written(store.at_leader(session).set_file(key, value, condition, mtime_ns).await)?;
         Ok(Response::new(wire::SetResponse { result, meta }))
     }
 
@@ -197,8 +199,8 @@ async fn receive(store: Handle, mut parts: Parts) -> Result<wire::UploadResponse
         return Err(rejected(Reason::Truncated, message).into());
     }
     let mut uploaded = upload.finish(Some(promised)).await.map_err(failure)?;
-    let (result, meta) =
-        messages::written(store.put(key, &mut uploaded, condition, About::written(now())).await)?;
+    let about = dates::with_mtime(About::written(now()), header.mtime_ns);
+    let (result, meta) = messages::written(store.put(key, &mut uploaded, condition, about).await)?;
     Ok(wire::UploadResponse { result, meta })
 }
 

@@ -8,7 +8,7 @@ use node::{
 };
 use proto::v1::{self as wire, Reason};
 use replica::{INLINE_VALUE_MAX_BYTES, Stamp};
-use store::{Condition, Key, Meta, Record, Value};
+use store::{Condition, Key, Meta, Record, Value, dates};
 
 /// Everything in a write except its value.
 pub struct Put {
@@ -51,11 +51,12 @@ pub fn key(bytes: &[u8]) -> Result<Key, Error> {
 pub fn found(record: Option<Record>) -> wire::GetResponse {
     let Some(record) = record else { return wire::GetResponse::default() };
     let meta = Some(node::convert::meta_to_wire(&record.meta()));
+    let mtime_ns = record.about.as_ref().and_then(dates::mtime_ns);
     let value = match record.value {
         Value::Inline(bytes) => bytes.into(),
         Value::Blob { .. } | Value::Parts { .. } => Bytes::new(),
     };
-    wire::GetResponse { meta, value }
+    wire::GetResponse { meta, value, mtime_ns }
 }
 
 /// A false condition and a missing key are results of a write, not errors.

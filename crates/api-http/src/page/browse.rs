@@ -6,7 +6,7 @@ use serde::Serialize;
 use store::{
     Error, Handle, KEPT, View,
     folders::{
-        self, Browser, Camera, Day, Entry, File, Folder, Kind, Page, Sorting, Span, Stamp, ZonedTime,
+        self, Browser, Camera, Day, Entry, File, Folder, Kind, Page, Sorting, Span, Stamp, Time, ZonedTime,
         camera_of, parent, sorting,
     },
     keys::{prefix_end, successor},
@@ -178,6 +178,8 @@ struct One {
     folder: String,
     /// It is on the page of its day.
     has_day: bool,
+    /// A time on that day.
+    day: Option<Time>,
     /// See [`Day`].
     form: Option<String>,
     earlier: Option<File>,
@@ -195,10 +197,10 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
         let file = File::of(browser, key.as_bytes(), &head).ok_or(Error::NotFound)?;
         let folder = Folder::open(browser.view, &key.as_bytes()[..camera])?.of_camera(browser.view)?;
         let folder = Folder { is_deep: folder.is_deep || camera != own, ..folder };
-        let (has_day, form, [earlier, later]) = match sorting(browser, &folder)? {
+        let (has_day, day, form, [earlier, later]) = match sorting(browser, &folder)? {
             Sorting::ByTime { timeline, .. } => {
                 let has_day = timeline.all(FEW).is_none() && file.kind != Kind::Other && file.time.is_some();
-                (has_day, None, timeline.beside(&file))
+                (has_day, file.time, None, timeline.beside(&file))
             }
             Sorting::ByName { is_mixed } => {
                 let name = &key.as_bytes()[camera..];
@@ -207,10 +209,11 @@ pub async fn file(store: &Handle, params: &Params<'_>) -> Result<Response<Body>,
                     stamp.filter(|_| is_mixed).and_then(|stamp| String::from_utf8(stamp.form(name)).ok());
                 let after = successor(key.as_bytes());
                 let earlier = neighbour(browser, &folder, key.as_bytes(), false)?;
-                (stamp.is_some(), form, [earlier, neighbour(browser, &folder, &after, true)?])
+                let day = file.clone().on_named_day().time;
+                (stamp.is_some(), day, form, [earlier, neighbour(browser, &folder, &after, true)?])
             }
         };
-        Ok(One { file, folder: key[..camera].to_owned(), has_day, form, earlier, later })
+        Ok(One { file, folder: key[..camera].to_owned(), has_day, day, form, earlier, later })
     });
     Ok(json(&found.await?))
 }

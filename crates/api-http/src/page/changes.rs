@@ -5,7 +5,7 @@
 
 use serde::Serialize;
 use store::{
-    About, Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Record, Value, folders::MODIFIED,
+    About, Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Record, Value, dates,
     keys::OBJECT_KEY_MAX_BYTES, now, visible,
 };
 
@@ -109,12 +109,9 @@ fn names(key: &str) -> Vec<String> {
 /// The copy is written now, and keeps the time of the original in a header.
 fn about(source: &Record) -> About {
     let old = source.about.clone().unwrap_or_default();
-    let (mut headers, written) = (old.headers, old.written);
-    if written.is_certain && !headers.iter().any(|(name, _)| name == MODIFIED) {
-        headers.push((MODIFIED.to_owned(), (written.ms / 1_000).to_string()));
-        headers.sort();
-    }
-    About { written: now(), etag: old.etag, headers }
+    let written_ns = i64::try_from(old.written.ms).ok().and_then(|ms| ms.checked_mul(1_000_000));
+    let mtime_ns = written_ns.filter(|_| dates::is_plausible(old.written) && dates::mtime_ns(&old).is_none());
+    dates::with_mtime(About { written: now(), ..old }, mtime_ns)
 }
 
 async fn make_bucket(store: &Handle) -> Result<(), PageError> {
@@ -140,6 +137,8 @@ mod tests {
 
     use super::*;
 
+    const MODIFIED: &str = "x-amz-meta-mtime";
+
     #[test]
     fn another_file_of_the_same_name_is_kept_beside_the_first() {
         let second = |key| names(key).swap_remove(1);
@@ -159,12 +158,12 @@ mod tests {
             value: Value::Inline(Vec::new()),
             about: Some(About {
                 headers: headers.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),
-                ..About::written(WallTime { ms: 1_797_759_492_345, is_certain: true })
+                ..About::written(WallTime { ms: 1_797_759_492_345, is_certain: false })
             }),
             ordinal: 0,
         };
         let copy = about(&record(&[("content-type", "image/jpeg")]));
-        assert_eq!(copy.header(MODIFIED), Some("1797759492"));
+        assert_eq!(copy.header(MODIFIED), Some("1797759492.345"));
         assert_eq!(copy.header("content-type"), Some("image/jpeg"));
         assert_eq!(about(&record(&[(MODIFIED, "1.5")])).header(MODIFIED), Some("1.5"));
     }

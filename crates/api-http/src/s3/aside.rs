@@ -1,5 +1,5 @@
-//! Headers that HTTP allows and `s3s` refuses: lists of ETags, several ranges, and ranges that are not of
-//! bytes.
+//! Headers that HTTP allows and `s3s` refuses: lists of ETags, obsolete or unreadable dates, several ranges, and
+//! ranges that are not of bytes.
 //!
 //! They are kept from `s3s` and given back to the calls, which read them as they came. What a signature
 //! covers has to stay where it is. Programs that sign these headers send one ETag and one range.
@@ -8,7 +8,7 @@ use crate::parse::signature::{is_among, signed_headers};
 use hyper::{HeaderMap, header::Entry};
 use s3s::{HttpRequest, S3Request};
 
-const NAMES: [&str; 3] = ["if-match", "if-none-match", "range"];
+const NAMES: [&str; 5] = ["if-match", "if-modified-since", "if-none-match", "if-unmodified-since", "range"];
 
 #[derive(Clone)]
 struct Aside(HeaderMap);

@@ -2,8 +2,8 @@
 //!
 //! - The ETag of an object is its MD5, or that of the MD5s of its parts with their number. Clients take 32
 //!   hex digits for an MD5, so a value of which none is known has 64: its BLAKE3 hash.
-//! - Dates come from the clocks of boards. If a clock was not synchronized, or the value is older than what
-//!   the state keeps of it, the object counts as changed after any date.
+//! - Dates come from the clocks of boards, synchronized or not. An object from a board whose clock was never set
+//!   counts as changed for every date but its own, and one without a date for all.
 
 use std::time::{Duration, SystemTime};
 
@@ -14,7 +14,10 @@ use s3s::{
     dto::{ETag, ETagCondition, Timestamp, TimestampFormat},
     s3_error,
 };
-use store::{About, Access, Condition, Etag, Handle, Head, HeadValue, Key, Record, Value, WallTime};
+use store::{
+    About, Access, Condition, Etag, Handle, Head, HeadValue, Key, Record, Value, WallTime,
+    dates::is_plausible,
+};
 
 use super::access::may;
 use crate::errors::to_s3;
@@ -77,12 +80,13 @@ pub enum Verdict {
 }
 
 impl Conditions {
-    /// Those of a request; `s3s` has refused it if it cannot read a date. The headers of a copy have a
+    /// Those of a request. An unreadable date is ignored (RFC 9110, section 13.1.3). The headers of a copy have a
     /// prefix.
     pub fn of(headers: &HeaderMap, prefix: &str) -> S3Result<Conditions> {
         let date = |name| {
             let value = headers.get(format!("{prefix}{name}"))?.to_str().ok()?;
-            Timestamp::parse(TimestampFormat::HttpDate, value).ok()
+            let obsolete = || httpdate::parse_http_date(value).ok().map(Timestamp::from);
+            Timestamp::parse(TimestampFormat::HttpDate, value).ok().or_else(obsolete)
         };
         Ok(Conditions {
             same: etags(headers, &format!("{prefix}if-match"))?,
@@ -96,7 +100,11 @@ impl Conditions {
     pub fn judge(&self, etag: &ETag, written: WallTime) -> Verdict {
         let is_newer = |than: &Timestamp| {
             let second = WallTime { ms: written.ms / 1_000 * 1_000, ..written };
-            !written.is_certain || date(second) > *than
+            if is_plausible(written) {
+                date(second) > *than
+            } else {
+                written.ms == 0 || date(second) != *than
+            }
         };
         let is_same = match (&self.same, &self.unmodified_since) {
             (Some(wanted), _) => names(wanted, etag),
@@ -268,10 +276,33 @@ mod tests {
     }
 
     #[test]
-    fn an_uncertain_date_never_hides_a_change() {
-        let new = "Sun, 20 Dec 2026 13:00:00 GMT";
-        assert_eq!(judge(&[("if-modified-since", new)], false), Verdict::Fine);
-        assert_eq!(judge(&[("if-unmodified-since", new)], false), Verdict::Failed);
+    fn uncertain_dates_are_compared() {
+        let (old, new) = ("Sun, 20 Dec 2026 11:00:00 GMT", "Sun, 20 Dec 2026 13:00:00 GMT");
+        assert_eq!(judge(&[("if-modified-since", new)], false), Verdict::NotModified);
+        assert_eq!(judge(&[("if-modified-since", old)], false), Verdict::Fine);
+        assert_eq!(judge(&[("if-unmodified-since", new)], false), Verdict::Fine);
+        assert_eq!(judge(&[("if-unmodified-since", old)], false), Verdict::Failed);
+    }
+
+    #[test]
+    fn unset_clock_hides_no_change() {
+        let judge = |since, ms| {
+            let conditions = Conditions::of(&headers(&[("if-modified-since", since)]), "").unwrap();
+            conditions.judge(&ETag::Strong("abc".into()), WallTime { ms, is_certain: false })
+        };
+        assert_eq!(judge("Sun, 20 Dec 2026 13:00:00 GMT", 60_500), Verdict::Fine);
+        assert_eq!(judge("Thu, 01 Jan 1970 00:01:00 GMT", 60_500), Verdict::NotModified);
+        assert_eq!(judge("Thu, 01 Jan 1970 00:00:00 GMT", 0), Verdict::Fine);
+    }
+
+    #[test]
+    fn obsolete_dates_are_read_and_unreadable_ones_ignored() {
+        for date in ["Sunday, 20-Dec-26 13:00:00 GMT", "Sun Dec 20 13:00:00 2026"] {
+            assert_eq!(judge(&[("if-modified-since", date)], true), Verdict::NotModified, "{date}");
+        }
+        for name in ["if-modified-since", "if-unmodified-since"] {
+            assert_eq!(judge(&[(name, "yesterday")], true), Verdict::Fine);
+        }
     }
 
     #[test]

@@ -485,6 +485,9 @@ pub struct Delete {
     pub all: bool,
     #[command(flatten)]
     pub ages: Ages,
+    /// With an age: also delete keys whose time comes from a clock that was not synchronized
+    #[arg(long)]
+    pub trust_clock: bool,
     #[command(flatten)]
     pub condition: When,
 }

@@ -30,7 +30,10 @@ pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Res
     if condition.is_some() && (args.prefix.is_some() || args.keys.len() != 1) {
         return Err(usage("a condition requires exactly one key", "delete the keys one by one"));
     }
-    let selection = Selection::of(&args.ages);
+    let selection = if args.trust_clock { Selection::of(&args.ages) } else { Selection::certain(&args.ages) };
+    if args.trust_clock && !selection.is_needed() {
+        return Err(usage("--trust-clock requires an age", "add --older-than TIME or --newer-than TIME"));
+    }
     if selection.is_needed() && args.prefix.is_none() {
         return Err(usage("selecting by age requires a prefix", "add --prefix PREFIX"));
     }

@@ -210,7 +210,7 @@ async fn wait(
 
 fn held(name: &str, holder: Option<LockHolder>) -> String {
     let Some(holder) = holder else { return format!("others wait for {}, too", clean(name)) };
-    let since = holder.since.and_then(|since| since.certain_ms());
+    let since = holder.since.and_then(|since| since.plausible_ms());
     let since = since.map_or(String::new(), |ms| format!(" since {}", timestamp(ms)));
     format!("{} is held by {}{since}", clean(name), clean(&holder.who))
 }

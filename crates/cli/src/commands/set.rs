@@ -22,7 +22,7 @@ use crate::{
         text::{counted, span},
     },
 };
-use client::{Condition, Error, Meta, Source, Transacted, Value, Written, standard};
+use client::{Condition, Error, Meta, Ready, Source, Transacted, Value, Written, standard};
 
 const STDIN: &str = "/dev/stdin";
 
@@ -38,7 +38,7 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     let (key, condition) = (&args.key.0, args.condition.condition());
     let exit = match args.ttl {
         Some(ttl) => store_for(key, source, condition, ttl, settings, console).await,
-        None => store(key, source, condition, settings, console).await,
+        None => store(key, source, false, condition, settings, console).await,
     }?;
     if let Some(warning) = warning.filter(|_| exit == Exit::Done) {
         console.warn(&warning);
@@ -46,17 +46,24 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     Ok(exit)
 }
 
-/// Stores a value under this key.
+/// Stores a value under this key. `keeps_mtime`: a file is stored with its modification time.
 pub async fn store(
     key: &[u8],
     source: Source,
+    keeps_mtime: bool,
     condition: Option<Condition>,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let bar = Bar::new(console);
-    let written = client.put(key, source, condition, &mut |done, total| bar.moved(done, total)).await?;
+    let progress = &mut |done, total| bar.moved(done, total);
+    let written = match source {
+        Source::File(path) if keeps_mtime => {
+            client.put_ready(key, Ready::with_mtime(&path).await?, condition, progress).await?
+        }
+        source => client.put(key, source, condition, progress).await?,
+    };
     drop(bar);
     match written {
         Written::Done(meta) => {

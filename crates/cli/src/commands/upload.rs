@@ -38,7 +38,7 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     let path = &paths[1];
     wildcard::check(&key.0, path)?;
     let source = if file.0 == b"-" { stdin()? } else { one(&paths[0], path)? };
-    let exit = store(&key.0, source, args.condition.condition(), settings, console).await?;
+    let exit = store(&key.0, source, file.0 != b"-", args.condition.condition(), settings, console).await?;
     if exit == Exit::Done && key.0.ends_with(b"/") {
         console.message(&no_folder(&paths[0], path));
     }

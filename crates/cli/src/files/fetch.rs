@@ -241,7 +241,7 @@ async fn get(
         }
     }
     let _permit = if is_large { Some(shared.large.acquire().await.expect("nobody closes it")) } else { None };
-    let mut sink = folder.sink(path, item.written).await?;
+    let mut sink = folder.sink(path, item.written).await?.with_mtime();
     let key: &Bytes = &item.key;
     let mut progress = |moved, _| share.moved(moved);
     let found = lost::download(client, key, &mut sink, &mut progress, &*shared.notify).await?;

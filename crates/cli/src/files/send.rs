@@ -37,7 +37,7 @@ use crate::{
     },
 };
 use client::{
-    Client, Condition, Error, INLINE_VALUE_BYTES, Item, Kind, Ready, Source, Value, Written, hash_of,
+    Client, Condition, Error, INLINE_VALUE_BYTES, Item, Kind, Ready, Value, Written, hash_of,
     view::ClusterView,
 };
 use proto::v1::Reason;
@@ -339,7 +339,7 @@ impl Task {
     async fn put(&self, condition: Option<Condition>, share: &mut Share) -> Result<Written, Error> {
         let is_large = self.file.size > INLINE_VALUE_BYTES as u64;
         let _ready = if is_large { Some(acquire(&self.limits.large_ready).await) } else { None };
-        let value = Ready::of(Source::File(self.file.path.clone())).await?;
+        let value = Ready::with_mtime(&self.file.path).await?;
         let _sending = if value.is_large() { Some(acquire(&self.limits.large).await) } else { None };
         self.client.put_ready(&self.key, value, condition, &mut |moved, _| share.moved(moved)).await
     }

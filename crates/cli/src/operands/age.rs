@@ -1,7 +1,8 @@
 //! Selects keys by the time of their last write.
 //!
 //! Ages are counted by the clock of the node that lists the keys, so a wrong clock of this machine selects
-//! none that are not meant. A key whose time is not certain is neither older nor newer than anything.
+//! none that are not meant. Many home networks have no time server, so uncertain times count, except for deletion.
+//! A key has no age if one of the two clocks was never set and the other was.
 
 use std::time::Duration;
 
@@ -12,21 +13,24 @@ use crate::{args::Ages, terminal::text::counted};
 pub struct Selection {
     older_than: Option<Duration>,
     newer_than: Option<Duration>,
-    /// Milliseconds since 1970 that divide older from newer keys, from the first page on.
-    limits: Option<Limits>,
-    /// Keys that were left out because their time is not certain.
-    pub unknown: u64,
-}
-
-#[derive(Clone, Copy)]
-struct Limits {
-    before: u64,
-    after: u64,
+    needs_certainty: bool,
+    /// The time of the first page, from which all ages are counted.
+    now: Option<WallTime>,
+    /// Keys that were left out because they have no age.
+    unknown: u64,
+    /// Keys that have the age, but were left out because that is not certain.
+    uncertain: u64,
 }
 
 impl Selection {
     pub fn of(ages: &Ages) -> Selection {
-        Selection { older_than: ages.older_than, newer_than: ages.newer_than, limits: None, unknown: 0 }
+        let Ages { older_than, newer_than } = *ages;
+        Selection { older_than, newer_than, needs_certainty: false, now: None, unknown: 0, uncertain: 0 }
+    }
+
+    /// Selects only by the times of synchronized clocks.
+    pub fn certain(ages: &Ages) -> Selection {
+        Selection { needs_certainty: true, ..Selection::of(ages) }
     }
 
     /// Whether anything is left out at all.
@@ -39,38 +43,39 @@ impl Selection {
         if !self.is_needed() {
             return true;
         }
-        if self.limits.is_none() {
-            self.limits = now.and_then(|now| now.certain_ms()).map(|now| self.limits_at(now));
-        }
-        let written = item.written.and_then(|written| written.certain_ms());
-        let (Some(limits), Some(written)) = (self.limits, written) else {
+        self.now = self.now.or(now);
+        let is_set = |time: &WallTime| time.plausible_ms().is_some();
+        let Some((now, written)) = self.now.zip(item.written).filter(|(a, b)| is_set(a) == is_set(b)) else {
             self.unknown += 1;
             return false;
         };
-        written < limits.before && written >= limits.after
-    }
-
-    fn limits_at(&self, now: u64) -> Limits {
-        let ago = |age: Duration| now.saturating_sub(age.as_millis() as u64);
-        Limits { before: self.older_than.map_or(u64::MAX, ago), after: self.newer_than.map_or(0, ago) }
+        let ago = |age: Duration| now.ms.saturating_sub(age.as_millis() as u64);
+        let has_age =
+            (self.newer_than.map_or(0, ago)..self.older_than.map_or(u64::MAX, ago)).contains(&written.ms);
+        let is_reliable = !self.needs_certainty || now.is_certain && written.is_certain;
+        self.uncertain += u64::from(has_age && !is_reliable);
+        has_age && is_reliable
     }
 
     /// What to say about the keys that were left out, if there are any.
     pub fn remark(&self) -> Option<String> {
-        let (was, it_was) = if self.unknown == 1 { ("was", "it was") } else { ("were", "they were") };
-        let why = match self.limits {
-            None => "the board that was asked has no synchronized clock, so ages are unknown".into(),
-            Some(_) => format!(
-                "it is not certain when {it_was} written, because the clock of a board was not synchronized \
-                 then, or the cluster did not keep such times yet"
+        let reasons = [
+            (
+                self.unknown,
+                "the age is unknown, because a board's clock was not set, or its version kept no times",
             ),
+            (
+                self.uncertain,
+                "the age is not certain, because a board's clock was not synchronized; \
+                              --trust-clock deletes by such ages too",
+            ),
+        ];
+        let line = |(keys, why): (u64, &str)| {
+            let was = if keys == 1 { "was" } else { "were" };
+            (keys > 0).then(|| format!("{} {was} left out: {why}\n  ", counted(keys, "key")))
         };
-        (self.unknown > 0).then(|| {
-            format!(
-                "{} {was} left out: {why}\n  `rusty-kv doctor` on each board checks its clock",
-                counted(self.unknown, "key")
-            )
-        })
+        let lines: String = reasons.into_iter().filter_map(line).collect();
+        (!lines.is_empty()).then(|| lines + "`rusty-kv doctor` on each board checks its clock")
     }
 }
 
@@ -113,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn uncertain_times_are_skipped_and_counted() {
+    fn unknown_ages_are_skipped_and_counted() {
         let wrong = Some(WallTime { ms: 7, is_certain: false });
         for (written, now) in [(None, Some(NOW)), (wrong, Some(NOW)), (Some(NOW), wrong), (Some(NOW), None)] {
             for mut selection in [selection(Some(1), None), selection(None, Some(1))] {
@@ -124,6 +129,27 @@ mod tests {
         }
         let mut all = selection(None, None);
         assert!(all.has(&item(None), None) && all.remark().is_none());
+    }
+
+    #[test]
+    fn only_deletion_needs_certain_times() {
+        const TODAY_MS: u64 = 1_798_761_599_000;
+        let ages = Ages { older_than: Some(Duration::from_secs(60)), newer_than: None };
+        for (ms, certain_now, certain_write) in [
+            (TODAY_MS, false, false),
+            (TODAY_MS, true, false),
+            (TODAY_MS, false, true),
+            (NOW.ms, false, false),
+        ] {
+            let now = Some(WallTime { ms, is_certain: certain_now });
+            let aged = |s: u64| item(Some(WallTime { ms: ms - s * 1_000, is_certain: certain_write }));
+            let (mut listed, mut deleted) = (Selection::of(&ages), Selection::certain(&ages));
+            assert!(listed.has(&aged(61), now) && !listed.has(&aged(59), now));
+            assert!(!deleted.has(&aged(61), now) && !deleted.has(&aged(59), now));
+            assert_eq!(listed.remark(), None);
+            let remark = deleted.remark().unwrap();
+            assert!(remark.starts_with("1 key was left out") && remark.contains("--trust-clock"), "{remark}");
+        }
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::connection::pool::Node;
 use crate::connection::retry::{Retry, attempt, next_message};
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
-use crate::meta::Meta;
+use crate::meta::{Meta, mtime_from_wire};
 use crate::transfer::sink::Sink;
 
 /// A node that is silent this long in the middle of a stream is given up for another one.
@@ -60,14 +60,17 @@ impl Client {
     ) -> Result<Option<Meta>, Error> {
         let mut damaged = false;
         for _ in 0..=CHANGES {
-            let meta = match self.get_within(key, self.options.stall).await? {
-                None => return Ok(None),
-                Some(Value::Inline(meta, bytes)) => {
+            let Some((value, mtime_ns)) = self.get_within(key, self.options.stall).await? else {
+                return Ok(None);
+            };
+            sink.set_mtime(mtime_ns.map(mtime_from_wire));
+            let meta = match value {
+                Value::Inline(meta, bytes) => {
                     sink.write(&bytes).await?;
                     sink.commit().await?;
                     return Ok(Some(meta));
                 }
-                Some(Value::Large(meta)) => meta,
+                Value::Large(meta) => meta,
             };
             match self.fetch(key, meta, sink, progress).await {
                 Ok(true) => return Ok(Some(meta)),

@@ -28,7 +28,7 @@ use crate::CHUNK_BYTES;
 use crate::error::Error;
 use crate::meta::WallTime;
 use crate::random::random;
-use crate::transfer::part::Part;
+use crate::transfer::part::{Part, try_set_mtime};
 use crate::transfer::sink::Sink;
 
 /// The bits for reading, writing and executing.
@@ -110,7 +110,8 @@ impl Folder {
         self.directory(&path.join("-"), true).map(drop)
     }
 
-    /// Opens a file of the folder for writing. `written`: when its value was written, which becomes its time.
+    /// Opens a file of the folder for writing. `written`: when its value was written, which becomes its time
+    /// unless [`Sink::with_mtime`] finds another.
     pub async fn sink(
         self: &Arc<Folder>,
         path: &Path,
@@ -187,7 +188,7 @@ impl FolderFile {
         self.writer.write_all(bytes).await.inspect_err(|error| self.folder.note(error))
     }
 
-    pub async fn commit(&mut self) -> io::Result<()> {
+    pub async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
         self.writer.flush().await.inspect_err(|error| self.folder.note(error))?;
         let mut part = self.part.take().ok_or(ErrorKind::NotFound)?;
         match statat(&self.directory, name_of(&self.name)?, AtFlags::SYMLINK_NOFOLLOW) {
@@ -206,10 +207,9 @@ impl FolderFile {
             Err(Errno::NOENT) => {}
             Err(error) => return Err(error.into()),
         }
-        if let Some(ms) = self.written.and_then(|written| written.certain_ms()) {
-            // A file system that cannot keep the time is no reason to lose the file.
-            let _best_effort = part.file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
-        }
+        let written_ms = self.written.and_then(|written| written.plausible_ms());
+        let written = written_ms.map(|ms| SystemTime::UNIX_EPOCH + Duration::from_millis(ms));
+        try_set_mtime(&part.file, mtime.or(written));
         part.rename(&self.name)
     }
 }

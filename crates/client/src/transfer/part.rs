@@ -8,6 +8,7 @@ use std::fs::{File, OpenOptions, remove_file, rename, symlink_metadata};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use rustix::fs::{FlockOperation, OFlags, flock};
 use rustix::io::Errno;
@@ -76,6 +77,11 @@ impl Drop for Part {
             let _best_effort = remove_file(path);
         }
     }
+}
+
+/// A file system that cannot keep the time is no reason to lose the file.
+pub fn try_set_mtime(file: &File, mtime: Option<SystemTime>) {
+    let _best_effort = mtime.map(|mtime| file.set_modified(mtime));
 }
 
 fn path_of(destination: &Path, slot: u32) -> io::Result<PathBuf> {

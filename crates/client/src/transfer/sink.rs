@@ -7,13 +7,14 @@
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::time::SystemTime;
 
 use tokio::fs::File;
 use tokio::io::{AsyncSeekExt, AsyncWrite, AsyncWriteExt};
 
 use crate::error::{Error, Kind};
 use crate::transfer::folder::FolderFile;
-use crate::transfer::part::Part;
+use crate::transfer::part::{Part, try_set_mtime};
 use crate::transfer::standard;
 use crate::transfer::target::Target;
 
@@ -23,6 +24,9 @@ pub struct Sink<'a> {
     output: Output<'a>,
     written: bool,
     failure: Option<ErrorKind>,
+    keeps_mtime: bool,
+    /// The modification time that the file gets.
+    mtime: Option<SystemTime>,
 }
 
 enum Output<'a> {
@@ -63,7 +67,7 @@ impl<'a> Sink<'a> {
             descriptor => {
                 let output = tokio::task::spawn_blocking(move || output(&path, descriptor.is_some()));
                 match output.await.expect("opening a file does not panic") {
-                    Ok(output) => Ok(Sink { name, output, written: false, failure: None }),
+                    Ok(output) => Ok(Sink::new(name, output)),
                     Err(error) if error.kind() == ErrorKind::IsADirectory => {
                         let message = format!("cannot write {name}: it is a directory");
                         Err(Error::new(Kind::File, message, "name a file in it"))
@@ -76,12 +80,26 @@ impl<'a> Sink<'a> {
 
     /// A stream, for instance stdout; `name` is for messages.
     pub fn stream(name: &str, stream: impl AsyncWrite + Send + Unpin + 'a) -> Sink<'a> {
-        Sink { name: name.into(), output: Output::Stream(Box::new(stream)), written: false, failure: None }
+        Sink::new(name.into(), Output::Stream(Box::new(stream)))
     }
 
     /// Writes to a file of a [`Folder`](crate::Folder).
     pub(crate) fn folder_file(name: String, folder_file: FolderFile) -> Sink<'static> {
-        Sink { name, output: Output::FolderFile(Box::new(folder_file)), written: false, failure: None }
+        Sink::new(name, Output::FolderFile(Box::new(folder_file)))
+    }
+
+    fn new(name: String, output: Output<'_>) -> Sink<'_> {
+        Sink { name, output, written: false, failure: None, keeps_mtime: false, mtime: None }
+    }
+
+    /// Gives the file the modification time that was stored with the value, if there is one
+    /// ([`Ready::with_mtime`](crate::Ready::with_mtime)). Has no effect on streams and devices.
+    pub fn with_mtime(self) -> Sink<'a> {
+        Sink { keeps_mtime: true, ..self }
+    }
+
+    pub(crate) fn set_mtime(&mut self, mtime: Option<SystemTime>) {
+        self.mtime = mtime.filter(|_| self.keeps_mtime);
     }
 
     /// Why the last write failed, if one did: a full disk needs another remedy than a file that is too large.
@@ -119,8 +137,8 @@ impl<'a> Sink<'a> {
     /// Called when all bytes are written and verified. Makes them durable, then visible.
     pub(crate) async fn commit(&mut self) -> Result<(), Error> {
         let result = match &mut self.output {
-            Output::File(waiting) => waiting.commit().await,
-            Output::FolderFile(folder_file) => folder_file.commit().await,
+            Output::File(waiting) => waiting.commit(self.mtime).await,
+            Output::FolderFile(folder_file) => folder_file.commit(self.mtime).await,
             Output::Direct(direct) => direct.commit(!self.written).await,
             Output::Stream(stream) => stream.flush().await,
         };
@@ -158,14 +176,15 @@ fn output(path: &Path, is_open: bool) -> io::Result<Output<'static>> {
 }
 
 impl Waiting {
-    async fn commit(&mut self) -> io::Result<()> {
+    async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
         self.writer.flush().await?;
         let part = self.part.take().ok_or(ErrorKind::NotFound)?;
+        try_set_mtime(&part.file, mtime);
         let is_replaceable = self.target.is_replaceable_by(&part);
         if is_replaceable {
             self.writer.sync_all().await?;
         }
-        self.target.take(part, is_replaceable)
+        self.target.take(part, is_replaceable, mtime)
     }
 }
 

@@ -6,6 +6,7 @@
 use std::fs::Metadata;
 use std::io::Seek as _;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use bytes::{Bytes, BytesMut};
 use tokio::fs::File;
@@ -77,7 +78,7 @@ impl Source {
             Source::Bytes(bytes) => {
                 Ok(Opened::Large(Reader::new("the value", Some(bytes.len() as u64), Input::Bytes(bytes))))
             }
-            Source::File(path) => open_file(&path).await,
+            Source::File(path) => Ok(open_file(&path).await?.0),
             Source::Pipe(name, pipe) => open_pipe(name, pipe).await,
         }
     }
@@ -176,34 +177,42 @@ impl Pipe {
 enum Probed {
     Buffered(Bytes, blake3::Hash),
     /// It is large, or no regular file, or it changes, or the system generates its content.
-    Other(std::fs::File, Metadata),
+    Other(std::fs::File),
 }
 
 /// Does everything in one blocking task, because small files come by the thousands.
-fn probe(path: &Path) -> std::io::Result<Probed> {
+fn probe(path: &Path) -> std::io::Result<(Probed, Metadata)> {
     let mut file = std::fs::File::open(path)?;
     let meta = file.metadata()?;
     if meta.is_file() && (1..=BUFFERED_MAX_BYTES).contains(&meta.len()) {
         if let Some((bytes, hash)) = read_stable(&mut file)? {
-            return Ok(Probed::Buffered(bytes, hash));
+            return Ok((Probed::Buffered(bytes, hash), meta));
         }
         file.rewind()?;
     }
-    Ok(Probed::Other(file, meta))
+    Ok((Probed::Other(file), meta))
 }
 
-async fn open_file(path: &Path) -> Result<Opened, Error> {
-    let name = path.display().to_string();
-    let failed = |error| Error::file(format!("cannot read {name}"), error);
+/// Also returns the modification time of a regular file.
+pub(crate) async fn open_file(path: &Path) -> Result<(Opened, Option<SystemTime>), Error> {
     let own_path = path.to_path_buf();
     let probed = spawn_blocking(move || probe(&own_path)).await.expect("reading a file does not panic");
-    let (file, meta) = match probed.map_err(failed)? {
+    let (probed, meta) =
+        probed.map_err(|error| Error::file(format!("cannot read {}", path.display()), error))?;
+    let mtime = meta.modified().ok().filter(|_| meta.is_file());
+    Ok((open_probed(path, probed, meta).await?, mtime))
+}
+
+async fn open_probed(path: &Path, probed: Probed, meta: Metadata) -> Result<Opened, Error> {
+    let name = path.display().to_string();
+    let failed = |error| Error::file(format!("cannot read {name}"), error);
+    let file = match probed {
         Probed::Buffered(bytes, _) if bytes.len() <= INLINE_VALUE_BYTES => return Ok(Opened::Inline(bytes)),
         Probed::Buffered(bytes, hash) => {
             let reader = Reader::new(name, Some(bytes.len() as u64), Input::Bytes(bytes));
             return Ok(Opened::Large(Reader { hash: Some(hash), ..reader }));
         }
-        Probed::Other(file, meta) => (File::from_std(file), meta),
+        Probed::Other(file) => File::from_std(file),
     };
     if meta.is_dir() {
         return Err(Error::new(Kind::File, format!("cannot read {name}: it is a directory"), "name a file"));
@@ -370,12 +379,12 @@ mod tests {
 
     /// Reads a file that was written an hour ago or just now, while `meanwhile` happens to it. Returns
     /// whether the bytes read are accepted.
-    async fn is_taken(is_old: bool, meanwhile: impl FnOnce(&Path, std::time::SystemTime)) -> bool {
+    async fn is_taken(is_old: bool, meanwhile: impl FnOnce(&Path, SystemTime)) -> bool {
         const HOUR: std::time::Duration = std::time::Duration::from_secs(3_600);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         std::fs::write(&path, vec![1; 1_000_000]).unwrap();
-        let time = std::time::SystemTime::now() - if is_old { HOUR } else { std::time::Duration::ZERO };
+        let time = SystemTime::now() - if is_old { HOUR } else { std::time::Duration::ZERO };
         std::fs::File::options().write(true).open(&path).unwrap().set_modified(time).unwrap();
         let mut reader = large(Source::File(path.clone())).await;
         let mut hasher = blake3::Hasher::new();

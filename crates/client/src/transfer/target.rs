@@ -8,13 +8,14 @@ use std::fs::{File, Metadata, OpenOptions, Permissions, canonicalize, metadata, 
 use std::io::{self, ErrorKind, Seek as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use rustix::fs::{
     Access, FallocateFlags, access, fallocate, fgetxattr, flistxattr, fstatvfs, getxattr, listxattr,
 };
 use rustix::io::Errno;
 
-use crate::transfer::part::Part;
+use crate::transfer::part::{Part, try_set_mtime};
 
 /// Most symbolic links followed in a row; Linux follows no more, either.
 const LINKS: usize = 40;
@@ -91,19 +92,19 @@ impl Target {
 
     /// Moves the finished bytes into the target. This waits for the disk, and only the end of the process can
     /// interrupt it, so that a copy is not left half done.
-    pub fn take(&self, mut part: Part, is_replaceable: bool) -> io::Result<()> {
+    pub fn take(&self, mut part: Part, is_replaceable: bool, mtime: Option<SystemTime>) -> io::Result<()> {
         if !is_replaceable {
-            return self.copy(&mut part.file);
+            return self.copy(&mut part.file, mtime);
         }
         match part.rename(&self.path) {
             Ok(()) => sync_directory(&self.path),
             // Something is mounted there, or the directory does not allow replacing files of other owners.
-            Err(_) if self.existing.is_some() => self.copy(&mut part.file),
+            Err(_) if self.existing.is_some() => self.copy(&mut part.file, mtime),
             Err(error) => Err(error),
         }
     }
 
-    fn copy(&self, part: &mut File) -> io::Result<()> {
+    fn copy(&self, part: &mut File, mtime: Option<SystemTime>) -> io::Result<()> {
         let mut file = self.open()?;
         let size = part.metadata()?.len();
         // A disk that is too full is detected while the old bytes are still there.
@@ -126,6 +127,7 @@ impl Target {
         part.rewind()?;
         io::copy(part, &mut file)?;
         file.set_len(size)?;
+        try_set_mtime(&file, mtime);
         file.sync_all()
     }
 }

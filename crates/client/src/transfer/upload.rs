@@ -9,6 +9,7 @@
 //! - An upload ends after [`Options::stall`](crate::Options) without progress, or when a transfer fails late
 //!   after `RESTARTS` restarts.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -23,8 +24,8 @@ use crate::connection::pool::Node;
 use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::{Effect, Fault};
-use crate::meta::Condition;
-use crate::transfer::source::{Opened, Reader, Source};
+use crate::meta::{Condition, mtime_to_wire};
+use crate::transfer::source::{Opened, Reader, Source, open_file};
 use crate::{CHUNK_BYTES, Progress};
 
 /// Chunks buffered between the reader and the connection.
@@ -51,16 +52,25 @@ enum Ended {
 }
 
 /// A value that was read as far as is needed to know how it is sent.
-pub struct Ready(Opened);
+pub struct Ready {
+    opened: Opened,
+    mtime_ns: Option<i64>,
+}
 
 impl Ready {
     pub async fn of(source: Source) -> Result<Ready, Error> {
-        source.open().await.map(Ready)
+        Ok(Ready { opened: source.open().await?, mtime_ns: None })
+    }
+
+    /// A file that is stored with its modification time, as rclone stores it. Older nodes store only the bytes.
+    pub async fn with_mtime(path: &Path) -> Result<Ready, Error> {
+        let (opened, mtime) = open_file(path).await?;
+        Ok(Ready { opened, mtime_ns: mtime.and_then(mtime_to_wire) })
     }
 
     /// Whether it is sent as a stream of its own, of which a node takes a few at a time.
     pub fn is_large(&self) -> bool {
-        matches!(self.0, Opened::Large(_))
+        matches!(self.opened, Opened::Large(_))
     }
 }
 
@@ -86,9 +96,9 @@ impl Client {
         progress: Progress<'_>,
     ) -> Result<Written, Error> {
         check_key(key)?;
-        match value.0 {
-            Opened::Inline(value) => self.set(key, value, condition).await,
-            Opened::Large(reader) => self.upload(key, reader, condition, progress).await,
+        match value.opened {
+            Opened::Inline(bytes) => self.set_file(key, bytes, condition, value.mtime_ns).await,
+            Opened::Large(reader) => self.upload(key, reader, condition, value.mtime_ns, progress).await,
         }
     }
 
@@ -97,6 +107,7 @@ impl Client {
         key: &[u8],
         mut reader: Reader,
         condition: Option<Condition>,
+        mtime_ns: Option<i64>,
         progress: Progress<'_>,
     ) -> Result<Written, Error> {
         let mut header = Header {
@@ -104,6 +115,7 @@ impl Client {
             condition: Condition::to_wire(condition),
             size: reader.size,
             session: None,
+            mtime_ns,
         };
         let mut state = TransferState { high_water: 0, restarts: 0, progress };
         let mut retry = Retry::of_write(&self.pool, self.options.stall);

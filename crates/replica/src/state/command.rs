@@ -77,7 +77,7 @@ pub enum Operation<B = Vec<u8>> {
     Bucket(BucketChange),
     /// Level 1.
     Access(AccessChange),
-    /// Level 1.
+    /// Level 1; `Header` on level 6.
     Upload(UploadChange),
     /// Level 1: the time by which values and uploads expire, in seconds since 1970. Since level 3 it deletes the
     /// keys whose time is over.

@@ -58,6 +58,12 @@ pub enum UploadChange {
         at: WallTime,
         condition: Condition,
     },
+    /// Level 6: sets or removes a header that follows from the bytes of a part.
+    Header {
+        upload: u64,
+        name: String,
+        value: Option<String>,
+    },
 }
 
 /// A set of part numbers, one bit for each.
@@ -150,6 +156,12 @@ impl Run<'_> {
                 old.into_iter().for_each(|old| self.forget_part(id, &old));
                 self.add_part(id, &Part { number, hash, size, md5, at });
                 self.save(&Upload { changed: index, ..known });
+                Ok(Outcome::Object(ObjectOutcome::Changed))
+            }
+            UploadChange::Header { upload: id, name, value } => {
+                let Some(mut known) = upload(self.store, id)? else { return missing };
+                known.about.set_header(&name, value);
+                self.save(&known);
                 Ok(Outcome::Object(ObjectOutcome::Changed))
             }
             UploadChange::Abort { upload: id } => {

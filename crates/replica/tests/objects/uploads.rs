@@ -49,6 +49,27 @@ fn the_chosen_parts_become_the_value_and_the_others_are_forgotten() {
 }
 
 #[test]
+fn headers_of_an_open_upload_can_change() {
+    let db = fixture();
+    let id = begin(&db, "cams/film");
+    let set = |value: Option<&str>| {
+        let change = UploadChange::Header { upload: id, name: "late".into(), value: value.map(Into::into) };
+        run(&db, Operation::Upload(change))
+    };
+    let stored = || state::upload(&db, id).unwrap().unwrap().about;
+    for unset in [None, Some(&*"x".repeat(replica::HEADERS_MAX_BYTES))] {
+        assert_eq!(set(Some("first")), object_outcome(ObjectOutcome::Changed));
+        set(Some("second"));
+        assert_eq!(stored().header("late"), Some("second"));
+        set(unset);
+        assert_eq!(stored(), about(3));
+    }
+    run(&db, abort(id));
+    assert_eq!(set(Some("third")), object_outcome(ObjectOutcome::NoUpload));
+    audit(&db);
+}
+
+#[test]
 fn part_belongs_to_its_uploads_until_they_complete() {
     let db = fixture();
     upload(&db, "cams/old", &[1]);

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod config;
+mod dates;
 mod failover;
 mod metrics;
 mod sample;

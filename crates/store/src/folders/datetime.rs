@@ -38,7 +38,7 @@ impl DateTime {
         DateTime::of(OffsetDateTime::from_unix_timestamp(seconds).ok()?)
     }
 
-    fn of(time: OffsetDateTime) -> Option<DateTime> {
+    pub(super) fn of(time: OffsetDateTime) -> Option<DateTime> {
         let year = u16::try_from(time.year()).ok().filter(|year| (1_000..10_000).contains(year))?;
         let (hour, minute, second) = time.to_hms();
         Some(DateTime { year, month: time.month().into(), day: time.day(), hour, minute, second })

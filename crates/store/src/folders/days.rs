@@ -77,6 +77,7 @@ pub fn days(
         let form = if is_mixed { String::from_utf8(stamp.form(name)).ok() } else { None };
         if let (Some(first), Some(last)) = (from(date)?, File::of(browser, &last, &head)) {
             let noon = from(&noon)?.unwrap_or_else(|| last.clone());
+            let [first, noon, last] = [first, noon, last].map(File::on_named_day);
             found.days.push(Day { form, first, noon, last });
         }
         end = date.to_vec();
@@ -132,7 +133,7 @@ pub fn beside(
     };
     let before = backwards(browser, folder, folder.readable, from, 1)?;
     let after = forwards(browser, folder, end, &prefix_end(folder.readable), 1)?;
-    Ok([before, after].map(|page| first_file(page).filter(is_of_form)))
+    Ok([before, after].map(|page| first_file(page).filter(is_of_form).map(File::on_named_day)))
 }
 
 fn first_file(page: Page) -> Option<File> {

@@ -1,19 +1,21 @@
-//! What is shown of a file.
+//! What is shown of a file. Nothing here opens a picture to date it.
 
 use replica::{About, state::Head};
 use serde::Serialize;
 
-use super::{Browser, Stamp, Time};
+use super::{Browser, DateTime, Stamp, Time, stamp::dahua_time};
 use crate::{
+    dates,
     keys::OBJECT_KEY_MAX_BYTES,
     media_type::{is_picture, known_type},
 };
 
-/// The time of the file itself, in seconds since 1970, as rclone and others keep it.
-pub const MODIFIED: &str = "x-amz-meta-mtime";
-/// 2025-01-01. A clock that nobody has set yet shows an earlier time.
-const FIRST_LIKELY_MS: u64 = 1_735_689_600_000;
 const DAY_MS: i64 = 86_400_000;
+/// Time zones differ from UTC by multiples of the first, up to the second.
+const ZONE_STEP_S: i64 = 900;
+const ZONE_MAX_S: i64 = 14 * 3_600;
+/// From taking a picture to naming it by the time of its arrival.
+const NAMING_DELAY_MAX_S: i64 = 60;
 const VIDEOS: [&str; 7] = ["avi", "m4v", "mkv", "mov", "mp4", "ts", "webm"];
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -21,12 +23,14 @@ pub struct File {
     pub key: String,
     pub size: u64,
     pub revision: u64,
-    /// When it was taken, if its name has a timestamp; otherwise when it was changed or stored. `None` if nobody
-    /// knows.
+    /// By its EXIF data, else by its name, else when it was modified or stored. `None` if nobody knows.
     pub time: Option<Time>,
     /// The name includes the time of day.
     pub is_dated: bool,
     pub kind: Kind,
+    /// The time by the name, if the EXIF time is on another day.
+    #[serde(skip)]
+    pub(super) named_time: Option<Time>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -47,19 +51,31 @@ impl File {
         }
         let last_part = key.rsplit_once('/').map_or(key, |(_, name)| name);
         let stamps = [last_part, key].map(|text| Stamp::of(text.as_bytes()));
-        let dated = stamps.iter().flatten().find(|stamp| stamp.has_time);
-        let day = stamps.iter().flatten().next();
+        let in_name = stamps.iter().flatten().find(|stamp| stamp.has_time).map(Stamp::time);
+        let in_name = in_name.or_else(|| dahua_time(key.as_bytes()));
+        let about = head.about.as_ref();
+        let day_of = |time: Time| time.local_ms(browser.utc_offset_s).div_euclid(DAY_MS);
+        let modified = || about.and_then(modified);
+        // A day in the name counts more than the modification time: a picture may be copied later.
+        let named = in_name.or_else(|| {
+            let midnight = stamps.iter().flatten().next()?.time();
+            Some(modified().filter(|time| day_of(*time) == day_of(midnight)).unwrap_or(midnight))
+        });
+        let exif = about.and_then(|about| exif_time(about, in_name));
         Some(File {
             key: key.to_owned(),
             size: head.meta.size,
             revision: head.meta.modified,
-            time: dated.map_or_else(
-                || written(head.about.as_ref(), day, browser.utc_offset_s),
-                |it| Some(it.time()),
-            ),
-            is_dated: dated.is_some(),
+            time: exif.or(named).or_else(modified),
+            is_dated: in_name.is_some(),
             kind: kind(browser, key, last_part, head),
+            named_time: named.filter(|named| exif.is_some_and(|exif| day_of(exif) != day_of(*named))),
         })
+    }
+
+    /// The file with a time on the day in its name. That is where a folder that is ordered by name lists it.
+    pub fn on_named_day(self) -> File {
+        File { time: self.named_time.or(self.time), ..self }
     }
 }
 
@@ -81,17 +97,34 @@ fn kind(browser: &Browser<'_>, key: &str, last_part: &str, head: &Head) -> Kind 
     if is_nameless && browser.is_picture(key.as_bytes(), &head.value) { Kind::Picture } else { Kind::Other }
 }
 
-/// When a file was changed or stored. A day in its name is kept: a picture may be copied later.
-fn written(about: Option<&About>, day: Option<&Stamp>, utc_offset_s: i64) -> Option<Time> {
-    let stored = about.map(|about| about.written);
-    let stored = stored.filter(|written| written.is_certain || written.ms >= FIRST_LIKELY_MS);
-    let modified = about.and_then(|about| about.header(MODIFIED)?.parse::<f64>().ok());
-    let ms = modified.map(|seconds| (seconds * 1_000.0) as i64);
-    let ms = ms.or_else(|| stored.and_then(|written| i64::try_from(written.ms).ok()));
-    let time = ms.and_then(Time::of_unix_ms);
-    let Some(midnight) = day.map(Stamp::time) else { return time };
-    let since_ms = |time: &Time| time.local_ms(utc_offset_s) - midnight.local_ms(utc_offset_s);
-    Some(time.filter(|time| (0..DAY_MS).contains(&since_ms(time))).unwrap_or(midnight))
+/// The EXIF time, unless the time in the name is the same one with a time zone. A Pi camera that is set to
+/// another zone than its viewer would otherwise seem hours behind.
+fn exif_time(about: &About, in_name: Option<Time>) -> Option<Time> {
+    let datetime = DateTime::of(dates::exif_time(about)?.assume_utc())?;
+    let is_same = |named: Time| {
+        let apart_s = (datetime.unix() - named.datetime.unix()).abs() + NAMING_DELAY_MAX_S;
+        named.is_utc && apart_s < ZONE_MAX_S + ZONE_STEP_S && apart_s % ZONE_STEP_S <= 2 * NAMING_DELAY_MAX_S
+    };
+    let time = Time { datetime, ms: 0, is_utc: false };
+    (is_from_set_clock(&time, about) && !in_name.is_some_and(is_same)).then_some(time)
+}
+
+/// False for a time from a device whose clock was never set, or is more than a day ahead.
+fn is_from_set_clock(time: &Time, about: &About) -> bool {
+    let DateTime { year, month, day, .. } = time.datetime;
+    let is_default = year == 1970 || matches!((year, month, day), (1980 | 2000, 1, 1));
+    let latest_ms = i64::try_from(about.written.ms).unwrap_or(i64::MAX).saturating_add(DAY_MS);
+    let is_ahead = about.written.is_certain && time.local_ms(0) > latest_ms;
+    !is_default && !is_ahead
+}
+
+/// When a file was modified, or else stored.
+fn modified(about: &About) -> Option<Time> {
+    let mtime = dates::mtime_ns(about).and_then(|ns| Time::of_unix_ms(ns.div_euclid(1_000_000)));
+    mtime.filter(|time| is_from_set_clock(time, about)).or_else(|| {
+        let written = Some(about.written).filter(|written| dates::is_plausible(*written))?;
+        Time::of_unix_ms(written.ms.try_into().ok()?)
+    })
 }
 
 #[cfg(test)]
@@ -100,6 +133,11 @@ mod tests {
     use replica::{Value, WallTime, state::Record};
 
     use super::*;
+    use crate::dates::EXIF_TIME;
+
+    const MODIFIED: &str = "x-amz-meta-mtime";
+    /// 2026-12-20T09:38:12Z.
+    const WRITTEN_MS: u64 = 1_797_759_492_345;
 
     fn file(key: &str, about: Option<About>) -> Option<File> {
         let value = Value::Inline(vec![0; 3]);
@@ -145,6 +183,54 @@ mod tests {
         );
         assert_eq!(parsed(day_after).as_deref(), Some("2026-12-20T00:00:00"));
         assert_eq!(time("cams/2026-12-20.jpg", None).as_deref(), Some("2026-12-20T00:00:00"));
+    }
+
+    #[test]
+    fn exif_comes_before_name_and_mtime() {
+        let photo =
+            || about(WRITTEN_MS, true, &[(EXIF_TIME, "1998-07-13T10:15:42"), (MODIFIED, "1797759400")]);
+        for key in ["cams/IMG_1.jpg", "cams/20261220_101112.jpg", "cams/2026-12-20/1.jpg"] {
+            assert_eq!(time(key, photo()).as_deref(), Some("1998-07-13T10:15:42"), "{key}");
+        }
+    }
+
+    #[test]
+    fn folders_ordered_by_name_keep_the_named_day() {
+        let listed = |exif| {
+            let file = file("cams/2026-12-19/1.jpg", about(WRITTEN_MS, true, &[(EXIF_TIME, exif)])).unwrap();
+            file.on_named_day().time.unwrap().to_string()
+        };
+        assert_eq!(listed("2026-12-19T10:15:42"), "2026-12-19T10:15:42");
+        assert_eq!(listed("2026-12-18T10:15:42"), "2026-12-19T00:00:00");
+    }
+
+    #[test]
+    fn utc_name_gives_exif_its_time_zone() {
+        let time =
+            |exif| time("cams/2026-12-20T09-38-12.345Z.jpg", about(WRITTEN_MS, true, &[(EXIF_TIME, exif)]));
+        for same in ["2026-12-20T09:38:10", "2026-12-20T15:23:09", "2026-12-20T01:38:01"] {
+            assert_eq!(time(same).as_deref(), Some("2026-12-20T09:38:12Z"), "{same}");
+        }
+        for earlier in ["2026-12-20T09:30:00", "2026-12-19T09:38:12"] {
+            assert_eq!(time(earlier).as_deref(), Some(earlier));
+        }
+    }
+
+    #[test]
+    fn times_of_wrong_device_clocks_are_ignored() {
+        let time = |is_certain, header| time("cams/1.jpg", about(WRITTEN_MS, is_certain, &[header])).unwrap();
+        let next_week = (EXIF_TIME, "2026-12-27T00:00:00");
+        let unset = [(EXIF_TIME, "2000-01-01T00:03:00"), (MODIFIED, "0"), (MODIFIED, "315532800")];
+        for header in unset.into_iter().chain([next_week, (MODIFIED, "1897759400"), (EXIF_TIME, "soon")]) {
+            assert_eq!(time(true, header), "2026-12-20T09:38:12Z", "{header:?}");
+        }
+        assert_eq!(time(false, next_week), next_week.1, "the board's clock may be the wrong one");
+    }
+
+    #[test]
+    fn dahua_pictures_have_their_time() {
+        let file = file("cams/yard/2026-12-25/001/jpg/21/21/26[M][0@0][0].jpg", None).unwrap();
+        assert_eq!((&*file.time.unwrap().to_string(), file.is_dated), ("2026-12-25T21:21:26", true));
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub use browser::Browser;
 pub use cameras::{Camera, cameras};
 pub use datetime::{DateTime, Time, ZonedTime};
 pub use days::{Day, Days, beside, days, span};
-pub use file::{File, Kind, MODIFIED};
+pub use file::{File, Kind};
 pub use listing::{Entry, Page, backwards, forwards};
 pub use newest::{last_by_name, newest};
 pub use replica::state::camera_of;

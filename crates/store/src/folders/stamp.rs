@@ -84,6 +84,23 @@ impl Stamp {
     }
 }
 
+/// The time in a path of a Dahua camera. A channel and a file type lie between the date and the time of day, so
+/// these names sort by time only within a channel, and their [`Stamp`] has the date alone.
+pub fn dahua_time(key: &[u8]) -> Option<Time> {
+    let file = key.iter().rposition(|byte| *byte == b'/')? + 1;
+    let flags = file + key[file..].iter().position(|byte| *byte == b'[')?;
+    // `21.21.26[M]`, or a video's `21.21.26-21.22.00[M]`. Otherwise the time begins in the folders: `21/21/26[M]`.
+    let begin = file.min(flags.checked_sub("21.21.26".len())?);
+    let folders = key[..begin].strip_suffix(b"/")?;
+    let date =
+        folders.rsplit(|byte| *byte == b'/').filter(|folder| is_date_folder(folder)).find_map(Stamp::of)?;
+    let mut rest = Rest { name: key, at: begin };
+    let hour = rest.number(2)? as u8;
+    let mut next = || rest.mark(b"/.").and_then(|_| rest.number(2)).map(|number| number as u8);
+    let datetime = DateTime { hour, minute: next()?, second: next()?, ..date.datetime };
+    datetime.is_possible().then_some(Time { datetime, ms: 0, is_utc: false })
+}
+
 /// Whether a folder of this name is one of those that a camera begins each year or each day.
 pub fn is_date_folder(folder: &[u8]) -> bool {
     let mut rest = Rest { name: folder, at: 0 };
@@ -169,6 +186,27 @@ mod tests {
         ] {
             assert_eq!(parsed(name).as_deref(), Some("2026-12-20T09:38:12"), "{name}");
         }
+    }
+
+    #[test]
+    fn dahua_paths_have_a_time() {
+        let parsed = |rest: &str| dahua_time(format!("cams/7K01/2026-12-25/{rest}").as_bytes());
+        for rest in [
+            "001/jpg/21/22/26[M][0@0][0].jpg",
+            "001/jpg/21/22.26[R][0@0][0].jpg",
+            "001/jpg/21/21.22.26[M][0@0][0].jpg",
+            "pic_001/21.22.26[M][0@0][0].jpg",
+            "001/dav/21/21.22.26-21.23.00[M][0@0][0].mp4",
+        ] {
+            assert_eq!(parsed(rest).unwrap().to_string(), "2026-12-25T21:22:26", "{rest}");
+        }
+        for rest in
+            ["001/jpg/25/22/26[M].jpg", "001/jpg/121/22/26[M].jpg", "21/22/26.jpg", "photo[1].jpg", "[", ""]
+        {
+            assert_eq!(parsed(rest), None, "{rest}");
+        }
+        assert_eq!(dahua_time(b"cams/001/jpg/21/22/26[M].jpg"), None);
+        assert_eq!(dahua_time(b"a/["), None);
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod connections;
 pub mod cors;
 mod cross_protocol;
 mod curl;
+mod dates;
 mod errors;
 pub mod failover;
 pub mod files;

@@ -80,7 +80,7 @@ fn name(seed: u64) -> String {
     format!("Köln & more/{}/picture {seed} +1.jpg", seed % 7)
 }
 
-fn configured(rclone: &Program, provider: &str, endpoint: &str, key: &AccessKey) -> Program {
+pub fn configured(rclone: &Program, provider: &str, endpoint: &str, key: &AccessKey) -> Program {
     let settings = [
         ("TYPE", "s3"),
         ("PROVIDER", provider),

@@ -92,6 +92,7 @@ pub fn requests() {
         value: b"open".to_vec().into(),
         condition: condition(wire::condition::When::Revision(4)),
         session,
+        mtime_ns: None,
     };
     let delete = wire::DeleteRequest {
         key: b"k".to_vec().into(),
@@ -104,6 +105,7 @@ pub fn requests() {
         condition: None,
         session,
         size: Some(1 << 20),
+        mtime_ns: None,
     };
     let upload = wire::UploadRequest { part: Some(wire::upload_request::Part::Header(header)) };
     put("client_request", "set", &[&[0], &set.encode_to_vec()[..]].concat());

@@ -78,6 +78,7 @@ impl Uploads {
                 self.forget(*upload, index);
                 ObjectOutcome::Changed
             }
+            UploadChange::Header { .. } => unreachable!("no simulated client sends it"),
             UploadChange::Complete { .. } => unreachable!("a write to a key"),
         }
     }

@@ -172,8 +172,10 @@ impl Calls {
                 let bytes = request.key.len() + request.value.len();
                 let write = Write { tag, kind: Kind::Set, bytes, begun: arrivals.now };
                 let written = *arrivals.written.get_or_init(|| self.node.features().time_of_write());
+                let mtime_ns = request.mtime_ns;
                 messages::set(request).map(|(Put { key, condition, session }, value)| {
-                    self.write(write, batch::set(key, value, condition, session, written), arrivals)
+                    let command = batch::set(&self.node, key, value, condition, session, written, mtime_ns);
+                    self.write(write, command, arrivals)
                 })
             }
             Some(Call::Delete(request)) => {

@@ -37,7 +37,8 @@ export async function file(view, key, { go, forget }) {
   }
   const { file, folder, earlier, later } = found;
   const date = file.time && new Date(file.time);
-  const home = toFolder(folder, found.has_day && date ? { day: dayOf(date), form: found.form } : {});
+  const day = found.has_day && found.day && dayOf(new Date(found.day));
+  const home = toFolder(folder, day ? { day, form: found.form } : {});
   // People have chosen the names that have no timestamp.
   const words = file.is_dated ? full(date) : lastPart(key);
   const more = file.is_dated ? name(lastPart(key)) : date && full(date);

@@ -76,7 +76,7 @@ async fn one(client: &Client, key: &[u8], file: Option<PathBuf>, console: &Conso
     };
     // The file is opened before the value is asked for, so that an error with it is reported at once.
     let mut sink = match Sink::file(&file).await {
-        Ok(sink) => sink,
+        Ok(sink) => sink.with_mtime(),
         Err(error) => return Err(asked.unwritable(&file, error).await),
     };
     let Some(meta) = fetch(client, key, &mut sink, console).await? else {

@@ -106,8 +106,8 @@ fn with_clocks_of_boards(own: Finding, machine: &Machine, facts: &Facts) -> Find
         true => "set the clock of the machine that the containers run on",
         false => "on each of these boards, with a reachable time server: sudo timedatectl set-ntp true",
     };
-    let advice = "What is written there meanwhile never gets a reliable date, so --older-than and \
-                  --newer-than skip it. Bucket rules do not depend on clocks, and still apply.";
+    let advice = "What is written there meanwhile gets an uncertain date, so `delete --older-than` \
+                  skips it without --trust-clock. Bucket rules do not depend on clocks, and still apply.";
     Finding { advice: advice.into(), ..Finding::unknown(own.check, found, next) }
 }
 
