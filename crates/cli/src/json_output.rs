@@ -45,6 +45,7 @@
 //! | `login` | one `{"result": "done", "cluster_name", "cluster_id", "role", "path"}` |
 //! | `ca show` | one `{"authorities", "shown", "nodes": [{"name", "status"}]}` |
 //! | `ca rotate` | one `{"result": "done" or "unchanged", "authorities", "shown"}` |
+//! | `ca rotate --https` | one `{"result": "done"}` |
 //! | `ca export` | one `{"certificate"}`, in PEM |
 //! | `powertest run` | one [`PowertestRun`], at its end |
 //! | `powertest verify` | one [`Verified`]; with `--delete` and if nothing is lost, followed by what `delete --prefix` prints |

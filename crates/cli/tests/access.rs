@@ -103,6 +103,15 @@ fn the_authority_for_https_is_exported_as_a_file_that_programs_read() {
 }
 
 #[test]
+fn https_rotation_says_what_devices_need() {
+    let (user, node) = (User::new("ca-rotate-https"), Fake::start());
+    let (_, stderr) = run(&user, &node, &["ca", "rotate", "--https"], 0);
+    assert!(stderr.contains("trust the new root") && stderr.contains("ca export"), "{stderr}");
+    assert_eq!(json_of(&user, &node, &["ca", "rotate", "--https"], 0), json!({"result": "done"}));
+    run(&user, &node, &["ca", "rotate", "--https", "--finish"], 2);
+}
+
+#[test]
 fn the_link_to_the_page_is_the_only_data() {
     let (user, node) = (User::new("page"), Fake::start());
     node.state.objects.lock().unwrap().addresses = vec!["pi1:50080".into(), "pi2:50080".into()];

@@ -108,6 +108,7 @@ fn of_level_1() -> Vec<Operation> {
         Operation::Bucket(BucketChange::Remove { name: "cams".into() }),
         Operation::Access(AccessChange::Add(access_key)),
         Operation::Access(AccessChange::Revoke { id: "id".into() }),
+        Operation::Access(AccessChange::ReplaceAuthority { old: [3; 32], new: authority.clone() }),
         Operation::Access(AccessChange::Authority(authority)),
         Operation::Upload(UploadChange::Begin { key: key(), about }),
         Operation::Upload(UploadChange::Part {

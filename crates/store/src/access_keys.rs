@@ -83,7 +83,7 @@ impl Handle {
         self.change_access(AccessChange::Revoke { id }).await
     }
 
-    async fn change_access(&self, change: AccessChange) -> Result<bool> {
+    pub(crate) async fn change_access(&self, change: AccessChange) -> Result<bool> {
         self.principal().check_admin()?;
         self.store.require_level(1).await?;
         changed(self.commit(Operation::Access(change), None).await?)

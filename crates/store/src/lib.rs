@@ -24,6 +24,7 @@ mod error;
 pub mod fixture;
 pub mod folders;
 mod handle;
+mod https;
 pub mod keys;
 pub mod media_type;
 mod multipart;

@@ -4,7 +4,7 @@ use node::{
     clock::now,
     objects::{Intake, outgoing_blobs},
     retention::Limit,
-    web_access::authority::authority,
+    web_access::authority::upload_secret,
 };
 use replica::{
     About, Condition, Etag, Key, Operation, Value,
@@ -23,7 +23,7 @@ use crate::{
 
 impl Handle {
     pub async fn upload_ids(&self) -> Result<&UploadIds> {
-        let derive = || async { Ok(UploadIds::new(&authority(self.node()).await?)) };
+        let derive = || async { Ok(UploadIds::new(upload_secret(self.node()).await?)) };
         self.store.upload_ids.get_or_try_init(derive).await
     }
 

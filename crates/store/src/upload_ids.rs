@@ -3,12 +3,8 @@
 //! In the state, an upload has a small number that anybody could guess. An access key that only stores new
 //! objects may complete and abort uploads, so it could end those of others. Therefore an id is the number
 //! with a code that only nodes can compute. All nodes compute the same one, whichever access key asks: its
-//! secret is made of the key of the authority for https, which is in the state and never changes.
+//! secret is in the state and never changes.
 
-use replica::state::AuthorityRecord;
-
-/// BLAKE3 makes different secrets of one key for different purposes. This text is ours, and never changes.
-const PURPOSE: &str = "rusty-kv 2026-12-20 ids of uploads in parts";
 /// Each digit is four bits.
 const CODE_DIGITS: usize = 16;
 
@@ -17,8 +13,8 @@ pub struct UploadIds {
 }
 
 impl UploadIds {
-    pub(crate) fn new(authority: &AuthorityRecord) -> UploadIds {
-        UploadIds { secret: blake3::derive_key(PURPOSE, &authority.key) }
+    pub(crate) fn new(secret: [u8; 32]) -> UploadIds {
+        UploadIds { secret }
     }
 
     pub fn id(&self, upload: u64) -> String {
@@ -40,7 +36,7 @@ mod tests {
     use super::*;
 
     fn ids(key: u8) -> UploadIds {
-        UploadIds::new(&AuthorityRecord { hash: [0; 32], cert: vec![0], key: vec![key; 100] })
+        UploadIds::new([key; 32])
     }
 
     #[test]

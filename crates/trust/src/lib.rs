@@ -56,4 +56,4 @@ pub use server_config::server_config;
 pub use subject::{Subject, Who};
 pub use tls::{joining_name, server_name};
 pub use token::{TOKEN_BYTES, Token};
-pub use web::{WebAuthority, is_private_address};
+pub use web::{WebAuthority, is_legacy_web_root, is_private_address};

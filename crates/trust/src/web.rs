@@ -3,9 +3,11 @@
 //! It is no part of the access control among nodes and clients: see [`Authority`](crate::Authority) for that.
 //!
 //! Invariants:
-//! - Its certificates are valid only for names and addresses of private networks, and only for servers. Its
-//!   key lies on every card of a cluster, and people's phones trust it: who steals a card must not be able to
-//!   pretend to be a bank.
+//! - Devices trust a root whose key is discarded once it has signed one intermediate. The intermediate's key is
+//!   on every card of a cluster, so name constraints limit it to servers in private networks. The constraints
+//!   are not on the root, where Java ignores them.
+//! - The constraints are not critical, because mbedTLS does not implement them and would reject the chain. So
+//!   they do not protect its users from a stolen card.
 //! - A certificate for a name or an address outside of these would be refused as a whole. So such names are
 //!   left out.
 //! - Other people's devices judge these certificates, by their own clocks and rules. Apple's refuse a
@@ -20,17 +22,23 @@ use std::{
 };
 
 use rcgen::{
-    BasicConstraints, CertificateParams, CidrSubnet, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
-    GeneralSubtree, IsCa, Issuer, KeyUsagePurpose, NameConstraints, PublicKeyData, SanType, SerialNumber,
+    BasicConstraints, CertificateParams, CustomExtension, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
+    IsCa, Issuer, KeyUsagePurpose, PublicKeyData, SanType, SerialNumber,
 };
 use rustls::{
     ServerConfig,
     pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer},
+    server::{ClientHello, ResolvesServerCert},
+    sign::CertifiedKey,
     version::{TLS12, TLS13},
 };
+use x509_parser::parse_x509_certificate;
 
 use crate::{
-    CLUSTER_NAME_MAX_BYTES, Error, KeyPair, UnixSecs, certificate, hash_of, key_pair::no_randomness,
+    CLUSTER_NAME_MAX_BYTES, Error, KeyPair, UnixSecs,
+    certificate::{self, CERTIFICATE_MAX_BYTES},
+    hash_of,
+    key_pair::no_randomness,
 };
 
 /// How long a certificate is valid before and after the time of its signing.
@@ -55,63 +63,87 @@ const NETWORKS: [(IpAddr, u32); 8] = [
     (IpAddr::V6(Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0)), 10),
 ];
 
+/// The extension `nameConstraints` (RFC 5280, 4.2.1.10).
+const NAME_CONSTRAINTS_OID: [u64; 4] = [2, 5, 29, 30];
+
 pub struct WebAuthority {
-    cert: Vec<u8>,
+    /// The issuer's certificate, followed by the root's unless the issuer is the root.
+    chain: Vec<u8>,
+    root_offset: usize,
     issuer: Issuer<'static, rcgen::KeyPair>,
 }
 
 impl WebAuthority {
-    /// Creates an authority with a new key.
+    /// Creates a root and an intermediate. The root's key does not outlive this call.
     pub fn make(cluster_name: &str, now: UnixSecs) -> Result<WebAuthority, Error> {
-        Error::unless_within("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
-        let key = KeyPair::make()?;
-        let serial = certificate::new_serial(now)?;
-        // Distinguishes it from that of another cluster with the same name, also for people who look at the
-        // list of authorities on their phone.
-        let mark = hex::encode(&serial[serial.len() - 4..]);
-        let mut params = blank(&format!("rusty-kv https {mark}"), &serial, AUTHORITY_BEGINS, AUTHORITY_ENDS);
-        params.distinguished_name.push(DnType::OrganizationName, cluster_name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let domains = DOMAINS.iter().map(|domain| GeneralSubtree::DnsName((*domain).to_owned()));
-        let networks = NETWORKS.iter().map(|(network, length)| {
-            GeneralSubtree::IpAddress(CidrSubnet::from_addr_prefix(*network, *length as u8))
-        });
-        params.name_constraints = Some(NameConstraints {
-            permitted_subtrees: domains.chain(networks).collect(),
-            excluded_subtrees: Vec::new(),
-        });
-        let cert = params.self_signed(key.inner()).map_err(no_randomness)?.der().to_vec();
-        Ok(WebAuthority { cert, issuer: Issuer::new(params, key.into_inner()) })
+        let (root_key, key) = (KeyPair::make()?, KeyPair::make()?);
+        let root_params = authority_params("rusty-kv https", cluster_name, 1, now)?;
+        let root = root_params.self_signed(root_key.inner()).map_err(no_randomness)?;
+        let mut params = authority_params("rusty-kv https intermediate", cluster_name, 0, now)?;
+        params.use_authority_key_identifier_extension = true;
+        params.custom_extensions.push(name_constraints());
+        let root_issuer = Issuer::new(root_params, root_key.into_inner());
+        let intermediate = params.signed_by(key.inner(), &root_issuer).map_err(no_randomness)?;
+        WebAuthority::from_der(&[&intermediate.der()[..], &root.der()[..]].concat(), key.key_der())
     }
 
-    /// Loads an existing authority.
-    pub fn from_der(cert_der: &[u8], key_pkcs8_der: &[u8]) -> Result<WebAuthority, Error> {
+    /// Creates a root that has the constraints and signs by itself. Version 0.2 can load no other kind.
+    pub fn make_legacy(cluster_name: &str, now: UnixSecs) -> Result<WebAuthority, Error> {
+        let key = KeyPair::make()?;
+        let mut params = authority_params("rusty-kv https", cluster_name, 0, now)?;
+        let mut constraints = name_constraints();
+        constraints.set_criticality(true);
+        params.custom_extensions.push(constraints);
+        WebAuthority::from_der(params.self_signed(key.inner()).map_err(no_randomness)?.der(), key.key_der())
+    }
+
+    /// Loads an existing authority of either kind from [`chain_der`](Self::chain_der) and its key.
+    pub fn from_der(chain_der: &[u8], key_pkcs8_der: &[u8]) -> Result<WebAuthority, Error> {
+        Error::unless_within("authority", chain_der.len(), CERTIFICATE_MAX_BYTES)?;
         let key = KeyPair::from_pkcs8(key_pkcs8_der)?.into_inner();
-        let certified = certificate::read(cert_der, |cert| Ok(cert.subject_public_key_info().to_vec()))?;
-        if certified != key.subject_public_key_info() {
+        let (root, cert) =
+            parse_x509_certificate(chain_der).map_err(|why| Error::malformed("authority", why))?;
+        if cert.public_key().raw != key.subject_public_key_info() {
             return Err(Error::KeyMismatch);
         }
-        let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(cert_der), key)
+        let first = &chain_der[..chain_der.len() - root.len()];
+        let root_offset = if root.is_empty() { 0 } else { first.len() };
+        let root_name = certificate::read(&chain_der[root_offset..], |root| Ok(root.subject().to_vec()))?;
+        if certificate::read(first, |first| Ok(first.issuer() != root_name))? {
+            return Err(Error::malformed("authority", "its root is missing"));
+        }
+        let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(first), key)
             .map_err(|why| Error::malformed("authority", why))?;
-        Ok(WebAuthority { cert: cert_der.to_vec(), issuer })
+        Ok(WebAuthority { chain: chain_der.to_vec(), root_offset, issuer })
     }
 
-    pub fn cert_der(&self) -> &[u8] {
-        &self.cert
+    /// The intermediate's certificate followed by the root's, or a legacy root alone. It is one field, so the
+    /// state and saved authorities have one format for both kinds, and older clients save it intact.
+    pub fn chain_der(&self) -> &[u8] {
+        &self.chain
     }
 
-    /// The private key, as PKCS 8.
+    /// The certificate that devices trust.
+    pub fn root_der(&self) -> &[u8] {
+        &self.chain[self.root_offset..]
+    }
+
+    pub fn has_intermediate(&self) -> bool {
+        self.root_offset > 0
+    }
+
+    /// The private key that signs the nodes' certificates, as PKCS 8.
     pub fn key_der(&self) -> &[u8] {
         self.issuer.key().serialized_der()
     }
 
+    /// The hash of the root.
     pub fn hash(&self) -> [u8; 32] {
-        hash_of(&self.cert)
+        hash_of(self.root_der())
     }
 
-    /// The TLS configuration of a server with a new key and a certificate for these names and addresses, as
-    /// far as the authority may sign for them. `holder` is only for people who look at the certificate.
+    /// The TLS configuration of a server with a new key and certificates for these names and addresses, as
+    /// far as the authority may sign for them. `holder` is only for people who look at a certificate.
     pub fn server_config(
         &self,
         holder: &str,
@@ -119,21 +151,29 @@ impl WebAuthority {
         addresses: &[IpAddr],
         now: UnixSecs,
     ) -> Result<Arc<ServerConfig>, Error> {
-        let names = names.iter().filter(|name| is_private_name(name)).map(|name| dns(name));
-        let addresses = addresses.iter().filter(|address| is_private_address(**address));
-        let subjects = names.chain(addresses.copied().map(SanType::IpAddress)).collect();
-        let key = KeyPair::make()?;
-        let leaf = self.sign(&key, holder, subjects, now)?;
-        let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.key_der().to_vec()));
+        let names: Vec<String> = names.iter().filter(|name| is_private_name(name)).cloned().collect();
+        let addresses = addresses.iter().copied().filter(|address| is_private_address(*address));
         let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let key = KeyPair::make()?;
+        let certify = |subjects: Vec<SanType>| {
+            let mut chain = vec![CertificateDer::from(self.sign(&key, holder, subjects, now)?)];
+            if self.has_intermediate() {
+                chain.push(self.chain[..self.root_offset].to_vec().into());
+            }
+            let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.key_der().to_vec()));
+            CertifiedKey::from_der(chain, key, &provider).map(Arc::new).map_err(Error::Tls)
+        };
+        let dns_names = || names.iter().map(|name| dns(name));
+        let names_only = certify(dns_names().collect())?;
+        let with_addresses = certify(dns_names().chain(addresses.map(SanType::IpAddress)).collect())?;
         let mut config = ServerConfig::builder_with_provider(provider)
             // Cameras and old players know nothing newer than TLS 1.2.
             .with_protocol_versions(&[&TLS13, &TLS12])
             .expect("ring speaks both")
             .with_no_client_auth()
-            .with_single_cert(vec![CertificateDer::from(leaf)], key)
-            .map_err(Error::Tls)?;
-        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+            .with_cert_resolver(Arc::new(Certificates { names, names_only, with_addresses }));
+        // A client that offers only protocols that are not listed is rejected; `curl --http1.0` offers one.
+        config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
         Ok(Arc::new(config))
     }
 
@@ -160,6 +200,79 @@ impl fmt::Debug for WebAuthority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("WebAuthority").field("hash", &hex::encode(self.hash())).finish_non_exhaustive()
     }
+}
+
+/// A node's two certificates. wolfSSL 5.5 checks IP addresses against the constraints for DNS names, and so rejects
+/// any certificate that has one. A client that asks for a name (SNI) needs no addresses, and gets none.
+#[derive(Debug)]
+struct Certificates {
+    names: Vec<String>,
+    names_only: Arc<CertifiedKey>,
+    with_addresses: Arc<CertifiedKey>,
+}
+
+impl ResolvesServerCert for Certificates {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let is_own = |asked: &str| self.names.iter().any(|name| name.eq_ignore_ascii_case(asked));
+        let by_name = hello.server_name().is_some_and(is_own);
+        Some(if by_name { self.names_only.clone() } else { self.with_addresses.clone() })
+    }
+}
+
+/// Whether this root is of the kind that [`WebAuthority::make_legacy`] creates.
+pub fn is_legacy_web_root(root_der: &[u8]) -> bool {
+    parse_x509_certificate(root_der).is_ok_and(|(_, root)| matches!(root.name_constraints(), Ok(Some(_))))
+}
+
+/// `depth`: how many authorities may follow this one in a chain.
+fn authority_params(
+    name: &str,
+    cluster_name: &str,
+    depth: u8,
+    now: UnixSecs,
+) -> Result<CertificateParams, Error> {
+    Error::unless_within("cluster name", cluster_name.len(), CLUSTER_NAME_MAX_BYTES)?;
+    let serial = certificate::new_serial(now)?;
+    // Distinguishes it from its predecessor and from that of another cluster with the same name, also for people
+    // who look at the list of authorities on their phone.
+    let mark = hex::encode(&serial[serial.len() - 4..]);
+    let mut params = blank(&format!("{name} {mark}"), &serial, AUTHORITY_BEGINS, AUTHORITY_ENDS);
+    params.distinguished_name.push(DnType::OrganizationName, cluster_name);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(depth));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    Ok(params)
+}
+
+/// Permits [`DOMAINS`] and [`NETWORKS`]. rcgen's own extension is always critical and precedes `basicConstraints`,
+/// which wolfSSL then misses. A custom extension comes last.
+fn name_constraints() -> CustomExtension {
+    const SEQUENCE: u8 = 0x30;
+    const PERMITTED_SUBTREES: u8 = 0xa0;
+    const DNS_NAME: u8 = 0x82;
+    const IP_ADDRESS: u8 = 0x87;
+    let domains = DOMAINS.iter().map(|domain| der(DNS_NAME, domain.as_bytes()));
+    let networks = NETWORKS.iter().map(|(network, length)| {
+        let mask = (u128::MAX << (u128::BITS - length)).to_be_bytes();
+        let address = match network {
+            IpAddr::V4(network) => network.octets().to_vec(),
+            IpAddr::V6(network) => network.octets().to_vec(),
+        };
+        der(IP_ADDRESS, &[&address[..], &mask[..address.len()]].concat())
+    });
+    let subtrees: Vec<u8> = domains.chain(networks).flat_map(|name| der(SEQUENCE, &name)).collect();
+    let content = der(SEQUENCE, &der(PERMITTED_SUBTREES, &subtrees));
+    CustomExtension::from_oid_content(&NAME_CONSTRAINTS_OID, content)
+}
+
+/// One DER element.
+fn der(tag: u8, content: &[u8]) -> Vec<u8> {
+    let length = u16::try_from(content.len()).expect("the constraints are short");
+    let head: &[u8] = match length.to_be_bytes() {
+        [0, low @ ..0x80] => &[tag, low],
+        [0, low] => &[tag, 0x81, low],
+        [high, low] => &[tag, 0x82, high, low],
+    };
+    [head, content].concat()
 }
 
 fn blank(name: &str, serial: &[u8], begins: UnixSecs, ends: UnixSecs) -> CertificateParams {
@@ -207,7 +320,10 @@ pub fn is_private_address(address: IpAddr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConnection, pki_types::ServerName};
+    use rustls::{
+        ClientConfig, ClientConnection, RootCertStore, ServerConnection, SupportedProtocolVersion,
+        pki_types::ServerName,
+    };
     use webpki::{EndEntityCert, KeyUsage};
 
     use super::*;
@@ -217,7 +333,7 @@ mod tests {
 
     fn authority() -> WebAuthority {
         let made = WebAuthority::make("garden", NOW).unwrap();
-        WebAuthority::from_der(made.cert_der(), made.key_der()).unwrap()
+        WebAuthority::from_der(made.chain_der(), made.key_der()).unwrap()
     }
 
     fn leaf(authority: &WebAuthority, subjects: Vec<SanType>) -> Vec<u8> {
@@ -225,16 +341,25 @@ mod tests {
     }
 
     fn verify(authority: &WebAuthority, leaf: &[u8], at: UnixSecs) -> Result<(), webpki::Error> {
-        let (cert, leaf) = (CertificateDer::from(authority.cert_der()), CertificateDer::from(leaf));
+        let (cert, leaf) = (CertificateDer::from(authority.root_der()), CertificateDer::from(leaf));
+        let between = [CertificateDer::from(&authority.chain[..authority.root_offset])];
         let anchors = [webpki::anchor_from_trusted_cert(&cert).unwrap()];
         let leaf = EndEntityCert::try_from(&leaf).unwrap();
         let algorithms = &[webpki::ring::ECDSA_P256_SHA256];
-        leaf.verify_for_usage(algorithms, &anchors, &[], at.for_tls(), KeyUsage::server_auth(), None, None)
-            .map(drop)
+        leaf.verify_for_usage(
+            algorithms,
+            &anchors,
+            &between,
+            at.for_tls(),
+            KeyUsage::server_auth(),
+            None,
+            None,
+        )
+        .map(drop)
     }
 
     #[test]
-    fn a_certificate_outside_of_private_networks_is_refused_by_everybody() {
+    fn constraints_reject_public_names_and_addresses() {
         let authority = authority();
         for private in ["pi1.local", "pi1.lan", "pi1.home.arpa", "localhost"] {
             assert!(is_private_name(private));
@@ -303,40 +428,96 @@ mod tests {
     }
 
     #[test]
-    fn old_and_new_clients_are_served_under_the_nodes_names() {
+    fn only_the_intermediate_has_constraints_last_and_not_critical() {
         let authority = authority();
+        let (root, intermediate) = parse_x509_certificate(authority.chain_der()).unwrap();
+        let last = intermediate.extensions().last().unwrap();
+        assert_eq!((last.oid.to_id_string().as_str(), last.critical), ("2.5.29.30", false));
+        assert_eq!(root, authority.root_der());
+        assert!(!is_legacy_web_root(root));
+        assert!(is_legacy_web_root(WebAuthority::make_legacy("garden", NOW).unwrap().root_der()));
+    }
+
+    #[test]
+    fn incomplete_or_mixed_chains_are_rejected() {
+        let (own, other) = (authority(), authority());
+        let load = |parts: &[&[u8]]| WebAuthority::from_der(&parts.concat(), own.key_der());
+        let intermediate = &own.chain[..own.root_offset];
+        assert!(load(&[intermediate, own.root_der()]).is_ok());
+        assert!(load(&[intermediate]).is_err());
+        assert!(load(&[intermediate, other.root_der()]).is_err());
+        assert!(load(&[own.chain_der(), &[0]]).is_err());
+        assert!(matches!(load(&[own.root_der()]), Err(Error::KeyMismatch)), "the root's key is not kept");
+    }
+
+    /// A client that has completed a handshake with pi1, and verified it as `name`.
+    fn connect(
+        authority: &WebAuthority,
+        name: &'static str,
+        version: &'static SupportedProtocolVersion,
+        adjust: impl FnOnce(&mut ClientConfig),
+    ) -> ClientConnection {
         let names = ["pi1.local".to_owned(), "pi1.example".to_owned()];
         let addresses = ["192.168.1.7".parse().unwrap(), "8.8.8.8".parse().unwrap()];
         let server = authority.server_config("pi1", &names, &addresses, NOW).unwrap();
-        for version in [&TLS12, &TLS13] {
-            for name in ["pi1.local", "192.168.1.7"] {
-                let mut roots = RootCertStore::empty();
-                roots.add(CertificateDer::from(authority.cert_der().to_vec())).unwrap();
-                let provider = Arc::new(rustls::crypto::ring::default_provider());
-                let config =
-                    ClientConfig::builder_with_details(provider, Arc::new(GivenTime(Arc::new(|| NOW))))
-                        .with_protocol_versions(&[version])
-                        .unwrap()
-                        .with_root_certificates(roots)
-                        .with_no_client_auth();
-                let mut client =
-                    ClientConnection::new(Arc::new(config), ServerName::try_from(name).unwrap()).unwrap();
-                let mut server = ServerConnection::new(server.clone()).unwrap();
-                let mut wire = Vec::new();
-                while client.is_handshaking() || server.is_handshaking() {
-                    if client.write_tls(&mut wire).unwrap() > 0 {
-                        server.read_tls(&mut &wire[..]).unwrap();
-                        server.process_new_packets().unwrap();
-                    }
-                    wire.clear();
-                    if server.write_tls(&mut wire).unwrap() > 0 {
-                        client.read_tls(&mut &wire[..]).unwrap();
-                        client.process_new_packets().unwrap();
-                    }
-                    wire.clear();
-                }
-                assert_eq!(client.protocol_version(), Some(version.version));
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from(authority.root_der().to_vec())).unwrap();
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let mut config = ClientConfig::builder_with_details(provider, Arc::new(GivenTime(Arc::new(|| NOW))))
+            .with_protocol_versions(&[version])
+            .unwrap()
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        adjust(&mut config);
+        let mut client =
+            ClientConnection::new(Arc::new(config), ServerName::try_from(name).unwrap()).unwrap();
+        let mut server = ServerConnection::new(server).unwrap();
+        let mut wire = Vec::new();
+        while client.is_handshaking() || server.is_handshaking() {
+            if client.write_tls(&mut wire).unwrap() > 0 {
+                server.read_tls(&mut &wire[..]).unwrap();
+                server.process_new_packets().unwrap();
             }
+            wire.clear();
+            if server.write_tls(&mut wire).unwrap() > 0 {
+                client.read_tls(&mut &wire[..]).unwrap();
+                client.process_new_packets().unwrap();
+            }
+            wire.clear();
+        }
+        client
+    }
+
+    #[test]
+    fn both_kinds_serve_old_and_new_clients() {
+        for authority in [authority(), WebAuthority::make_legacy("garden", NOW).unwrap()] {
+            for version in [&TLS12, &TLS13] {
+                for name in ["pi1.local", "192.168.1.7"] {
+                    let client = connect(&authority, name, version, |_| {});
+                    assert_eq!(client.protocol_version(), Some(version.version));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_client_that_sends_a_name_gets_no_addresses() {
+        let address = ServerName::try_from("192.168.1.7").unwrap();
+        for sends_name in [true, false] {
+            let client = connect(&authority(), "pi1.local", &TLS13, |config| config.enable_sni = sends_name);
+            let leaf = EndEntityCert::try_from(&client.peer_certificates().unwrap()[0]).unwrap();
+            assert_eq!(leaf.verify_is_valid_for_subject_name(&address).is_err(), sends_name);
+        }
+    }
+
+    #[test]
+    fn alpn_accepts_http_1_0_and_prefers_1_1() {
+        for (offered, chosen) in
+            [(&["http/1.0"][..], "http/1.0"), (&["h2", "http/1.0", "http/1.1"], "http/1.1")]
+        {
+            let offered = offered.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
+            let client = connect(&authority(), "pi1.local", &TLS13, |config| config.alpn_protocols = offered);
+            assert_eq!(client.alpn_protocol(), Some(chosen.as_bytes()));
         }
     }
 }

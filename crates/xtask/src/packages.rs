@@ -97,6 +97,9 @@ const NPM: Package = Package {
     present: || has_tool("npm") && has_tool("node"),
 };
 
+const CHROMIUM: Package =
+    Package { name: "chromium", why: "shows the page", present: || has_tool("chromium") };
+
 /// Needed by the linters for scripts.
 pub const LINT: &[Package] = &[
     PYTHON_VENV,
@@ -107,7 +110,19 @@ pub const LINT: &[Package] = &[
 pub const KEYS: &[Package] = &[PYTHON_VENV];
 
 /// Needed by tests with HTTP and S3 clients.
-pub const HTTP: &[Package] = &[CURL, IPROUTE2, NPM, PYTHON_VENV];
+pub const HTTP: &[Package] = &[
+    CURL,
+    IPROUTE2,
+    NPM,
+    PYTHON_VENV,
+    CHROMIUM,
+    Package { name: "libnss3-tools", why: "makes Chromium trust a CA", present: || has_tool("certutil") },
+    Package { name: "openssl", why: "signs certificates for public names", present: || has_tool("openssl") },
+    Package { name: "gnutls-bin", why: "is a TLS client", present: || has_tool("gnutls-cli") },
+    Package { name: "default-jdk-headless", why: "builds a TLS client", present: || has_tool("javac") },
+    Package { name: "libmbedtls-dev", why: "builds a TLS client", present: || has_library("libmbedtls.so") },
+    Package { name: "libwolfssl-dev", why: "builds a TLS client", present: || has_library("libwolfssl.so") },
+];
 
 /// Needed by tests of cameras and the web page.
 pub const PICTURES: &[Package] = &[
@@ -118,7 +133,7 @@ pub const PICTURES: &[Package] = &[
     NPM,
     Package { name: "lftp", why: "is an FTP client of the tests", present: || has_tool("lftp") },
     Package { name: "busybox", why: "has the FTP client of many cameras", present: || has_tool("busybox") },
-    Package { name: "chromium", why: "shows the page", present: || has_tool("chromium") },
+    CHROMIUM,
     Package {
         name: "chromium-driver",
         why: "lets tests control the browser",

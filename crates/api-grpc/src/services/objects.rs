@@ -12,7 +12,6 @@ use node::{
     convert::{shown, shown_bucket},
     error::rejected,
     peers::http_addresses,
-    web_access,
 };
 use proto::v1::{self as wire, Reason, objects_server};
 use replica::state::BUCKETS_MAX;
@@ -140,9 +139,20 @@ impl objects_server::Objects for ObjectsService {
         request: Request<wire::GetHttpAuthorityRequest>,
     ) -> Result<Response<wire::GetHttpAuthorityResponse>, Status> {
         Caller::of(&request).may_somewhere(Role::Read)?;
-        self.store.require_level(1).await.map_err(failure)?;
-        let authority = web_access::authority::authority(self.store.node()).await?;
-        Ok(Response::new(wire::GetHttpAuthorityResponse { certificate: authority.cert.into() }))
+        let root = self.handle(&request).https_root().await.map_err(failure)?;
+        Ok(Response::new(wire::GetHttpAuthorityResponse { certificate: root.into() }))
+    }
+
+    async fn rotate_http_authority(
+        &self,
+        request: Request<wire::RotateHttpAuthorityRequest>,
+    ) -> Result<Response<wire::RotateHttpAuthorityResponse>, Status> {
+        let store = self.handle(&request);
+        let rotated = store.rotate_https(&request.get_ref().old_certificate).await.map_err(failure)?;
+        if rotated {
+            log::info!("replaced the authority for https; devices must trust the new root");
+        }
+        Ok(Response::new(wire::RotateHttpAuthorityResponse { rotated }))
     }
 }
 

@@ -276,6 +276,9 @@ pub struct RotateCa {
     /// Finish even if some nodes do not answer; these must be wiped and join again
     #[arg(long, requires = "finish")]
     pub force: bool,
+    /// Replace the authority for https instead, at once; every device must then trust the new `ca export`
+    #[arg(long, conflicts_with_all = ["finish", "force"])]
+    pub https: bool,
 }
 
 #[derive(clap::Args)]

@@ -25,7 +25,7 @@ struct OnDisk {
     /// X.509, DER, and the key as PKCS#8, both in base64.
     certificate: String,
     key: String,
-    /// The same of the authority for https; empty if there was none.
+    /// The same of the authority for https; empty if there was none. Its certificates end with the root.
     https_certificate: String,
     https_key: String,
     /// BLAKE3 of this object with an empty hash. One wrong digit in the time could end all logins.
@@ -71,6 +71,13 @@ pub fn outdated(dir: &Path, id: ClusterId, is_in_use: impl Fn(&[u8]) -> bool) ->
     let file = dir.join(path(&id.0));
     let saved = decode(&fs::read(&file).ok()?).ok()?;
     (!is_in_use(&trust::hash_of(&saved.certificate))).then_some(file)
+}
+
+/// The intact files in the folder of the backup that have an authority for https.
+pub fn with_https(dir: &Path) -> Vec<(PathBuf, SavedAuthority)> {
+    let files = fs::read_dir(dir.join(FOLDER)).into_iter().flatten().flatten().map(|entry| entry.path());
+    let saved = files.filter_map(|file| read(&file).ok().map(|saved| (file, saved)));
+    saved.filter(|(_, saved)| !saved.https_key.is_empty()).collect()
 }
 
 pub fn read(file: &Path) -> Result<SavedAuthority, Error> {

@@ -1,5 +1,5 @@
 //! `ca show|rotate|export`: the certificate authority that the cluster trusts, its replacement by a new one,
-//! and the certificate of the other authority, which signs for https.
+//! and the other authority, which signs for https and is replaced in one step.
 //!
 //! Beginning and finishing a rotation are two commands, so that there is time in between. Every login that is
 //! used in that time learns of the new authority; the finish locks out the others. A step is taken only after
@@ -60,24 +60,46 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
 
 pub async fn rotate(args: RotateCa, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    match args.finish {
-        true => finish(&client, args.force, settings, console).await,
-        false => begin(&client, settings, console).await,
+    match args {
+        RotateCa { https: true, .. } => rotate_https(&client, console).await,
+        RotateCa { finish: true, force, .. } => finish(&client, force, settings, console).await,
+        _ => begin(&client, settings, console).await,
     }
+}
+
+async fn rotate_https(client: &Client, console: &Console) -> Result<Exit, Error> {
+    // If somebody else replaces it at the same time, the old root is gone all the same.
+    client.rotate_http_authority(client.http_authority().await?).await?;
+    if console.is_json() {
+        console.object(&json!({"result": "done"}))?;
+    }
+    console.message(
+        "the authority for https is replaced; a board that is down follows when it has caught up. Devices reject \
+         the boards until they trust the new root: `rusty-kv ca export > rusty-kv-ca.pem`. Remove the old root \
+         from them. Access keys and browser sessions stay valid. If you use `backup --authority`, run it again",
+    );
+    Ok(Exit::Done)
 }
 
 /// Prints the certificate that HTTP clients have to trust. Nodes and logins do not use it.
 pub async fn export(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let certificate = pem(&connect(settings).await?.http_authority().await?);
+    let root = connect(settings).await?.http_authority().await?;
+    let certificate = pem(&root);
     if console.is_json() {
         console.object(&json!({"certificate": certificate}))?;
         return Ok(Exit::Done);
     }
     console.data(certificate.as_bytes())?;
     console.message(
-        "programs and phones that trust this certificate accept https from the boards; it vouches for \
-         private addresses and for names in .local, .lan and .home.arpa, and for nothing else",
+        "programs and phones that trust this certificate accept https from the boards, at their \
+         private addresses and their names in .local, .lan and .home.arpa",
     );
+    if trust::is_legacy_web_root(&root) {
+        console.message(
+            "this certificate is of an older kind: mbedTLS (ESP32) and wolfSSL cannot load it, and Java does not \
+             limit it to private names. `rusty-kv ca rotate --https` replaces it",
+        );
+    }
     Ok(Exit::Done)
 }
 

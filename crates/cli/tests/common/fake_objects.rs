@@ -137,6 +137,15 @@ impl objects_server::Objects for Service {
         self.0.enter("get_http_authority").await?;
         Ok(Response::new(v1::GetHttpAuthorityResponse { certificate: vec![0; 3].into() }))
     }
+
+    async fn rotate_http_authority(
+        &self,
+        request: Request<v1::RotateHttpAuthorityRequest>,
+    ) -> Result<Response<v1::RotateHttpAuthorityResponse>, Status> {
+        self.0.enter("rotate_http_authority").await?;
+        assert_eq!(request.into_inner().old_certificate, vec![0; 3]);
+        Ok(Response::new(v1::RotateHttpAuthorityResponse { rotated: true }))
+    }
 }
 
 #[tonic::async_trait]

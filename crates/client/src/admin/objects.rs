@@ -1,7 +1,7 @@
 //! What HTTP clients need: buckets, access keys, and the authority for https.
 //!
-//! Any node answers these requests. All but [`Client::new_access_key`] can be repeated safely, so they are
-//! also sent again if an answer was lost. The answer then describes the state that the repeated request
+//! Any node answers these requests. All but [`Client::new_access_key`] and [`Client::rotate_http_authority`] are
+//! sent again if an answer was lost. The answer then describes the state that the repeated request
 //! found.
 
 use std::sync::Arc;
@@ -92,12 +92,28 @@ impl Client {
         done.await.map(|done| done.revoked)
     }
 
-    /// The certificate that signs the nodes' certificates for https: X.509, DER.
+    /// The root certificate that devices trust for https: X.509, DER.
     pub async fn http_authority(&self) -> Result<Bytes, Error> {
         let found = self.manage(Effect::None, v1::GetHttpAuthorityRequest {}, async |node, request| {
             node.objects().get_http_authority(request).await
         });
         found.await.map(|found| found.certificate)
+    }
+
+    /// Replaces the authority for https on all nodes, if `old` is still its [root](Client::http_authority). From
+    /// then on, devices reject the nodes until they trust the new root. Returns false if it
+    /// was replaced before. Needs feature level 6.
+    pub async fn rotate_http_authority(&self, old: Bytes) -> Result<bool, Error> {
+        let request = v1::RotateHttpAuthorityRequest { old_certificate: old };
+        let done = self.manage(Effect::Possible, request, async |node, request| {
+            node.objects().rotate_http_authority(request).await
+        });
+        done.await.map(|done| done.rotated).map_err(|error| match error.kind {
+            Kind::Unknown => {
+                Error { next: "`rusty-kv ca export` shows whether the root has changed".into(), ..error }
+            }
+            _ => error,
+        })
     }
 
     async fn manage<Q: Clone, A>(

@@ -28,6 +28,7 @@ use crate::{
     membership::features::is_active,
     objects,
     requests::{blocking, read_barrier},
+    web_access::authority::{INTERMEDIATE_LEVEL, record_of},
 };
 
 /// A new cluster activates the feature level for the https authority after about a second.
@@ -42,7 +43,7 @@ pub struct SavedAuthority {
     pub signs: AuthorityRecord,
     /// The earlier cluster's time when it was saved.
     pub time_s: u64,
-    https: Option<AuthorityRecord>,
+    https: Option<WebAuthority>,
 }
 
 pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Error> {
@@ -92,11 +93,7 @@ impl SavedAuthority {
                 key: saved.key.to_vec(),
             },
             time_s: saved.time_s,
-            https: https.map(|https| AuthorityRecord {
-                hash: https.hash(),
-                cert: saved.https_certificate.to_vec(),
-                key: saved.https_key.to_vec(),
-            }),
+            https,
         })
     }
 
@@ -134,8 +131,9 @@ impl SavedAuthority {
     /// Installs the earlier cluster's https authority in the new cluster.
     pub async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Error> {
         let Some(https) = &self.https else { return Ok(()) };
+        let level = if https.has_intermediate() { INTERMEDIATE_LEVEL } else { 1 };
         let understood = async {
-            while !is_active(node, 1).await? {
+            while !is_active(node, level).await? {
                 sleep(Duration::from_millis(PAUSE_MS)).await;
             }
             Ok::<(), Error>(())
@@ -144,18 +142,18 @@ impl SavedAuthority {
         in_time.map_err(|_| {
             not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again")
         })??;
-        objects::write(node, Operation::Access(AccessChange::Authority(https.clone())), None).await?;
+        objects::write(node, Operation::Access(AccessChange::Authority(record_of(https))), None).await?;
         read_barrier(node).await?;
         let state = node.state.get();
         let known = blocking(move || state::http_authority(&*state)).await?;
-        if known.is_some_and(|known| known.hash == https.hash) {
+        if known.is_some_and(|known| known.hash == https.hash()) {
             return Ok(());
         }
         Err(rejected(
             Reason::Malformed,
-            "the cluster is made, and its old logins are valid. But a device asked for https before the old \
-             authority for https was back, so the cluster has another one, which devices have to accept: \
-             `rusty-kv ca export`. `rusty-kv token new` prints the line for the other boards",
+            "the cluster is made, and its old logins are valid. But it has another authority for https, \
+             because that was rotated, or a device asked for https before the old one was back. Devices have to \
+             trust it: `rusty-kv ca export`. `rusty-kv token new` prints the line for the other boards",
         ))
     }
 }

@@ -55,7 +55,9 @@ fn best(hosts: impl Iterator<Item = String>) -> Option<String> {
         // A link-local address with its interface means something only on one machine.
         Err(_) => !host.contains('%'),
     };
-    hosts.filter(is_meant_everywhere).min_by_key(|host| host.contains(':'))
+    // Certificates for https cover only private addresses.
+    let is_certified = |host: &String| host.parse().is_ok_and(trust::is_private_address);
+    hosts.filter(is_meant_everywhere).min_by_key(|host| (host.contains(':'), !is_certified(host)))
 }
 
 #[cfg(test)]
@@ -68,6 +70,7 @@ mod tests {
         assert_eq!(best(&["fd00::5", "192.168.1.5", "pi2"]).as_deref(), Some("192.168.1.5"));
         assert_eq!(best(&["fe80::5", "fd00::5"]).as_deref(), Some("fd00::5"));
         assert_eq!(best(&["127.0.0.1", "::1", "fe80::5%2", "169.254.7.7"]), None);
+        assert_eq!(best(&["pi2.local", "100.64.0.5", "10.0.0.5"]).as_deref(), Some("10.0.0.5"));
         assert_eq!(best(&[]), None);
     }
 }

@@ -1,10 +1,10 @@
 //! Certificates for https.
 //!
 //! - The cluster has one authority for https, in open clusters too. The first node that needs it creates it, and
-//!   the state keeps it for ever: people's phones and computers trust it by then, and the ids of multipart
-//!   uploads are derived from its key.
+//!   only `ca rotate --https` replaces it, because people's phones and computers trust it by then.
 //! - Each node creates its own certificate in memory, with a new key, for its names and its addresses in private
 //!   networks. When these change, or after a month, it creates another. Nothing is written for that.
+//! - A handshake that begins after this node has applied a rotation uses the new authority.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
@@ -36,15 +36,44 @@ const WRITTEN_S: u64 = 1_797_724_800;
 const ADDRESSES_MAX: usize = 64;
 const DOMAINS: [&str; 3] = ["local", "lan", "home.arpa"];
 
-/// The cluster's authority for https. Creates one if there is none yet.
-pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Error> {
-    // It never changes, so a stale state will do if it has one.
-    if let Some(known) = known(node).await? {
-        return Ok(known);
+/// From this feature level on, an authority may have an intermediate, and can be replaced.
+pub const INTERMEDIATE_LEVEL: u32 = 6;
+
+/// The authority for https in this node's state, which may be stale. Creates one if the cluster has none yet.
+pub async fn authority(node: &Arc<Node>) -> Result<WebAuthority, Error> {
+    if known(node).await?.is_none() {
+        create(node).await?;
     }
+    let record = known(node).await?.ok_or_else(not_known_yet)?;
+    WebAuthority::from_der(&record.cert, &record.key).map_err(unusable)
+}
+
+/// The secret for the ids of multipart uploads, which exists once there is an authority.
+pub async fn upload_secret(node: &Arc<Node>) -> Result<[u8; 32], Error> {
+    authority(node).await?;
+    let state = node.state.get();
+    blocking(move || state::upload_secret(&*state)).await?.ok_or_else(not_known_yet)
+}
+
+/// The change that replaces the authority that has this root by a new one. It needs [`INTERMEDIATE_LEVEL`].
+pub async fn replacement(node: &Arc<Node>, old_root: &[u8]) -> Result<AccessChange, Error> {
+    let new = WebAuthority::make(node.config.cluster_name.as_str(), time(node).await?).map_err(no_key)?;
+    Ok(AccessChange::ReplaceAuthority { old: trust::hash_of(old_root), new: record_of(&new) })
+}
+
+pub(crate) fn record_of(authority: &WebAuthority) -> AuthorityRecord {
+    AuthorityRecord {
+        hash: authority.hash(),
+        cert: authority.chain_der().to_vec(),
+        key: authority.key_der().to_vec(),
+    }
+}
+
+/// Returns when this node's state has an authority, its own or another node's.
+async fn create(node: &Arc<Node>) -> Result<(), Error> {
     read_barrier(node).await?;
-    if let Some(known) = known(node).await? {
-        return Ok(known);
+    if known(node).await?.is_some() {
+        return Ok(());
     }
     // Older members would exit on the entry.
     if !is_active(node, 1).await? {
@@ -53,17 +82,28 @@ pub async fn authority(node: &Arc<Node>) -> Result<AuthorityRecord, Error> {
             "not all nodes of the cluster know https yet; upgrade them all",
         ));
     }
-    let no_key = |error: trust::Error| not_executed(Reason::Stopping, error.to_string());
-    let made = WebAuthority::make(node.config.cluster_name.as_str(), time(node).await?).map_err(no_key)?;
-    let record =
-        AuthorityRecord { hash: made.hash(), cert: made.cert_der().to_vec(), key: made.key_der().to_vec() };
-    let change = Operation::Access(AccessChange::Authority(record));
+    let (name, now) = (node.config.cluster_name.as_str(), time(node).await?);
+    let made = match is_active(node, INTERMEDIATE_LEVEL).await? {
+        true => WebAuthority::make(name, now),
+        false => WebAuthority::make_legacy(name, now),
+    };
+    let change = Operation::Access(AccessChange::Authority(record_of(&made.map_err(no_key)?)));
     // If two nodes create one at the same time, the first in the log wins.
     objects::write(node, change, None).await?;
     read_barrier(node).await?;
-    known(node)
-        .await?
-        .ok_or_else(|| not_executed(Reason::Busy, "the authority is not known here yet; try again"))
+    Ok(())
+}
+
+fn not_known_yet() -> Error {
+    not_executed(Reason::Busy, "the authority is not known here yet; try again")
+}
+
+fn no_key(error: trust::Error) -> Error {
+    not_executed(Reason::Stopping, error.to_string())
+}
+
+fn unusable(error: trust::Error) -> Error {
+    not_executed(Reason::Unreadable, error.to_string())
 }
 
 async fn known(node: &Arc<Node>) -> Result<Option<AuthorityRecord>, Error> {
@@ -79,6 +119,8 @@ pub struct Https {
 
 struct Shown {
     config: Arc<ServerConfig>,
+    /// The hash of the authority that signed it.
+    authority: [u8; 32],
     subjects: Subjects,
     signed: UnixSecs,
     looked: Instant,
@@ -94,7 +136,10 @@ struct Subjects {
 impl Https {
     /// The configuration for the next handshake.
     pub async fn config(&self, node: &Arc<Node>) -> Result<Arc<ServerConfig>, Error> {
+        // If the state is unreadable, the certificate stays: the page can then still say what is wrong.
+        let current = known(node).await.ok().flatten().map(|record| record.hash);
         let mut shown = self.shown.lock().await;
+        shown.take_if(|shown| current.is_some_and(|current| current != shown.authority));
         if let Some(shown) = &*shown
             && shown.looked.elapsed() < Duration::from_millis(LOOK_PERIOD_MS)
         {
@@ -108,18 +153,23 @@ impl Https {
             shown.looked = Instant::now();
             return Ok(shown.config.clone());
         }
-        let record = authority(node).await?;
-        let config = WebAuthority::from_der(&record.cert, &record.key).and_then(|authority| {
-            let names: Vec<String> = subjects.names.iter().cloned().collect();
-            let addresses: Vec<IpAddr> = subjects.addresses.iter().copied().collect();
-            authority.server_config(node.config.node_name.as_str(), &names, &addresses, now)
-        });
-        let config = config.map_err(|error| not_executed(Reason::Unreadable, error.to_string()))?;
+        let authority = authority(node).await?;
+        let names: Vec<String> = subjects.names.iter().cloned().collect();
+        let addresses: Vec<IpAddr> = subjects.addresses.iter().copied().collect();
+        let config = authority
+            .server_config(node.config.node_name.as_str(), &names, &addresses, now)
+            .map_err(unusable)?;
         log::info!(
             names = subjects.names.len(), addresses = subjects.addresses.len();
             "made a certificate for https"
         );
-        *shown = Some(Shown { config: config.clone(), subjects, signed: now, looked: Instant::now() });
+        *shown = Some(Shown {
+            config: config.clone(),
+            authority: authority.hash(),
+            subjects,
+            signed: now,
+            looked: Instant::now(),
+        });
         Ok(config)
     }
 }
@@ -129,7 +179,9 @@ impl Subjects {
     fn of(node: &Node) -> Subjects {
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let addresses = get_if_addrs().unwrap_or_default();
-        let addresses = addresses.iter().map(|interface| interface.ip());
+        // No interface lists an address such as 127.0.0.2, yet a node can listen on it.
+        let listener = node.config.network.http.map(|http| http.ip());
+        let addresses = addresses.iter().map(|interface| interface.ip()).chain(listener);
         // Others may change every day, and the authority does not sign for them.
         let addresses: BTreeSet<IpAddr> = addresses.filter(|address| is_private_address(*address)).collect();
         Subjects {

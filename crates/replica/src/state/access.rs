@@ -26,6 +26,9 @@ pub const REVOKED_KEYS_MAX: usize = 1_024;
 const REVOKED_KEY: &[u8] = b"arevoked";
 const ACCESS_KEYS: &[u8] = b"akey";
 const AUTHORITY_KEY: &[u8] = b"aauthority";
+const UPLOAD_SECRET_KEY: &[u8] = b"auploads";
+/// BLAKE3 derives different secrets from one key for different contexts. This one must never change.
+const UPLOAD_SECRET_CONTEXT: &str = "rusty-kv 2026-12-20 ids of uploads in parts";
 /// What errors call these records.
 const WHAT: &str = "access record";
 
@@ -37,6 +40,11 @@ pub enum AccessChange {
     },
     /// Sets the authority for https, if there is none yet.
     Authority(AuthorityRecord),
+    /// Level 6: replaces the authority for https, if it still has the hash `old`. The old key is not kept.
+    ReplaceAuthority {
+        old: [u8; 32],
+        new: AuthorityRecord,
+    },
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +96,15 @@ pub fn http_authority(store: &dyn StateStore) -> Result<Option<AuthorityRecord>,
     Ok(store.peek(AUTHORITY_KEY, |record| decode(record, WHAT))?.transpose()?)
 }
 
+/// The secret for the ids of multipart uploads. It is derived from the key of the first authority for https, and
+/// outlives that authority, so that a rotation aborts no upload.
+pub fn upload_secret(store: &dyn StateStore) -> Result<Option<[u8; 32]>, Error> {
+    // In this order, a rotation between the two reads does no harm.
+    let authority = http_authority(store)?;
+    let stored = store.peek(UPLOAD_SECRET_KEY, |record| decode(record, WHAT))?.transpose()?;
+    Ok(stored.or(authority.map(|authority| blake3::derive_key(UPLOAD_SECRET_CONTEXT, &authority.key))))
+}
+
 /// The digests of revoked ids, the oldest first.
 fn revoked(store: &dyn StateStore) -> Result<Vec<[u8; 16]>, Error> {
     Ok(store.peek(REVOKED_KEY, |record| decode(record, WHAT))?.transpose()?.unwrap_or_default())
@@ -126,12 +143,21 @@ impl Run<'_> {
                 ObjectOutcome::Changed
             }
             AccessChange::Authority(_) if http_authority(self.store)?.is_some() => ObjectOutcome::Unchanged,
-            AccessChange::Authority(authority)
+            AccessChange::ReplaceAuthority { old, .. }
+                if http_authority(self.store)?.is_none_or(|current| current.hash != old) =>
+            {
+                ObjectOutcome::Unchanged
+            }
+            AccessChange::Authority(authority) | AccessChange::ReplaceAuthority { new: authority, .. }
                 if authority.cert.len() + authority.key.len() > AUTHORITY_MAX_BYTES =>
             {
                 ObjectOutcome::TooMany
             }
-            AccessChange::Authority(authority) => {
+            AccessChange::Authority(authority) | AccessChange::ReplaceAuthority { new: authority, .. } => {
+                // There is one only if an authority is being replaced.
+                if let Some(secret) = upload_secret(self.store)? {
+                    self.writes.push(Write::Put(UPLOAD_SECRET_KEY.to_vec(), encode(&secret)));
+                }
                 self.writes.push(Write::Put(AUTHORITY_KEY.to_vec(), encode(&authority)));
                 ObjectOutcome::Changed
             }

@@ -45,7 +45,9 @@
 //!
 //! Since feature level 6 there are also:
 //! - `i` ...                  -> the index of pictures; see `pictures`;
-//! - `h` bucket               -> its CORS rules.
+//! - `h` bucket               -> its CORS rules;
+//! - `a` "authority"          -> an authority for https whose certificate is a chain of two;
+//! - `a` "uploads"            -> the secret for upload ids, once the first authority for https is replaced.
 //!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
@@ -92,7 +94,7 @@ use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 pub use access::{
     ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, REVOKED_KEYS_MAX, access_key, access_keys,
-    http_authority,
+    http_authority, upload_secret,
 };
 pub use ages::{Aged, aged};
 use apart::value_key;

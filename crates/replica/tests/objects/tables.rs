@@ -193,6 +193,26 @@ fn the_first_authority_for_https_stays() {
 }
 
 #[test]
+fn replacing_the_https_authority_keeps_the_upload_secret() {
+    let store = MemState::new();
+    let numbered = |n: u8| AuthorityRecord { hash: [n; 32], cert: vec![n], key: vec![n; 40] };
+    let replace = |old, new| access(&store, AccessChange::ReplaceAuthority { old: [old; 32], new });
+    assert_eq!(replace(1, numbered(2)), Unchanged);
+    assert_eq!(state::upload_secret(&store).unwrap(), None);
+    access(&store, AccessChange::Authority(numbered(1)));
+    // As version 0.2 derives it.
+    let secret = Some(blake3::derive_key("rusty-kv 2026-12-20 ids of uploads in parts", &[1; 40]));
+    assert_eq!(state::upload_secret(&store).unwrap(), secret);
+    assert_eq!(replace(1, authority(AUTHORITY_MAX_BYTES + 1)), TooMany);
+    for old in [1, 2] {
+        assert_eq!(replace(old, numbered(old + 1)), Changed);
+        assert_eq!(replace(old, numbered(9)), Unchanged, "a repeated request");
+        assert_eq!(state::http_authority(&store).unwrap(), Some(numbered(old + 1)));
+        assert_eq!(state::upload_secret(&store).unwrap(), secret);
+    }
+}
+
+#[test]
 fn the_level_and_the_clock_never_go_back() {
     let store = MemState::new();
     assert_eq!((state::level(&store).unwrap(), state::cluster_time(&store).unwrap()), (0, 0));

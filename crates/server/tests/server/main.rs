@@ -4,6 +4,7 @@ mod cluster;
 mod config;
 mod dates;
 mod failover;
+mod https;
 mod metrics;
 mod sample;
 mod store;

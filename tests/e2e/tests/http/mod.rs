@@ -21,3 +21,4 @@ mod rclone;
 mod restic;
 mod roles;
 mod smoke;
+mod tls_clients;

@@ -26,6 +26,16 @@ async fn logins_survive_restore() {
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     let file = file.to_str().unwrap();
 
+    // A rotation outdates the file, and backups warn until it is saved again.
+    let backup = |more: &[&str]| expect_exit(&old.nodes[0].local_cli(&[&["backup", dir], more].concat()), 0);
+    assert!(!backup(&[]).contains("ca rotate --https"));
+    old.cli(&["ca", "rotate", "--https"], 0);
+    assert!(backup(&[]).contains("ca rotate --https"));
+    backup(&["--authority"]);
+    assert!(!backup(&[]).contains("ca rotate --https"));
+    let (replaced, https) = (https, old.cli(&["ca", "export"], 0));
+    assert_ne!(replaced, https);
+
     // All boards are destroyed.
     old.nodes.iter_mut().for_each(e2e::Node::kill);
     let mut boards = ["new1", "new2"].map(|name| old.outsider(name));

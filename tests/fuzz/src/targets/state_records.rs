@@ -90,7 +90,7 @@ fn read(state: &dyn StateStore, pairs: &[(Vec<u8>, Vec<u8>)]) {
         }
     }
     let _ = (state::level(state), state::cluster_time(state), state::buckets(state));
-    let _ = (state::access_keys(state), state::http_authority(state));
+    let _ = (state::access_keys(state), state::http_authority(state), state::upload_secret(state));
     for upload in state::uploads(state).unwrap_or_default() {
         assert_eq!(state::upload(state, upload.id).ok().flatten().as_ref(), Some(&upload), "only listed");
         if let Ok(parts) = state::parts(state, upload.id, 0, PAGE_ITEMS) {

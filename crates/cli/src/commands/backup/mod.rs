@@ -3,6 +3,7 @@
 mod inspect;
 
 use std::{
+    path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -37,7 +38,7 @@ use crate::{
     },
 };
 use client::{Client, ClusterId, Error, Kind, admission};
-use proto::v1::SavedAuthority;
+use proto::v1::{RotationStep, SavedAuthority};
 
 /// Nobody else may read the files, because the secrets of access keys are in them.
 const OTHERS: Mode = Mode::RWXG.union(Mode::RWXO);
@@ -87,6 +88,15 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
             path.display()
         ));
     }
+    if authority.is_none()
+        && let Some(path) = outdated_https(&client, &args.dir).await
+    {
+        console.warn(&format!(
+            "{} has an authority that `ca rotate --https` has replaced: devices would not trust a cluster made \
+             with it. Save the current one with --authority",
+            path.display()
+        ));
+    }
     if let Some(authority) = authority {
         let store = store.clone();
         let written = spawn_blocking(move || authority::write(&store, &authority)).await;
@@ -115,6 +125,19 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         console.warn(&format!("this backup is empty: no key begins with \"{}\"", escape(&prefix)));
     }
     report_gaps(&saved, console).map(|()| Exit::Done)
+}
+
+/// The saved authorities of this cluster, if their root for https is no longer the cluster's. A failed request
+/// only omits the warning: the backup is complete by then.
+async fn outdated_https(client: &Client, dir: &Path) -> Option<PathBuf> {
+    let mut files = authority::with_https(dir);
+    if files.is_empty() {
+        return None;
+    }
+    let trusted = client.rotate_authority(RotationStep::Unspecified).await.ok()?.authorities;
+    files.retain(|(_, saved)| trusted.iter().any(|hash| hash[..] == trust::hash_of(&saved.certificate)));
+    let (path, saved) = files.pop()?;
+    (!saved.https_certificate.ends_with(&client.http_authority().await.ok()?)).then_some(path)
 }
 
 fn named(backups: &[Summary]) -> String {

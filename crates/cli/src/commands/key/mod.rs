@@ -19,7 +19,7 @@ use crate::{
     },
 };
 use client::{Client, Error, Kind, NewAccessKey};
-use recipes::{Scope, recipes};
+use recipes::{Scope, caveat, recipes};
 
 /// The bucket in the examples, if there is none.
 const SOME_BUCKET: &str = "photos";
@@ -127,6 +127,9 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
             "there is no such bucket yet: `rusty-kv bucket create {0}` creates {0}",
             scope.bucket
         ));
+    }
+    if let Some(caveat) = caveat(address) {
+        console.message(caveat);
     }
     for recipe in recipes(made, address, scope) {
         console.message(&format!("\n{}:", recipe.purpose));

@@ -6,6 +6,8 @@
 //!
 //! In an open cluster anybody could have given the answer, so every part of it is quoted.
 
+use std::net::SocketAddr;
+
 use client::NewAccessKey;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use proto::v1::{AccessKey, AccessRole};
@@ -76,10 +78,32 @@ pub fn recipes(made: &NewAccessKey, address: &str, scope: &Scope) -> Vec<Recipe>
     let mut recipes = vec![curl(made, address, scope)];
     let role = made.key.role();
     if role != AccessRole::Add {
-        recipes.push(rclone(made, address, scope, role));
-        recipes.push(aws(made, address, scope, role));
+        let address = without_mdns(address);
+        recipes.push(rclone(made, &address, scope, role));
+        recipes.push(aws(made, &address, scope, role));
     }
     recipes
+}
+
+/// The official builds of rclone and restic do not resolve `.local`. A node reports such a name only if it listens
+/// on all interfaces and has no address in a network, so loopback is what remains.
+fn without_mdns(address: &str) -> String {
+    address.rsplit_once(".local:").map_or_else(|| address.into(), |(_, port)| format!("127.0.0.1:{port}"))
+}
+
+/// What limits the examples at this address, if anything does.
+pub fn caveat(address: &str) -> Option<&'static str> {
+    if without_mdns(address) != address {
+        return Some(
+            "the board has no network address, and rclone and restic do not resolve .local: the lines for S3 \
+             clients work only on the board itself, until you put its IP address in them",
+        );
+    }
+    let is_public = address.parse::<SocketAddr>().is_ok_and(|at| !trust::is_private_address(at.ip()));
+    is_public.then_some(
+        "the board's address is not a private one, so its certificate does not cover it: for https, use the \
+         board's name in .local, .lan or .home.arpa",
+    )
 }
 
 fn curl(made: &NewAccessKey, address: &str, scope: &Scope) -> Recipe {
@@ -216,6 +240,20 @@ restic -r s3:http://192.168.1.5:50080/cams/front/restic init
 aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
 ";
         assert_eq!(lines(AccessRole::Write, "cams/front", false), expected);
+    }
+
+    #[test]
+    fn s3_clients_get_no_mdns_name() {
+        let key = AccessKey { role: AccessRole::Write.into(), ..AccessKey::default() };
+        let made = NewAccessKey { key, secret: "S3cret".into(), addresses: Vec::new() };
+        let all = recipes(&made, "pi1.local:50080", &Scope::of(b"", "photos").unwrap());
+        assert!(all[0].lines.contains("https://pi1.local:50080/"));
+        for Recipe { lines, .. } in &all[1..] {
+            assert!(lines.contains("//127.0.0.1:50080") && !lines.contains(".local"), "{lines}");
+        }
+        assert!(caveat("pi1.local:50080").unwrap().contains("only on the board"));
+        assert!(caveat("203.0.113.7:50080").unwrap().contains("certificate"));
+        assert_eq!((caveat(ADDRESS), caveat("[fd00::5]:50080")), (None, None));
     }
 
     #[test]

@@ -1,0 +1,38 @@
+//! Replacing the authority for https, on a running cluster.
+
+use std::sync::Arc;
+
+use node::web_access::authority::Https;
+use store::{AccessRole, Error, Store, fixture::access_key};
+
+use crate::cluster::{Cluster, NODES, retry};
+
+#[tokio::test]
+async fn rotation_reaches_every_node_and_keeps_upload_ids() {
+    let cluster = Cluster::start().await;
+    let root = async |at| retry(async || cluster.admin(at).https_root().await).await.unwrap();
+    // A new store has nothing cached, as after a restart.
+    let upload_id = async |at| {
+        let key = access_key(AccessRole::Write, "");
+        let handle = Store::new(cluster.node(at).clone()).local_keyring().handle(key);
+        handle.upload_ids().await.unwrap().id(7)
+    };
+    let old = root(1).await;
+    let (id, https) = (upload_id(1).await, Https::default());
+    let config = async || https.config(cluster.node(1)).await.unwrap();
+    let old_config = config().await;
+
+    let writer = cluster.store(0).local_keyring().handle(access_key(AccessRole::Write, ""));
+    assert!(matches!(writer.rotate_https(&old).await, Err(Error::Denied(_))));
+    assert!(Arc::ptr_eq(&config().await, &old_config));
+
+    let rotate = async || retry(async || cluster.admin(0).rotate_https(&old).await).await.unwrap();
+    rotate().await;
+    let new = root(0).await;
+    assert_ne!(new, old);
+    assert!(!rotate().await, "a repeated request changes nothing");
+    for at in 0..NODES {
+        assert_eq!((root(at).await, upload_id(at).await), (new.clone(), id.clone()));
+    }
+    assert!(!Arc::ptr_eq(&config().await, &old_config));
+}
