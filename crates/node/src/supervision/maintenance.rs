@@ -109,14 +109,16 @@ pub async fn watch_role(node: Arc<Node>) {
     }
 }
 
-/// Saves the addresses of the members when they have changed.
+/// Saves the addresses of the members when they or the members have changed.
 pub async fn remember_addresses(node: Arc<Node>, mut memory: Memory) {
     let mut changes = node.book.changes();
     let mut formed = node.formed();
     loop {
         tokio::time::sleep(Duration::from_millis(MEMORY_PAUSE_MS)).await;
-        if let Some(member) = node.member() {
-            let members = member.engine.status().membership.clone();
+        let saved =
+            node.member().map(|member| (member.engine.watch(), member.engine.status().membership.clone()));
+        if let Some((_, members)) = &saved {
+            let members = members.clone();
             let book = node.book.clone();
             let me = node.id;
             let kept = spawn_blocking(move || {
@@ -128,7 +130,13 @@ pub async fn remember_addresses(node: Arc<Node>, mut memory: Memory) {
                 Err(_) => return,
             }
         }
+        // A removal changes no address, but `cluster recover` takes the file for the list of members.
+        let membership_changes = async {
+            let (mut statuses, members) = saved?;
+            statuses.wait_for(|status| status.membership != members).await.ok().map(drop)
+        };
         tokio::select! {
+            Some(()) = membership_changes => {}
             _ = changes.changed() => {}
             _ = formed.changed() => {}
         }

@@ -152,6 +152,22 @@ fn each_below(path: &Path, work: &mut dyn FnMut(&Path)) {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn removed_node_is_not_among_the_lost() {
+    let mut cluster = Cluster::of_three("recover-removed").await;
+    let [kept, removed] = [1, 2].map(|index| cluster.nodes[index].name.clone());
+    let file = cluster.nodes[0].data_dir().join("peers.toml");
+    let remembered = async || fs::read_to_string(&file).unwrap_or_default();
+    eventually(30, "it is remembered", remembered, |text| text.contains(&removed)).await;
+    cluster.nodes[2].kill();
+    cluster.cli(&["member", "remove", &removed, "--yes"], 0);
+    eventually(30, "it is forgotten", remembered, |text| !text.contains(&removed)).await;
+    cluster.nodes[..2].iter_mut().for_each(Node::kill);
+    let printed = output_text(&recover(&cluster, &cluster.nodes[0]));
+    assert!(printed.contains(&format!("acknowledged or not: {kept}\n")), "{printed}");
+}
+
 fn recover(cluster: &Cluster, node: &Node) -> Output {
     recover_with(cluster, node, &cluster.addresses(), cluster.name())
 }
