@@ -26,6 +26,16 @@ fn delete(node: &Fake, key: &str) {
 }
 
 #[test]
+fn backup_and_verify_count_the_same_files() {
+    let (user, node) = (User::new("count"), Fake::start());
+    node.insert(b"small", b"value");
+    node.insert(b"picture", &vec![7; 100_000]);
+    assert!(run(&user, &node, &["backup"], 0).1.contains("new: 2 files ("));
+    let (_, said) = run(&user, &node, &["backup", "--verify"], 0);
+    assert!(said.contains("1 backup with 2 files ("), "{said}");
+}
+
+#[test]
 fn keep_is_remembered() {
     let (user, node) = (User::new("keep"), Fake::start());
     (0..8).for_each(|_| drop(run(&user, &node, &["backup"], 0)));

@@ -29,6 +29,8 @@ pub struct Checked {
     /// The newest one that can be read.
     pub newest: Option<(Name, Manifest)>,
     pub blobs: u64,
+    /// Files with keys. `backup` counts them among the files that it writes.
+    key_files: HashSet<blake3::Hash>,
     /// Bytes of all files that were read.
     pub bytes: u64,
     /// One sentence for each file that is damaged or missing.
@@ -76,7 +78,9 @@ pub fn verify(store: &Store, bar: &FilesBar) -> Result<Checked, Error> {
                 ));
                 continue;
             };
-            verified.bytes += lines.len() as u64;
+            if verified.key_files.insert(hash) {
+                verified.bytes += lines.len() as u64;
+            }
             for record in records_of(&lines) {
                 let Some(record) = record else {
                     let path = store.path_of(Kept::Keys, &hash);
@@ -132,7 +136,7 @@ impl Checked {
         format!(
             "{} with {} ({}); the newest, {}, has {} of \"{}\" from {}",
             counted(self.backups, "backup"),
-            counted(self.blobs, "file"),
+            counted(self.blobs + self.key_files.len() as u64, "file"),
             size(self.bytes),
             name.number,
             counted(newest.keys, "key"),
