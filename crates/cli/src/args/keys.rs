@@ -9,16 +9,27 @@ const LEASE_MIN: Duration = Duration::from_secs(5);
 const LEASE_MAX: Duration = Duration::from_secs(3_600);
 
 const LOCK_HELP: &str = "\
-Waits for the lock as long as it takes; with --timeout, `lock` gives up after that time.
+Waits for the lock as long as it takes; with --timeout, it gives up after that time.
 
-The lock is held until the command and its child processes have exited. `lock` waits for background processes, but
-not for daemons; `elect` terminates both.
+The lock is held until the command and its background processes have exited. It does not wait for daemons.
 
 RUSTY_KV_FENCE in the environment of the command is a number that grows each time that the lock is taken.
 
 Exit codes: that of the command, or
  124  the lock was lost, and the command was terminated
  125  the command never ran";
+
+pub(super) const ELECT_HELP: &str = "\
+Start this on several machines. One runs the command, and another takes over when that one dies or loses the network,
+or when the command exits. Its child processes are then terminated, and this machine is a candidate again after a
+delay of 1s to 60s. `elect` runs until it is asked to stop.
+
+RUSTY_KV_FENCE in the environment of the command is a number that grows with each election.
+
+Exit codes, once asked to stop: that of the command, or 0 if it was not running or that signal ended it, or
+ 124  the election was lost meanwhile, and the command was terminated
+At any time:
+ 125  the program does not exist, or the cluster refuses this user";
 
 #[derive(clap::Args)]
 #[command(override_usage = "rusty-kv watch [OPTIONS] [PREFIX]")]

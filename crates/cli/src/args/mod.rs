@@ -117,7 +117,7 @@ pub enum Verb {
     /// Run a command while this machine holds a lock
     Lock(Lock),
     /// Keep a command running on one machine at a time, with failover
-    #[command(override_usage = "rusty-kv elect [OPTIONS] <NAME> -- <COMMAND>...")]
+    #[command(override_usage = "rusty-kv elect [OPTIONS] <NAME> -- <COMMAND>...", after_help = keys::ELECT_HELP)]
     Elect(Lock),
     /// Save a consistent snapshot of the cluster, or check a backup
     Backup(Backup),
@@ -471,7 +471,9 @@ pub struct Get {
 
 #[derive(clap::Args)]
 #[command(
-    override_usage = "rusty-kv delete [OPTIONS] <KEY>...\n       rusty-kv delete [OPTIONS] --prefix <PREFIX>"
+    override_usage = "rusty-kv delete [OPTIONS] <KEY>...\n       rusty-kv delete [OPTIONS] --prefix <PREFIX>",
+    // It can never delete anything, but released versions accept it.
+    mut_arg("if_absent", |arg| arg.hide(true))
 )]
 pub struct Delete {
     /// The keys to remove
