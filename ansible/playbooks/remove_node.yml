@@ -59,5 +59,6 @@
       ansible.builtin.debug:
         msg: >-
           {{ node }} is no longer a member. Remove it from the inventory. Its card still holds the data and the key of the cluster's CA: wipe it, or if you
-          no longer have it, run `sudo rusty-kv ca rotate` and `sudo rusty-kv ca rotate --finish` on another board.
+          no longer have it, run `sudo rusty-kv ca rotate`, `sudo rusty-kv ca rotate --finish` and `sudo rusty-kv ca rotate --https`
+          on another board.
       run_once: true

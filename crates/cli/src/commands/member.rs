@@ -252,7 +252,7 @@ impl<'a> Work<'a> {
         self.view.closed.then(|| {
             format!(
                 "{card}. If you no longer have it: `rusty-kv ca rotate`, and `rusty-kv ca rotate \
-                 --finish` immediately; otherwise erase it"
+                 --finish` immediately, then `rusty-kv ca rotate --https`; otherwise erase it"
             )
         })
     }
