@@ -1,7 +1,8 @@
-//! The wire protocol: types generated from the definitions in the top-level `proto/`, and the encoding of
-//! error details.
+//! The wire protocol: types generated from the definitions in the top-level `proto/`, the encoding of
+//! error details, and the names of pictures.
 
 pub mod details;
+pub mod names;
 
 /// Version 1 of the wire protocol. Generated: nothing is written by hand here.
 #[allow(clippy::all)]

@@ -23,9 +23,6 @@ const TYPES: [(&str, &str); 16] = [
 pub const CURL_TYPE: &str = "application/x-www-form-urlencoded";
 /// Types that say nothing.
 const UNKNOWN_TYPES: [&str; 2] = ["application/octet-stream", CURL_TYPE];
-/// How pictures begin whose client says nothing about them.
-const BEGINNINGS: [(&[u8], &str); 3] = [(b"\xff\xd8\xff", "jpg"), (b"\x89PNG", "png"), (b"GIF8", "gif")];
-const UNKNOWN_EXTENSION: &str = "bin";
 pub const EXTENSION_MAX_BYTES: usize = 8;
 
 /// The type, if it says anything.
@@ -39,12 +36,10 @@ pub fn known_type(content_type: Option<&str>) -> Option<&str> {
 pub fn extension(content_type: Option<&str>, file_name: Option<&str>, begins: &[u8]) -> String {
     let by_type = known_type(content_type)
         .and_then(|given| TYPES.iter().find(|(known, _)| known.eq_ignore_ascii_case(bare(given))));
-    let by_bytes =
-        || BEGINNINGS.iter().find(|(known, _)| begins.starts_with(known)).map(|(_, extension)| *extension);
     by_type
         .map(|(_, extension)| (*extension).to_owned())
         .or_else(|| file_name.and_then(own_extension))
-        .unwrap_or_else(|| by_bytes().unwrap_or(UNKNOWN_EXTENSION).to_owned())
+        .unwrap_or_else(|| proto::names::extension(begins).to_owned())
 }
 
 /// Whether a key is that of a picture, by the type that is stored with it or by its name.

@@ -6,7 +6,6 @@
 
 mod damage;
 mod latest;
-mod names;
 mod paths;
 mod post;
 

@@ -12,10 +12,11 @@ use hyper::{
     HeaderMap, Request, Response, StatusCode,
     header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, LOCATION},
 };
+use proto::names::{numbered, stem};
 use s3s::{Body, S3Error, s3_error};
 use store::{About, Condition, Error, Handle, Key, Uploaded, WallTime, keys::OBJECT_KEY_MAX_BYTES, now};
 
-use super::{damage, names::stem};
+use super::damage;
 use crate::{
     body::RequestBody,
     errors::to_s3,
@@ -41,7 +42,7 @@ const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100.".len() + EXTENSION_
 pub async fn store(store: &Handle, mut request: Request<RequestBody>) -> Result<Response<Body>, S3Error> {
     let came = now();
     let folder = folder(request.uri().path())?;
-    let stem = format!("{folder}{}", stem(came));
+    let stem = format!("{folder}{}", stem(came.ms));
     let stem_key = key(&stem)?;
     // The bucket is checked before the picture is received, and again when it is stored.
     store.existing(&stem_key).await.map_err(to_s3)?;
@@ -204,8 +205,7 @@ async fn keep(
     let about = about(came, content_type.as_deref());
     while *number < SAME_TIME_MAX {
         *number += 1;
-        let name =
-            if *number == 1 { format!("{stem}.{extension}") } else { format!("{stem}-{number}.{extension}") };
+        let name = numbered(stem, *number, &extension);
         match store.put(key(&name)?, &mut uploaded, Condition::Absent, about.clone()).await {
             Ok(_) => return Ok(name),
             Err(Error::ConditionFalse(_)) => {}
