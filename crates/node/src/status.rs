@@ -77,6 +77,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
     let space = *node.disk.space.borrow();
     let secured = node.tls.current();
     let credentials = secured.as_ref().map(|secured| &secured.credentials.tls);
+    let now = crate::clock::now();
     let mut response = wire::StatusResponse {
         node_id: node.id.0,
         name: node.config.node_name.to_string(),
@@ -105,6 +106,8 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
             .unwrap_or_default(),
         shown_authority: secured.as_ref().map(|secured| secured.signer.to_vec()).unwrap_or_default().into(),
         cluster_time_s: node.tls.time().0,
+        clock_ms: now.ms,
+        clock_synchronized: now.is_certain,
         log_bytes: node.disk.log_bytes(),
         snapshot_index: node.offered.mark().map_or(0, |mark| mark.index),
         leader_changes: node.counts.leader_changes.get(),
