@@ -14,6 +14,7 @@
 //! | `get` | one object: [`Entry`] and `value` or `value_b64`; a value above 64 KiB always as `value_b64` |
 //! | `download` | one object: [`Entry`] and `file` (to stdout, `-`, only the bytes are written, in either format); of a prefix one [`File`] per key |
 //! | `sync` | one [`File`] per file, and one [`Write`] with the result `deleted` per key that is deleted |
+//! | `capture` | one [`Write`] per picture, when it is stored |
 //! | `copy`, `move` | one [`Write`] per new key |
 //! | `delete` | one [`Write`] per key; with `--prefix` one `{"prefix" or "prefix_b64", "deleted", "kept"}` |
 //! | `txn` | one `{"result": "done", "revision"}`, or `{"result": "condition_false", "line", "key" or "key_b64"}` with the first condition that does not hold |

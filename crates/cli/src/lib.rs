@@ -104,12 +104,13 @@ fn ends_itself(verb: &Verb) -> bool {
     match verb {
         Verb::Powertest(Powertest::Run(_))
         | Verb::Sync(_)
+        | Verb::Capture(_)
         | Verb::Watch(_)
         | Verb::Lock(_)
         | Verb::Elect(_)
         | Verb::Backup(_)
         | Verb::Restore(_) => true,
-        Verb::Upload(args) => args.to.is_some(),
+        Verb::Upload(args) => args.to.is_some() && !args.is_stdin_only(),
         Verb::Download(args) => args.is_for_many(),
         _ => false,
     }
@@ -122,6 +123,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Get(args) => get::get(args, settings, console).await,
         Verb::Download(args) => download::download(args, settings, console).await,
         Verb::Sync(args) => sync::sync(args, settings, console).await,
+        Verb::Capture(args) => commands::capture::capture(args, settings, console).await,
         Verb::Copy(args) => copy::copy(args, copy::Action::Copy, settings, console).await,
         Verb::Move(args) => copy::copy(args, copy::Action::Move, settings, console).await,
         Verb::Delete(args) => delete::delete(args, settings, console).await,

@@ -4,6 +4,7 @@
 mod access;
 mod ages;
 mod backup;
+mod capture;
 mod common;
 mod files;
 mod folders;

@@ -110,7 +110,8 @@ fn what_may_take_too_much_wants_to_be_meant() {
         (&["delete", "a", "--older-than", "1d"], "--prefix"),
         (&["sync", ".", "", "--delete"], "the prefix is empty"),
         (&["upload", ".", "--to", ""], "the prefix is empty"),
-        (&["upload", "-", "--to", "p/"], "rusty-kv upload KEY -"),
+        (&["upload", "-", ".", "--to", "p/"], "rusty-kv upload KEY -"),
+        (&["upload", "-", "--to", ""], "the prefix is empty"),
     ] {
         let args: Vec<&str> = args.iter().copied().chain(["--addr", &nowhere]).collect();
         let (_, stderr) = expect(user.run(&args), 2);

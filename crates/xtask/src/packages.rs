@@ -133,6 +133,7 @@ pub const PICTURES: &[Package] = &[
     NPM,
     Package { name: "lftp", why: "is an FTP client of the tests", present: || has_tool("lftp") },
     Package { name: "busybox", why: "has the FTP client of many cameras", present: || has_tool("busybox") },
+    Package { name: "ffmpeg", why: "takes pictures from a camera's stream", present: || has_tool("ffmpeg") },
     CHROMIUM,
     Package {
         name: "chromium-driver",

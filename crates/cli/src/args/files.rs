@@ -13,7 +13,8 @@ Examples:
   rusty-kv upload front.jpg photo.jpg             # photo.jpg under the key front.jpg
   rusty-kv upload *.jpg --to cams/holiday/        # each under its own name
   rusty-kv upload photos --to cams/               # the whole folder: cams/photos/...
-  rusty-kv upload photos/ --to cams/holiday/      # what is in the folder: cams/holiday/..."
+  rusty-kv upload photos/ --to cams/holiday/      # what is in the folder: cams/holiday/...
+  rpicam-still -o - | rusty-kv upload - --to cams/front/    # named by its time"
 )]
 pub struct Upload {
     /// With --to, files and folders; else the key and the file to store under it, or - for stdin
@@ -23,7 +24,7 @@ pub struct Upload {
     /// resumes after an interruption.
     #[arg(value_parser = bytes(), required = true, value_name = "FILE")]
     pub words: Vec<Bytes>,
-    /// Store each file under its own name, below this prefix
+    /// Store each file under its own name, below this prefix; stdin is named by its time
     #[arg(long, value_name = "PREFIX/", value_parser = bytes(), conflicts_with = "if_revision")]
     pub to: Option<Bytes>,
     /// Upload old files even if a full bucket with delete-oldest then deletes newer ones
@@ -31,6 +32,12 @@ pub struct Upload {
     pub evict_newer: bool,
     #[command(flatten)]
     pub condition: When,
+}
+
+impl Upload {
+    pub fn is_stdin_only(&self) -> bool {
+        matches!(&self.words[..], [word] if word.0 == b"-")
+    }
 }
 
 #[derive(clap::Args)]

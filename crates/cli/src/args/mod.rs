@@ -1,6 +1,7 @@
 //! The command-line arguments.
 
 mod backup;
+mod capture;
 mod files;
 mod http;
 mod keys;
@@ -20,6 +21,7 @@ use crate::{
     terminal::console::{Console, Format},
 };
 pub use backup::{Backup, Restore};
+pub use capture::Capture;
 use client::{Condition, Error, standard};
 pub use files::{Copy, Download, Sync, Upload};
 pub use http::{Bucket, BucketName, Key, KeyRole, Limit, NewKey, Page, RevokeKey, SetBucket, WhenFull};
@@ -104,6 +106,8 @@ pub enum Verb {
     Download(Download),
     /// Upload the new and changed files of a folder, once or continuously
     Sync(Sync),
+    /// Run a command on a schedule, and store each picture that it prints under its time
+    Capture(Capture),
     /// Copy keys inside the cluster
     #[command(visible_alias = "cp")]
     Copy(Copy),

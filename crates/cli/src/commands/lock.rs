@@ -4,12 +4,12 @@
 //! before the lease is, so that it has ended when another machine begins. The lock is given back
 //! only when what the command has started has ended, too.
 
-mod program;
-mod signals;
+pub(super) mod program;
+pub(super) mod signals;
 mod tree;
 pub mod watchdog;
 
-use std::{ffi::OsString, time::Duration};
+use std::{ffi::OsString, process::Command, time::Duration};
 
 use rustix::{
     process::{Signal, getpid},
@@ -36,6 +36,7 @@ use crate::{
 };
 use client::{Answer, Client, Error, Kind, LockHolder};
 
+const FENCE: &str = "RUSTY_KV_FENCE";
 const LOST: Exit = Exit::Passed(124);
 const NEVER_RAN: Exit = Exit::Passed(125);
 
@@ -224,7 +225,9 @@ async fn run(
     console: &Console,
 ) -> End {
     let (name, mut stop_signal) = (clean(&args.name), None);
-    let end = match Program::start(&args.command, lock.fence()) {
+    let mut command = Command::new(&args.command[0]);
+    command.args(&args.command[1..]).env(FENCE, lock.fence().to_string());
+    let end = match Program::start(command) {
         Err(error) => {
             console.fail(&Error::file(format!("cannot run {}", shown(&args.command)), error));
             End::NeverRan

@@ -4,6 +4,7 @@ pub mod backup;
 pub mod bucket;
 pub mod ca;
 pub mod can_stop;
+pub mod capture;
 pub mod cluster;
 pub mod compact;
 pub mod copy;

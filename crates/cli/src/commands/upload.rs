@@ -6,7 +6,10 @@ use std::path::{Path, PathBuf};
 
 use crate::{
     args::Upload,
-    commands::set::{stdin, store},
+    commands::{
+        capture,
+        set::{stdin, store},
+    },
     connect::connect,
     exit::Exit,
     files::{
@@ -27,8 +30,12 @@ use client::{Error, Kind, Source};
 pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let paths: Vec<PathBuf> =
         args.words.iter().map(|word| OsString::from_vec(word.0.clone()).into()).collect();
+    let is_stdin_only = args.is_stdin_only();
     if let Some(to) = args.to {
         local_path::warn_of_prefix(&to.0, console);
+        if is_stdin_only {
+            return capture::upload_stdin(to.0, settings, console).await;
+        }
         return many(&paths, as_folder(to.0), args.condition.if_absent, args.evict_newer, settings, console)
             .await;
     }
@@ -93,8 +100,8 @@ async fn many(
         return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example --to photos/"));
     }
     if paths.iter().any(|path| path == Path::new("-")) {
-        let message = "stdin has no name of its own";
-        return Err(Error::new(Kind::Usage, message, "give it one: rusty-kv upload KEY -"));
+        let message = "stdin cannot be uploaded together with files";
+        return Err(Error::new(Kind::Usage, message, "upload it separately: rusty-kv upload KEY -"));
     }
     let files = Walk::through(paths)?;
     let client = with_transfer_timeout(connect(settings).await?);

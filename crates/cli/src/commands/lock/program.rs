@@ -1,11 +1,10 @@
-//! The command that runs while the lock is held.
+//! The command that runs while the lock is held, or that `capture` runs. There is one at a time.
 //!
-//! It stays in the process group of this program, so a terminal treats both as one: Ctrl+C, Ctrl+Z and reading
+//! Under a lock it stays in the process group of this program, so a terminal treats both as one: Ctrl+C, Ctrl+Z and reading
 //! from the terminal work as without this program. To end also what the command has started, this program
 //! adopts the processes that lose their parent below it, and looks for all that descend from it.
 
 use std::{
-    ffi::OsString,
     fs::File,
     io,
     os::unix::process::CommandExt as _,
@@ -28,7 +27,6 @@ use super::{
     watchdog::Watchdog,
 };
 
-const FENCE: &str = "RUSTY_KV_FENCE";
 const POLL: Duration = Duration::from_millis(20);
 /// A process that survives SIGKILL for so long hangs in the kernel, or belongs to another user.
 const STUBBORN: Duration = Duration::from_secs(2);
@@ -47,11 +45,9 @@ pub struct Program {
 impl Program {
     /// Must be called on the main thread: when the thread that started the command ends, the kernel kills the
     /// command. So it does not outlive this program, not even if this program is killed.
-    pub fn start(command: &[OsString], fence: u64) -> io::Result<Program> {
+    pub fn start(mut program: Command) -> io::Result<Program> {
         let parent = getpid();
         set_child_subreaper(Some(parent))?;
-        let mut program = Command::new(&command[0]);
-        program.args(&command[1..]).env(FENCE, fence.to_string());
         die_with(parent, &mut program);
         let watchdog =
             Watchdog::start(&mut program).inspect_err(|error| log::warn!(error:%; "no watchdog")).ok();

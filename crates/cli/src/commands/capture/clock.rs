@@ -1,0 +1,62 @@
+//! Reads the clocks of this machine and of the nodes.
+
+use std::{
+    fs,
+    sync::LazyLock,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use proto::v1::StatusResponse;
+use rustix::time::{ClockId, clock_gettime};
+
+use super::dating::{Boot, Reading, TOLERANCE_MS, Uptime};
+use client::{Client, WallTime};
+
+/// A late answer is useless, so busy nodes are asked again.
+const SURVEYS_MAX: u32 = 3;
+
+/// Without `/proc`, each process counts as a boot of its own.
+static BOOT_ID: LazyLock<u64> = LazyLock::new(|| {
+    let text = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    let id = u128::from_str_radix(&text.trim().replace('-', ""), 16);
+    id.map_or_else(|_| getrandom::u64().expect("the system has random numbers"), |id| id as u64)
+});
+
+pub fn read() -> Reading {
+    // First, so that a time from before the synchronization does not count as certain.
+    let is_certain = is_synchronized();
+    let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    // Unlike the monotonic clock, this one continues while the machine is suspended.
+    let up = clock_gettime(ClockId::Boottime);
+    Reading {
+        uptime: Uptime { boot_id: *BOOT_ID, ms: up.tv_sec as u64 * 1_000 + up.tv_nsec as u64 / 1_000_000 },
+        wall: WallTime { ms: wall.as_millis() as u64, is_certain },
+    }
+}
+
+pub fn this_boot() -> Boot {
+    Boot::new(*BOOT_ID)
+}
+
+/// Learns from the clocks of the nodes that answer.
+pub async fn ask_nodes(client: &Client, boot: &mut Boot) {
+    for _ in 0..SURVEYS_MAX {
+        let now = read();
+        let answers = client.survey(Duration::from_millis(TOLERANCE_MS)).await.answers;
+        if !answers.is_empty() {
+            let clock =
+                |node: &StatusResponse| WallTime { ms: node.clock_ms, is_certain: node.clock_synchronized };
+            return boot.compare(now, answers.iter().map(|(_, status)| clock(status)));
+        }
+    }
+}
+
+#[allow(unsafe_code)]
+fn is_synchronized() -> bool {
+    // SAFETY: all fields of the structure may be zero, and without modes the call only reads the clock.
+    let state = unsafe {
+        let mut clock: libc::timex = std::mem::zeroed();
+        libc::adjtimex(&mut clock)
+    };
+    state != -1 && state != libc::TIME_ERROR
+}

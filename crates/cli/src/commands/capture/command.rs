@@ -1,0 +1,120 @@
+//! Runs the command once. Its output is a picture only if it exits with 0 in time, and none of its processes
+//! outlives the run.
+
+use std::{
+    ffi::OsString,
+    io::{self, PipeWriter},
+    os::unix::process::CommandExt as _,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use tokio::{
+    io::AsyncReadExt as _,
+    net::unix::pipe::Receiver,
+    time::{sleep, timeout},
+};
+
+use super::{
+    picture::{PICTURE_MAX_BYTES, Picture, Unusable},
+    redact::redact,
+};
+use crate::{
+    commands::lock::{
+        program::Program,
+        signals::{Event, Signals, means_end},
+    },
+    terminal::text::{age, size},
+};
+
+/// Between SIGTERM and SIGKILL.
+const GRACE: Duration = Duration::from_secs(1);
+/// How much of the end of stderr is shown after a failure.
+const STDERR_MAX_BYTES: usize = 4096;
+const STDERR_MAX_LINES: usize = 5;
+
+pub enum Outcome {
+    Picture(Picture),
+    /// `what` continues "the command ...". `stderr` is without passwords.
+    Failed {
+        what: String,
+        stderr: String,
+    },
+    /// This program was asked to stop.
+    Interrupted,
+}
+
+/// Must be called on the main thread, as [`Program::start`]. An error means that the command did not start.
+pub async fn run(words: &[OsString], limit: Duration, signals: &mut Signals) -> io::Result<Outcome> {
+    let ((stdout, to_stdout), (stderr, to_stderr)) = (pipe()?, pipe()?);
+    let mut command = Command::new(&words[0]);
+    // In a group of its own, Ctrl+C cannot make it exit with half a picture.
+    command.args(&words[1..]).process_group(0).stdin(Stdio::null()).stdout(to_stdout).stderr(to_stderr);
+    let mut program = Program::start(command)?;
+    let mut stderr = tokio::spawn(tail(stderr));
+    let ended = timeout(limit, watch(&mut program, stdout, signals)).await;
+    let is_gone = program.end(async { sleep(GRACE).await }).await;
+    let said = timeout(GRACE, &mut stderr).await.ok().and_then(Result::ok).unwrap_or_default();
+    stderr.abort();
+    let what = match ended {
+        Ok(Ok(Some(picture))) => return Ok(Outcome::Picture(picture)),
+        Ok(Ok(None)) => return Ok(Outcome::Interrupted),
+        Ok(Err(what)) => what,
+        Err(_) => {
+            let killed = if is_gone { "was killed" } else { "cannot be killed" };
+            format!("did not finish within {} (--kill-after), and {killed}", age(limit.as_millis() as u64))
+        }
+    };
+    let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+    let said = redact(&said, &words);
+    let lines: Vec<&str> = said.split(['\n', '\r']).filter(|line| !line.trim().is_empty()).collect();
+    Ok(Outcome::Failed { what, stderr: lines[lines.len().saturating_sub(STDERR_MAX_LINES)..].join("\n  ") })
+}
+
+fn pipe() -> io::Result<(Receiver, PipeWriter)> {
+    let (reader, writer) = io::pipe()?;
+    Ok((Receiver::from_owned_fd(reader.into())?, writer))
+}
+
+/// Waits for the end of the command and of its output. `None` if this program is asked to stop.
+async fn watch(
+    program: &mut Program,
+    stdout: Receiver,
+    signals: &mut Signals,
+) -> Result<Option<Picture>, String> {
+    let mut reading = std::pin::pin!(Picture::read(stdout));
+    let mut output = None;
+    loop {
+        tokio::select! {
+            biased;
+            event = signals.next() => {
+                if matches!(event, Event::Received(signal) if means_end(signal)) {
+                    return Ok(None);
+                }
+            }
+            read = &mut reading, if output.is_none() => output = Some(read),
+        }
+        output = match (output, program.ended()) {
+            (Some(Err(Unusable::TooLarge)), _) => {
+                return Err(format!("printed more than {}", size(PICTURE_MAX_BYTES)));
+            }
+            (Some(Err(Unusable::Unreadable(error))), _) => return Err(format!("cannot be read: {error}")),
+            (_, Some(code @ 1..)) => return Err(format!("exited with {code}")),
+            (Some(Err(Unusable::Empty)), Some(0)) => return Err("printed nothing".into()),
+            (Some(Ok(picture)), Some(0)) => return Ok(Some(picture)),
+            (output, _) => output,
+        };
+    }
+}
+
+/// The last complete lines. A line that was cut could begin with a password that is not recognized as one.
+async fn tail(mut stderr: Receiver) -> String {
+    let (mut kept, mut is_cut) = (Vec::with_capacity(2 * STDERR_MAX_BYTES), false);
+    while stderr.read_buf(&mut kept).await.is_ok_and(|count| count > 0) {
+        let excess = kept.len().saturating_sub(STDERR_MAX_BYTES);
+        is_cut |= excess > 0;
+        kept.drain(..excess);
+    }
+    let text = String::from_utf8_lossy(&kept);
+    if is_cut { text.split_once('\n').map_or("", |(_, rest)| rest).into() } else { text.into() }
+}

@@ -1,0 +1,129 @@
+//! `capture`: runs a command on a schedule, and stores each picture that it prints exactly once, under the time
+//! at which it was taken. `upload - --to` stores one picture under such a name.
+//!
+//! `schedule` runs the `command` and fills the `spool`; `uploader` empties it. `dating` decides a picture's time
+//! from what `clock` reads.
+
+mod clock;
+mod command;
+mod dating;
+mod picture;
+mod queue;
+mod redact;
+mod schedule;
+mod spool;
+mod trouble;
+mod uploader;
+
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use tokio::{
+    fs::File,
+    time::{sleep, timeout},
+};
+
+use self::{
+    picture::{PICTURE_MAX_BYTES, Picture, Unusable, folder},
+    queue::Queue,
+    schedule::Schedule,
+    spool::Spool,
+    uploader::Uploader,
+};
+use super::lock::signals::Signals;
+use crate::{
+    args::Capture,
+    connect::connect,
+    exit::Exit,
+    json_output,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        escape::escape,
+        text::{counted, size},
+    },
+};
+use client::{Error, Kind, home, standard};
+
+/// How long uploads continue after a signal.
+const DRAIN: Duration = Duration::from_secs(3);
+const DRAIN_POLL: Duration = Duration::from_millis(20);
+/// How much of the prefix is in the name of its default spool.
+const SPOOL_NAME_MAX_BYTES: usize = 64;
+
+pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let folder = folder(args.prefix.0.clone())?;
+    let mut signals = Signals::new()?;
+    let dir = args.spool.clone().map_or_else(|| default_spool(&folder), Ok)?;
+    let queue = Queue::new(Spool::open(&dir, &folder, args.spool_max, clock::this_boot())?, dir);
+    let mut schedule = Schedule::new(&args, &queue, console);
+    let capturing = async {
+        schedule.run(&mut signals).await?;
+        let drained = async {
+            while queue.with(|spool| spool.count()).await > 0 {
+                sleep(DRAIN_POLL).await;
+            }
+        };
+        let _the_rest_is_reported = timeout(DRAIN, drained).await;
+        Ok::<(), Error>(())
+    };
+    tokio::select! {
+        ended = capturing => ended?,
+        never = Uploader::new(&folder, &queue, settings, console).run() => match never {},
+    }
+    let (left, lost) = queue.with(|spool| (spool.count(), spool.count_in_memory())).await;
+    if left > lost {
+        let (count, dir) = (counted(left - lost, "picture"), queue.dir.display());
+        console.warn(&format!("rusty-kv: keeping {count} in {dir} for the next capture with this spool"));
+    }
+    if schedule.dropped + lost > 0 {
+        console.warn(&format!("rusty-kv: dropped {} in all", counted(schedule.dropped + lost, "picture")));
+    }
+    Ok(Exit::Done)
+}
+
+/// The hash distinguishes prefixes that look alike as file names.
+fn default_spool(folder: &[u8]) -> Result<PathBuf, Error> {
+    let no_home = || Error::new(Kind::Usage, "there is no home directory for the spool", "give --spool DIR");
+    let plain = |byte: &u8| if byte.is_ascii_alphanumeric() { char::from(*byte) } else { '-' };
+    let name: String = folder.iter().take(SPOOL_NAME_MAX_BYTES).map(plain).collect();
+    let hash = blake3::hash(folder).to_hex();
+    Ok(home::state().ok_or_else(no_home)?.join("spool").join(name + &hash[..8]))
+}
+
+/// Stores stdin under its time, without a spool.
+pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let folder = folder(prefix)?;
+    let unreadable = |error| Error::file("cannot read stdin", error);
+    let stdin = File::from_std(standard::stdin().map_err(unreadable)?);
+    let mut picture = Picture::read(stdin).await.map_err(|why| match why {
+        Unusable::Empty => Error::new(Kind::File, "stdin is empty; nothing was stored", ""),
+        Unusable::Unreadable(error) => unreadable(error),
+        Unusable::TooLarge => {
+            let message = format!("stdin has more than {}; nothing was stored", size(PICTURE_MAX_BYTES));
+            Error::new(Kind::File, message, "give it a name: rusty-kv upload KEY -")
+        }
+    })?;
+    let client = connect(settings).await?;
+    if picture.taken.provisional.is_some() {
+        let mut boot = clock::this_boot();
+        clock::ask_nodes(&client, &mut boot).await;
+        picture.taken = boot.correct(picture.taken);
+    }
+    let mut number = 1;
+    let (key, meta) = loop {
+        let key = picture.key(&folder, number);
+        let named = |error: Error| Error { message: format!("{}: {}", escape(&key), error.message), ..error };
+        match picture.store(&client, &key).await.map_err(named)? {
+            Some(meta) => break (key, meta),
+            None => number += 1,
+        }
+    };
+    console.message(&format!("stored {}: {}", escape(&key), counted(meta.size, "byte")));
+    if console.is_json() {
+        console.object(&json_output::file(&key, Path::new("-"), "done"))?;
+    }
+    Ok(Exit::Done)
+}

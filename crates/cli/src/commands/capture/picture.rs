@@ -1,0 +1,79 @@
+//! One picture: how it is read, named and stored. It never replaces a key.
+
+use std::io;
+
+use bytes::Bytes;
+use proto::names;
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+
+use super::{clock, dating::Taken};
+use crate::files::names::as_folder;
+use client::{Client, Condition, Error, KEY_BYTES, Kind, Meta, Source, Value, Written};
+
+/// A picture is held in memory.
+pub const PICTURE_MAX_BYTES: u64 = 64 << 20;
+const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-1000000.jpg".len();
+
+pub struct Picture {
+    pub bytes: Bytes,
+    pub taken: Taken,
+}
+
+/// Why some output is not a picture.
+pub enum Unusable {
+    Empty,
+    TooLarge,
+    Unreadable(io::Error),
+}
+
+impl Picture {
+    /// Reads to the end. The picture has the time of its first byte, because a camera may need seconds to start.
+    pub async fn read(mut output: impl AsyncRead + Unpin) -> Result<Picture, Unusable> {
+        let mut bytes = Vec::new();
+        if output.read_buf(&mut bytes).await.map_err(Unusable::Unreadable)? == 0 {
+            return Err(Unusable::Empty);
+        }
+        let taken = clock::read().into();
+        output.take(PICTURE_MAX_BYTES).read_to_end(&mut bytes).await.map_err(Unusable::Unreadable)?;
+        if bytes.len() as u64 > PICTURE_MAX_BYTES {
+            return Err(Unusable::TooLarge);
+        }
+        bytes.shrink_to_fit();
+        Ok(Picture { bytes: bytes.into(), taken })
+    }
+
+    /// `number` counts the pictures with this time, from 1.
+    pub fn key(&self, folder: &[u8], number: usize) -> Vec<u8> {
+        let name = names::numbered(&names::stem(self.taken.ms), number, names::extension(&self.bytes));
+        [folder, name.as_bytes()].concat()
+    }
+
+    /// Creates the key, unless an earlier attempt has. `None` if another picture has that key.
+    pub async fn store(&self, client: &Client, key: &[u8]) -> Result<Option<Meta>, Error> {
+        let source = Source::Bytes(self.bytes.clone());
+        if let Written::Done(meta) = client.put(key, source, Some(Condition::Absent), &mut |_, _| {}).await? {
+            return Ok(Some(meta));
+        }
+        match client.get(key).await? {
+            Some(Value::Inline(meta, bytes)) => Ok((bytes == self.bytes).then_some(meta)),
+            Some(Value::Large(meta)) => {
+                Ok((meta.hash == Some(blake3::hash(&self.bytes).into())).then_some(meta))
+            }
+            None => {
+                Err(Error::new(Kind::NotExecuted, "the picture's key was deleted meanwhile", "try again"))
+            }
+        }
+    }
+}
+
+/// The prefix with a slash at its end, if pictures can be stored there.
+pub fn folder(prefix: Vec<u8>) -> Result<Vec<u8>, Error> {
+    let (folder, most) = (as_folder(prefix), KEY_BYTES - NAME_MAX_BYTES);
+    if folder.is_empty() {
+        return Err(Error::new(Kind::Usage, "the prefix is empty", "give one, for example cams/front/"));
+    }
+    if folder.len() > most {
+        return Err(Error::new(Kind::Usage, "the prefix is too long", format!("use at most {most} bytes")));
+    }
+    Ok(folder)
+}

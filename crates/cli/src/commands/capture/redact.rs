@@ -1,0 +1,85 @@
+//! Removes passwords from what a command prints. Pure.
+//!
+//! ffmpeg, for one, repeats the camera's URL in its errors. Passwords are recognized in URLs, in parameters such
+//! as `password=`, and after options such as `--user`, in the command line and in the text itself.
+
+/// Parts of the names of parameters and options whose values are secret.
+const SECRET_NAMES: [&str; 5] = ["pass", "pwd", "token", "secret", "key"];
+/// Options whose value is `USER:PASSWORD`.
+const USER_OPTIONS: [&str; 2] = ["-u", "--user"];
+
+pub fn redact(text: &str, command: &[String]) -> String {
+    let arguments: Vec<&str> = command.iter().map(String::as_str).collect();
+    let mut found = secrets(&arguments);
+    // An argument may be a line for a shell.
+    for line in arguments.iter().chain([&text]) {
+        let words = line.split(|c: char| c.is_whitespace() || c == '\'' || c == '"');
+        found.extend(secrets(&words.filter(|word| !word.is_empty()).collect::<Vec<_>>()));
+    }
+    found.retain(|secret| !secret.is_empty());
+    // One may be a part of another.
+    found.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+    found.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
+}
+
+fn secrets<'a>(words: &[&'a str]) -> Vec<&'a str> {
+    let after_user = |login: &'a str| login.split_once(':').map(|(_, password)| password);
+    let mut found = Vec::new();
+    for (at, word) in words.iter().copied().enumerate() {
+        let login = word.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
+        found.extend(login.and_then(|(login, _)| after_user(login)));
+        for parameter in word.split(['?', '&']) {
+            // Some cameras have them in the path: `/user=admin_password=...`.
+            let mut splits = parameter.match_indices('=').map(|(at, _)| parameter.split_at(at));
+            let secret = splits.find(|(before, _)| before.rsplit(['/', '=']).next().is_some_and(is_secret));
+            found.extend(secret.map(|(_, value)| &value[1..]));
+        }
+        let next = words.get(at + 1).copied();
+        if USER_OPTIONS.contains(&word) {
+            found.extend(next.and_then(after_user));
+        } else if word.starts_with('-') && !word.contains('=') && is_secret(word) {
+            found.extend(next);
+        } else if USER_OPTIONS.iter().any(|option| word.starts_with(option)) {
+            found.extend(after_user(word));
+        }
+    }
+    found
+}
+
+fn is_secret(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    SECRET_NAMES.iter().any(|secret| name.contains(secret))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn passwords_in_urls_are_removed() {
+        for (text, expected) in [
+            ("rtsp://admin:p@ss:1@cam:554/live: refused", "rtsp://admin:***@cam:554/live: refused"),
+            ("GET /snap?user=admin&Password=hunter2&n=1", "GET /snap?user=admin&Password=***&n=1"),
+            ("rtsp://cam/user=admin_password=hunter2 failed", "rtsp://cam/user=admin_password=*** failed"),
+            ("http://cam:80/snap.jpg: 401", "http://cam:80/snap.jpg: 401"),
+        ] {
+            assert_eq!(redact(text, &[]), expected);
+        }
+    }
+
+    #[test]
+    fn passwords_of_the_command_line_are_removed() {
+        for command in [
+            &["curl", "-u", "admin:hunter 2"][..],
+            &["curl", "-uadmin:hunter 2"],
+            &["wget", "--password=hunter 2"],
+            &["wget", "--http-password", "hunter 2"],
+            &["ffmpeg", "-i", "rtsp://admin:hunter 2@cam/"],
+        ] {
+            let command: Vec<String> = command.iter().map(|word| (*word).into()).collect();
+            assert_eq!(redact("bad login hunter 2.", &command), "bad login ***.", "{command:?}");
+        }
+        let shell = ["sh", "-xc", "curl --user 'admin:hunter2' cam"].map(String::from);
+        assert_eq!(redact("denied: hunter2", &shell), "denied: ***");
+    }
+}

@@ -1,0 +1,127 @@
+//! Runs the command at fixed intervals of the monotonic clock, and adds its pictures to the spool.
+//!
+//! It never waits for the cluster. Runs do not overlap, and those that were missed are not made up for.
+
+use std::time::{Duration, Instant};
+
+use proto::names;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::{
+    command::{self, Outcome},
+    picture::Picture,
+    queue::Queue,
+    trouble::Trouble,
+};
+use crate::{
+    args::Capture,
+    commands::lock::signals::Signals,
+    terminal::{
+        console::Console,
+        escape::escape,
+        text::{counted, size, timestamp},
+    },
+};
+use client::{Error, Kind};
+
+/// The bounds of the default for `--kill-after`.
+const KILL_AFTER_MIN: Duration = Duration::from_secs(10);
+const KILL_AFTER_MAX: Duration = Duration::from_secs(60);
+
+pub struct Schedule<'a> {
+    args: &'a Capture,
+    queue: &'a Queue,
+    console: &'a Console,
+    failing: Trouble,
+    unwritten: Trouble,
+    dropping: Trouble,
+    is_format_reported: bool,
+    /// All pictures that were dropped.
+    pub dropped: u64,
+}
+
+impl<'a> Schedule<'a> {
+    pub fn new(args: &'a Capture, queue: &'a Queue, console: &'a Console) -> Self {
+        let (failing, unwritten, dropping) = Default::default();
+        Schedule { args, queue, console, failing, unwritten, dropping, is_format_reported: false, dropped: 0 }
+    }
+
+    /// Returns when this program is asked to stop. Fails only if the command cannot start the first time.
+    pub async fn run(&mut self, signals: &mut Signals) -> Result<(), Error> {
+        let Capture { every, kill_after, command: words, .. } = self.args;
+        let limit = kill_after.unwrap_or((*every).clamp(KILL_AFTER_MIN, KILL_AFTER_MAX));
+        let mut ticks = interval(*every);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut is_first = true;
+        loop {
+            tokio::select! {
+                biased;
+                _ = signals.interrupted() => return Ok(()),
+                _ = ticks.tick() => {}
+            }
+            match command::run(words, limit, signals).await {
+                Ok(Outcome::Picture(picture)) => self.keep(picture).await,
+                Ok(Outcome::Failed { what, stderr }) => self.report(&what, stderr),
+                Ok(Outcome::Interrupted) => return Ok(()),
+                Err(error) if is_first => {
+                    return Err(Error::file(format!("cannot run {}", self.name()), error));
+                }
+                Err(error) => self.report(&format!("cannot be run: {error}"), String::new()),
+            }
+            is_first = false;
+        }
+    }
+
+    /// Only the program, because arguments may be passwords. A whole line may have been quoted by mistake.
+    fn name(&self) -> String {
+        let first = self.args.command[0].as_encoded_bytes();
+        match first.iter().position(u8::is_ascii_whitespace) {
+            Some(end) => format!("'{} ...'", escape(&first[..end])),
+            None => escape(first),
+        }
+    }
+
+    fn report(&mut self, what: &str, stderr: String) {
+        if self.failing.is_news(what, Instant::now()) {
+            let times = match self.failing.count {
+                1 => String::new(),
+                count => format!(" ({count} failures in a row)"),
+            };
+            let message = format!("{} {what}; nothing was stored{times}", self.name());
+            self.console.fail(&Error::new(Kind::File, message, stderr));
+        }
+    }
+
+    async fn keep(&mut self, picture: Picture) {
+        if self.failing.end() {
+            self.console.message(&format!("{} works again", self.name()));
+        }
+        let is_unknown = names::extension(&picture.bytes) == names::UNKNOWN_EXTENSION;
+        if is_unknown && !std::mem::replace(&mut self.is_format_reported, true) {
+            let name = self.name();
+            self.console.warn(&format!("rusty-kv: {name} printed no JPEG, PNG or GIF; storing it as .bin"));
+        }
+        let added = self.queue.with(move |spool| spool.add(picture)).await;
+        self.queue.added.notify_one();
+        let (dir, now) = (self.queue.dir.display(), Instant::now());
+        if let Some(error) = &added.unwritten
+            && self.unwritten.is_news(&error.to_string(), now)
+        {
+            let message = format!("cannot write to the spool {dir}: {error}");
+            let next =
+                "new pictures wait in memory, and are lost if this program ends before they are stored";
+            self.console.fail(&Error::new(Kind::File, message, next));
+        }
+        let Some(newest) = added.dropped.last() else { return };
+        self.dropped += added.dropped.len() as u64;
+        let full = match added.unwritten {
+            Some(_) => "the memory for pictures is full".into(),
+            None => format!("the spool {dir} is full (--spool-max {})", size(self.args.spool_max)),
+        };
+        if self.dropping.is_news(&full, now) {
+            let (count, time) = (counted(self.dropped, "picture"), timestamp(*newest));
+            let message = format!("{full}, and drops its oldest pictures: {count} so far, up to {time}");
+            self.console.fail(&Error::new(Kind::File, message, ""));
+        }
+    }
+}

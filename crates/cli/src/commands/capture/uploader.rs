@@ -1,0 +1,188 @@
+//! Moves pictures from the spool to the cluster, oldest first.
+//!
+//! A picture leaves the spool only when the cluster has it. No error ends the attempts: even a rejection ends
+//! when somebody logs in again or enlarges the bucket. A problem of one picture does not hold up the others.
+
+use std::{
+    convert::Infallible,
+    time::{Duration, Instant},
+};
+
+use tokio::time::{sleep, timeout};
+
+use super::{
+    clock,
+    dating::{Boot, Taken},
+    queue::Queue,
+    spool::Loaded,
+    trouble::Trouble,
+};
+use crate::{
+    connect::connect,
+    explain_stopped_node,
+    files::with_transfer_timeout,
+    json_output,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        escape::escape,
+        text::{counted, timestamp},
+    },
+};
+use client::{Client, Error, Kind, Reason};
+
+/// The pause after a failure doubles from the first to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// When a picture that is too large or unreadable is tried again.
+const POSTPONE: Duration = Duration::from_secs(3_600);
+/// A login is renewed, and learns of a new CA, only when it connects.
+const RECONNECT_AFTER: Duration = Duration::from_secs(3_600);
+/// How long the nodes' clocks are relied on while this machine's is not synchronized.
+const CLOCKS_VALID: Duration = Duration::from_secs(60);
+/// How often the clocks are read while pictures wait for a synchronized one.
+const CLOCKS_POLL: Duration = Duration::from_secs(5);
+
+pub struct Uploader<'a> {
+    folder: &'a [u8],
+    queue: &'a Queue,
+    settings: &'a Settings,
+    console: &'a Console,
+    client: Option<(Client, Instant)>,
+    boot: Boot,
+    clocks_asked: Option<Instant>,
+    unsynchronized: Trouble,
+    postponed: Trouble,
+}
+
+impl<'a> Uploader<'a> {
+    pub fn new(folder: &'a [u8], queue: &'a Queue, settings: &'a Settings, console: &'a Console) -> Self {
+        Uploader {
+            folder,
+            queue,
+            settings,
+            console,
+            client: None,
+            boot: clock::this_boot(),
+            clocks_asked: None,
+            unsynchronized: Trouble::default(),
+            postponed: Trouble::default(),
+        }
+    }
+
+    pub async fn run(mut self) -> Infallible {
+        let (mut pause, mut outage) = (PAUSE_MIN, Trouble::default());
+        loop {
+            self.boot.observe(clock::read());
+            self.redate().await;
+            let Some((id, taken)) = self.queue.with(|spool| spool.next(Instant::now())).await else {
+                let _some_are_due_again = timeout(POSTPONE, self.queue.added.notified()).await;
+                continue;
+            };
+            let Err(error) = self.attempt(id, taken).await else {
+                if outage.end() {
+                    self.console.message("the cluster is available again");
+                }
+                pause = PAUSE_MIN;
+                continue;
+            };
+            // The nodes may have other addresses by now, and the user another login.
+            self.client = None;
+            if outage.is_news(error.reason.as_str_name(), Instant::now()) {
+                let error = explain_stopped_node(error, self.settings);
+                let waiting = counted(self.queue.with(|spool| spool.count()).await, "picture");
+                let message = format!("keeping {waiting} in the spool: {}", error.message);
+                // Other advice is about repeating a request, which happens by itself here.
+                let next = if error.kind == Kind::Unknown { String::new() } else { error.next };
+                self.console.fail(&Error { message, next, ..error });
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    async fn redate(&self) {
+        let boot = self.boot;
+        self.queue.with(move |spool| spool.redate(boot)).await;
+    }
+
+    async fn client(&mut self) -> Result<Client, Error> {
+        if let Some((client, _)) = self.client.as_ref().filter(|(_, since)| since.elapsed() < RECONNECT_AFTER)
+        {
+            return Ok(client.clone());
+        }
+        let client = with_transfer_timeout(connect(self.settings).await?);
+        // No picture's time becomes final while the cluster is away, because the cluster may know better.
+        client.get(self.folder).await?;
+        (self.client, self.clocks_asked) = (Some((client.clone(), Instant::now())), None);
+        Ok(client)
+    }
+
+    /// Returns whether the picture's time is as good as it will get.
+    async fn date(&mut self, client: &Client, taken: Taken) -> bool {
+        let now = clock::read();
+        self.boot.observe(now);
+        if !now.wall.is_certain && self.clocks_asked.is_none_or(|at| at.elapsed() > CLOCKS_VALID) {
+            clock::ask_nodes(client, &mut self.boot).await;
+            self.clocks_asked = Some(Instant::now());
+        }
+        self.redate().await;
+        !self.boot.should_wait(taken, now)
+    }
+
+    /// An error concerns all pictures.
+    async fn attempt(&mut self, id: u64, taken: Taken) -> Result<(), Error> {
+        let client = self.client().await?;
+        if !self.date(&client, taken).await {
+            if self.unsynchronized.is_news("", Instant::now()) {
+                self.console
+                    .warn("rusty-kv: no clock is synchronized yet; pictures wait a few minutes for one");
+            }
+            self.clocks_asked = None;
+            sleep(CLOCKS_POLL).await;
+            return Ok(());
+        }
+        match self.upload(&client, id, taken).await {
+            Err(error) if error.kind == Kind::File || error.reason == Reason::ValueSize => {
+                self.queue.with(move |spool| spool.postpone(id, Instant::now() + POSTPONE)).await;
+                if self.postponed.is_news(error.reason.as_str_name(), Instant::now()) {
+                    let message = format!("the picture of {}: {}", timestamp(taken.ms), error.message);
+                    let next = "while it is in the spool, it is tried again every hour".into();
+                    self.console.fail(&Error { message, next, ..error });
+                }
+                Ok(())
+            }
+            done => done,
+        }
+    }
+
+    async fn upload(&self, client: &Client, id: u64, taken: Taken) -> Result<(), Error> {
+        let failed = |error| Error::file(format!("cannot use the spool {}", self.queue.dir.display()), error);
+        let (picture, number) = match self.queue.with(move |spool| spool.load(id)).await.map_err(failed)? {
+            Loaded::Ready(picture, number) => (picture, number),
+            Loaded::Dropped => return Ok(()),
+            Loaded::Lost => {
+                let time = timestamp(taken.ms);
+                let message =
+                    format!("the picture of {time} is lost: its file in the spool is damaged or gone");
+                self.console.fail(&Error::new(Kind::Verification, message, ""));
+                return Ok(());
+            }
+        };
+        let key = picture.key(self.folder, number);
+        let Some(meta) = picture.store(client, &key).await? else {
+            return self.queue.with(move |spool| spool.renumber(id)).await.map_err(failed);
+        };
+        if self.console.is_json()
+            && let Err(error) = self.console.object(&json_output::write(&key, "done", Some(&meta)))
+        {
+            self.console.fail(&error);
+        }
+        let doubt = match picture.taken.provisional {
+            Some(_) => "; its time is uncertain, because no clock was synchronized before the last reboot",
+            None => "",
+        };
+        self.console.message(&format!("stored {}: {}{doubt}", escape(&key), counted(meta.size, "byte")));
+        self.queue.with(move |spool| spool.remove(id)).await.map_err(failed)
+    }
+}

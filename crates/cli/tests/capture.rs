@@ -1,0 +1,170 @@
+//! `capture` and `upload - --to`: each picture is stored once, and nothing else is.
+
+use std::{
+    fs::{self, File},
+    path::{Path, PathBuf},
+    process::Child,
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+use proto::v1::{Outcome, Reason};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::common::{
+    User, expect,
+    fake::{Fake, Order, refusal},
+    object, until,
+};
+
+/// A node with a synchronized clock, so that pictures do not wait for one.
+fn node() -> Fake {
+    let node = Fake::start();
+    let mut status = node.state.identity.lock().unwrap();
+    status.clock_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
+    status.clock_synchronized = true;
+    drop(status);
+    node
+}
+
+fn stored(node: &Fake) -> Vec<(String, Vec<u8>)> {
+    let data = node.state.data.lock().unwrap();
+    data.iter().map(|(key, (_, value))| (String::from_utf8(key.clone()).unwrap(), value.clone())).collect()
+}
+
+fn spooled(user: &User) -> Vec<PathBuf> {
+    let paths = fs::read_dir(user.home.join("spool")).unwrap().map(|file| file.unwrap().path());
+    paths.filter(|path| path.extension().is_some()).collect()
+}
+
+/// Is killed when it is dropped.
+struct Capture {
+    child: Child,
+    log: PathBuf,
+}
+
+impl Capture {
+    fn start(user: &User, node: &Fake, options: &[&str], script: &str) -> Capture {
+        let log = user.home.join("log");
+        let mut command = user.command(&["capture", "cam", "--spool", "spool", "--addr", &node.addr]);
+        command.args(options).args(["--", "sh", "-c", script]).stderr(File::create(&log).unwrap());
+        Capture { child: command.spawn().unwrap(), log }
+    }
+
+    fn wait_for(&self, text: &str) {
+        until(text, || fs::read_to_string(&self.log).unwrap().contains(text));
+    }
+
+    fn stop(mut self) -> String {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+        assert!(self.child.wait().unwrap().success());
+        fs::read_to_string(&self.log).unwrap()
+    }
+}
+
+impl Drop for Capture {
+    fn drop(&mut self) {
+        let _has_ended = self.child.kill().and_then(|()| self.child.wait());
+    }
+}
+
+const ONCE: &[&str] = &["--every", "1h"];
+
+#[test]
+fn bad_runs_store_nothing() {
+    let (user, node) = (User::new("capture-bad"), node());
+    for (script, report) in [
+        ("printf GIF8; echo rtsp://admin:hunter2@cam/ >&2; exit 3", "exited with 3"),
+        ("printf GIF8; kill -9 $$", "exited with 137"),
+        ("true", "printed nothing"),
+        ("cat /dev/zero", "printed more than 64 MiB"),
+    ] {
+        let capture = Capture::start(&user, &node, ONCE, script);
+        capture.wait_for(report);
+        let log = capture.stop();
+        assert!(!log.contains("hunter2") && log.contains("admin:***@") == script.contains("admin"), "{log}");
+    }
+    assert!(stored(&node).is_empty() && spooled(&user).is_empty());
+    let (_, stderr) = expect(user.run(&["capture", "c/", "--every", "1s", "--", "curl -u a:hunter2"]), 7);
+    assert!(stderr.contains("cannot run 'curl ...'"), "{stderr}");
+}
+
+#[test]
+fn hung_command_is_killed_with_its_children() {
+    let (user, node) = (User::new("capture-hung"), node());
+    let script = "printf GIF8; sleep 600 & echo $! > new; mv new pid; wait";
+    let pid = user.home.join("pid");
+    let is_running = || Path::new("/proc").join(fs::read_to_string(&pid).unwrap().trim()).exists();
+    let capture = Capture::start(&user, &node, &["--every", "100ms", "--kill-after", "300ms"], script);
+    capture.wait_for("did not finish within 300 ms");
+    capture.stop();
+    let _not_written_in_time = fs::remove_file(&pid);
+
+    let capture = Capture::start(&user, &node, ONCE, script);
+    until("the command runs", || pid.exists());
+    assert!(is_running());
+    capture.stop();
+    assert!(!is_running());
+    assert!(stored(&node).is_empty() && spooled(&user).is_empty());
+}
+
+#[test]
+fn repeated_upload_neither_duplicates_nor_replaces() {
+    for size in [10, 100_000] {
+        let (user, node) = (User::new("capture-once"), node());
+        let picture = [&b"GIF8"[..], &vec![1; size]].concat();
+        fs::write(user.home.join("picture"), &picture).unwrap();
+        // The first call only checks the connection.
+        node.order([Order::Obey, Order::Hang]);
+        let capture = Capture::start(&user, &node, ONCE, "cat picture");
+        node.wait_until_it_hangs();
+        drop(capture);
+        let [file] = &spooled(&user)[..] else { panic!("one picture waits") };
+        // As after a crash between the upload and the removal of the file.
+        let resume = || {
+            fs::write(file, &picture).unwrap();
+            let capture = Capture::start(&user, &node, ONCE, "false");
+            until("the spool is empty", || spooled(&user).is_empty());
+            capture.wait_for("stored cam/");
+            capture.stop();
+            stored(&node)
+        };
+        let first = resume();
+        let [(key, value)] = &first[..] else { panic!("one picture is stored") };
+        assert!(key.starts_with("cam/2") && key.ends_with("Z.gif") && *value == picture, "{key}");
+        assert_eq!(resume(), first);
+
+        let other = vec![2; picture.len()];
+        node.insert(key.as_bytes(), &other);
+        let both = [(key.replace(".gif", "-2.gif"), picture.clone()), (key.clone(), other)];
+        assert_eq!(resume(), both);
+        assert_eq!(resume(), both);
+    }
+}
+
+#[test]
+fn rejected_pictures_are_kept() {
+    let script = "echo >> runs; printf GIF8; wc -l < runs";
+    // One that is too large does not hold up the next. A missing permission may be granted later.
+    for (reason, first_stored) in [(Reason::ValueSize, "GIF82\n"), (Reason::Permission, "GIF81\n")] {
+        let (user, node) = (User::new("capture-rejected"), node());
+        node.order([Order::Obey, Order::Answer(refusal(Outcome::Rejected, reason, ""))]);
+        let capture = Capture::start(&user, &node, &["--every", "200ms"], script);
+        capture.wait_for(reason.as_str_name());
+        capture.wait_for("stored cam/");
+        drop(capture);
+        assert_eq!(stored(&node)[0].1, first_stored.as_bytes());
+        let is_kept = spooled(&user).iter().any(|file| fs::read(file).unwrap() == b"GIF81\n");
+        assert!(is_kept || reason == Reason::Permission);
+    }
+}
+
+#[test]
+fn stdin_is_named_by_its_time() {
+    let (user, node) = (User::new("capture-stdin"), node());
+    let args = ["upload", "-", "--to", "cam", "--addr", &node.addr, "-o", "json"];
+    expect(user.run_with_input(&args, b""), 7);
+    let (stdout, _) = expect(user.run_with_input(&args, b"\xff\xd8\xff"), 0);
+    let key = object(stdout)["key"].as_str().unwrap().to_owned();
+    assert_eq!(key.replace(|c: char| c.is_ascii_digit(), "0"), "cam/0000-00-00T00-00-00.000Z.jpg");
+    assert_eq!(stored(&node), [(key, b"\xff\xd8\xff".to_vec())]);
+}

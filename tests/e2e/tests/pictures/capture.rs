@@ -1,0 +1,129 @@
+//! `rusty-kv capture` fetches a network camera with curl and with ffmpeg. Meanwhile the cluster stops, and the
+//! captures are killed.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use e2e::{
+    Cluster, eventually, installed, skip,
+    web::{Program, Running},
+};
+use rustix::process::Signal;
+
+use super::cli::User;
+
+const CAMERA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/network_camera.py");
+const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
+const PASSWORD: &str = "hunter2";
+const SOON_S: u64 = 20;
+/// On a machine that has just booted and has no synchronized clock, pictures wait for five minutes.
+const STORED_S: u64 = 120;
+const TOOLS: [&str; 2] = ["curl", "ffmpeg"];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn capture_survives_outage_and_kill() {
+    let (Some(ffmpeg), Some(python), Some(_)) =
+        (installed("ffmpeg"), installed("python3"), installed("curl"))
+    else {
+        return skip("ffmpeg, python3 or curl is missing");
+    };
+    let mut cluster = Cluster::of_three("pictures-capture").await;
+    let home = cluster.path().join("user");
+    fs::create_dir_all(&home).unwrap();
+    Program::at(ffmpeg, &home).run_ok(&[
+        "-i",
+        PHOTO,
+        "-q:v",
+        "1",
+        "frame.jpg",
+        "-pix_fmt",
+        "yuv420p",
+        "frame.h264",
+    ]);
+    let camera = Program::at(python, &home).start(&[CAMERA, "frame.jpg", "frame.h264", PASSWORD]);
+    let port = async || camera.printed()[0].split_once('\n').map(|(port, _)| port.to_owned());
+    let port = eventually(SOON_S, "the camera listens", port, Option::is_some).await.unwrap();
+    let user = User::of(&cluster, &home);
+    let start = |tool: &str, password: &str| -> Running {
+        let command = match tool {
+            "curl" => format!("curl -fsS --digest -u admin:{password} http://127.0.0.1:{port}/snapshot.jpg"),
+            _ => format!(
+                "ffmpeg -loglevel error -rtsp_transport tcp -i rtsp://admin:{password}@127.0.0.1:{port}/live \
+                 -frames:v 1 -q:v 2 -f mjpeg -"
+            ),
+        };
+        let line = format!("capture cams/{tool}/ --every 1s --spool {tool} -- {command}");
+        user.start(&line.split_whitespace().collect::<Vec<_>>())
+    };
+
+    for tool in TOOLS {
+        let capture = start(tool, "wrong-secret");
+        let log = async || capture.printed()[1].clone();
+        let log = eventually(SOON_S, "the failure is reported", log, |log| log.contains("401")).await;
+        assert!(log.contains("nothing was stored") && !log.contains("wrong-secret"), "{log}");
+    }
+    assert_eq!(user.count("cams/"), 0);
+
+    let captures = TOOLS.map(|tool| start(tool, PASSWORD));
+    let counts = async || TOOLS.map(|tool| user.count(&format!("cams/{tool}/")));
+    eventually(STORED_S, "pictures arrive", counts, |counts| counts.iter().all(|count| *count >= 2)).await;
+    user.start(&["capture", "cams/curl/", "--every", "1s", "--spool", "curl", "--", "true"])
+        .end()
+        .assert_failure("in use by another capture");
+
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    let waiting = || TOOLS.map(|tool| pictures(&home.join(tool)));
+    let lengths = async || waiting().map(|all| all.len());
+    eventually(SOON_S, "pictures wait", lengths, |now| now.iter().all(|count| *count >= 3)).await;
+    for capture in captures {
+        capture.signal(Signal::KILL);
+        capture.end();
+    }
+    let before = lengths().await;
+    let captures = TOOLS.map(|tool| start(tool, PASSWORD));
+    let has_grown = |now: &[usize; 2]| now.iter().zip(before).all(|(now, before)| *now >= before + 2);
+    eventually(SOON_S, "more pictures wait", lengths, has_grown).await;
+    let [of_curl, of_ffmpeg] = waiting();
+    let back = proto::names::stem(now_ms());
+
+    cluster.start();
+    cluster.settled().await;
+    eventually(STORED_S, "the spools are empty", lengths, |now| *now == [0, 0]).await;
+    for capture in captures {
+        capture.signal(Signal::TERM);
+        println!("{}", capture.end().assert_success().err);
+    }
+    user.run_ok(&["download", "cams/", "back"]);
+
+    // Each snapshot once, in the order in which the camera took them, under a name from before it arrived.
+    let snapshots = pictures(&home.join("back/curl"));
+    let numbers: Vec<u64> = snapshots.iter().map(|(_, bytes)| number(bytes)).collect();
+    assert!(numbers.is_sorted_by(|a, b| a < b), "{numbers:?}");
+    let early: BTreeSet<u64> =
+        snapshots.iter().filter(|(name, _)| *name < back).map(|(_, bytes)| number(bytes)).collect();
+    assert!(of_curl.iter().all(|(_, bytes)| early.contains(&number(bytes))), "{early:?}");
+    // The kill and the stop may each have interrupted a run.
+    let taken = camera.printed()[0].lines().count() - 1;
+    assert!(numbers.len() + pictures(&home.join("curl")).len() + 2 >= taken, "{numbers:?} of {taken}");
+
+    let frames = pictures(&home.join("back/ffmpeg"));
+    assert!(frames.iter().filter(|(name, _)| *name < back).count() > of_ffmpeg.len());
+    assert!(frames.iter().all(|(_, bytes)| bytes.starts_with(b"\xff\xd8") && bytes.ends_with(b"\xff\xd9")));
+    cluster.assert_no_panics();
+}
+
+/// The JPEG files in a directory, by name.
+fn pictures(dir: &Path) -> Vec<(String, Vec<u8>)> {
+    let paths: BTreeSet<_> = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()).collect();
+    let read = |path: &Path| Some((path.file_name()?.to_str()?.to_owned(), fs::read(path).ok()?));
+    paths.iter().filter_map(|path| read(path)).filter(|(name, _)| name.ends_with(".jpg")).collect()
+}
+
+/// The number that the camera has appended to a snapshot.
+fn number(snapshot: &[u8]) -> u64 {
+    String::from_utf8_lossy(snapshot.rsplit(|byte| *byte == b'#').next().unwrap()).parse().unwrap()
+}
+
+fn now_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64
+}
