@@ -65,3 +65,11 @@
     - role: rusty_kv.cluster.repo
       become: true
     - role: rusty_kv.cluster.cli
+
+- name: Capture pictures
+  hosts: rusty_kv_capture
+  become: true
+  gather_facts: false
+  roles:
+    - role: rusty_kv.cluster.repo
+    - role: rusty_kv.cluster.capture

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use e2e::boards::{Debian, GIVEN, Testbed, repack};
 use e2e::controller::{Controller, Recorder};
-use e2e::{Scratch, packages, skip};
+use e2e::{Scratch, eventually, packages, skip};
 
 const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png");
 
@@ -28,6 +28,7 @@ async fn install_configure_and_upgrade() {
 
     let versions = Versions::new();
     form(&controller, &versions);
+    capture(&mut controller).await;
     change_a_setting(&controller).await;
     back_up_every_night(&controller);
     upgrade(&controller, &versions).await;
@@ -68,6 +69,27 @@ fn form(controller: &Controller<'_>, versions: &Versions) {
     controller
         .play("site", &["-e", misspelt])
         .assert_failure(&["block_cache_mib", "Its node was not restarted"]);
+}
+
+/// The laptop fetches a camera with a login that reaches nothing else, until the camera is no longer listed.
+async fn capture(controller: &mut Controller<'_>) {
+    controller.laptop_captures = true;
+    controller.write_inventory();
+    let laptop = controller.laptop.as_ref().unwrap();
+    let command = format!(r#"file={GIVEN}/photo.png; cat "$file""#);
+    let cameras = serde_json::json!({"capture_cameras": {"garden": {"every": "2s", "command": command}}});
+    let setting = ["--limit", "laptop", "-e", &cameras.to_string()];
+    controller.play("site", &[&setting[..], &["--check"]].concat()).assert_success();
+    controller.play("site", &setting).assert_success();
+    let list = async || controller.boards[0].exec(&["rusty-kv", "list", "cams/garden/"], 0);
+    // Without a synchronized clock, pictures wait until the machine has been up for five minutes.
+    eventually(120, "a picture arrives", list, |keys| keys.contains("Z.png")).await;
+    laptop.exec(&["env", "HOME=/var/lib/rusty-kv-capture-garden", "rusty-kv", "get", "photo"], 5);
+    assert_eq!(controller.play("site", &setting).assert_success().steps_that_changed(), [""; 0]);
+    controller.play("site", &setting[..2]).assert_success();
+    assert_eq!(laptop.property("rusty-kv-capture@garden", "ActiveState"), "inactive");
+    controller.laptop_captures = false;
+    controller.write_inventory();
 }
 
 /// The playbook is interrupted after the second board has the new file but before its node is restarted. The

@@ -32,6 +32,8 @@ pub struct Controller<'a> {
     /// The board that serves packages to the others, once the playbook `publish` has run. If it is `None`,
     /// the boards find the packages in a local directory.
     pub repository: Option<&'static str>,
+    /// Whether the laptop is also in the group `rusty_kv_capture`.
+    pub laptop_captures: bool,
     testbed: &'a Testbed,
     home: Scratch,
 }
@@ -45,7 +47,14 @@ impl<'a> Controller<'a> {
             .arg(home.path().join("key"))
             .status();
         assert!(made.expect("ssh-keygen starts").success());
-        Controller { boards: Vec::new(), laptop: None, repository: None, testbed, home }
+        Controller {
+            boards: Vec::new(),
+            laptop: None,
+            repository: None,
+            laptop_captures: false,
+            testbed,
+            home,
+        }
     }
 
     /// Starts boards with newly flashed cards, to which the owner of this controller can log in as `pi`.
@@ -74,6 +83,7 @@ impl<'a> Controller<'a> {
             "all": {"vars": {"ansible_user": "pi", "ansible_python_interpreter": "auto_silent", "ansible_pipelining": true, "ansible_ssh_timeout": 60}},
             "rusty_kv": {"hosts": hosts(&mut self.boards.iter())},
             "rusty_kv_clients": {"hosts": hosts(&mut self.laptop.iter())},
+            "rusty_kv_capture": {"hosts": hosts(&mut self.laptop.iter().filter(|_| self.laptop_captures))},
         });
         match self.repository {
             Some(name) => inventory["rusty_kv_repository"] = json!({"hosts": {name: {}}}),
