@@ -2,8 +2,9 @@
 
 use std::{env, path::PathBuf};
 
-const FILES: [&str; 11] =
-    ["error", "kv", "raft", "trust", "admin", "objects", "page", "keys", "locks", "backup", "scrub"];
+const FILES: [&str; 12] = [
+    "error", "kv", "raft", "trust", "admin", "objects", "page", "keys", "locks", "backup", "scrub", "cameras",
+];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?).join("../../proto");

@@ -4,9 +4,9 @@ use std::{io, sync::Arc, time::Duration};
 
 use node::{Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES};
 use proto::v1::{
-    DESCRIPTORS, admin_server::AdminServer, backup_server::BackupServer, keys_server::KeysServer,
-    kv_server::KvServer, locks_server::LocksServer, objects_server::ObjectsServer, page_server::PageServer,
-    raft_server::RaftServer, scrub_server::ScrubServer, trust_server::TrustServer,
+    DESCRIPTORS, admin_server::AdminServer, backup_server::BackupServer, cameras_server::CamerasServer,
+    keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer, objects_server::ObjectsServer,
+    page_server::PageServer, raft_server::RaftServer, scrub_server::ScrubServer, trust_server::TrustServer,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, service::interceptor::InterceptedService, transport::Server};
@@ -16,8 +16,8 @@ use trust::Role;
 use crate::{
     listener::{Connection, Gate},
     services::{
-        AdminService, BackupService, KeysService, KvService, LocksService, ObjectsService, PageService,
-        ScrubService, TrustService,
+        AdminService, BackupService, CamerasService, KeysService, KvService, LocksService, ObjectsService,
+        PageService, ScrubService, TrustService,
     },
 };
 
@@ -64,6 +64,8 @@ pub async fn serve(node: Arc<Node>, callers: ReceiverStream<io::Result<Connectio
         AdminServer::new(AdminService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let objects = ObjectsServer::new(ObjectsService::new(node.clone()))
         .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
+    let cameras = CamerasServer::new(CamerasService::new(node.clone()))
+        .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let page =
         PageServer::new(PageService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let keys = KeysServer::new(KeysService::new(node.clone()))
@@ -91,6 +93,7 @@ pub async fn serve(node: Arc<Node>, callers: ReceiverStream<io::Result<Connectio
             .add_service(raft)
             .add_service(admin)
             .add_service(objects)
+            .add_service(cameras)
             .add_service(page)
             .add_service(keys)
             .add_service(locks)
@@ -212,6 +215,7 @@ mod tests {
             "rustykv.v1.Kv",
             "rustykv.v1.Admin",
             "rustykv.v1.Objects",
+            "rustykv.v1.Cameras",
             "rustykv.v1.Page",
             "rustykv.v1.Keys",
             "rustykv.v1.Locks",

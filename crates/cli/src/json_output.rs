@@ -5,8 +5,8 @@
 //! (milliseconds) are numbers. Dates are text in UTC: `2026-12-20T09:38:12Z`. Ids and hashes are hex strings:
 //! 16 digits for a node id, 32 for a cluster id, 64 for a hash. A field whose value is not known is absent.
 //!
-//! The objects are in one file for each subject: `keys`, `objects` (buckets and access keys), `cluster` and
-//! `maintenance`.
+//! The objects are in one file for each subject: `keys`, `objects` (buckets and access keys), `cameras`,
+//! `cluster` and `maintenance`.
 //!
 //! | command | stdout |
 //! |---|---|
@@ -22,6 +22,9 @@
 //! | `watch` | one [`KeyChange`] per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
 //! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`]; with `--list` one [`ListedBackup`] per line |
 //! | `restore` | one [`Restored`], at its end |
+//! | `camera add` | one [`NewCamera`] |
+//! | `camera list` | one [`Camera`] per line |
+//! | `camera remove` | one `{"result": "done" or "absent", "name"}` |
 //! | `bucket create`, `set` | one `{"result": "done" or "unchanged", "name"}` |
 //! | `bucket list` | one [`Bucket`] per line |
 //! | `bucket delete` | one `{"result": "done" or "absent", "name"}` |
@@ -60,6 +63,7 @@
 //! `usage` (2), `not_executed` (3), `unknown` (4), `rejected` (5), `verification` (6) or `file` (7). `reason` is
 //! the name that the protocol gives it (`proto/rustykv/v1/error.proto`), and is absent if no node gave one.
 
+mod cameras;
 mod cluster;
 mod keys;
 mod maintenance;
@@ -70,6 +74,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 pub use self::{
+    cameras::{Camera, NewCamera},
     cluster::{Change, Compacted, Lost, Member, Members, Node, Pending, SelfReport, Status, node_id, role},
     keys::{
         Entry, File, KeyChange, Listed, MetaFields, Write, current, entry, file, key_change, listed, too_old,

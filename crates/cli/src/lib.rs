@@ -35,11 +35,11 @@ use client::{Error, Logins};
 use proto::v1::Reason;
 
 pub use args::command;
-use args::{Bucket, Ca, Cluster, Key, Leader, Member, Powertest, Token, Verb};
+use args::{Bucket, Ca, Camera, Cluster, Key, Leader, Member, Powertest, Token, Verb};
 use commands::{
-    bucket, ca, can_stop, cluster, compact, copy, delete, discover, doctor, download, get, key, leader, list,
-    lock, login, member, member_list, page, powertest, recover, restore, scrub, set, status, sync, token,
-    txn, upload, wait, watch,
+    bucket, ca, camera, can_stop, cluster, compact, copy, delete, discover, doctor, download, get, key,
+    leader, list, lock, login, member, member_list, page, powertest, recover, restore, scrub, set, status,
+    sync, token, txn, upload, wait, watch,
 };
 use exit::Exit;
 use interrupt::interrupted;
@@ -135,6 +135,9 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Backup(args) => commands::backup::backup(args, settings, console).await,
         Verb::Restore(args) => restore::restore(args, settings, console).await,
         Verb::Scrub => scrub::scrub(settings, console).await,
+        Verb::Camera(Camera::Add(args)) => camera::add(args, settings, console).await,
+        Verb::Camera(Camera::List) => camera::list(settings, console).await,
+        Verb::Camera(Camera::Remove(args)) => camera::remove(args, settings, console).await,
         Verb::Bucket(Bucket::Create(args)) => bucket::create(args, settings, console).await,
         Verb::Bucket(Bucket::Set(args)) => bucket::set(args, settings, console).await,
         Verb::Bucket(Bucket::List) => bucket::list(settings, console).await,

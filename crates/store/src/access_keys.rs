@@ -47,11 +47,9 @@ impl Keyring {
         Ok(blocking(move || state::access_key(&*state, &id)).await?)
     }
 
-    /// The access key with this id, if the secret is right.
+    /// The access key with this id, if the secret is right. A truncated secret is logged.
     pub async fn verify(&self, id: &str, secret: &str) -> Result<Option<AccessKey>> {
-        // BLAKE3 hashes are compared in constant time.
-        let hash = blake3::hash(secret.as_bytes());
-        Ok(self.find(id).await?.filter(|key| blake3::hash(key.secret.as_bytes()) == hash))
+        Ok(self.find(id).await?.filter(|key| self.store.verifier.is_right(key, secret)))
     }
 
     /// For S3, which must find out how a request is addressed before it knows the bucket.

@@ -21,6 +21,7 @@ use tokio::{
 use crate::{
     error::{Error, Result},
     principal::{Access, Principal},
+    secrets::Verifier,
     upload_ids::UploadIds,
     view::View,
 };
@@ -34,11 +35,17 @@ pub struct Store {
     pub(crate) node: Arc<Node>,
     pub(crate) downloads: Arc<Semaphore>,
     pub(crate) upload_ids: Arc<OnceCell<UploadIds>>,
+    pub(crate) verifier: Arc<Verifier>,
 }
 
 impl Store {
     pub fn new(node: Arc<Node>) -> Store {
-        Store { node, downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)), upload_ids: Arc::default() }
+        Store {
+            node,
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            upload_ids: Arc::default(),
+            verifier: Arc::default(),
+        }
     }
 
     pub fn node(&self) -> &Arc<Node> {

@@ -15,6 +15,7 @@
 mod access_keys;
 pub mod batch;
 mod buckets;
+mod cameras;
 mod comparison;
 mod cors;
 pub mod dates;
@@ -30,12 +31,14 @@ pub mod media_type;
 mod multipart;
 mod principal;
 mod read;
+mod secrets;
 mod upload;
 mod upload_ids;
 mod view;
 mod write;
 
 pub use access_keys::Keyring;
+pub use cameras::{AddedCamera, CameraName, CameraStatus, NewCamera};
 pub use comparison::{Comparison, is_same_value};
 pub use cors::{InvalidCors, check_cors};
 pub use dir::{Dir, DirEntry};
@@ -52,8 +55,8 @@ pub use read::Object;
 pub use replica::{
     About, Condition, Etag, HEADERS_MAX_BYTES, Key, Value, WallTime,
     state::{
-        AccessKey, AccessRole, Bucket, BucketRules, Check, CorsRule, Head, HeadValue, Meta, PARTS_MAX, Part,
-        Record, TransactionWrite, Upload as Multipart, WhenFull,
+        AccessKey, AccessRole, Bucket, BucketRules, Camera, Check, CorsRule, Head, HeadValue, Meta,
+        PARTS_MAX, Part, Record, TransactionWrite, Upload as Multipart, WhenFull,
     },
 };
 pub use upload::{Upload, Uploaded};

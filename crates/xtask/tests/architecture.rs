@@ -33,7 +33,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("api-ftp", "proto node store"),
     (
         "rusty-kvd",
-        "raft storage storage-rocks replica discovery config thumbnails node store api-grpc api-http api-ftp",
+        "raft storage storage-rocks replica discovery trust config thumbnails node store api-grpc api-http api-ftp",
     ),
     ("programs", "rusty-kv rusty-kvd"),
     ("xtask", ""),

@@ -21,6 +21,9 @@ const ID_RANDOM_CHARS: usize = 18;
 const ID_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 /// 238 random bits, in characters that need no escaping in a URL or a shell.
 const SECRET_CHARS: usize = 40;
+/// For access keys that may use plain HTTP and FTP, because cameras cut longer passwords. That leaves 95 bits;
+/// punctuation would add few, and many cameras reject it.
+const SHORT_SECRET_CHARS: usize = 16;
 const SECRET_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
 /// Creates an access key, and stores it.
@@ -64,18 +67,28 @@ pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
             bucket.escape_ascii()
         )));
     }
-    let random = |alphabet, chars| {
-        random(alphabet, chars).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
-    };
+    let (id, secret) = credentials(asked.allow_http)?;
     Ok(AccessKey {
-        id: format!("{ID_START}{}", random(ID_ALPHABET, ID_RANDOM_CHARS)?),
-        secret: random(SECRET_ALPHABET, SECRET_CHARS)?,
+        id,
+        secret,
         name: asked.name,
         role,
         prefix: asked.prefix.to_vec(),
         allow_http: asked.allow_http,
         made: clock::now(),
     })
+}
+
+/// A random id and secret.
+pub fn credentials(allow_http: bool) -> Result<(String, String), Error> {
+    let random = |alphabet, chars| {
+        random(alphabet, chars).map_err(|error| not_executed(Reason::Stopping, error.to_string()))
+    };
+    let secret_chars = if allow_http { SHORT_SECRET_CHARS } else { SECRET_CHARS };
+    Ok((
+        format!("{ID_START}{}", random(ID_ALPHABET, ID_RANDOM_CHARS)?),
+        random(SECRET_ALPHABET, secret_chars)?,
+    ))
 }
 
 /// Uniformly random characters from an alphabet of at most 64.
@@ -110,6 +123,8 @@ mod tests {
         let key = new_key(request("camera", "")).unwrap();
         assert!(key.id.starts_with(ID_START) && key.id.len() == 20, "{}", key.id);
         assert_eq!(key.secret.len(), SECRET_CHARS);
+        let plain = new_key(wire::NewAccessKeyRequest { allow_http: true, ..request("camera", "") }).unwrap();
+        assert_eq!(plain.secret.len(), 16);
         for alphabet in [ID_ALPHABET, SECRET_ALPHABET] {
             let drawn: BTreeSet<u8> = random(alphabet, 10_000).unwrap().into_bytes().into_iter().collect();
             assert_eq!(drawn, alphabet.iter().copied().collect());

@@ -4,6 +4,7 @@ mod access_keys;
 mod admin;
 mod backup;
 mod calls;
+mod cameras;
 mod keys;
 mod kv;
 mod locks;
@@ -17,6 +18,7 @@ mod watch;
 
 pub use admin::AdminService;
 pub use backup::BackupService;
+pub use cameras::CamerasService;
 pub use keys::KeysService;
 pub use kv::KvService;
 pub use locks::LocksService;

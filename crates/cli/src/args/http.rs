@@ -108,7 +108,8 @@ pub struct NewKey {
     /// Allow only this bucket, or only its objects that begin with PATH
     #[arg(long, value_name = "BUCKET/PATH", value_parser = bytes())]
     pub prefix: Option<Bytes>,
-    /// Let the secret cross the network unencrypted, for a camera that cannot use https
+    /// Let the secret cross the network unencrypted, for a device that cannot use https; the secret then has
+    /// 16 characters
     #[arg(long)]
     pub allow_http: bool,
 }

@@ -1,6 +1,7 @@
 //! The command-line arguments.
 
 mod backup;
+mod camera;
 mod capture;
 mod files;
 mod http;
@@ -21,6 +22,7 @@ use crate::{
     terminal::console::{Console, Format},
 };
 pub use backup::{Backup, Restore};
+pub use camera::{AddCamera, Camera, RemoveCamera};
 pub use capture::Capture;
 use client::{Condition, Error, standard};
 pub use files::{Copy, Download, Sync, Upload};
@@ -129,6 +131,9 @@ pub enum Verb {
     Restore(Restore),
     /// Verify all stored files and values now, and repair damaged copies
     Scrub,
+    /// Add, list and remove cameras
+    #[command(subcommand)]
+    Camera(Camera),
     /// Manage the buckets in which HTTP clients see keys, and their retention rules
     #[command(subcommand)]
     Bucket(Bucket),

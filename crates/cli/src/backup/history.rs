@@ -1,5 +1,6 @@
 //! What the other backups in a directory add to the one that is restored: older ones may have keys that it lacks,
-//! and newer ones show which access keys were revoked since. Backups that cannot be read are skipped.
+//! and newer ones show which access keys were revoked since, and which cameras were removed. Backups that cannot be
+//! read are skipped.
 
 use std::collections::{HashMap, HashSet};
 
@@ -61,6 +62,16 @@ pub fn revoked(store: &Store, name: &Name, chosen: &Manifest) -> Result<HashSet<
         revoked.extend(ids.filter(|id| newer.access_keys.iter().all(|key| key.id != **id)).cloned());
     }
     Ok(revoked)
+}
+
+/// The names of the chosen backup's cameras that a newer backup of its cluster no longer has.
+pub fn removed_cameras(store: &Store, name: &Name, chosen: &Manifest) -> Result<HashSet<String>, Error> {
+    let mut removed = HashSet::new();
+    for newer in relatives(store, chosen, |other| other > name)?.filter_map(|(_, newer)| newer.cameras) {
+        let names = chosen.cameras.iter().flatten().map(|camera| &camera.name);
+        removed.extend(names.filter(|name| newer.iter().all(|camera| camera.name != **name)).cloned());
+    }
+    Ok(removed)
 }
 
 /// The wanted backups of the same cluster, the newest first.

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use proto::v1::{self, WhenFull};
 use serde::{Deserialize, Serialize};
 
-use super::record::{bytes_of, text_of};
+use super::{
+    cameras::Camera,
+    record::{bytes_of, text_of},
+};
 use crate::terminal::text::timestamp;
 
 /// Of this file and of the files in `keys`. A later format has another number, and old programs refuse it.
@@ -42,6 +45,9 @@ pub struct Manifest {
     pub expiry_time: u64,
     pub buckets: Vec<Bucket>,
     pub access_keys: Vec<AccessKey>,
+    /// `None` if the program that made the backup did not know cameras.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cameras: Option<Vec<Camera>>,
     /// Hashes of the files with the keys, in the order of the keys.
     pub files: Vec<String>,
     /// Hashes of blobs whose bytes no node had.
@@ -110,6 +116,7 @@ impl Manifest {
             expiry_time: head.expiry_time,
             buckets: head.buckets.iter().map(|bucket| Bucket::new(bucket, &head.cors)).collect(),
             access_keys: head.access_keys.iter().map(AccessKey::from).collect(),
+            cameras: Some(head.cameras.iter().map(Camera::from).collect()),
             files: Vec::new(),
             lost: BTreeSet::new(),
             unsaved: BTreeSet::new(),

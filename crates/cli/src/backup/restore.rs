@@ -14,7 +14,7 @@ use proto::v1::{BackupRecord, Reason, RestoreKeysRequest, RestoreResult, restore
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::{
-    fence,
+    cameras, fence,
     manifest::{Bucket, Manifest},
     order::{Order, ROUNDS},
     record::{hash_of, records_of, size_of},
@@ -128,6 +128,19 @@ impl Restorer<'_> {
             self.console.warn(&format!("the access key {} {why}", key.id));
         }
         Ok(done)
+    }
+
+    /// Restores the cameras whose folders begin with the prefix, and returns how many came back. `removed`: names
+    /// that are known to be removed.
+    pub async fn cameras(&self, mut removed: HashSet<String>) -> Result<u64, Error> {
+        let saved = self.manifest.cameras.iter().flatten();
+        let saved: Vec<_> =
+            saved.filter(|camera| camera.prefix.as_bytes().starts_with(self.prefix)).collect();
+        // In the cluster of the backup, a camera is missing only if it was removed.
+        if self.is_same_cluster() {
+            removed.extend(saved.iter().map(|camera| camera.name.clone()));
+        }
+        cameras::restore(self.client, &saved, &removed, self.console).await
     }
 
     /// Moves the fences of another cluster beyond all that the cluster of the backup has given out. Returns false

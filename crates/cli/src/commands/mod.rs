@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod bucket;
 pub mod ca;
+pub mod camera;
 pub mod can_stop;
 pub mod capture;
 pub mod cluster;

@@ -36,9 +36,11 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         let (name, manifest) = choose(&store, args.number, &wanted)?;
         let (older, revoked) =
             (history::older(&store, &name, &manifest, &wanted)?, history::revoked(&store, &name, &manifest)?);
-        Ok::<_, Error>((store, name, manifest, older, revoked))
+        let removed = history::removed_cameras(&store, &name, &manifest)?;
+        Ok::<_, Error>((store, name, manifest, older, revoked, removed))
     });
-    let (store, name, manifest, older, revoked) = chosen.await.expect("reading files does not panic")?;
+    let (store, name, manifest, older, revoked, removed) =
+        chosen.await.expect("reading files does not panic")?;
     let hints: Vec<String> = older.iter().map(|older| hint(older, name.number, &store, &prefix)).collect();
     if !manifest.is_complete() {
         console.warn(&format!("backup {} is incomplete: some of its keys have no value", name.number));
@@ -55,7 +57,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         console,
         bar: &bar,
     };
-    let (mut report, mut access_keys) = (Report::default(), 0);
+    let (mut report, mut access_keys, mut cameras) = (Report::default(), 0, 0);
     let work = async {
         restorer.buckets(&mut report).await?;
         // Before the keys: a program that finds its data again may take a lock at once.
@@ -64,6 +66,8 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
             access_keys = restorer.access_keys(&revoked).await?;
         }
         restorer.keys(&mut report).await?;
+        bar.clear();
+        cameras = restorer.cameras(removed).await?;
         // A cluster that has just formed may have reached its feature level meanwhile.
         if !has_fences && !restorer.fences().await? {
             console.warn(
@@ -94,6 +98,9 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     add(report.kept, "kept with a different value: --overwrite replaces them");
     add(report.too_old, "too old for their bucket");
     add(report.failed, "failed (see above)");
+    if cameras > 0 {
+        text.push_str(&format!("; {} restored", counted(cameras, "camera")));
+    }
     if access_keys > 0 {
         text.push_str(&format!("; {} valid again", counted(access_keys, "access key")));
     }

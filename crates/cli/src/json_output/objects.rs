@@ -77,7 +77,7 @@ pub fn access_role(key: &v1::AccessKey) -> &'static str {
     }
 }
 
-fn date(time: Option<&v1::WallTime>) -> Option<String> {
+pub(super) fn date(time: Option<&v1::WallTime>) -> Option<String> {
     time.filter(|time| time.certain).map(|time| timestamp(time.ms))
 }
 

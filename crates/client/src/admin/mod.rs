@@ -1,5 +1,6 @@
-//! Administrative requests: members, buckets and access keys, scrubbing, tokens.
+//! Administrative requests: members, buckets and access keys, cameras, scrubbing, tokens.
 
+pub mod cameras;
 pub mod members;
 pub mod objects;
 pub mod scrub;

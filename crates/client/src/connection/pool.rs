@@ -21,6 +21,7 @@ use proto::v1::admin_client::AdminClient;
 use proto::v1::backup_client::BackupClient;
 use proto::v1::call_request::Call;
 use proto::v1::call_response::Answer;
+use proto::v1::cameras_client::CamerasClient;
 use proto::v1::keys_client::KeysClient;
 use proto::v1::kv_client::KvClient;
 use proto::v1::locks_client::LocksClient;
@@ -131,6 +132,10 @@ impl Node {
 
     pub fn backup(&self) -> BackupClient<Channel> {
         BackupClient::new(self.channel.clone())
+    }
+
+    pub fn cameras(&self) -> CamerasClient<Channel> {
+        CamerasClient::new(self.channel.clone())
     }
 
     pub fn page(&self) -> PageClient<Channel> {

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::records::{page, value_of};
 use crate::{
     Error, Node, clock,
-    convert::{cors, shown, shown_bucket},
+    convert::{cors, shown, shown_bucket, shown_camera},
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, read_barrier},
@@ -56,6 +56,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
         expiry_time: state::expiry_time(state)?.max(expiry_time),
         buckets: state::buckets(state)?.into_iter().map(shown_bucket).collect(),
         access_keys: state::access_keys(state)?.into_iter().map(secret).collect(),
+        cameras: state::cameras(state)?.into_iter().map(shown_camera).collect(),
         fence_offset: state::fence_offset(state)?,
         cors: cors_of(state)?,
         ..wire::FreezeResponse::default()

@@ -416,6 +416,16 @@ pub fn shown(key: &AccessKey) -> wire::AccessKey {
     }
 }
 
+pub fn shown_camera(camera: replica::state::Camera) -> wire::Camera {
+    wire::Camera {
+        prefix: camera.folder(),
+        name: camera.name,
+        key_id: camera.key_id,
+        silent_after_s: camera.silent_after_s.unwrap_or(0),
+        added: Some(time_to_wire(camera.added)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,7 @@
 //! Where the boards serve HTTP, as their users type it. These are hints: other boards are assumed to use this
 //! node's port, and an address need not be reachable from where the user is.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use discovery::{Peer, Scope};
 use if_addrs::get_if_addrs;
@@ -16,9 +16,21 @@ pub fn http_addresses(node: &Node) -> Vec<String> {
         // The others have different addresses, or listen on their own loopback.
         return vec![http.to_string()];
     }
-    let own = best(own_hosts()).unwrap_or_else(|| format!("{}.local", node.config.node_name));
-    let hosts = std::iter::once(own).chain(hosts_of_others(node));
+    let hosts = std::iter::once(own_host(node)).chain(hosts_of_others(node));
     hosts.map(|host| Peer { host, port: http.port() }.to_string()).collect()
+}
+
+/// `host:port` of one of this node's listeners.
+pub fn own_address(node: &Node, listener: SocketAddr) -> String {
+    match listener.ip().is_unspecified() {
+        true => Peer { host: own_host(node), port: listener.port() }.to_string(),
+        false => listener.to_string(),
+    }
+}
+
+/// The host at which other machines reach this board.
+pub fn own_host(node: &Node) -> String {
+    best(own_hosts()).unwrap_or_else(|| format!("{}.local", node.config.node_name))
 }
 
 /// This board's addresses in networks that may have other machines.

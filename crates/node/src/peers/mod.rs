@@ -7,6 +7,6 @@ mod link;
 mod locate;
 
 pub use dial::{DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known};
-pub use http_addresses::{http_address_of, http_addresses};
+pub use http_addresses::{http_address_of, http_addresses, own_address, own_host};
 pub use link::Link;
 pub use locate::{identify, locate};

@@ -110,18 +110,32 @@ fn revoked(store: &dyn StateStore) -> Result<Vec<[u8; 16]>, Error> {
     Ok(store.peek(REVOKED_KEY, |record| decode(record, WHAT))?.transpose()?.unwrap_or_default())
 }
 
+pub(super) fn is_revoked(store: &dyn StateStore, id: &str) -> Result<bool, Error> {
+    Ok(revoked(store)?.contains(&digest(id)))
+}
+
 /// Ids can be long; their digests keep the record small.
 fn digest(id: &str) -> [u8; 16] {
     *blake3::hash(id.as_bytes()).as_bytes().first_chunk().expect("a hash has 32 bytes")
 }
 
 impl Run<'_> {
+    /// Deletes the access key if it exists, and remembers its id. At most once per entry.
+    pub(super) fn revoke(&mut self, id: &str) -> Result<(), Error> {
+        self.writes.push(Write::Delete(access_key_key(id)));
+        let mut revoked = revoked(self.store)?;
+        if level(self.store)? >= 5 && !revoked.contains(&digest(id)) {
+            revoked.push(digest(id));
+            revoked.drain(..revoked.len().saturating_sub(REVOKED_KEYS_MAX));
+            self.writes.push(Write::Put(REVOKED_KEY.to_vec(), encode(&revoked)));
+        }
+        Ok(())
+    }
+
     pub(super) fn change_access(&mut self, change: AccessChange) -> Result<ObjectOutcome, Error> {
         Ok(match change {
             AccessChange::Add(key) if access_key(self.store, &key.id)?.is_some() => ObjectOutcome::Unchanged,
-            AccessChange::Add(key) if revoked(self.store)?.contains(&digest(&key.id)) => {
-                ObjectOutcome::Unchanged
-            }
+            AccessChange::Add(key) if is_revoked(self.store, &key.id)? => ObjectOutcome::Unchanged,
             AccessChange::Add(key)
                 if key.is_too_large() || access_keys(self.store)?.len() >= ACCESS_KEYS_MAX =>
             {
@@ -133,13 +147,7 @@ impl Run<'_> {
             }
             AccessChange::Revoke { id } if access_key(self.store, &id)?.is_none() => ObjectOutcome::Unchanged,
             AccessChange::Revoke { id } => {
-                self.writes.push(Write::Delete(access_key_key(&id)));
-                if level(self.store)? >= 5 {
-                    let mut revoked = revoked(self.store)?;
-                    revoked.push(digest(&id));
-                    revoked.drain(..revoked.len().saturating_sub(REVOKED_KEYS_MAX));
-                    self.writes.push(Write::Put(REVOKED_KEY.to_vec(), encode(&revoked)));
-                }
+                self.revoke(&id)?;
                 ObjectOutcome::Changed
             }
             AccessChange::Authority(_) if http_authority(self.store)?.is_some() => ObjectOutcome::Unchanged,

@@ -199,11 +199,26 @@ impl Run<'_> {
         Ok(ObjectOutcome::Changed)
     }
 
+    /// Makes a missing bucket. It gets the rules only if it has no keys, which they might delete.
+    pub(super) fn make_bucket_ruled_if_empty(
+        &mut self,
+        index: Index,
+        name: &str,
+        at: WallTime,
+        rules: BucketRules,
+    ) -> Result<ObjectOutcome, Error> {
+        let outcome = self.make_bucket(name, at)?;
+        if outcome == ObjectOutcome::Changed && !has_keys(self.store, name)? {
+            let ruled = Ruled { listed: None, ..self.first_rules(index, at, rules, at)? };
+            *self.writes.last_mut().expect("the bucket was just written") =
+                put_ruled(name.as_bytes(), &ruled);
+        }
+        Ok(outcome)
+    }
+
     fn remove_bucket(&mut self, name: &str) -> Result<ObjectOutcome, Error> {
         let Some(bucket) = bucket(self.store, name)? else { return Ok(ObjectOutcome::NoBucket) };
-        let start = [&[KEYS], name.as_bytes(), b"/"].concat();
-        let end = end_of_prefix(&start);
-        if !self.store.scan(&Scan { start, end, max_items: 1, max_bytes: usize::MAX })?.is_empty() {
+        if has_keys(self.store, name)? {
             return Ok(ObjectOutcome::BucketNotEmpty);
         }
         self.writes.push(Write::Delete(bucket_key(name.as_bytes())));
@@ -227,18 +242,28 @@ impl Run<'_> {
         }
         let ruled = match ruled(self.store, name.as_bytes())? {
             Some(ruled) => Ruled { rules, ..ruled },
-            None => Ruled {
-                made: known.made,
-                rules,
-                since: index,
-                listed: Some(Vec::new()),
-                clock: now,
-                expiry_time: i64::try_from(features::expiry_time(self.store)?).unwrap_or(i64::MAX),
-                dates_since: self.first_date()?,
-            },
+            None => self.first_rules(index, known.made, rules, now)?,
         };
         self.writes.push(put_ruled(name.as_bytes(), &ruled));
         Ok(ObjectOutcome::Changed)
+    }
+
+    fn first_rules(
+        &self,
+        index: Index,
+        made: WallTime,
+        rules: BucketRules,
+        now: WallTime,
+    ) -> Result<Ruled, Error> {
+        Ok(Ruled {
+            made,
+            rules,
+            since: index,
+            listed: Some(Vec::new()),
+            clock: now,
+            expiry_time: i64::try_from(features::expiry_time(self.store)?).unwrap_or(i64::MAX),
+            dates_since: self.first_date()?,
+        })
     }
 
     /// The time when the first bucket was made, which cannot be older than the first value with a time.
@@ -246,6 +271,12 @@ impl Run<'_> {
         let made = buckets(self.store)?.into_iter().map(|bucket| bucket.made);
         Ok(made.filter(|made| made.is_certain).min().unwrap_or_default())
     }
+}
+
+fn has_keys(store: &dyn StateStore, name: &str) -> Result<bool, Error> {
+    let start = [&[KEYS], name.as_bytes(), b"/"].concat();
+    let end = end_of_prefix(&start);
+    Ok(!store.scan(&Scan { start, end, max_items: 1, max_bytes: usize::MAX })?.is_empty())
 }
 
 fn bucket_key(name: &[u8]) -> Vec<u8> {

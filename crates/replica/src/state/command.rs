@@ -12,7 +12,9 @@
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{AccessChange, BackupNote, BucketChange, LockChange, Transaction, TrustChange, UploadChange};
+use super::{
+    AccessChange, BackupNote, BucketChange, CameraChange, LockChange, Transaction, TrustChange, UploadChange,
+};
 use crate::{About, Key, Malformed};
 
 /// Longest value kept in the database itself; larger ones are blobs.
@@ -110,6 +112,8 @@ pub enum Operation<B = Vec<u8>> {
         about: About,
         expires: Option<u64>,
     },
+    /// Level 6.
+    Camera(CameraChange),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -204,6 +208,7 @@ impl<'a> Command<&'a [u8]> {
             Operation::Transact(transaction) => Operation::Transact(transaction.clone()),
             Operation::Lock(change) => Operation::Lock(change.clone()),
             Operation::Backup(note) => Operation::Backup(*note),
+            Operation::Camera(change) => Operation::Camera(change.clone()),
             Operation::StoreUntil { key, value, condition, about, expires } => Operation::StoreUntil {
                 key: key.owned(),
                 value: value.owned(),

@@ -44,6 +44,7 @@
 //! - `m` "fence"              -> how far fencing numbers are ahead of log indexes.
 //!
 //! Since feature level 6 there are also:
+//! - `a` "camera", name       -> a camera;
 //! - `i` ...                  -> the index of pictures; see `pictures`;
 //! - `h` bucket               -> its CORS rules;
 //! - `a` "authority"          -> an authority for https whose certificate is a chain of two;
@@ -63,6 +64,7 @@ mod ages;
 mod apart;
 mod backups;
 mod buckets;
+mod cameras;
 mod changes;
 pub(crate) mod command;
 mod cors;
@@ -103,6 +105,7 @@ pub use buckets::{
     BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, Bucket, BucketChange, BucketRules, BucketUsage, WhenFull, bucket,
     buckets, has_bucket, rules_of,
 };
+pub use cameras::{CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, CAMERAS_MAX, Camera, CameraChange, camera, cameras};
 pub use changes::{Change, Changes, What, Why};
 pub use cors::{CORS_MAX_BYTES, CorsRule, cors, cors_fits};
 pub use expiry::next_expiry;
@@ -326,7 +329,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
     /// Whether applying this reads records that entries of the same batch may have written. These operations
     /// are rare, so each is a batch of its own.
     fn reads_other_records(&self) -> bool {
-        use Operation::{Access, Backup, Bucket, Clock, Copy, Level, Lock, Transact, Upload};
+        use Operation::{Access, Backup, Bucket, Camera, Clock, Copy, Level, Lock, Transact, Upload};
         matches!(
             self,
             Level(_)
@@ -339,6 +342,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 | Lock(_)
                 | Backup(_)
                 | Operation::IndexPictures { .. }
+                | Camera(_)
         )
     }
 }
@@ -532,6 +536,7 @@ impl<'a> Run<'a> {
             Operation::Transact(transaction) => self.transact(id.index, transaction),
             Operation::Lock(change) => self.change_locks(id, change).map(Outcome::Lock),
             Operation::Backup(note) => self.note_backup(&note),
+            Operation::Camera(change) => self.change_cameras(id.index, change).map(Outcome::Object),
         }
     }
 

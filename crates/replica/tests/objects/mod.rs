@@ -4,6 +4,7 @@
 
 mod ages;
 mod apart;
+mod cameras;
 mod expiry;
 mod fixture;
 mod locks;

@@ -1,6 +1,7 @@
 //! Cameras and their pictures: the web page, the command line, FTP, retention and eviction. In most tests a
 //! board dies meanwhile.
 
+mod cameras;
 mod capture;
 mod cli;
 mod eviction;

@@ -1,0 +1,136 @@
+//! The service `Cameras`. Any node serves it, reading at the read index and forwarding writes to the leader.
+
+use std::sync::Arc;
+
+use node::{
+    Error, Node,
+    caller::Caller,
+    convert::{shown_bucket, shown_camera, time_from_wire, time_to_wire},
+    error::rejected,
+    peers::{own_address, own_host},
+};
+use proto::v1::{self as wire, Reason, cameras_server};
+use replica::state::{ACCESS_KEYS_MAX, BUCKETS_MAX, CAMERAS_MAX};
+use store::{Camera, CameraName, CameraStatus, Handle, NewCamera, Store};
+use tonic::{Request, Response, Status};
+
+use super::{access_keys::credentials, messages};
+
+#[derive(Clone)]
+pub struct CamerasService {
+    store: Store,
+}
+
+impl CamerasService {
+    pub fn new(node: Arc<Node>) -> CamerasService {
+        CamerasService { store: Store::new(node) }
+    }
+
+    fn handle<T>(&self, request: &Request<T>) -> Handle {
+        self.store.handle(Caller::of(request))
+    }
+}
+
+#[tonic::async_trait]
+impl cameras_server::Cameras for CamerasService {
+    async fn add_camera(
+        &self,
+        request: Request<wire::AddCameraRequest>,
+    ) -> Result<Response<wire::AddCameraResponse>, Status> {
+        let (store, asked) = (self.handle(&request), request.into_inner());
+        let (key_id, secret) = credentials(true)?;
+        let new = NewCamera {
+            name: name(&asked.name)?,
+            key_id,
+            secret,
+            silent_after_s: nonzero(asked.silent_after_s),
+            request: nonzero(asked.request_id),
+        };
+        let Some(added) = store.add_camera(new).await.map_err(failure)? else {
+            return Ok(Response::new(wire::AddCameraResponse::default()));
+        };
+        let (node, config) = (store.node(), store.node().config());
+        let [http_address, ftp_address] = [config.network.http, config.network.ftp]
+            .map(|listener| listener.map(|listener| own_address(node, listener)).unwrap_or_default());
+        Ok(Response::new(wire::AddCameraResponse {
+            camera: Some(shown_camera(added.camera)),
+            secret: added.key.secret,
+            bucket: added.bucket.map(shown_bucket),
+            bucket_created: added.is_bucket_new,
+            adopted: added.is_adopted,
+            node_name: config.node_name.to_string(),
+            host: own_host(node),
+            http_address,
+            ftp_address,
+        }))
+    }
+
+    async fn list_cameras(
+        &self,
+        request: Request<wire::ListCamerasRequest>,
+    ) -> Result<Response<wire::ListCamerasResponse>, Status> {
+        let cameras = self.handle(&request).cameras().await.map_err(failure)?;
+        Ok(Response::new(wire::ListCamerasResponse {
+            cameras: cameras.into_iter().map(shown_status).collect(),
+            now: Some(time_to_wire(store::now())),
+        }))
+    }
+
+    async fn remove_camera(
+        &self,
+        request: Request<wire::RemoveCameraRequest>,
+    ) -> Result<Response<wire::RemoveCameraResponse>, Status> {
+        let name = name(&request.get_ref().name)?;
+        let removed = self.handle(&request).remove_camera(name).await.map_err(failure)?;
+        Ok(Response::new(wire::RemoveCameraResponse { removed }))
+    }
+
+    async fn restore_camera(
+        &self,
+        request: Request<wire::RestoreCameraRequest>,
+    ) -> Result<Response<wire::RestoreCameraResponse>, Status> {
+        let (store, saved) = (self.handle(&request), request.into_inner().camera.unwrap_or_default());
+        name(&saved.name)?;
+        let camera = Camera {
+            name: saved.name,
+            key_id: saved.key_id,
+            silent_after_s: nonzero(saved.silent_after_s),
+            added: saved.added.map(time_from_wire).unwrap_or_default(),
+            request: None,
+        };
+        let restored = store.restore_camera(camera).await.map_err(failure)?;
+        Ok(Response::new(wire::RestoreCameraResponse { restored }))
+    }
+}
+
+fn name(given: &str) -> Result<CameraName, Error> {
+    CameraName::new(given).map_err(|rule| {
+        rejected(Reason::Malformed, format!("\"{}\" cannot be a camera's name: {rule}", given.escape_debug()))
+    })
+}
+
+fn nonzero(number: u64) -> Option<u64> {
+    (number > 0).then_some(number)
+}
+
+fn shown_status(CameraStatus { camera, has_key, summary }: CameraStatus) -> wire::CameraStatus {
+    wire::CameraStatus {
+        camera: Some(shown_camera(camera)),
+        has_key,
+        last_picture: summary.newest.map(|file| file.key).unwrap_or_default(),
+        last_write: summary.last_write.map(time_to_wire),
+        files: summary.files,
+        bytes: summary.bytes,
+        pictures_per_day: summary.pictures_per_day,
+        counting: !summary.is_complete,
+    }
+}
+
+fn failure(error: store::Error) -> Error {
+    let store::Error::TooMany = error else { return messages::failure(error) };
+    let message = format!(
+        "a cluster has at most {CAMERAS_MAX} cameras, {ACCESS_KEYS_MAX} access keys and {BUCKETS_MAX} buckets; \
+         remove one first: `rusty-kv camera list`, `key list`, `bucket list`"
+    );
+    rejected(Reason::Overloaded, message)
+}

@@ -1,0 +1,125 @@
+//! `camera add|list|remove`.
+
+mod setup;
+
+use proto::v1;
+use serde_json::json;
+
+use crate::{
+    args::{AddCamera, RemoveCamera},
+    connect::connect,
+    exit::Exit,
+    json_output,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        text::{age, clean, size, span, table},
+    },
+};
+use client::Error;
+use setup::Setup;
+
+const BUCKET: &str = "cams";
+const DAY_MS: u64 = 86_400_000;
+
+pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let silent_after_s = args.silent_after.map_or(0, |time| time.as_millis().div_ceil(1_000) as u64);
+    let name = clean(&args.name);
+    let again =
+        format!("for a new secret, run `rusty-kv camera remove {name}` and add it again; its pictures stay");
+    let Some(added) = connect(settings).await?.add_camera(&args.name, silent_after_s).await? else {
+        let text = format!("the camera {name} exists already, and is unchanged\n  {again}");
+        return Ok(console.no("condition_false", &text));
+    };
+    let setup = Setup::new(added);
+    let printed = match console.is_json() {
+        true => console.object(&setup.json()),
+        false => {
+            console.message(&setup.summary());
+            console.data(setup.settings().as_bytes())
+        }
+    };
+    printed.map_err(|error| Error {
+        message: format!("the camera {name} was added, but {}", error.message),
+        next: again,
+        ..error
+    })?;
+    console.message(&setup.notes());
+    Ok(Exit::Done)
+}
+
+pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let v1::ListCamerasResponse { cameras, now } = client.list_cameras().await?;
+    let now_ms = now.unwrap_or_default().ms;
+    let cameras: Vec<_> =
+        cameras.into_iter().map(|status| json_output::Camera::new(status, now_ms)).collect();
+    if console.is_json() {
+        cameras.iter().try_for_each(|camera| console.object(camera))?;
+        return Ok(Exit::Done);
+    }
+    if cameras.is_empty() {
+        console.message("there are no cameras yet; `rusty-kv camera add NAME` sets one up");
+        return Ok(Exit::Done);
+    }
+    let head = ["NAME", "LAST PICTURE", "PER DAY", "FILES", "SIZE", "SILENT AFTER"];
+    console.data(table(head, cameras.iter().map(row).collect()).as_bytes())?;
+    for name in cameras.iter().filter(|camera| !camera.has_key).map(|camera| clean(&camera.name)) {
+        console.message(&format!(
+            "{name} cannot upload: its access key was revoked or not restored; `rusty-kv camera add {name}` \
+             creates a new one"
+        ));
+    }
+    if client.list_buckets().await.is_ok_and(|buckets| buckets.iter().all(|bucket| bucket.name != BUCKET)) {
+        console.message(&format!(
+            "no camera can upload until `rusty-kv bucket create {BUCKET}` creates their bucket"
+        ));
+    }
+    Ok(Exit::Done)
+}
+
+fn row(camera: &json_output::Camera) -> [String; 6] {
+    let last = match camera.last_write_age_ms {
+        Some(ms) if ms >= 2 * DAY_MS => format!("{} days ago", ms / DAY_MS),
+        Some(ms) => format!("{} ago", age(ms)),
+        None if camera.files > 0 => "unknown".into(),
+        None => "none".into(),
+    };
+    let more = if camera.counting { "..." } else { "" };
+    [
+        clean(&camera.name),
+        last,
+        format!("{}{more}", camera.pictures_per_day),
+        format!("{}{more}", camera.files),
+        format!("{}{more}", size(camera.bytes)),
+        camera.silent_after_s.map_or_else(|| "-".into(), span),
+    ]
+}
+
+pub async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let was_there = client.remove_camera(&args.name).await?;
+    if console.is_json() {
+        console.object(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;
+    }
+    let name = clean(&args.name);
+    if !was_there {
+        return Ok(
+            console.no("absent", &format!("there is no camera {name}; `rusty-kv camera list` shows all"))
+        );
+    }
+    let folder = format!("{BUCKET}/{name}/");
+    console.message(&format!(
+        "removed the camera {name} and revoked its access key; its pictures stay in {folder}"
+    ));
+    // A camera whose folder was adopted may still use its earlier access key. This is only a hint.
+    for key in client.list_access_keys().await.unwrap_or_default() {
+        if key.prefix == folder.as_bytes() && key.role() != v1::AccessRole::Read {
+            let id = clean(&key.id);
+            console.message(&format!(
+                "another access key can still store files there: `rusty-kv key revoke {id}`"
+            ));
+        }
+    }
+    Ok(Exit::Done)
+}

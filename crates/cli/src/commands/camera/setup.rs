@@ -1,0 +1,229 @@
+//! What `camera add` prints. Pure.
+//!
+//! The addresses are those of the node that answered. For a protocol that is off, they are those that the printed
+//! configuration opens. In an open cluster anybody could have sent the response, so all of it is escaped.
+
+use std::net::IpAddr;
+
+use client::Peer;
+use proto::v1::{self, WhenFull};
+
+use super::BUCKET;
+use crate::{
+    json_output::NewCamera,
+    terminal::{
+        quote::quote,
+        text::{clean, size, span},
+    },
+};
+
+const HTTP_PORT: u16 = 50080;
+const FTP_PORT: u16 = 50021;
+
+pub struct Setup {
+    camera: v1::Camera,
+    added: v1::AddCameraResponse,
+    http: Listener,
+    ftp: Listener,
+}
+
+struct Listener {
+    /// Its key in the section `network` of the configuration.
+    setting: &'static str,
+    address: Peer,
+    is_on: bool,
+}
+
+impl Listener {
+    fn new(setting: &'static str, address: &str, host: &str, port: u16) -> Listener {
+        match address.parse() {
+            Ok(address) => Listener { setting, address, is_on: true },
+            Err(_) => Listener { setting, address: Peer { host: host.into(), port }, is_on: false },
+        }
+    }
+
+    fn is_loopback(&self) -> bool {
+        self.address.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    }
+
+    /// Why a camera cannot reach it, and how to change that.
+    fn problem(&self, node: &str) -> Option<String> {
+        let Listener { setting, address: Peer { host, port }, is_on } = self;
+        let any = if host.contains(':') { "[::]" } else { "0.0.0.0" };
+        let protocol = setting.to_uppercase();
+        if *is_on {
+            return self.is_loopback().then(|| {
+                format!(
+                    "{protocol} on {node} accepts only clients on that machine; for others, set `network.{setting}` or \
+                     `--{setting}` to {any}:{port}, and use the board's address"
+                )
+            });
+        }
+        Some(format!(
+            "{protocol} is off on {node}. To turn it on, run this there, or start the node with `--{setting} {any}:{port}`:\n  \
+             printf '[network]\\n{setting} = \"{any}:{port}\"\\n' | sudo tee /etc/rusty-kv/conf.d/{setting}.toml\n  \
+             sudo systemctl restart rusty-kv"
+        ))
+    }
+}
+
+impl Setup {
+    pub fn new(mut added: v1::AddCameraResponse) -> Setup {
+        Setup {
+            camera: added.camera.take().unwrap_or_default(),
+            http: Listener::new("http", &added.http_address, &added.host, HTTP_PORT),
+            ftp: Listener::new("ftp", &added.ftp_address, &added.host, FTP_PORT),
+            added,
+        }
+    }
+
+    /// What was done.
+    pub fn summary(&self) -> String {
+        let (name, folder) = (clean(&self.camera.name), clean(&self.camera.prefix));
+        let camera = match self.added.adopted {
+            true => format!("added the camera {name}, with the files that are already in {folder}"),
+            false => format!("added the camera {name}; its pictures go to {folder}"),
+        };
+        let rules = self.rules();
+        let mut effect = match rules.when_full() {
+            WhenFull::DeleteOldest => {
+                "delete-oldest: its oldest files are deleted when space runs out".to_owned()
+            }
+            WhenFull::Refuse => "new pictures are refused when space runs out".to_owned(),
+        };
+        if rules.max_bytes > 0 {
+            effect += &format!(", or at {}", size(rules.max_bytes));
+        }
+        if rules.keep_s > 0 {
+            effect += &format!("; files are kept for {}", span(rules.keep_s));
+        }
+        let change = format!(
+            "\n  to delete the oldest instead: rusty-kv bucket set {BUCKET} --when-full delete-oldest"
+        );
+        let bucket = match (self.added.bucket_created, rules.when_full()) {
+            (true, WhenFull::DeleteOldest) => format!("created the bucket {BUCKET} with {effect}"),
+            (true, WhenFull::Refuse) => format!(
+                "created the bucket {BUCKET} without delete-oldest, because it has files already: {effect}{change}"
+            ),
+            (false, WhenFull::DeleteOldest) => format!("the bucket {BUCKET} keeps its rule {effect}"),
+            (false, WhenFull::Refuse) => format!("the bucket {BUCKET} keeps its rules: {effect}{change}"),
+        };
+        format!("{camera}\n{bucket}\n")
+    }
+
+    /// What to enter in the camera.
+    pub fn settings(&self) -> String {
+        let upload = format!("curl --fail-with-body --data-binary @- {}", quote(&self.upload_url()));
+        let lines = [
+            ("user", self.camera.key_id.clone()),
+            ("password", self.added.secret.clone()),
+            ("FTP server", self.ftp.address.host.clone()),
+            ("FTP port", self.ftp.address.port.to_string()),
+            ("FTP folder", "/".into()),
+            ("upload URL", self.upload_url()),
+            ("latest", self.latest_url()),
+            ("Pi camera", format!("rpicam-still -n -o - | {upload}")),
+        ];
+        lines.map(|(label, value)| format!("{label:12}{}\n", clean(&value))).concat()
+    }
+
+    /// What else the user has to know or do.
+    pub fn notes(&self) -> String {
+        let mut notes = vec![format!(
+            "\nthe password is not shown again, and can only add files\n\
+             to see `latest`, log a browser in with `rusty-kv page`, or get a curl command from\n  \
+             rusty-kv key new viewer --role read --prefix {}",
+            quote(&clean(&self.camera.prefix))
+        )];
+        let node = clean(&self.added.node_name);
+        notes.extend([&self.http, &self.ftp].into_iter().filter_map(|listener| listener.problem(&node)));
+        notes.join("\n")
+    }
+
+    pub fn json(&self) -> NewCamera {
+        NewCamera {
+            name: self.camera.name.clone(),
+            prefix: self.camera.prefix.clone(),
+            id: self.camera.key_id.clone(),
+            secret: self.added.secret.clone(),
+            upload_url: self.http.is_on.then(|| self.upload_url()),
+            latest_url: self.http.is_on.then(|| self.latest_url()),
+            ftp_address: self.ftp.is_on.then(|| self.ftp.address.to_string()),
+            adopted: self.added.adopted,
+            bucket_created: self.added.bucket_created,
+            deletes_oldest: self.rules().when_full() == WhenFull::DeleteOldest,
+        }
+    }
+
+    fn rules(&self) -> v1::BucketRules {
+        self.added.bucket.as_ref().and_then(|bucket| bucket.rules).unwrap_or_default()
+    }
+
+    fn upload_url(&self) -> String {
+        format!(
+            "http://{}:{}@{}/{}",
+            self.camera.key_id, self.added.secret, self.http.address, self.camera.prefix
+        )
+    }
+
+    /// Viewers have other access keys, which need https except on the board itself.
+    fn latest_url(&self) -> String {
+        let scheme = if self.http.is_loopback() { "http" } else { "https" };
+        format!("{scheme}://{}/{}latest", self.http.address, self.camera.prefix)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn setup(host: &str, http: &str, ftp: &str) -> Setup {
+        let (name, prefix, key_id) = ("front".into(), "cams/front/".into(), "RKID".into());
+        Setup::new(v1::AddCameraResponse {
+            camera: Some(v1::Camera { name, prefix, key_id, ..Default::default() }),
+            secret: "S3cret".into(),
+            node_name: "pi1".into(),
+            host: host.into(),
+            http_address: http.into(),
+            ftp_address: ftp.into(),
+            ..Default::default()
+        })
+    }
+
+    #[test]
+    fn settings_have_the_addresses_of_the_listeners() {
+        let setup = setup("192.168.1.5", "192.168.1.5:8080", "192.168.1.6:21");
+        let expected = "\
+user        RKID
+password    S3cret
+FTP server  192.168.1.6
+FTP port    21
+FTP folder  /
+upload URL  http://RKID:S3cret@192.168.1.5:8080/cams/front/
+latest      https://192.168.1.5:8080/cams/front/latest
+Pi camera   rpicam-still -n -o - | curl --fail-with-body --data-binary @- http://RKID:S3cret@192.168.1.5:8080/cams/front/
+";
+        assert_eq!(setup.settings(), expected);
+        assert!(!setup.notes().contains("pi1"), "{}", setup.notes());
+    }
+
+    #[test]
+    fn listener_that_is_off_gets_the_address_that_the_advice_opens() {
+        let setup = setup("fd00::5", "", "");
+        let (settings, notes) = (setup.settings(), setup.notes());
+        assert!(settings.contains("FTP server  fd00::5\nFTP port    50021\n"), "{settings}");
+        assert!(settings.contains("https://[fd00::5]:50080/"), "{settings}");
+        assert!(
+            notes.contains("FTP is off on pi1") && notes.contains(r#"\nftp = "[::]:50021"\n"#),
+            "{notes}"
+        );
+        assert!(notes.contains("HTTP is off on pi1"), "{notes}");
+        assert!(setup.json().upload_url.is_none() && setup.json().ftp_address.is_none());
+    }
+
+    #[test]
+    fn loopback_listener_is_reported() {
+        let notes = setup("192.168.1.5", "127.0.0.1:50081", "192.168.1.5:21").notes();
+        assert!(notes.contains("HTTP on pi1 accepts only") && !notes.contains("FTP"), "{notes}");
+    }
+}

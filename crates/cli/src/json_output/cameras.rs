@@ -1,0 +1,81 @@
+//! Cameras.
+
+use proto::v1;
+use serde::Serialize;
+
+use super::objects::date;
+
+/// A camera that was just added. The URLs and the address are those of the node that answered, and are absent if
+/// it does not serve their protocol.
+#[derive(Serialize)]
+pub struct NewCamera {
+    pub name: String,
+    /// Its folder: `cams/NAME/`.
+    pub prefix: String,
+    /// Its access key.
+    pub id: String,
+    pub secret: String,
+    /// Includes the id and the secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upload_url: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latest_url: Option<String>,
+    /// `host:port`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ftp_address: Option<String>,
+    /// The folder had files already.
+    pub adopted: bool,
+    pub bucket_created: bool,
+    /// The bucket has the rule `delete-oldest`.
+    pub deletes_oldest: bool,
+}
+
+#[derive(Serialize)]
+pub struct Camera {
+    pub name: String,
+    pub prefix: String,
+    /// The id of its access key; only administrators get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// False if its access key was revoked, or was not restored.
+    pub has_key: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent_after_s: Option<u64>,
+    /// The key of its newest picture.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_picture: Option<String>,
+    /// When a picture or a video was last stored; absent if the clock was not synchronized then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_write: Option<String>,
+    /// How long ago that was by the boards' clocks, synchronized or not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_write_age_ms: Option<u64>,
+    /// Pictures of the last 24 hours.
+    pub pictures_per_day: u64,
+    /// Pictures and videos.
+    pub files: u64,
+    pub bytes: u64,
+    /// The folder is still being indexed, so the three numbers are lower bounds.
+    pub counting: bool,
+}
+
+impl Camera {
+    /// `now_ms`: the time at the node that answered.
+    pub(crate) fn new(status: v1::CameraStatus, now_ms: u64) -> Camera {
+        let camera = status.camera.unwrap_or_default();
+        Camera {
+            name: camera.name,
+            prefix: camera.prefix,
+            id: Some(camera.key_id).filter(|id| !id.is_empty()),
+            has_key: status.has_key,
+            silent_after_s: Some(camera.silent_after_s).filter(|seconds| *seconds > 0),
+            last_picture: Some(status.last_picture).filter(|key| !key.is_empty()),
+            last_write: date(status.last_write.as_ref()),
+            last_write_age_ms: status.last_write.map(|time| now_ms.saturating_sub(time.ms)),
+            pictures_per_day: status.pictures_per_day,
+            files: status.files,
+            bytes: status.bytes,
+            counting: status.counting,
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Cameras. Any node answers these requests, from feature level 6 on. All of them are sent again if a response was
+//! lost; [`Client::add_camera`] then still returns the secret.
+
+use std::sync::Arc;
+
+use proto::v1::{self, Reason};
+use tonic::{Response, Status};
+
+use crate::client::Client;
+use crate::connection::{pool::Node, retry::Retry};
+use crate::error::{Error, Kind};
+use crate::fault::Effect;
+
+impl Client {
+    /// Adds a camera with its access key, and the bucket `cams` if it is missing. A camera that has lost its access
+    /// key gets a new one. `silent_after_s`: 0 for none. Returns `None` if the name is taken.
+    pub async fn add_camera(
+        &self,
+        name: &str,
+        silent_after_s: u64,
+    ) -> Result<Option<v1::AddCameraResponse>, Error> {
+        // Without an id, a retry finds the name taken, which does no harm.
+        let request_id = getrandom::u64().unwrap_or(0);
+        let request = v1::AddCameraRequest { name: name.into(), silent_after_s, request_id };
+        let added =
+            self.change_camera(request, async |node, request| node.cameras().add_camera(request).await);
+        added.await.map(|added| added.camera.is_some().then_some(added))
+    }
+
+    /// The cameras whose folders this user may read.
+    pub async fn list_cameras(&self) -> Result<v1::ListCamerasResponse, Error> {
+        // Many folders that are not indexed yet may take longer than the usual attempt.
+        let listed = Retry::of_operator(&self.pool, self.options.timeout).send(
+            Effect::None,
+            Retry::bound,
+            v1::ListCamerasRequest {},
+            async |node, request| node.cameras().list_cameras(request).await,
+        );
+        listed.await.map_err(advise)
+    }
+
+    /// Revokes a camera's access key, and keeps its pictures. Returns whether the last attempt found the camera.
+    pub async fn remove_camera(&self, name: &str) -> Result<bool, Error> {
+        let request = v1::RemoveCameraRequest { name: name.into() };
+        let done =
+            self.change_camera(request, async |node, request| node.cameras().remove_camera(request).await);
+        done.await.map(|done| done.removed)
+    }
+
+    /// Adds a camera from a backup, without its access key. Returns false if the name is taken, or if the cluster
+    /// has revoked that key.
+    pub async fn restore_camera(&self, camera: v1::Camera) -> Result<bool, Error> {
+        let request = v1::RestoreCameraRequest { camera: Some(camera) };
+        let done =
+            self.change_camera(request, async |node, request| node.cameras().restore_camera(request).await);
+        done.await.map(|done| done.restored)
+    }
+
+    async fn change_camera<Q: Clone, A>(
+        &self,
+        request: Q,
+        call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
+    ) -> Result<A, Error> {
+        let retry = Retry::of_write(&self.pool, self.options.timeout);
+        retry.send(Effect::Possible, Retry::attempt_bound, request, call).await.map_err(advise)
+    }
+}
+
+fn advise(error: Error) -> Error {
+    let next = match (error.kind, error.reason) {
+        (Kind::Unknown, _) => {
+            "`rusty-kv camera list` shows whether it took effect; if a new camera's secret was lost, remove the \
+             camera and add it again"
+        }
+        (_, Reason::Busy | Reason::ProtocolVersion) => {
+            "cameras need feature level 6: try again when all members are up and have this version"
+        }
+        _ => return error,
+    };
+    Error { next: next.into(), ..error }
+}

@@ -1,0 +1,136 @@
+//! Cameras (level 6): a name, the folder `cams/NAME/`, and an access key for it.
+//!
+//! Invariants:
+//! - one entry adds the camera, its access key and a missing bucket, or none of them;
+//! - only a new bucket that has no keys deletes its oldest values, so no existing file becomes deletable;
+//! - an access key that a camera loses counts as revoked even if this cluster never had it, so that a later
+//!   restore does not bring it back;
+//! - a camera outlives its access key, and can then be added again with a new one.
+
+use raft::Index;
+use serde::{Deserialize, Serialize};
+use storage::{Scan, StateStore, Write};
+
+use super::{
+    AccessChange, AccessKey, BucketRules, ObjectOutcome, Run, WhenFull,
+    access::{ACCESS_KEY_TEXTS_MAX_BYTES, is_revoked},
+    access_key, decode, encode, end_of_prefix,
+};
+use crate::{Error, WallTime};
+
+/// The bucket that has the cameras' folders.
+pub const CAMERA_BUCKET: &str = "cams";
+/// How many cameras a cluster can have.
+pub const CAMERAS_MAX: usize = 256;
+pub const CAMERA_NAME_MAX_BYTES: usize = 64;
+
+const CAMERAS: &[u8] = b"acamera";
+const WHAT: &str = "camera";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CameraChange {
+    /// Has no effect while a camera of this name has an access key.
+    Add { camera: Camera, key: AccessKey },
+    /// Revokes the access key, and leaves the folder alone.
+    Remove { name: String },
+    /// Adds the record alone, unless the name is taken or the access key was revoked.
+    Restore(Camera),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Camera {
+    pub name: String,
+    /// The access key may be gone: revoked, or not restored.
+    pub key_id: String,
+    /// How long the camera may go without a picture before it counts as silent.
+    pub silent_after_s: Option<u64>,
+    pub added: WallTime,
+    /// The client's id of the request that added it, by which a retry is recognized.
+    pub request: Option<u64>,
+}
+
+impl Camera {
+    /// With the slash at its end.
+    pub fn folder(&self) -> String {
+        format!("{CAMERA_BUCKET}/{}/", self.name)
+    }
+
+    fn is_too_large(&self) -> bool {
+        self.name.len() > CAMERA_NAME_MAX_BYTES || self.key_id.len() > ACCESS_KEY_TEXTS_MAX_BYTES
+    }
+}
+
+/// All cameras, in order of their names.
+pub fn cameras(store: &dyn StateStore) -> Result<Vec<Camera>, Error> {
+    let (start, end) = (CAMERAS.to_vec(), end_of_prefix(CAMERAS));
+    let found = store.scan(&Scan { start, end, max_items: CAMERAS_MAX, max_bytes: usize::MAX })?;
+    found.iter().map(|(_, record)| Ok(decode(record, WHAT)?)).collect()
+}
+
+pub fn camera(store: &dyn StateStore, name: &str) -> Result<Option<Camera>, Error> {
+    Ok(store.peek(&camera_key(name), |record| decode(record, WHAT))?.transpose()?)
+}
+
+impl Run<'_> {
+    pub(super) fn change_cameras(
+        &mut self,
+        index: Index,
+        change: CameraChange,
+    ) -> Result<ObjectOutcome, Error> {
+        match change {
+            CameraChange::Add { camera, key } => {
+                let first = self.writes.len();
+                let outcome = self.add_camera(index, camera, key)?;
+                if outcome != ObjectOutcome::Changed {
+                    self.writes.truncate(first);
+                }
+                Ok(outcome)
+            }
+            CameraChange::Remove { name } => {
+                let Some(known) = camera(self.store, &name)? else { return Ok(ObjectOutcome::Unchanged) };
+                self.revoke(&known.key_id)?;
+                self.writes.push(Write::Delete(camera_key(&name)));
+                Ok(ObjectOutcome::Changed)
+            }
+            CameraChange::Restore(saved) => {
+                if camera(self.store, &saved.name)?.is_some() || is_revoked(self.store, &saved.key_id)? {
+                    return Ok(ObjectOutcome::Unchanged);
+                }
+                self.put_camera(&saved, true)
+            }
+        }
+    }
+
+    /// The caller drops the writes unless the outcome is `Changed`.
+    fn add_camera(&mut self, index: Index, mut new: Camera, key: AccessKey) -> Result<ObjectOutcome, Error> {
+        let known = camera(self.store, &new.name)?;
+        if let Some(known) = &known {
+            let is_retry = known.request.is_some() && known.request == new.request;
+            if is_retry || access_key(self.store, &known.key_id)?.is_some() {
+                return Ok(ObjectOutcome::Unchanged);
+            }
+            self.revoke(&known.key_id)?;
+            new.silent_after_s = new.silent_after_s.or(known.silent_after_s);
+        }
+        let rules = BucketRules { when_full: WhenFull::DeleteOldest, ..BucketRules::default() };
+        if self.make_bucket_ruled_if_empty(index, CAMERA_BUCKET, key.made, rules)? == ObjectOutcome::TooMany {
+            return Ok(ObjectOutcome::TooMany);
+        }
+        match self.change_access(AccessChange::Add(key))? {
+            ObjectOutcome::Changed => self.put_camera(&new, known.is_none()),
+            refused => Ok(refused),
+        }
+    }
+
+    fn put_camera(&mut self, camera: &Camera, is_new: bool) -> Result<ObjectOutcome, Error> {
+        if camera.is_too_large() || is_new && cameras(self.store)?.len() >= CAMERAS_MAX {
+            return Ok(ObjectOutcome::TooMany);
+        }
+        self.writes.push(Write::Put(camera_key(&camera.name), encode(camera)));
+        Ok(ObjectOutcome::Changed)
+    }
+}
+
+fn camera_key(name: &str) -> Vec<u8> {
+    [CAMERAS, name.as_bytes()].concat()
+}

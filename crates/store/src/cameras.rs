@@ -1,0 +1,160 @@
+//! Cameras. Administrators add and remove them, because each has an access key. Whoever may read a camera's folder
+//! sees it listed.
+
+use node::{clock::now, requests::fate_unknown};
+use replica::{
+    Operation,
+    state::{
+        self, AccessKey, AccessRole, Bucket, CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, Camera, CameraChange,
+    },
+};
+
+use crate::{
+    error::{Error, Result, changed},
+    folders::{Summary, is_date_folder, summary},
+    handle::Handle,
+    principal::Access,
+    view::View,
+};
+
+const LEVEL: u32 = 6;
+
+/// A name that needs no escaping in a key, a URL or a shell.
+pub struct CameraName(String);
+
+pub struct NewCamera {
+    pub name: CameraName,
+    pub key_id: String,
+    pub secret: String,
+    pub silent_after_s: Option<u64>,
+    /// A retry with the same id returns the camera that the first attempt added.
+    pub request: Option<u64>,
+}
+
+pub struct AddedCamera {
+    pub camera: Camera,
+    pub key: AccessKey,
+    /// `None` if somebody has deleted it meanwhile.
+    pub bucket: Option<Bucket>,
+    pub is_bucket_new: bool,
+    /// Its folder has files.
+    pub is_adopted: bool,
+}
+
+pub struct CameraStatus {
+    /// The id of the access key is empty, except for administrators.
+    pub camera: Camera,
+    pub has_key: bool,
+    pub summary: Summary,
+}
+
+impl CameraName {
+    /// The error is the rule that the name breaks.
+    pub fn new(name: &str) -> Result<CameraName, &'static str> {
+        if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
+            return Err("it consists of A-Z, a-z, 0-9, `.`, `_` and `-`");
+        }
+        if !(1..=CAMERA_NAME_MAX_BYTES).contains(&name.len()) {
+            return Err("it has 1 to 64 characters");
+        }
+        if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) {
+            return Err("it begins with a letter or a digit");
+        }
+        if is_date_folder(name.as_bytes()) {
+            return Err("it does not look like a year or a date, as the folders inside a camera's folder do");
+        }
+        Ok(CameraName(name.to_owned()))
+    }
+}
+
+impl Handle {
+    /// Returns `None` if the name is taken.
+    pub async fn add_camera(&self, new: NewCamera) -> Result<Option<AddedCamera>> {
+        let NewCamera { name: CameraName(name), key_id, secret, silent_after_s, request } = new;
+        let camera = Camera { name, key_id, silent_after_s, added: now(), request };
+        let key = AccessKey {
+            id: camera.key_id.clone(),
+            secret,
+            name: camera.name.clone(),
+            role: AccessRole::Add,
+            prefix: camera.folder().into_bytes(),
+            allow_http: true,
+            made: camera.added,
+        };
+        let is_added = self.change_cameras(CameraChange::Add { camera: camera.clone(), key }).await?;
+        match self.view(move |view| view.added_camera(&camera)).await {
+            // The entry has taken effect, so a failed read must not be reported as "not executed".
+            Err(_) | Ok(None) if is_added => Err(Error::Node(fate_unknown())),
+            found => found,
+        }
+    }
+
+    /// Revokes its access key and keeps its pictures. Returns false if there is no such camera.
+    pub async fn remove_camera(&self, name: CameraName) -> Result<bool> {
+        self.change_cameras(CameraChange::Remove { name: name.0 }).await
+    }
+
+    /// Returns false if the name is taken, or if the camera's access key was revoked here.
+    pub async fn restore_camera(&self, camera: Camera) -> Result<bool> {
+        self.change_cameras(CameraChange::Restore(camera)).await
+    }
+
+    /// The cameras whose folders the principal may read.
+    pub async fn cameras(&self) -> Result<Vec<CameraStatus>> {
+        self.principal().check_any(Access::Read)?;
+        self.store.require_level(LEVEL).await?;
+        self.view(|view| view.camera_statuses()).await
+    }
+
+    async fn change_cameras(&self, change: CameraChange) -> Result<bool> {
+        self.principal().check_admin()?;
+        self.store.require_level(LEVEL).await?;
+        changed(self.commit(Operation::Camera(change), None).await?)
+    }
+}
+
+impl View<'_> {
+    /// The camera, if this attempt or an earlier one of the same request has added it.
+    fn added_camera(self, sent: &Camera) -> Result<Option<AddedCamera>> {
+        let is_own = |known: &Camera| {
+            known.key_id == sent.key_id || sent.request.is_some() && known.request == sent.request
+        };
+        let Some(camera) = state::camera(self.state, &sent.name)?.filter(is_own) else { return Ok(None) };
+        let Some(key) = state::access_key(self.state, &camera.key_id)? else { return Ok(None) };
+        let bucket = state::bucket(self.state, CAMERA_BUCKET)?;
+        // One entry gives both the same time. Unlike its outcome, that is still there for a retry.
+        let is_bucket_new = bucket.as_ref().is_some_and(|bucket| bucket.made == key.made);
+        let is_adopted = self.first(&key.prefix)?.is_some();
+        Ok(Some(AddedCamera { camera, key, bucket, is_bucket_new, is_adopted }))
+    }
+
+    fn camera_statuses(self) -> Result<Vec<CameraStatus>> {
+        let mut cameras = state::cameras(self.state)?;
+        cameras.retain(|camera| self.principal.may(Access::Read, camera.folder().as_bytes()));
+        let status = |mut camera: Camera| {
+            let has_key = state::access_key(self.state, &camera.key_id)?.is_some();
+            if self.principal.check_admin().is_err() {
+                camera.key_id.clear();
+            }
+            let summary = summary(self, camera.folder().as_bytes(), now())?;
+            Ok(CameraStatus { camera, has_key, summary })
+        };
+        cameras.into_iter().map(status).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_is_one_plain_folder() {
+        for name in ["front", "Front-door_2.a", "7", &"n".repeat(CAMERA_NAME_MAX_BYTES)] {
+            assert!(CameraName::new(name).is_ok(), "{name}");
+        }
+        let long = "n".repeat(CAMERA_NAME_MAX_BYTES + 1);
+        for name in ["", "..", "a/b", "front/", "a b", "-f", "a\n", "$(id)", "2026", "2026-12-25", &long] {
+            assert!(CameraName::new(name).is_err(), "{name}");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Compares secrets in constant time, and logs those that a device has truncated. No part of a secret is logged.
+
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+
+use replica::state::AccessKey;
+use tokio::time::Instant;
+
+/// A shorter beginning is not reported, so that the log cannot confirm a guess character by character.
+const TRUNCATED_MIN_BYTES: usize = 15;
+/// An access key is logged once in this time, however often its device tries.
+const LOG_PERIOD_MS: u64 = 60_000;
+
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    Right,
+    Truncated,
+    Wrong,
+}
+
+#[derive(Default)]
+pub(crate) struct Verifier {
+    /// When each access key was last logged. Only existing keys get here, which bounds it.
+    logged: Mutex<BTreeMap<String, Instant>>,
+}
+
+impl Verifier {
+    pub(crate) fn is_right(&self, key: &AccessKey, given: &str) -> bool {
+        let verdict = compare(key.secret.as_bytes(), given.as_bytes());
+        if verdict == Verdict::Truncated && self.is_due(&key.id, Instant::now()) {
+            log::warn!(
+                access_key = key.id.as_str(), name = key.name.as_str(), sent = given.len(), expected = key.secret.len();
+                "an HTTP or FTP client sent a truncated secret; if its password field is too short, use \
+                 `rusty-kv camera add` or `rusty-kv key new --allow-http`, whose secrets have 16 characters"
+            );
+        }
+        verdict == Verdict::Right
+    }
+
+    fn is_due(&self, id: &str, now: Instant) -> bool {
+        let mut logged = self.logged.lock().unwrap();
+        logged.retain(|_, at| now - *at < Duration::from_millis(LOG_PERIOD_MS));
+        !logged.contains_key(id) && logged.insert(id.to_owned(), now).is_none()
+    }
+}
+
+fn compare(secret: &[u8], given: &[u8]) -> Verdict {
+    // BLAKE3 hashes are compared in constant time. Only the lengths, which are no secret, decide what is hashed.
+    let is_prefix = blake3::hash(&secret[..given.len().min(secret.len())]) == blake3::hash(given);
+    match given.len() {
+        length if is_prefix && length == secret.len() => Verdict::Right,
+        TRUNCATED_MIN_BYTES.. if is_prefix => Verdict::Truncated,
+        _ => Verdict::Wrong,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_prefix_counts_as_truncated() {
+        let secret = b"0123456789abcdefghij";
+        for (given, verdict) in [
+            ("0123456789abcdefghij", Verdict::Right),
+            ("0123456789abcdefghi", Verdict::Truncated),
+            ("0123456789abcde", Verdict::Truncated),
+            ("0123456789abcd", Verdict::Wrong),
+            ("0123456789abcdeX", Verdict::Wrong),
+            ("0123456789abcdefghijk", Verdict::Wrong),
+            ("", Verdict::Wrong),
+        ] {
+            assert_eq!(compare(secret, given.as_bytes()), verdict, "{given}");
+        }
+    }
+
+    #[test]
+    fn each_key_is_logged_once_per_period() {
+        let (verifier, start) = (Verifier::default(), Instant::now());
+        let is_due = |(id, ms)| verifier.is_due(id, start + Duration::from_millis(ms));
+        let attempts = [("a", 0), ("b", 1), ("a", LOG_PERIOD_MS - 1), ("a", LOG_PERIOD_MS)];
+        assert_eq!(attempts.map(is_due), [true, true, false, true]);
+    }
+}

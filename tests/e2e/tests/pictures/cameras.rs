@@ -1,0 +1,112 @@
+//! `rusty-kv camera`: what it prints works as it is pasted, and cameras survive a restore.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+use e2e::web::Program;
+use e2e::{Cluster, Discovery, skip};
+use serde_json::{Value, json};
+
+const PICTURE: &[u8] = b"\xff\xd8\xff\xda\0\x02 a picture \xff\xd9";
+
+/// Returns once the cluster has its feature level.
+async fn cluster(test: &str) -> Cluster {
+    let cluster = Cluster::new(test, 3, Discovery::Peers).serving_http().serving_ftp().formed().await;
+    cluster.bucket("other").await;
+    cluster
+}
+
+#[track_caller]
+fn objects(cluster: &Cluster, args: &[&str]) -> Vec<Value> {
+    let printed = cluster.cli(&[args, &["-o", "json"]].concat(), 0);
+    printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// One field of each camera.
+#[track_caller]
+fn listed(cluster: &Cluster, field: &str) -> Value {
+    objects(cluster, &["camera", "list"]).iter().map(|camera| camera[field].clone()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn printed_settings_work() {
+    let cluster = cluster("pictures-camera").await;
+    let home = cluster.path().join("camera");
+    fs::create_dir(&home).unwrap();
+    let Some(curl) = Program::find("curl", &home) else { return skip("curl is not installed") };
+    fs::write(home.join("picture.jpg"), PICTURE).unwrap();
+    fs::write(home.join("rpicam-still"), "#!/bin/sh\ncat picture.jpg\n").unwrap();
+    fs::set_permissions(home.join("rpicam-still"), Permissions::from_mode(0o755)).unwrap();
+
+    let printed = cluster.cli(&["camera", "add", "front", "--silent-after", "2h"], 0);
+    assert!(printed.contains("created the bucket cams with delete-oldest"), "{printed}");
+    let setting = |label: &str| {
+        let value = printed.lines().find_map(|line| line.strip_prefix(label));
+        value.unwrap_or_else(|| panic!("no {label}: {printed}")).trim()
+    };
+    assert_eq!(setting("password").len(), 16);
+    cluster.cli(&["camera", "add", "front"], 1);
+    cluster.cli(&["camera", "add", "../front"], 5);
+
+    let login = format!("{}:{}", setting("user"), setting("password"));
+    let ftp = format!("ftp://{}:{}/2026-12-20/1.jpg", setting("FTP server"), setting("FTP port"));
+    let post = ["-fsS", "-F", "file=@picture.jpg", setting("upload URL")];
+    curl.run_ok(&["-sS", "-u", &login, "--ftp-create-dirs", "-T", "picture.jpg", &ftp]);
+    curl.run_ok(&post);
+    let path = format!("{}:{}:/usr/bin:/bin", home.display(), curl.folder());
+    Program::at("/bin/sh", &home).with("PATH", &path).run_ok(&["-ec", setting("Pi camera")]);
+    let viewer = cluster.access_key("viewer", &["--role", "read", "--prefix", "cams/front/"]).await;
+    let viewer = format!("{}:{}", viewer.id, viewer.secret);
+    curl.run_ok(&["-fsS", "-u", &viewer, "-o", "latest.jpg", setting("latest")]);
+    assert_eq!(fs::read(home.join("latest.jpg")).unwrap(), PICTURE);
+    let front = objects(&cluster, &["camera", "list"]).remove(0);
+    assert_eq!([&front["files"], &front["bytes"]], [3, 3 * PICTURE.len()]);
+    assert_eq!(front["silent_after_s"], 7_200);
+
+    // Each listener logs a truncated secret once, and neither accepts it.
+    let cut = &login[..login.len() - 1];
+    for url in [setting("latest"), setting("latest"), &ftp] {
+        assert!(!curl.run(&["-fsS", "-u", cut, url]).status.success());
+    }
+    let logs: String = cluster.nodes.iter().map(|node| node.log_text()).collect();
+    assert_eq!(logs.matches("truncated secret").count(), 2, "{logs}");
+    assert!(!logs.contains(&setting("password")[..8]), "{logs}");
+
+    cluster.cli(&["camera", "remove", "front"], 0);
+    cluster.cli(&["camera", "remove", "front"], 1);
+    curl.run(&post).assert_failure("401");
+    assert_eq!(objects(&cluster, &["camera", "add", "front"])[0]["adopted"], true);
+    assert_eq!(listed(&cluster, "files"), json!([3]));
+    cluster.converged().await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn restore_brings_back_all_but_removed_cameras() {
+    let old = cluster("pictures-camera-old").await;
+    let dir = old.path().join("backups").to_string_lossy().into_owned();
+    for name in ["front", "revoked", "stolen"] {
+        old.cli(&["camera", "add", name, "--silent-after", "1m"], 0);
+    }
+    old.cli(&["backup", &dir], 0);
+    old.cli(&["key", "revoke", "revoked"], 0);
+    old.cli(&["camera", "remove", "stolen"], 0);
+    let restore = ["restore", &dir, "--number", "1", "--access-keys"];
+    assert!(old.cli(&restore, 0).contains("the camera stolen was removed"));
+    assert_eq!(listed(&old, "has_key"), json!([true, false]));
+    old.cli(&["backup", &dir], 0);
+
+    let new = cluster("pictures-camera-new").await;
+    new.cli(&restore[..4], 0);
+    assert_eq!(listed(&new, "has_key"), json!([false, false]));
+    new.cli(&restore, 0);
+    for field in ["name", "id", "has_key", "silent_after_s"] {
+        assert_eq!(listed(&new, field), listed(&old, field), "{field}");
+    }
+    assert_eq!(objects(&new, &["key", "list"]).len(), 1);
+    new.cli(&["camera", "add", "revoked"], 0);
+    assert_eq!(listed(&new, "has_key"), json!([true, true]));
+    new.assert_no_panics();
+}
