@@ -103,7 +103,6 @@ impl<'a> View<'a> {
 
     /// At least the first `length` bytes of a listed value, or all of a shorter one. `None` if this disk lacks them.
     pub(crate) fn first_bytes(self, key: &[u8], value: &HeadValue, length: usize) -> Option<Vec<u8>> {
-        let blobs = self.blobs?;
         let value = match value {
             HeadValue::Whole(value) => value.clone(),
             HeadValue::Hash(_) => self.get(&Key::new(key).ok()?).ok()?.value,
@@ -114,7 +113,7 @@ impl<'a> View<'a> {
             Value::Parts { list, .. } => state::parts(self.state, list, 0, 1).ok()?.first()?.hash,
         };
         let mut bytes = vec![0; length];
-        let read = blobs.open_blob(&BlobHash(hash)).ok()??.read_at(0, &mut bytes).ok()?;
+        let read = self.blobs?.open_blob(&BlobHash(hash)).ok()??.read_at(0, &mut bytes).ok()?;
         bytes.truncate(read);
         Some(bytes)
     }

@@ -20,7 +20,8 @@ const ARRIVALS_MAX: usize = 16;
 /// Two pictures show the pace of their camera's clock if they arrived at least so far apart.
 const PACE_MIN_MS: u64 = 60_000;
 /// They keep pace if the interval between their times differs from that by a tenth at most, and by at most this.
-const JITTER_MAX_MS: u64 = 60_000;
+/// Two late uploads can do so by chance. They then count until the camera's next picture.
+const JITTER_MAX_MS: u64 = 30_000;
 
 type Totals = Vec<(Vec<u8>, CameraTotals)>;
 
