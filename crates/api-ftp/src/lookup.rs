@@ -89,6 +89,10 @@ pub async fn list(
             Ok(facts) if facts.is_folder => {}
             Ok(_) if format == Format::Facts => return Err(FtpError::new(501, "MLSD needs a folder")),
             Ok(facts) => _ = listing.insert((name, false), facts),
+            // An empty listing would claim that no file matches.
+            Err(error) if error.code == 550 && name.contains(['*', '?']) && !user.only_adds() => {
+                return Err(FtpError::new(550, "wildcards are not supported"));
+            }
             Err(error) if error.code == 550 => enter(session, user, target).await?,
             Err(error) => return Err(error),
         }

@@ -185,6 +185,7 @@ async fn session_survives_failed_commands() {
 
     ftp.commands(&[("SIZE /day", 550), ("MDTM /day", 550), ("CWD a", 550), ("TYPE E", 504)]);
     ftp.transfer("MLSD a", 501);
+    ftp.transfer("NLST *", 550);
     assert_eq!(ftp.command("OPTS MLST size;perm;", 200), "200 MLST OPTS size;");
     assert_eq!(ftp.download("MLSD"), b"size=17; a\r\n");
     ftp.commands(&[("EPSV ALL", 200), ("PASV", 503)]);
