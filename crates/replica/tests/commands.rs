@@ -386,6 +386,7 @@ fn command_names_its_blob_and_whether_it_needs_space() {
         small,
         small,
         small,
+        small,
         (true, None),
         (true, Some(9)),
         small,
