@@ -174,6 +174,8 @@ impl WebAuthority {
             .with_cert_resolver(Arc::new(Certificates { names, names_only, with_addresses }));
         // A client that offers only protocols that are not listed is rejected; `curl --http1.0` offers one.
         config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+        // wolfSSL drops the connection at a ticket's nonce of 32 bytes. A full handshake costs one signature more.
+        config.send_tls13_tickets = 0;
         Ok(Arc::new(config))
     }
 
@@ -508,6 +510,11 @@ mod tests {
             let leaf = EndEntityCert::try_from(&client.peer_certificates().unwrap()[0]).unwrap();
             assert_eq!(leaf.verify_is_valid_for_subject_name(&address).is_err(), sends_name);
         }
+    }
+
+    #[test]
+    fn no_session_tickets_are_sent() {
+        assert_eq!(connect(&authority(), "pi1.local", &TLS13, |_| {}).tls13_tickets_received(), 0);
     }
 
     #[test]

@@ -96,7 +96,7 @@ pub async fn export(settings: &Settings, console: &Console) -> Result<Exit, Erro
     );
     if trust::is_legacy_web_root(&root) {
         console.message(
-            "this certificate is of an older kind: mbedTLS (ESP32) and wolfSSL cannot load it, and Java does not \
+            "this certificate is of an older kind: mbedTLS (ESP32) and wolfSSL may not load it, and Java does not \
              limit it to private names. `rusty-kv ca rotate --https` replaces it",
         );
     }
