@@ -6,7 +6,7 @@ use proto::v1::{self as wire, Reason, raft_server};
 use raft::{NodeId, Term};
 use replica::{
     BlobAcks, Command, Operation,
-    state::{self, BlobRef, BucketChange, LockChange},
+    state::{self, AccessChange, BlobRef, BucketChange, LockChange, UploadChange},
 };
 use storage::BlobHash;
 use tokio::{
@@ -400,16 +400,17 @@ impl RaftService {
 /// The feature level of a command that a client may cause; `None` for others, which are the leader's own. Older
 /// members would exit on a command of a later level.
 fn level_asked_for(operation: &Operation) -> Option<u32> {
-    use Operation::{Access, Backup, Bucket, Copy, Delete, Store, Transact, Upload};
+    use Operation::*;
     match operation {
-        Operation::Lock(LockChange::RaiseFence { .. }) => Some(5),
-        Operation::Restore { .. } => Some(state::PICTURES_LEVEL),
+        Restore { .. } | Camera(_) | Bucket(BucketChange::SetCors { .. }) => Some(6),
+        Access(AccessChange::ReplaceAuthority { .. }) | Upload(UploadChange::Header { .. }) => Some(6),
+        Lock(LockChange::RaiseFence { .. }) => Some(5),
         Transact(_) | Backup(_) => Some(3),
         Bucket(BucketChange::SetRules { .. }) => Some(2),
-        Bucket(BucketChange::SetCors { .. }) => Some(6),
         Bucket(BucketChange::ListOlder { .. } | BucketChange::Retire { .. }) => None,
         Store { .. } | Copy { .. } | Delete { .. } | Bucket(_) | Access(_) | Upload(_) => Some(1),
-        _ => None,
+        Put { .. } | StoreUntil { .. } | Lock(_) => None,
+        Collect | Trust(_) | Level(_) | Clock { .. } | IndexPictures { .. } => None,
     }
 }
 
