@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::stage::{Kind, Step};
+use crate::step::{Kind, Step};
 use crate::workspace::{self, Profile};
 
 /// Pinned, because each version enables more rules.

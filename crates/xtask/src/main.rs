@@ -26,6 +26,7 @@ mod repo;
 mod shell;
 mod soak;
 mod stage;
+mod step;
 mod suite;
 mod tally;
 mod times;

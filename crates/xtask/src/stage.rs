@@ -16,6 +16,7 @@ use crate::lint;
 use crate::npm;
 use crate::packages::{self, Package};
 use crate::pictures;
+use crate::step::{Kind, Step};
 use crate::unpacked::Unpacked;
 use crate::workspace::{self, Profile};
 
@@ -28,25 +29,6 @@ pub struct Stage {
     /// On two cores, once the programs are built.
     minutes: u64,
     steps: fn(Profile) -> Vec<Step>,
-}
-
-/// One command of a stage.
-pub struct Step {
-    pub name: &'static str,
-    pub command: Command,
-    pub kind: Kind,
-}
-
-#[derive(Clone, Copy, PartialEq)]
-pub enum Kind {
-    /// Prints the result lines of test binaries, which are counted. Each of these filters must match a test.
-    Tests(&'static [&'static str]),
-    /// Counts as one test.
-    Check,
-    /// Is counted only if it fails.
-    Preparation,
-    /// Cannot run on this machine, for the given reason.
-    Missing(&'static str),
 }
 
 /// The stages that run when none is named. They test each guarantee once.

@@ -1,0 +1,21 @@
+//! One command of a test stage, and how its result counts.
+
+use std::process::Command;
+
+pub struct Step {
+    pub name: &'static str,
+    pub command: Command,
+    pub kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Kind {
+    /// Prints the result lines of test binaries, which are counted. Each of these filters must match a test.
+    Tests(&'static [&'static str]),
+    /// Counts as one test.
+    Check,
+    /// Is counted only if it fails.
+    Preparation,
+    /// Cannot run on this machine, for the given reason.
+    Missing(&'static str),
+}
