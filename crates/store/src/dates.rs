@@ -1,5 +1,5 @@
 //! The times of a file besides that of its write. They are kept among its headers, so copies and backups have them.
-//! They are only shown and returned: no rule and no condition reads them.
+//! No retention rule and no condition reads them.
 
 use node::Node;
 use replica::{About, WallTime};
@@ -8,7 +8,8 @@ use time::{PrimitiveDateTime, format_description::BorrowedFormatItem, macros::fo
 
 /// The modification time, as rclone stores it: seconds since 1970, with up to nine decimals.
 const MTIME: &str = "x-amz-meta-mtime";
-/// When a photograph was taken, by its camera's clock. Written from feature level 6 on, and never served.
+/// When a photograph was taken, by its camera's clock. Written from feature level 6 on, and never served. The
+/// index of pictures reads it too, so its name and format are fixed.
 pub(crate) const EXIF_TIME: &str = "exif-time";
 const EXIF_LEVEL: u32 = 6;
 const EXIF_FORMAT: &[BorrowedFormatItem<'_>] =

@@ -15,7 +15,7 @@ const SIZES: [u64; 4] = [0, 1_000, 100_000, 1_000_000];
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn files_keep_their_modification_times() {
-    let cluster = Cluster::new("http-mtime", 1, Discovery::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("http-mtime", 3, Discovery::Peers).serving_http().formed().await;
     let home = cluster.path().join("user");
     let path = |name: &str| home.join(name).to_str().unwrap().to_owned();
     let source = home.join("photos");
@@ -68,7 +68,7 @@ async fn files_keep_their_modification_times() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn exif_times_and_date_conditions() {
-    let cluster = Cluster::new("http-dates", 1, Discovery::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("http-dates", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("photos").await;
     let endpoint = &cluster.endpoints(&key)[0];
