@@ -111,9 +111,10 @@ impl<'a> Uploader<'a> {
         {
             return Ok(client.clone());
         }
-        let client = with_transfer_timeout(connect(self.settings).await?);
+        let client = connect(self.settings).await?;
         // No picture's time becomes final while the cluster is away, because the cluster may know better.
         client.get(self.folder).await?;
+        let client = with_transfer_timeout(client);
         (self.client, self.clocks_asked) = (Some((client.clone(), Instant::now())), None);
         Ok(client)
     }
