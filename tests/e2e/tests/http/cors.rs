@@ -41,7 +41,10 @@ async fn rules_are_replicated_and_restored() {
     let signed = first.send(get()).await.unwrap().expect("404 NoSuchKey");
     assert_eq!(signed.header(ALLOW_ORIGIN), Some(APP), "errors are readable too");
     assert_eq!(signed.header("access-control-allow-credentials"), None);
-    assert_eq!(get().with_password(&key).send().await.unwrap().expect("404").header(ALLOW_ORIGIN), None);
+    assert_eq!(
+        get().with_password(&key).send().await.unwrap().expect("404 NoSuchKey").header(ALLOW_ORIGIN),
+        None
+    );
 
     let dir = cluster.path().join("backup");
     let dir = dir.to_str().unwrap();

@@ -44,7 +44,7 @@ async fn web_application() -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn media_plays_and_the_session_stays_private() {
-    let cluster = Cluster::new("pictures-origins", 1, Discovery::Peers).serving_http().formed().await;
+    let cluster = Cluster::new("pictures-origins", 3, Discovery::Peers).serving_http().formed().await;
     let key = cluster.access_key("laptop", &[]).await;
     cluster.bucket("cams").await;
     let endpoint = cluster.endpoints(&key).remove(0);
