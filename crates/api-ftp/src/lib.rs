@@ -48,6 +48,8 @@ const CONNECTIONS_MAX: usize = 64;
 const CONNECTIONS_PER_ADDRESS_MAX: usize = 16;
 /// Connections beyond these limits that are getting their 421. More are closed without a reply.
 const TURNED_AWAY_MAX: usize = 16;
+/// A session also has a passive listener and a data connection.
+pub const SOCKETS_MAX: usize = 3 * CONNECTIONS_MAX + TURNED_AWAY_MAX;
 
 /// Serves FTP at the configured address until the node stops, and ends once the transfers in progress have
 /// gone.

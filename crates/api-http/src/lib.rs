@@ -24,4 +24,4 @@ mod plain;
 mod s3;
 pub mod thumbnails;
 
-pub use listener::serve;
+pub use listener::{CONNECTIONS_MAX, serve};

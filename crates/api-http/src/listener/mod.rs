@@ -49,10 +49,11 @@ use self::{
     socket::TimedSocket,
 };
 
-const CONNECTIONS_MAX: usize = 1_024;
+/// An idle connection over https takes up to 64 KiB of memory.
+pub const CONNECTIONS_MAX: usize = 640;
 /// From one address. This board itself is not counted by address.
-const CONNECTIONS_PER_ADDRESS_MAX: usize = 512;
-const KEEP_ALIVE_MAX: usize = 256;
+const CONNECTIONS_PER_ADDRESS_MAX: usize = 384;
+const KEEP_ALIVE_MAX: usize = 128;
 /// The AWS SDK for JavaScript has a pool of 50.
 const KEEP_ALIVE_PER_ADDRESS_MAX: usize = 64;
 const HELLO_TIMEOUT_MS: u64 = 10_000;
@@ -99,7 +100,8 @@ async fn converse(server: Arc<Server>, keep_alive: Arc<ConnectionLimits>, socket
     };
     let (server, is_kept_alive) = (&server, &is_kept_alive);
     let service = service_fn(move |request| async move {
-        let mut response = server.answer(client, request).await;
+        // Boxed, because `hyper` allocates this future for every connection, idle or not.
+        let mut response = Box::pin(server.answer(client, request)).await;
         if !response.headers().contains_key(CONNECTION) && !is_kept_alive() {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }

@@ -24,7 +24,7 @@ use tokio::{
 
 const ACTIVE_MAX: usize = 128;
 const ACTIVE_PER_ADDRESS_MAX: usize = 32;
-const WAITING_MAX: usize = 384;
+const WAITING_MAX: usize = 256;
 const WAITING_PER_ADDRESS_MAX: usize = 128;
 /// Shorter than the read timeouts of S3 clients, so that they get the error.
 const WAIT_TIMEOUT_MS: u64 = 30_000;

@@ -50,12 +50,15 @@ pub fn run(config: Config, request: Request) -> ExitCode {
 }
 
 async fn serve(config: Config, request: Request) -> Result<(), String> {
-    let (port, connections) = (config.port, config.limits.connections);
+    let port = config.port;
+    let connections = config.limits.connections
+        + config.network.http.map_or(0, |_| api_http::CONNECTIONS_MAX)
+        + config.network.ftp.map_or(0, |_| api_ftp::SOCKETS_MAX);
     log::info!(version = env!("CARGO_PKG_VERSION"), port, data_dir:% = config.data_dir.display(); "starting");
     if let Some(descriptors) = descriptors::raise(connections) {
         log::warn!(
             descriptors, connections;
-            "the open file limit is below the connection limit; raise LimitNOFILE or lower max_connections"
+            "the open file limit is too low for the connections of gRPC, HTTP and FTP; raise LimitNOFILE or lower max_connections"
         );
     }
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
