@@ -112,6 +112,41 @@ async fn capture_survives_outage_and_kill() {
     cluster.assert_no_panics();
 }
 
+/// Nodes reject it in different ways, by its size and by the bucket's rules.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn oversized_picture_does_not_block_the_spool() {
+    let cluster = Cluster::of_three("pictures-capture-oversized").await;
+    let home = cluster.path().join("user");
+    fs::create_dir_all(&home).unwrap();
+    let user = User::of(&cluster, &home);
+    let script = "printf GIF8; n=$(cat $0 | wc -l); echo >> $0; \
+                  case $n in 0) head -c 20000 /dev/zero;; 1) head -c 200000 /dev/zero;; esac";
+    for rule in ["refuse", "delete-oldest"] {
+        user.run_ok(&["bucket", "create", rule, "--max", "10kB", "--when-full", rule]);
+        let capture = user.start(&[
+            "capture",
+            rule,
+            "--every",
+            "300ms",
+            "--spool",
+            rule,
+            "--",
+            "sh",
+            "-c",
+            script,
+            &format!("{rule}.runs"),
+        ]);
+        eventually(STORED_S, "a small picture passes", async || user.count(rule), |count| *count > 0).await;
+        capture.signal(Signal::TERM);
+        let log = capture.end().assert_success().err;
+        assert!(log.contains("tried again every hour"), "{log}");
+        let sizes =
+            fs::read_dir(home.join(rule)).unwrap().map(|file| file.unwrap().metadata().unwrap().len());
+        assert_eq!(sizes.filter(|size| *size > 10_000).count(), 2, "both wait for a larger bucket");
+    }
+}
+
 /// The JPEG files in a directory, by name.
 fn pictures(dir: &Path) -> Vec<(String, Vec<u8>)> {
     let paths: BTreeSet<_> = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()).collect();
