@@ -29,8 +29,8 @@ impl Verifier {
         if verdict == Verdict::Truncated && self.is_due(&key.id, Instant::now()) {
             log::warn!(
                 access_key = key.id.as_str(), name = key.name.as_str(), sent = given.len(), expected = key.secret.len();
-                "an HTTP or FTP client sent a truncated secret; if its password field is too short, use \
-                 `rusty-kv camera add` or `rusty-kv key new --allow-http`, whose secrets have 16 characters"
+                "an HTTP or FTP client sent a truncated secret; enter it again; if the device keeps too few \
+                 characters, `rusty-kv camera add` and `key new --allow-http` make the shortest secrets, of 16"
             );
         }
         verdict == Verdict::Right

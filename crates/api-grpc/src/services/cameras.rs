@@ -6,7 +6,7 @@ use node::{
     Error, Node,
     caller::Caller,
     convert::{shown_bucket, shown_camera, time_from_wire, time_to_wire},
-    error::rejected,
+    error::{not_executed, rejected},
     peers::{own_address, own_host},
 };
 use proto::v1::{self as wire, Reason, cameras_server};
@@ -127,10 +127,16 @@ fn shown_status(CameraStatus { camera, has_key, summary }: CameraStatus) -> wire
 }
 
 fn failure(error: store::Error) -> Error {
-    let store::Error::TooMany = error else { return messages::failure(error) };
-    let message = format!(
-        "a cluster has at most {CAMERAS_MAX} cameras, {ACCESS_KEYS_MAX} access keys and {BUCKETS_MAX} buckets; \
-         remove one first: `rusty-kv camera list`, `key list`, `bucket list`"
-    );
-    rejected(Reason::Overloaded, message)
+    match error {
+        // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
+        store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
+        store::Error::TooMany => {
+            let message = format!(
+                "a cluster has at most {CAMERAS_MAX} cameras, {ACCESS_KEYS_MAX} access keys and {BUCKETS_MAX} \
+                 buckets; remove one first: `rusty-kv camera list`, `key list`, `bucket list`"
+            );
+            rejected(Reason::Overloaded, message)
+        }
+        other => messages::failure(other),
+    }
 }
