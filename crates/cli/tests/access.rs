@@ -105,9 +105,10 @@ fn the_authority_for_https_is_exported_as_a_file_that_programs_read() {
 #[test]
 fn https_rotation_says_what_devices_need() {
     let (user, node) = (User::new("ca-rotate-https"), Fake::start());
-    let (_, stderr) = run(&user, &node, &["ca", "rotate", "--https"], 0);
+    assert!(run(&user, &node, &["ca", "rotate", "--https"], 2).1.contains("--yes"));
+    let (_, stderr) = run(&user, &node, &["ca", "rotate", "--https", "--yes"], 0);
     assert!(stderr.contains("trust the new root") && stderr.contains("ca export"), "{stderr}");
-    assert_eq!(json_of(&user, &node, &["ca", "rotate", "--https"], 0), json!({"result": "done"}));
+    assert_eq!(json_of(&user, &node, &["ca", "rotate", "--https", "-y"], 0), json!({"result": "done"}));
     run(&user, &node, &["ca", "rotate", "--https", "--finish"], 2);
 }
 

@@ -288,6 +288,9 @@ pub struct RotateCa {
     /// Replace the authority for https instead, at once; every device must then trust the new `ca export`
     #[arg(long, conflicts_with_all = ["finish", "force"])]
     pub https: bool,
+    /// With --https: do not ask for confirmation
+    #[arg(short, long, requires = "https")]
+    pub yes: bool,
 }
 
 #[derive(clap::Args)]

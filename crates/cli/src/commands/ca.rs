@@ -6,7 +6,7 @@
 //! every member has taken the previous one, because a node that missed two steps could no longer prove its
 //! identity.
 
-use std::time::Duration;
+use std::{io::IsTerminal as _, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use proto::v1::{self, RotationStep, StatusResponse};
@@ -19,7 +19,7 @@ use crate::{
     exit::Exit,
     settings::Settings,
     survey::{PAUSE_MS, wait_for_leader},
-    terminal::console::Console,
+    terminal::{ask::ask, console::Console},
 };
 use client::{Client, Error, Kind, view::MemberView};
 
@@ -61,22 +61,34 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
 pub async fn rotate(args: RotateCa, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     match args {
-        RotateCa { https: true, .. } => rotate_https(&client, console).await,
+        RotateCa { https: true, yes, .. } => rotate_https(&client, yes, console).await,
         RotateCa { finish: true, force, .. } => finish(&client, force, settings, console).await,
         _ => begin(&client, settings, console).await,
     }
 }
 
-async fn rotate_https(client: &Client, console: &Console) -> Result<Exit, Error> {
+async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) -> Result<Exit, Error> {
+    const EFFECT: &str = "devices will reject the boards over https until they trust the new root";
+    if !is_confirmed {
+        if !std::io::stdin().is_terminal() {
+            let message = format!("{EFFECT}, and there is no terminal to confirm on");
+            return Err(Error::new(Kind::Usage, message, "add --yes to confirm"));
+        }
+        if !ask(&format!("{EFFECT}; continue?")).await? {
+            console.message("nothing was changed");
+            return Ok(Exit::Done);
+        }
+    }
     // If somebody else replaces it at the same time, the old root is gone all the same.
     client.rotate_http_authority(client.http_authority().await?).await?;
     if console.is_json() {
         console.object(&json!({"result": "done"}))?;
     }
     console.message(
-        "the authority for https is replaced; a board that is down follows when it has caught up. Devices reject \
-         the boards until they trust the new root: `rusty-kv ca export > rusty-kv-ca.pem`. Remove the old root \
-         from them. Access keys and browser sessions stay valid. If you use `backup --authority`, run it again",
+        "the authority for https is replaced; a board that is down follows when it has caught up\n\
+         devices must now trust the new root, and no longer the old one:\n  \
+         rusty-kv ca export > rusty-kv-ca.pem\n\
+         access keys and browser sessions stay valid; if you use `backup --authority`, run it again",
     );
     Ok(Exit::Done)
 }

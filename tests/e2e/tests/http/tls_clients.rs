@@ -178,7 +178,7 @@ async fn rotation_reaches_running_and_returning_nodes() {
     cluster.nodes[2].kill();
     eventually(60, "a leader", async || cluster.command(&["set", "k", "v"]).status.success(), |done| *done)
         .await;
-    cluster.cli(&["ca", "rotate", "--https"], 0);
+    cluster.cli(&["ca", "rotate", "--https", "--yes"], 0);
     export_authority(&cluster, &home.join("new.pem"));
     cluster.nodes[2].start();
     for url in &urls {

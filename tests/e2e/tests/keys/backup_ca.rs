@@ -29,7 +29,7 @@ async fn logins_survive_restore() {
     // A rotation outdates the file, and backups warn until it is saved again.
     let backup = |more: &[&str]| expect_exit(&old.nodes[0].local_cli(&[&["backup", dir], more].concat()), 0);
     assert!(!backup(&[]).contains("ca rotate --https"));
-    old.cli(&["ca", "rotate", "--https"], 0);
+    old.cli(&["ca", "rotate", "--https", "--yes"], 0);
     assert!(backup(&[]).contains("ca rotate --https"));
     backup(&["--authority"]);
     assert!(!backup(&[]).contains("ca rotate --https"));
