@@ -52,16 +52,16 @@ impl CameraName {
     /// The error is the rule that the name breaks.
     pub fn new(name: &str) -> Result<CameraName, &'static str> {
         if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
-            return Err("it consists of A-Z, a-z, 0-9, `.`, `_` and `-`");
+            return Err("use only A-Z, a-z, 0-9, `.`, `_` and `-`");
         }
         if !(1..=CAMERA_NAME_MAX_BYTES).contains(&name.len()) {
-            return Err("it has 1 to 64 characters");
+            return Err("use 1 to 64 characters");
         }
         if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) {
-            return Err("it begins with a letter or a digit");
+            return Err("begin it with a letter or a digit");
         }
         if is_date_folder(name.as_bytes()) {
-            return Err("it does not look like a year or a date, as the folders inside a camera's folder do");
+            return Err("it looks like a year or a date, as the folders inside a camera's folder do");
         }
         Ok(CameraName(name.to_owned()))
     }

@@ -233,7 +233,12 @@ impl Server {
         secret: &str,
     ) -> Result<AccessKey, S3Error> {
         let Some(key) = keyring.verify(id, secret).await.map_err(to_s3)? else {
-            let refusal = unproven(client, &self.keys().await?);
+            let mut refusal = unproven(client, &self.keys().await?);
+            if refusal.status_code() == Some(StatusCode::UNAUTHORIZED) {
+                refusal.set_message(
+                    "the user or the password is wrong; they are the id and the secret of an access key",
+                );
+            }
             self.store.node().tls().refused(client.from, "a wrong access key or secret");
             sleep(self.throttle.note(client.from, Instant::now())).await;
             return Err(refusal);

@@ -99,10 +99,12 @@ pub fn check(policy: &PostPolicy, fields: &Fields, now: &Timestamp) -> S3Result<
             }
         };
         if !holds {
-            return Err(s3_error!(
-                AccessDenied,
-                "the field {field:?} does not meet a condition of the policy"
-            ));
+            let fault = if fields.contains_key(field) {
+                "does not meet its condition in"
+            } else {
+                "is missing, but is in"
+            };
+            return Err(s3_error!(AccessDenied, "the field {field:?} {fault} the policy"));
         }
         named.push(field);
     }

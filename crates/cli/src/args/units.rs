@@ -41,6 +41,7 @@ fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
         "h" => 3_600 * SECOND_MS,
         "d" => DAY_MS,
         _ if number.is_empty() => return Err(format!("use for example {examples}")),
+        _ if unit.starts_with('-') => return Err(format!("give a length of time, not a date: {examples}")),
         _ => return Err(format!("`{unit}` is not a unit; use for example {examples}")),
     };
     let number: u32 = number.parse().map_err(|_| format!("use for example {examples}"))?;

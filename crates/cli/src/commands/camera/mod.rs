@@ -26,7 +26,7 @@ pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Res
     let silent_after_s = args.silent_after.map_or(0, |time| time.as_millis().div_ceil(1_000) as u64);
     let name = clean(&args.name);
     let again =
-        format!("for a new secret, run `rusty-kv camera remove {name}` and add it again; its pictures stay");
+        format!("for a new password, run `rusty-kv key revoke {name}` and add it again; its pictures stay");
     let Some(added) = connect(settings).await?.add_camera(&args.name, silent_after_s).await? else {
         let text = format!("the camera {name} exists already, and is unchanged\n  {again}");
         return Ok(console.no("condition_false", &text));
@@ -59,7 +59,7 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
         return Ok(Exit::Done);
     }
     if cameras.is_empty() {
-        console.message("there are no cameras yet; `rusty-kv camera add NAME` sets one up");
+        console.message("there are no cameras that you may see; an administrator adds one with `rusty-kv camera add NAME`");
         return Ok(Exit::Done);
     }
     let head = ["NAME", "LAST PICTURE", "PER DAY", "FILES", "SIZE", "SILENT AFTER"];

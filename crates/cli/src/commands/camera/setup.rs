@@ -113,7 +113,7 @@ impl Setup {
 
     /// What to enter in the camera.
     pub fn settings(&self) -> String {
-        let upload = format!("curl --fail-with-body --data-binary @- {}", quote(&self.upload_url()));
+        let upload = format!("curl -sS --fail-with-body --data-binary @- {}", quote(&self.upload_url()));
         let lines = [
             ("user", self.camera.key_id.clone()),
             ("password", self.added.secret.clone()),
@@ -130,9 +130,10 @@ impl Setup {
     /// What else the user has to know or do.
     pub fn notes(&self) -> String {
         let mut notes = vec![format!(
-            "\nthe password is not shown again, and can only add files\n\
+            "\nthe password is not shown again; the camera can only add files\n\
              to see `latest`, log a browser in with `rusty-kv page`, or get a curl command from\n  \
-             rusty-kv key new viewer --role read --prefix {}",
+             rusty-kv key new {} --role read --prefix {}",
+            quote(&format!("{}-viewer", clean(&self.camera.name))),
             quote(&clean(&self.camera.prefix))
         )];
         let node = clean(&self.added.node_name);
@@ -201,7 +202,7 @@ FTP port    21
 FTP folder  /
 upload URL  http://RKID:S3cret@192.168.1.5:8080/cams/front/
 latest      https://192.168.1.5:8080/cams/front/latest
-Pi camera   rpicam-still -n -o - | curl --fail-with-body --data-binary @- http://RKID:S3cret@192.168.1.5:8080/cams/front/
+Pi camera   rpicam-still -n -o - | curl -sS --fail-with-body --data-binary @- http://RKID:S3cret@192.168.1.5:8080/cams/front/
 ";
         assert_eq!(setup.settings(), expected);
         assert!(!setup.notes().contains("pi1"), "{}", setup.notes());

@@ -64,7 +64,11 @@ impl<'a> Schedule<'a> {
                 Ok(Outcome::Failed { what, stderr }) => self.report(&what, stderr),
                 Ok(Outcome::Interrupted) => return Ok(()),
                 Err(error) if is_first => {
-                    return Err(Error::file(format!("cannot run {}", self.name()), error));
+                    let mut error = Error::file(format!("cannot run {}", self.name()), error);
+                    if words[0].as_encoded_bytes().contains(&b' ') {
+                        error.next = "remove the quotes around the command, or put `sh -c` before it".into();
+                    }
+                    return Err(error);
                 }
                 Err(error) => self.report(&format!("cannot be run: {error}"), String::new()),
             }
