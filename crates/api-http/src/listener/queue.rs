@@ -8,7 +8,7 @@
 use std::{
     collections::BTreeMap,
     net::IpAddr,
-    pin::Pin,
+    pin::{Pin, pin},
     sync::{Arc, Mutex, Weak},
     task::{Context, Poll},
     time::Duration,
@@ -16,7 +16,7 @@ use std::{
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
-use node::net::{self, ConnectionLimits};
+use node::net::ConnectionLimits;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
@@ -30,23 +30,21 @@ const WAITING_PER_ADDRESS_MAX: usize = 128;
 const WAIT_TIMEOUT_MS: u64 = 30_000;
 
 pub struct Queue {
-    /// Counts active and waiting requests together.
-    admitted: ConnectionLimits,
+    waiting: ConnectionLimits,
     active: Arc<Semaphore>,
     /// An address is forgotten when it has no more requests.
     active_by_address: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
 }
 
 pub struct Permit {
-    _admitted: (net::Permit, net::Permit),
-    _active: (Option<OwnedSemaphorePermit>, OwnedSemaphorePermit),
+    _of_address: Option<OwnedSemaphorePermit>,
+    _of_listener: OwnedSemaphorePermit,
 }
 
 impl Queue {
     pub fn new() -> Queue {
-        let per_address_max = ACTIVE_PER_ADDRESS_MAX + WAITING_PER_ADDRESS_MAX;
         Queue {
-            admitted: ConnectionLimits::new(ACTIVE_MAX + WAITING_MAX, per_address_max),
+            waiting: ConnectionLimits::new(WAITING_MAX, WAITING_PER_ADDRESS_MAX),
             active: Arc::new(Semaphore::new(ACTIVE_MAX)),
             active_by_address: Mutex::default(),
         }
@@ -54,16 +52,21 @@ impl Queue {
 
     /// `None` if the queue is full, or the request has waited too long.
     pub async fn enter(&self, from: IpAddr) -> Option<Permit> {
-        let admitted = self.admitted.at(from).zip(self.admitted.client())?;
-        let active = async {
+        let mut permit = pin!(async {
             let own = match from.is_loopback() {
                 true => None,
                 false => Some(self.permits_of(from).acquire_owned().await.ok()?),
             };
-            Some((own, self.active.clone().acquire_owned().await.ok()?))
-        };
-        let active = timeout(Duration::from_millis(WAIT_TIMEOUT_MS), active).await.ok()??;
-        Some(Permit { _admitted: admitted, _active: active })
+            Some(Permit { _of_address: own, _of_listener: self.active.clone().acquire_owned().await.ok()? })
+        });
+        // A request that need not wait is served even if others have filled the queue.
+        tokio::select! {
+            biased;
+            permit = &mut permit => return permit,
+            () = std::future::ready(()) => {}
+        }
+        let _waiting = self.waiting.at(from).zip(self.waiting.client())?;
+        timeout(Duration::from_millis(WAIT_TIMEOUT_MS), permit).await.ok()?
     }
 
     fn permits_of(&self, address: IpAddr) -> Arc<Semaphore> {
