@@ -4,7 +4,7 @@
 //! while the clock is not synchronized keeps its uptime, and is dated once the time of that boot is known.
 //! The sources for that, best first:
 //! 1. a synchronized clock, of this machine or of a node;
-//! 2. the latest clock among the nodes, which would also name a picture that is posted to them;
+//! 2. the median of the nodes' clocks, so that one wrong board changes nothing;
 //! 3. this machine's clock.
 
 use client::WallTime;
@@ -79,8 +79,12 @@ impl Boot {
 
     /// Learns from the clocks that the nodes had at this instant.
     pub fn compare(&mut self, now: Reading, nodes: impl IntoIterator<Item = WallTime>) {
-        let plausible = nodes.into_iter().filter(|clock| clock.ms >= PLAUSIBLE_FROM_MS);
-        let Some(best) = plausible.max_by_key(|clock| (clock.is_certain, clock.ms)) else { return };
+        let mut clocks: Vec<_> = nodes.into_iter().filter(|clock| clock.ms >= PLAUSIBLE_FROM_MS).collect();
+        let has_certain = clocks.iter().any(|clock| clock.is_certain);
+        clocks.retain(|clock| clock.is_certain == has_certain);
+        clocks.sort_by_key(|clock| clock.ms);
+        // Of two, the later one: a board without a battery falls behind.
+        let Some(&best) = clocks.get(clocks.len() / 2) else { return };
         // This machine's clock is read without the network's delay.
         let ms = if best.ms.abs_diff(now.wall.ms) <= TOLERANCE_MS { now.wall.ms } else { best.ms };
         self.adopt(BootTime::by(WallTime { ms, ..best }, now.uptime));
@@ -183,6 +187,16 @@ mod tests {
         // The nodes lose power, and come back with wrong clocks.
         boot.compare(now, [uncertain(BOOTED)]);
         assert_eq!(boot.correct(guessed), fixed(BOOTED + HOUR));
+    }
+
+    #[test]
+    fn one_wrong_board_is_outvoted() {
+        let now = at(HOUR, uncertain(7));
+        for wrong in [BOOTED - 900 * HOUR, BOOTED + 9_000 * HOUR] {
+            let mut boot = Boot::new(1);
+            boot.compare(now, [wrong, BOOTED, BOOTED].map(uncertain));
+            assert_eq!(boot.correct(now.into()).ms, BOOTED);
+        }
     }
 
     #[test]

@@ -73,6 +73,7 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
         ended = capturing => ended?,
         never = Uploader::new(&folder, &queue, settings, console).run() => match never {},
     }
+    queue.with(Spool::flush).await;
     let (left, lost) = queue.with(|spool| (spool.count(), spool.count_in_memory())).await;
     if left > lost {
         let (count, dir) = (counted(left - lost, "picture"), queue.dir.display());

@@ -6,12 +6,13 @@
 //!   uses the same key.
 //! - One process uses a spool, for one prefix. Files with other names are never touched.
 //! - A spool above its limit drops its oldest pictures, once the new one is safe. A disk that is full or fails
-//!   drops none of them: new pictures then wait in memory, and displace only each other.
+//!   drops none of them: new pictures then wait in memory until it recovers, and displace only each other.
 
 use std::{
     collections::BTreeMap,
     fs::{self, File, TryLockError},
     io::{self, ErrorKind, Write as _},
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::Instant,
 };
@@ -38,6 +39,7 @@ const TEMPORARY: &str = ".rusty-kv-new";
 
 pub struct Spool {
     dir: PathBuf,
+    prefix: Vec<u8>,
     lock: File,
     max_bytes: u64,
     boot: Boot,
@@ -95,7 +97,8 @@ impl Spool {
         })?;
         let entries = scan(&dir).map_err(failed)?;
         let next_id = entries.last_key_value().map_or(1, |(id, _)| id.saturating_add(1));
-        let mut spool = Spool { dir, lock, max_bytes, boot, entries, next_id, is_synced: false };
+        let mut spool =
+            Spool { dir, prefix: prefix.into(), lock, max_bytes, boot, entries, next_id, is_synced: false };
         match fs::read(spool.dir.join(OWNER)) {
             Ok(owner) if owner == prefix => {}
             Ok(owner) if spool.count() > 0 => {
@@ -136,11 +139,43 @@ impl Spool {
             in_memory: None,
             postponed_until: None,
         };
-        let written = self.check_space(entry.size).and_then(|()| self.write(&entry.name(id), &picture.bytes));
-        let unwritten = written.err();
+        let unwritten = self.save(&entry.name(id), &picture.bytes).err();
         entry.in_memory = unwritten.is_some().then_some(picture.bytes);
         self.entries.insert(id, entry);
+        if unwritten.is_none() {
+            self.flush();
+        }
         Added { dropped: self.trim(unwritten.is_some()), unwritten }
+    }
+
+    /// Moves pictures from memory to the disk, as far as it takes them.
+    pub fn flush(&mut self) {
+        let in_memory = |(id, entry): (&u64, &Entry)| Some((*id, entry.in_memory.clone()?, entry.name(*id)));
+        for (id, bytes, name) in self.entries.iter().filter_map(in_memory).collect::<Vec<_>>() {
+            if self.save(&name, &bytes).is_ok() {
+                self.entries.entry(id).and_modify(|entry| entry.in_memory = None);
+            }
+        }
+    }
+
+    fn save(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        self.reopen_if_replaced()?;
+        self.check_space(bytes.len() as u64)?;
+        self.write(name, bytes)
+    }
+
+    /// If the directory was deleted, the lock no longer protects its path, which may be another camera's spool by now.
+    fn reopen_if_replaced(&mut self) -> io::Result<()> {
+        let locked = self.lock.metadata()?;
+        if fs::metadata(&self.dir).is_ok_and(|now| (now.dev(), now.ino()) == (locked.dev(), locked.ino())) {
+            return Ok(());
+        }
+        let mut new = Spool::open(&self.dir, &self.prefix, self.max_bytes, self.boot)
+            .map_err(|error| io::Error::other(error.message))?;
+        // The uploader holds ids, so they keep their meaning. Pictures that are there already wait for the next start.
+        self.next_id = self.next_id.max(new.next_id);
+        std::mem::swap(&mut self.lock, &mut new.lock);
+        Ok(())
     }
 
     fn check_space(&self, size: u64) -> io::Result<()> {
@@ -409,6 +444,41 @@ mod tests {
         assert!(added.dropped.is_empty() && added.unwritten.is_some());
         assert_eq!(spool.count_in_memory(), 1);
         assert_eq!(drain(&mut spool), [(1, 1, "aaaaaaaa".into()), (2, 1, "bbbbbbbb".into())]);
+    }
+
+    #[test]
+    fn pictures_in_memory_reach_a_disk_that_recovers() {
+        let dir = tempdir().unwrap();
+        let mut spool = open(dir.path(), 1);
+        for (text, ms) in [("a", 1), ("c", 3)] {
+            fs::create_dir(dir.path().join(TEMPORARY)).unwrap();
+            assert!(add(&mut spool, text, reading(1, 0, ms, true)).unwritten.is_some());
+            fs::remove_dir(dir.path().join(TEMPORARY)).unwrap();
+            match text {
+                "a" => drop(add(&mut spool, "b", reading(1, 0, 2, true))),
+                _ => spool.flush(),
+            }
+            assert_eq!(spool.count_in_memory(), 0);
+        }
+        drop(spool);
+        let expected = [(1, 1, "a".into()), (2, 1, "b".into()), (3, 1, "c".into())];
+        assert_eq!(drain(&mut open(dir.path(), 1)), expected);
+    }
+
+    #[test]
+    fn deleted_spool_is_made_again_unless_another_capture_has_its_path() {
+        let home = tempdir().unwrap();
+        let dir = home.path().join("spool");
+        let mut spool = open(&dir, 1);
+        fs::remove_dir_all(&dir).unwrap();
+        let other = Spool::open(&dir, b"cams/b/", 10, Boot::new(1)).unwrap();
+        assert!(add(&mut spool, "a", reading(1, 0, 1, true)).unwritten.is_some());
+        assert!(scan(&dir).unwrap().is_empty(), "the other capture would store it under its prefix");
+        drop(other);
+        fs::remove_dir_all(&dir).unwrap();
+        assert!(add(&mut spool, "b", reading(1, 0, 2, true)).unwritten.is_none());
+        drop(spool);
+        assert_eq!(drain(&mut open(&dir, 1)), [(1, 1, "a".into()), (2, 1, "b".into())]);
     }
 
     #[test]
