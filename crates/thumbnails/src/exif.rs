@@ -46,7 +46,7 @@ fn finder(beginning: &[u8]) -> Option<Finder> {
     match beginning {
         [0xFF, 0xD8, 0xFF, ..] => Some(in_jpeg),
         [0x89, b'P', b'N', b'G', ..] => Some(|file| after(file, b"eXIf")),
-        [b'I', b'I', b'*', 0, ..] | [b'M', b'M', 0, b'*', ..] => Some(|file| Tiff::new(file)),
+        [b'I', b'I', b'*', 0, ..] | [b'M', b'M', 0, b'*', ..] => Some(Tiff::new),
         [_, _, _, _, b'f', b't', b'y', b'p', brand @ ..] if HEIF_BRANDS.contains(&brand.get(..4)?) => {
             Some(|file| after(file, NAME))
         }
