@@ -54,7 +54,10 @@ impl Engine {
             return Ok(Engine { host: None, keeper: keep(&[container])? });
         }
         let data = workspace::target_dir().join("engine");
-        fs::create_dir_all(&data).map_err(|error| format!("{}: {error}", data.display()))?;
+        // runc rejects a path with a symbolic link.
+        let data = fs::create_dir_all(&data)
+            .and_then(|()| data.canonicalize())
+            .map_err(|error| format!("{}: {error}", data.display()))?;
         // In the temporary directory, because the path of a socket must be short. The shell removes it.
         let run = tempfile::TempDir::with_prefix("rusty-kv-engine-");
         let run = run.map_err(|error| format!("no temporary directory: {error}"))?.keep();

@@ -47,8 +47,10 @@ impl Engine {
         let data = target_dir().join("engine");
         let log = data.join("log");
         // The last log line of an earlier engine must not be mistaken for one of this engine.
-        fs::create_dir_all(&data)
+        let data = fs::create_dir_all(&data)
             .and_then(|()| fs::write(&log, ""))
+            // runc rejects a path with a symbolic link.
+            .and_then(|()| data.canonicalize())
             .map_err(|error| format!("{}: {error}", data.display()))?;
         // In the temporary directory, because the path of a socket must be short.
         let run = std::env::temp_dir().join(format!("rusty-kv-engine-{}", std::process::id()));
