@@ -64,7 +64,8 @@ async fn full_disk_recovers() {
     Noise::new(99, CARD_BYTES).store(&client, "video").await;
     assert!(backup(&[], 7).contains("video is not saved"));
     let printed = backup(&["--verify"], 0);
-    assert!(printed.contains("backup 6 is incomplete") && printed.contains("6 files"), "{printed}");
+    // Six pictures, and the keys of two backups.
+    assert!(printed.contains("backup 6 is incomplete") && printed.contains("8 files"), "{printed}");
     cluster.assert_no_panics();
 }
 
