@@ -298,15 +298,19 @@ fn package(profile: Profile) -> Vec<Step> {
     vec![
         build(profile),
         pack(profile),
-        lintian(&dist::test_dir(profile), Arch::host()),
+        lintian(&dist::test_dir(profile), Arch::host(), profile),
         e2e_tests(profile, &["package::"]),
     ]
 }
 
 /// Treats Debian's warnings as errors.
-fn lintian(dir: &Path, arch: Arch) -> Step {
+fn lintian(dir: &Path, arch: Arch, profile: Profile) -> Step {
+    // The dev profile has no debug information.
+    let except =
+        if profile == Profile::Dev { "--suppress-tags debug-file-with-no-debug-symbols" } else { "" };
     let mut lintian = Command::new("sh");
-    let script = format!("lintian --allow-root --info --fail-on error,warning *_{}.deb", arch.name());
+    let script =
+        format!("lintian --allow-root --info --fail-on error,warning {except} *_{}.deb", arch.name());
     lintian.args(["-c", &script]).current_dir(dir);
     Step { name: "lintian", command: lintian, kind: Kind::Check }
 }
@@ -375,7 +379,12 @@ fn arm64(profile: Profile) -> Vec<Step> {
         // The tests that need the emulators report that they were skipped.
         println!("{message}");
     }
-    vec![build(profile), dist, lintian(&dist::dir(), Arch::Arm64), e2e_tests(profile, &["arm64::"])]
+    vec![
+        build(profile),
+        dist,
+        lintian(&dist::dir(), Arch::Arm64, Profile::Release),
+        e2e_tests(profile, &["arm64::"]),
+    ]
 }
 
 fn build(profile: Profile) -> Step {
