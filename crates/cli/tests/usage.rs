@@ -25,7 +25,7 @@ fn help_and_version_go_to_stdout_under_the_installed_name() {
 fn help_of_shared_arguments_fits_the_command() {
     let user = User::new("shared-help");
     let help = |verb| String::from_utf8(expect(user.run(&["help", verb]), 0).0).unwrap();
-    assert!(help("set").contains("--if-absent") && !help("delete").contains("--if-absent"));
+    assert!(help("delete").contains("Never deletes") && !help("set").contains("Never deletes"));
     assert!(help("elect").contains("takes over") && !help("elect").contains("Waits for the lock"));
     assert!(help("lock").contains("Waits for the lock"));
     expect(user.run(&["delete", "k", "--if-absent", "--addr", &nowhere(), "--timeout", "100ms"]), 3);

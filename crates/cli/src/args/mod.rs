@@ -484,8 +484,7 @@ pub struct Get {
 #[derive(clap::Args)]
 #[command(
     override_usage = "rusty-kv delete [OPTIONS] <KEY>...\n       rusty-kv delete [OPTIONS] --prefix <PREFIX>",
-    // It can never delete anything, but released versions accept it.
-    mut_arg("if_absent", |arg| arg.hide(true))
+    mut_arg("if_absent", |arg| arg.help("Never deletes anything; accepted for compatibility"))
 )]
 pub struct Delete {
     /// The keys to remove
