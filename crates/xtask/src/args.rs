@@ -193,8 +193,8 @@ mod tests {
         assert_eq!(
             stages("test all"),
             [
-                "unit", "sim", "cluster", "keys", "http", "pictures", "power", "lan", "package", "board",
-                "ansible", "arm64"
+                "unit", "lint", "sim", "cluster", "keys", "http", "pictures", "power", "lan", "package",
+                "board", "ansible", "arm64"
             ]
         );
     }
