@@ -8,8 +8,7 @@ use crate::workspace::{self, Profile};
 /// Pinned, because each version enables more rules.
 const RUFF: &str = "ruff==0.16.9";
 /// Finds shell scripts by their first line, because most have no extension.
-const SHELLCHECK: &str =
-    r"git grep -lzE '^#!(/bin/|/usr/bin/env )(ba)?sh$' -- ':!*.md' ':!*.rs' ':!*.yml' | xargs -0 shellcheck";
+const SHELLCHECK: &str = r"git grep --no-index --exclude-standard -lzE '^#!(/bin/|/usr/bin/env )(ba)?sh$' -- ':!*.md' ':!*.rs' ':!*.yml' | xargs -0 shellcheck";
 
 pub fn steps(_: Profile) -> Vec<Step> {
     let mut doc = Profile::Dev.cargo("doc");
