@@ -2,8 +2,8 @@
 //! Python with the libraries that the examples of the manual need. None of them is installed.
 
 use std::path::PathBuf;
-use std::process::Command;
 
+use crate::python;
 use crate::shell;
 use crate::unpacked::Unpacked;
 use crate::workspace;
@@ -37,14 +37,7 @@ pub fn fetch() {
 
 /// Fetches the programs in Python, and returns the Python that has them.
 pub fn python() -> Result<PathBuf, String> {
-    let dir = workspace::target_dir().join("http-clients");
-    std::fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-    // An environment without pip was interrupted while it was made.
-    let script = format!(
-        "(test -x venv/bin/pip || python3 -m venv --clear venv) && venv/bin/pip install --quiet \
-         --disable-pip-version-check --upgrade {}",
-        IN_PYTHON.join(" ")
-    );
-    shell::run(Command::new("sh").args(["-c", &script]).current_dir(&dir))?;
-    Ok(dir.join("venv/bin/python"))
+    let venv = workspace::target_dir().join("http-clients/venv");
+    shell::run(python::install(&venv, &IN_PYTHON).arg("--upgrade"))?;
+    Ok(venv.join("bin/python"))
 }

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use crate::python;
 use crate::step::{Kind, Step};
 use crate::workspace::{self, Profile};
 
@@ -14,20 +15,14 @@ pub fn steps(_: Profile) -> Vec<Step> {
     let mut doc = Profile::Dev.cargo("doc");
     doc.args(["--no-deps", "--lib"]).env("RUSTDOCFLAGS", "-D warnings");
     let venv = workspace::target_dir().join("linters");
-    let script = |line: &str| {
-        let mut command = Command::new("sh");
-        command.args(["-c", line]).current_dir(workspace::root()).env("VENV", &venv);
-        command
-    };
-    // An environment without pip was interrupted while it was made.
-    let install = format!(
-        r#"(test -x "$VENV/bin/pip" || python3 -m venv --clear "$VENV") &&
-           "$VENV/bin/pip" install --quiet --disable-pip-version-check {RUFF}"#
-    );
+    let mut shellcheck = Command::new("sh");
+    shellcheck.args(["-c", SHELLCHECK]).current_dir(workspace::root());
+    let mut ruff = Command::new(venv.join("bin/ruff"));
+    ruff.args(["check", "--no-cache"]).current_dir(workspace::root());
     vec![
         Step { name: "doc", command: doc, kind: Kind::Check },
-        Step { name: "shellcheck", command: script(SHELLCHECK), kind: Kind::Check },
-        Step { name: "install", command: script(&install), kind: Kind::Preparation },
-        Step { name: "ruff", command: script(r#""$VENV/bin/ruff" check --no-cache"#), kind: Kind::Check },
+        Step { name: "shellcheck", command: shellcheck, kind: Kind::Check },
+        Step { name: "install", command: python::install(&venv, &[RUFF]), kind: Kind::Preparation },
+        Step { name: "ruff", command: ruff, kind: Kind::Check },
     ]
 }

@@ -22,6 +22,7 @@ mod notices;
 mod npm;
 mod packages;
 mod pictures;
+mod python;
 mod repo;
 mod shell;
 mod soak;
