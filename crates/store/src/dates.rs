@@ -2,16 +2,15 @@
 //! No retention rule and no condition reads them.
 
 use node::Node;
-use replica::{About, WallTime};
+pub(crate) use replica::state::EXIF_TIME;
+use replica::{About, WallTime, state::PICTURES_LEVEL};
 use thumbnails::exif;
 use time::{PrimitiveDateTime, format_description::BorrowedFormatItem, macros::format_description};
 
 /// The modification time, as rclone stores it: seconds since 1970, with up to nine decimals.
 const MTIME: &str = "x-amz-meta-mtime";
-/// When a photograph was taken, by its camera's clock. Written from feature level 6 on, and never served. The
-/// index of pictures reads it too, so its name and format are fixed.
-pub(crate) const EXIF_TIME: &str = "exif-time";
-const EXIF_LEVEL: u32 = 6;
+/// The format of [`EXIF_TIME`]: when a photograph was taken, by its camera's clock. That header is never served.
+/// The index of pictures reads it too, so this format is fixed.
 const EXIF_FORMAT: &[BorrowedFormatItem<'_>] =
     format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]");
 /// Enough to recognize a format.
@@ -48,7 +47,7 @@ pub(crate) fn exif_time(about: &About) -> Option<PrimitiveDateTime> {
 
 /// The value of [`EXIF_TIME`] for a picture that was taken at this time, if the cluster stores such times.
 pub(crate) fn exif_header(node: &Node, taken: Option<PrimitiveDateTime>) -> Option<String> {
-    taken.filter(|_| node.features().level() >= EXIF_LEVEL)?.format(EXIF_FORMAT).ok()
+    taken.filter(|_| node.features().level() >= PICTURES_LEVEL)?.format(EXIF_FORMAT).ok()
 }
 
 /// `about` with the EXIF time of a value that is in memory.

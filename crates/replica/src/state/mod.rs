@@ -118,7 +118,7 @@ pub use members::{is_removed, membership};
 pub use outcome::{ObjectOutcome, Outcome};
 use pictures::Candidate;
 pub use pictures::{
-    CameraTotals, Listed, PICTURES_LEVEL, Picture, PictureList, Taken, camera_of, camera_totals,
+    CameraTotals, EXIF_TIME, Listed, PICTURES_LEVEL, Picture, PictureList, Taken, camera_of, camera_totals,
     has_picture_index, pictures, pictures_in_last_day,
 };
 pub use record::{

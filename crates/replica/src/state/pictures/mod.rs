@@ -24,7 +24,7 @@ use storage::{Scan, StateStore, Write};
 
 use self::kind::Kind;
 pub(super) use self::kind::has_picture_signature;
-pub use self::names::{Taken, camera_of};
+pub use self::names::{EXIF_TIME, Taken, camera_of};
 use super::{HeadValue, Held, Outcome, Run, decode, encode, end_of_prefix, features, heads, record::Head};
 use crate::{About, Error, Malformed, Value, WallTime};
 

@@ -19,7 +19,7 @@ const SKEW_MAX_MS: u64 = 60_000;
 /// 2025-01-01. A board whose clock nobody has set shows an earlier time.
 const FIRST_LIKELY_MS: u64 = 1_735_689_600_000;
 /// The header in which the node that received a picture has noted its EXIF time.
-const EXIF_TIME: &str = "exif-time";
+pub const EXIF_TIME: &str = "exif-time";
 
 const IN_DATE: &[u8] = b"-_./";
 const BEFORE_TIME: &[u8] = b"T_-. /";
