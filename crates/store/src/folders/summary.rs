@@ -3,7 +3,7 @@
 use replica::{WallTime, state};
 
 use super::{Browser, File, Folder, Kind, SCAN_BYTES, index, newest};
-use crate::{error::Result, handle::Handle, keys::successor, view::View};
+use crate::{error::Result, keys::successor, view::View};
 
 /// Keys that are read where the index cannot answer.
 const KEYS_MAX: usize = 5_000;
@@ -22,12 +22,6 @@ pub struct Summary {
     pub last_write: Option<WallTime>,
     /// If not, the folder was too large, and the counts and the last write are lower bounds.
     pub is_complete: bool,
-}
-
-impl Handle {
-    pub async fn summary(&self, folder: String) -> Result<Summary> {
-        self.view(move |view| summary(view, folder.as_bytes(), node::clock::now())).await
-    }
 }
 
 pub fn summary(view: View<'_>, folder: &[u8], now: WallTime) -> Result<Summary> {
