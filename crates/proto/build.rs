@@ -2,8 +2,9 @@
 
 use std::{env, path::PathBuf};
 
-const FILES: [&str; 12] = [
-    "error", "kv", "raft", "trust", "admin", "objects", "page", "keys", "locks", "backup", "scrub", "cameras",
+const FILES: [&str; 13] = [
+    "error", "kv", "raft", "trust", "admin", "objects", "page", "keys", "locks", "backup", "scrub",
+    "cameras", "alerts",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -219,6 +219,7 @@ fn one(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Member {
             .map(|durable| status.last.index.saturating_sub(durable)),
         snapshot_under_way: known.is_some_and(|peer| peer.needs_snapshot),
         feature_level: if me { Some(LEVEL) } else { node.book.level_of(id) },
+        down_since_ms: None,
     }
 }
 

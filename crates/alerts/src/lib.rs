@@ -1,0 +1,1 @@
+//! The conditions that need the owner's attention, and notifications about them.
