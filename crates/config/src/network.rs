@@ -16,6 +16,7 @@ use super::options::{
     EXPECT, FTP, FTP_PASSIVE_PORTS, HTTP, INSECURE, INTERFACES, MDNS, METRICS, PEERS, ports,
 };
 use super::settings::Settings;
+use super::shared::{Shared, shared};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
@@ -33,6 +34,7 @@ pub struct Network {
     pub ftp: Option<SocketAddr>,
     /// Where FTP clients connect for their files.
     pub ftp_passive_ports: RangeInclusive<u16>,
+    pub shared: Shared,
 }
 
 /// The addresses on which a node listens.
@@ -94,6 +96,7 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
         http,
         ftp,
         ftp_passive_ports,
+        shared: shared(settings, formation)?,
     })
 }
 

@@ -4,7 +4,7 @@
 //! all of them know the same keys.
 
 use std::{
-    net::{Ipv6Addr, SocketAddr},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     ops::RangeInclusive,
 };
 
@@ -56,7 +56,7 @@ pub static SECTIONS: [(&str, &str); 8] = [
 ];
 
 /// All keys, section by section.
-pub static KEYS: [&Key; 31] = [
+pub static KEYS: [&Key; 34] = [
     &PORT,
     &NODE_NAME,
     &DATA_DIR,
@@ -71,6 +71,9 @@ pub static KEYS: [&Key; 31] = [
     &HTTP,
     &FTP,
     &FTP_PASSIVE_PORTS,
+    &SHARED_NAME,
+    &SHARED_ADDRESS,
+    &SHARED_ROUTER_ID,
     &INSECURE,
     &HEARTBEAT_MS,
     &ELECTION_MIN_MS,
@@ -265,6 +268,45 @@ pub static FTP_PASSIVE_PORTS: Key = Key {
     packaged: None,
     flag: None,
     doc: "Ports for passive FTP data connections (files and listings). Open them in the firewall too.",
+};
+
+pub static SHARED_NAME: Key = Key {
+    path: "network.shared_name",
+    kind: Kind::Text(Rule {
+        says: "1 to 63 characters of a-z, 0-9 and '-', without .local and without '-' at either end; or \
+               nothing",
+        holds: |text| text.is_empty() || is_shared_name(text),
+    }),
+    default: Default::Fixed("\"\""),
+    packaged: None,
+    flag: Some(Flag { long: "shared-name", value_name: "NAME" }),
+    doc: "A host name for the whole cluster: with \"cams\", cameras and browsers reach it as cams.local \
+          (mDNS), whichever board is down. Use the same on every board, and a name that no other host has. \
+          Empty: none.",
+};
+
+pub static SHARED_ADDRESS: Key = Key {
+    path: "network.shared_address",
+    kind: Kind::Text(Rule {
+        says: "an IPv4 address of the boards' subnet, without a port or a prefix length; or nothing",
+        holds: |text| text.is_empty() || is_shared_address(text),
+    }),
+    default: Default::Fixed("\"\""),
+    packaged: None,
+    flag: Some(Flag { long: "shared-address", value_name: "IP" }),
+    doc: "An address for the whole cluster, for devices without mDNS. rusty-kv-address.service keeps it on a \
+          working board. Use the same on every board, and an address that no host has and that is outside \
+          the router's DHCP range. Empty: none.",
+};
+
+pub static SHARED_ROUTER_ID: Key = Key {
+    path: "network.shared_router_id",
+    kind: Kind::Integer { min: 0, max: 255, of: "" },
+    default: Default::Fixed("0"),
+    packaged: None,
+    flag: None,
+    doc: "The VRRP router id of shared_address. Set it, to the same on every board, only if other VRRP \
+          routers on the network use the derived one. 0: derived from the address.",
 };
 
 pub static INSECURE: Key = Key {
@@ -470,6 +512,20 @@ pub fn in_section(section: &str) -> impl Iterator<Item = &'static Key> {
 fn is_cluster_name(text: &str) -> bool {
     text.parse::<ClusterName>().is_ok()
         && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+}
+
+/// One label of a host name (RFC 1123), in lower case.
+fn is_shared_name(text: &str) -> bool {
+    const LABEL_BYTES: usize = 63;
+    text.len() <= LABEL_BYTES
+        && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+        && !text.starts_with('-')
+        && !text.ends_with('-')
+}
+
+/// A unicast address that another host can reach.
+fn is_shared_address(text: &str) -> bool {
+    text.parse::<Ipv4Addr>().is_ok_and(|ip| (1..224).contains(&ip.octets()[0]) && !ip.is_loopback())
 }
 
 /// The ports of `FIRST-LAST`, if everybody may listen there.

@@ -127,9 +127,12 @@ fn every_key_is_set_by_its_variable() {
         ("RUSTY_KV_NETWORK_INTERFACES", "eth0, wlan0"),
         ("RUSTY_KV_NETWORK_MDNS", "true"),
         ("RUSTY_KV_NETWORK_METRICS", "[::1]:9000"),
-        ("RUSTY_KV_NETWORK_HTTP", "192.168.1.7:80"),
-        ("RUSTY_KV_NETWORK_FTP", "192.168.1.7:21"),
+        ("RUSTY_KV_NETWORK_HTTP", "0.0.0.0:80"),
+        ("RUSTY_KV_NETWORK_FTP", "0.0.0.0:21"),
         ("RUSTY_KV_NETWORK_FTP_PASSIVE_PORTS", "2000-2009"),
+        ("RUSTY_KV_NETWORK_SHARED_NAME", "cams"),
+        ("RUSTY_KV_NETWORK_SHARED_ADDRESS", "192.168.1.50"),
+        ("RUSTY_KV_NETWORK_SHARED_ROUTER_ID", "77"),
         ("RUSTY_KV_SECURITY_INSECURE", "true"),
         ("RUSTY_KV_TIMING_HEARTBEAT_MS", "100"),
         ("RUSTY_KV_TIMING_ELECTION_MIN_MS", "400"),
@@ -161,9 +164,14 @@ fn every_key_is_set_by_its_variable() {
     assert_eq!(config.formation, Formation::Expect(NonZeroU8::new(5).unwrap()));
     assert_eq!(open(&config), (Listen::Any, Some(Scope::Named(vec!["eth0".into(), "wlan0".into()]))));
     assert_eq!(config.network.metrics, Some("[::1]:9000".parse().unwrap()));
-    assert_eq!(config.network.http, Some("192.168.1.7:80".parse().unwrap()));
-    assert_eq!(config.network.ftp, Some("192.168.1.7:21".parse().unwrap()));
+    assert_eq!(config.network.http, Some("0.0.0.0:80".parse().unwrap()));
+    assert_eq!(config.network.ftp, Some("0.0.0.0:21".parse().unwrap()));
     assert_eq!(config.network.ftp_passive_ports, 2_000..=2_009);
+    let shared = &config.network.shared;
+    assert_eq!(
+        (shared.name.as_deref(), shared.address, shared.router_id),
+        (Some("cams"), Some([192, 168, 1, 50].into()), Some(77))
+    );
     assert_eq!(config.timing.heartbeat, Duration::from_millis(100));
     assert_eq!(config.timing.election_min, Duration::from_millis(400));
     assert_eq!(config.timing.election_max, Duration::from_millis(900));
@@ -277,6 +285,22 @@ fn file_error_names_location_key_value_and_fix() {
             "network.ftp_passive_ports = \"50199-50100\" is not allowed\n      allowed: in quotes, two ports",
         ),
         ("network.ftp_passive_ports = \"21-99\"", "network.ftp_passive_ports = \"21-99\" is not allowed"),
+        ("network.shared_name = \"cams.local\"", "without .local"),
+        ("network.shared_name = \"Cams\"", "network.shared_name = \"Cams\" is not allowed"),
+        ("network.shared_name = \"cams-\"", "network.shared_name = \"cams-\" is not allowed"),
+        ("network.shared_address = \"192.168.1.50/24\"", "without a port or a prefix length"),
+        ("network.shared_address = \"127.0.0.1\"", "an IPv4 address of the boards' subnet"),
+        ("network.shared_address = \"224.0.0.18\"", "an IPv4 address of the boards' subnet"),
+        ("network.shared_address = \"fd00::50\"", "an IPv4 address of the boards' subnet"),
+        ("network.shared_router_id = 256", "a whole number from 0 to 255"),
+        (
+            "[network]\nshared_address = \"10.0.0.50\"\nhttp = \"10.0.0.7:80\"",
+            "moves between the boards\n      set network.http = \"0.0.0.0:80\"",
+        ),
+        (
+            "network.shared_address = \"10.0.0.5\"\ncluster.peers = [\"10.0.0.5\"]\nsecurity.insecure = true",
+            "cluster.peers names 10.0.0.5:50051, which is network.shared_address",
+        ),
         ("security.insecure = 1", "security.insecure = 1 is not allowed\n      allowed: true or false"),
         (
             "node.data_dir = \"~/kv\"",

@@ -1,0 +1,55 @@
+//! The name and the address that all boards of a cluster share.
+//!
+//! With a shared address, HTTP and FTP listen on all addresses, because it moves between boards; and no peer
+//! is named by it.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use super::formation::Formation;
+use super::options::{FTP, HTTP, PEERS, SHARED_ADDRESS, SHARED_NAME, SHARED_ROUTER_ID};
+use super::settings::Settings;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Shared {
+    /// One label in lower case, without `.local`.
+    pub name: Option<String>,
+    pub address: Option<Ipv4Addr>,
+    /// VRRP's router id, from 1 to 255. `None`: it is derived from the address.
+    pub router_id: Option<u8>,
+}
+
+pub fn shared(settings: &mut Settings, formation: &Formation) -> Option<Shared> {
+    let name = Some(settings.text(&SHARED_NAME)?).filter(|name| !name.is_empty()).map(str::to_owned);
+    let address: Option<Ipv4Addr> = settings.text(&SHARED_ADDRESS)?.parse().ok();
+    let router_id = u8::try_from(settings.integer(&SHARED_ROUTER_ID)?).ok().filter(|id| *id > 0);
+    if let Some(address) = address {
+        check_listeners(settings, address);
+        check_peers(settings, formation, address);
+    }
+    Some(Shared { name, address, router_id })
+}
+
+fn check_listeners(settings: &mut Settings, shared: Ipv4Addr) {
+    for key in [&HTTP, &FTP] {
+        let listener = settings.text(key).and_then(|text| text.parse::<SocketAddr>().ok());
+        if let Some(listener) = listener.filter(|listener| !listener.ip().is_unspecified()) {
+            let problem = format!(
+                "{} = {listener} listens on one address, but {} = {shared} ({}) moves between the boards",
+                key.path,
+                SHARED_ADDRESS.path,
+                settings.source(&SHARED_ADDRESS)
+            );
+            let advice = format!("set {} = \"0.0.0.0:{}\"", key.path, listener.port());
+            settings.fault(settings.source(key), problem, advice);
+        }
+    }
+}
+
+fn check_peers(settings: &mut Settings, formation: &Formation, shared: Ipv4Addr) {
+    let Formation::Peers(peers) = formation else { return };
+    if let Some(peer) = peers.iter().find(|peer| peer.to_string().starts_with(&format!("{shared}:"))) {
+        let problem = format!("{} names {peer}, which is {}", PEERS.path, SHARED_ADDRESS.path);
+        let advice = "name each board by its own address, and share one that no board has";
+        settings.fault(settings.source(&PEERS), problem, advice);
+    }
+}
