@@ -19,7 +19,11 @@ pub enum Command {
     /// Run the tests; all of them with `test all`
     Test(TestArgs),
     /// Watch three nodes survive the loss of their leader
-    Demo,
+    Demo {
+        /// Then keep the nodes running, with a simulated camera and the web page, until Ctrl+C
+        #[arg(long)]
+        keep: bool,
+    },
     /// Benchmark a cluster on this machine
     Bench(BenchArgs),
     /// Simulate one seed after another; shrink and print those that fail

@@ -43,7 +43,7 @@ use args::Command;
 fn main() -> ExitCode {
     let result = match Command::parse() {
         Command::Test(args) => return suite::run(&args),
-        Command::Demo => demo::run(),
+        Command::Demo { keep } => demo::run(keep),
         Command::Bench(args) => bench::run(&args),
         Command::Soak(args) => soak::run(&args),
         Command::Cross => cross::run(),

@@ -23,6 +23,7 @@ pub struct Nodes {
 
 struct Node {
     port: u16,
+    http_port: u16,
     /// `None` once the node was killed.
     process: Option<Child>,
 }
@@ -74,20 +75,23 @@ impl Nodes {
         let config = dir.join("empty.toml");
         fs::write(&config, "").map_err(|error| format!("{}: {error}", config.display()))?;
         let mut nodes = Nodes { nodes: Vec::new(), dir, config, cluster: format!("demo-{process}"), janitor };
-        for port in free_ports().map_err(|error| format!("no free port on loopback: {error}"))? {
-            let process = nodes.spawn_node(port)?;
-            nodes.nodes.push(Node { port, process: Some(process) });
+        let ports = free_ports().map_err(|error| format!("no free port on loopback: {error}"))?;
+        for (index, pair) in ports.chunks(2).enumerate() {
+            nodes.nodes.push(Node { port: pair[0], http_port: pair[1], process: None });
+            nodes.spawn(index)?;
         }
         Ok(nodes)
     }
 
-    fn spawn_node(&mut self, port: u16) -> Result<Child, String> {
-        let index = self.nodes.len();
-        let log = File::create(self.log_path(index)).map_err(|error| format!("node log: {error}"))?;
+    /// Starts a node that is not running, with the data that it has.
+    pub fn spawn(&mut self, index: usize) -> Result<(), String> {
+        let port = self.port(index);
+        let log = File::options().create(true).append(true).open(self.log_path(index));
+        let log = log.map_err(|error| format!("node log: {error}"))?;
         let mut command = self.isolated("server");
         command
             .args(["--port", &port.to_string(), "--expect", &COUNT.to_string(), "--interface", "lo"])
-            .args(["--cluster", &self.cluster, "--name", &name(index)])
+            .args(["--cluster", &self.cluster, "--name", &name(index), "--http", &self.http_address(index)])
             // Without this option, the configuration of a rusty-kv installation on this machine would apply.
             .arg("--config")
             .arg(&self.config)
@@ -96,7 +100,10 @@ impl Nodes {
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(|error| error.to_string())?)
             .stderr(log);
-        self.janitor.spawn(&mut command).map_err(|error| format!("the server did not start: {error}"))
+        let process = self.janitor.spawn(&mut command);
+        self.nodes[index].process =
+            Some(process.map_err(|error| format!("the server did not start: {error}"))?);
+        Ok(())
     }
 
     /// Kills the node with SIGKILL.
@@ -120,6 +127,10 @@ impl Nodes {
 
     pub fn port(&self, index: usize) -> u16 {
         self.nodes[index].port
+    }
+
+    pub fn http_address(&self, index: usize) -> String {
+        format!("127.0.0.1:{}", self.nodes[index].http_port)
     }
 
     pub fn running(&self) -> Vec<usize> {
@@ -223,8 +234,9 @@ pub fn succeeded(what: &str, output: std::io::Result<Output>) -> Result<Output, 
     Err(format!("{what}: {}; {}", output.status, String::from_utf8_lossy(&output.stderr).trim()))
 }
 
-/// Keeps all ports open until every one is known, so that they differ.
+/// Two ports for each node. Keeps all open until every one is known, so that they differ.
 fn free_ports() -> std::io::Result<Vec<u16>> {
-    let listeners = (0..COUNT).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
+    let listeners =
+        (0..2 * COUNT).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>, _>>()?;
     listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
 }

@@ -4,6 +4,9 @@
 //! Everything happens on loopback and in a temporary directory, which is removed at the end, also after
 //! Ctrl+C. The demo fails if any step does not do what the printed text says.
 
+mod camera;
+mod keep;
+
 use std::fs;
 use std::io::Read;
 use std::process::{Child, Stdio};
@@ -21,11 +24,12 @@ const POLL_MS: u64 = 20;
 const FAILOVER_LIMIT_S: u64 = 30;
 const LOG_TAIL_LINES: usize = 15;
 
-pub fn run() -> Result<(), String> {
+pub fn run(keep: bool) -> Result<(), String> {
     packages::install_missing(packages::BUILD)?;
     Profile::Dev.build(&["server", "client"])?;
     let mut nodes = Nodes::start()?;
-    scenario(&mut nodes).inspect_err(|_| eprintln!("{}", nodes.log_tails(LOG_TAIL_LINES)))
+    let result = scenario(&mut nodes).and_then(|()| if keep { keep::run(&mut nodes) } else { Ok(()) });
+    result.inspect_err(|_| eprintln!("{}", nodes.log_tails(LOG_TAIL_LINES)))
 }
 
 fn scenario(nodes: &mut Nodes) -> Result<(), String> {

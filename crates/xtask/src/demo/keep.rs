@@ -1,0 +1,130 @@
+//! `cargo xtask demo --keep`: the nodes keep running with a simulated camera, and the visitor kills and starts them.
+//!
+//! It ends with Ctrl+C or `quit`, but not with the end of stdin, so that it can run without a terminal.
+
+use std::io::{self, Write};
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::camera;
+use crate::nodes::{self, COUNT, Nodes, name};
+
+const PICTURE_INTERVAL: Duration = Duration::from_secs(2);
+/// The oldest pictures are deleted, so a demo that is forgotten does not fill the disk.
+const BUCKET_MAX: &str = "100MiB";
+const HELP: &str = "\
+   kill 1      kills node1 with SIGKILL, like a pulled plug; watch the page of another node
+   start 1     starts it again
+   status      and any other command of rusty-kv, such as `alerts` or `camera list`
+   quit        or Ctrl+C: stops the nodes and deletes their data";
+
+#[derive(Debug, PartialEq)]
+enum Typed<'a> {
+    Kill(usize),
+    Start(usize),
+    Client(Vec<&'a str>),
+    Help,
+    Quit,
+}
+
+fn parse(line: &str) -> Typed<'_> {
+    let node = |word: &str| (0..COUNT).find(|index| word == name(*index) || word == (index + 1).to_string());
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["kill", word] => node(word).map_or(Typed::Help, Typed::Kill),
+        ["start", word] => node(word).map_or(Typed::Help, Typed::Start),
+        [] | ["help" | "?"] | ["kill" | "start", ..] => Typed::Help,
+        ["quit" | "exit" | "q"] => Typed::Quit,
+        ["rusty-kv", ref words @ ..] | ref words => Typed::Client(words.to_vec()),
+    }
+}
+
+pub fn run(nodes: &mut Nodes) -> Result<(), String> {
+    let all: Vec<usize> = (0..COUNT).collect();
+    for index in 0..COUNT {
+        if !nodes.running().contains(&index) {
+            println!("\n5. {} starts again, and a simulated camera uploads pictures.", name(index));
+            nodes.spawn(index)?;
+        }
+    }
+    super::form(nodes)?;
+    let client = |args: &[&str]| nodes::succeeded(args[0], nodes.client(&all).args(args).output());
+    client(&["camera", "add", "garden"])?;
+    client(&["bucket", "set", "cams", "--max", BUCKET_MAX, "--when-full", "delete-oldest"])?;
+    let link = String::from_utf8_lossy(&client(&["page"])?.stdout).into_owned();
+    let (_, pass) = link.trim().split_once('#').ok_or("`page` printed no login link")?;
+
+    println!("\nOpen the page of any node. The links log you in, and are valid for an hour:");
+    for index in 0..COUNT {
+        println!("   {}  http://{}/#{pass}", name(index), nodes.http_address(index));
+    }
+    println!("\nType here:\n{HELP}\n");
+    let mut upload = nodes.client(&all);
+    upload.args(["upload", "-", "--to", "cams/garden/", "--timeout", "3s"]);
+    thread::spawn(move || run_camera(upload));
+    read_commands(nodes, &all)
+}
+
+fn read_commands(nodes: &mut Nodes, all: &[usize]) -> Result<(), String> {
+    for line in io::stdin().lines().map_while(Result::ok) {
+        match parse(&line) {
+            Typed::Kill(index) if nodes.running().contains(&index) => {
+                nodes.kill(index)?;
+                println!("{} is killed; `start {}` brings it back", name(index), index + 1);
+            }
+            Typed::Kill(index) => println!("{} is not running", name(index)),
+            Typed::Start(index) if nodes.running().contains(&index) => println!("{} is running", name(index)),
+            Typed::Start(index) => {
+                nodes.spawn(index)?;
+                println!("{} is started, and catches up", name(index));
+            }
+            // The client prints its own errors.
+            Typed::Client(words) => {
+                nodes.client(all).args(words).status().map_err(|error| format!("client: {error}"))?;
+            }
+            Typed::Help => println!("{HELP}"),
+            Typed::Quit => return Ok(()),
+        }
+    }
+    loop {
+        thread::park();
+    }
+}
+
+/// Uploads until the program ends, and reports when that begins or ceases to fail.
+fn run_camera(mut upload: Command) {
+    upload.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut was_stored = true;
+    for number in 0.. {
+        let started = Instant::now();
+        let is_stored = send(&mut upload, &camera::picture(number)).unwrap_or(false);
+        match (was_stored, is_stored) {
+            (true, false) => println!("camera: uploads fail; two of the three nodes must run"),
+            (false, true) => println!("camera: uploads work again"),
+            _ => {}
+        }
+        was_stored = is_stored;
+        thread::sleep(PICTURE_INTERVAL.saturating_sub(started.elapsed()));
+    }
+}
+
+fn send(upload: &mut Command, picture: &[u8]) -> io::Result<bool> {
+    let mut client = upload.spawn()?;
+    let written = client.stdin.take().expect("piped").write_all(picture);
+    Ok(client.wait()?.success() && written.is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_existing_nodes_are_killed_or_started() {
+        assert_eq!(parse(" kill 1 "), Typed::Kill(0));
+        assert_eq!(parse("start node3"), Typed::Start(2));
+        for line in ["kill 0", "start 4", "kill", "kill 1 2", ""] {
+            assert_eq!(parse(line), Typed::Help, "{line}");
+        }
+        assert_eq!(parse("rusty-kv camera list"), Typed::Client(vec!["camera", "list"]));
+    }
+}
