@@ -13,11 +13,11 @@ pub enum Exit {
     Rejected,
     Verification,
     File,
-    /// `status --check`, and `doctor` if something needs attention.
+    /// `status --check`, and `alerts` and `doctor` if something needs attention.
     Degraded,
     /// `can-stop`
     MustNotStop,
-    /// `status --check`, and `doctor` if something is broken.
+    /// `status --check`, and `alerts` and `doctor` if something is broken.
     Unavailable,
     /// Ctrl+C, with the code that shells report for it.
     Interrupted,

@@ -6,7 +6,7 @@
 //! 16 digits for a node id, 32 for a cluster id, 64 for a hash. A field whose value is not known is absent.
 //!
 //! The objects are in one file for each subject: `keys`, `objects` (buckets and access keys), `cameras`,
-//! `cluster` and `maintenance`.
+//! `cluster`, `alerts` and `maintenance`.
 //!
 //! | command | stdout |
 //! |---|---|
@@ -33,6 +33,7 @@
 //! | `key revoke` | one `{"result": "done" or "absent", "id"}` |
 //! | `page` | one `{"links", "valid_s", "id"}`, with the id of the access key |
 //! | `status` | one [`Status`] |
+//! | `alerts` | one [`Alerts`] |
 //! | `discover` | one [`Node`] per line |
 //! | `doctor` | one [`Examination`]; with `--quiet` only the checks that need attention |
 //! | `wait` | one `{"result": "ready" or "healthy"}` |
@@ -63,6 +64,7 @@
 //! `usage` (2), `not_executed` (3), `unknown` (4), `rejected` (5), `verification` (6) or `file` (7). `reason` is
 //! the name that the protocol gives it (`proto/rustykv/v1/error.proto`), and is absent if no node gave one.
 
+mod alerts;
 mod cameras;
 mod cluster;
 mod keys;
@@ -74,6 +76,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 pub use self::{
+    alerts::{Alert, Alerts, severity},
     cameras::{Camera, NewCamera},
     cluster::{Change, Compacted, Lost, Member, Members, Node, Pending, SelfReport, Status, node_id, role},
     keys::{

@@ -8,9 +8,11 @@
 //! - `commands`: one file per command; `operands`: which key, node or token an argument refers to;
 //! - `backup`: backup directories; `files`: bulk transfers between folders and the cluster;
 //! - `bucket_rules`: what new rules would delete; `membership`: the progress of a membership change;
+//! - `alerts`: the list that `alerts`, `status` and `doctor` show;
 //! - `lost`: blobs without an intact copy; `encoding`: text files as editors save them;
 //! - `terminal`: all output and prompts; `json_output`: the schema of `-o json`.
 
+mod alerts;
 mod args;
 mod backup;
 mod bucket_rules;
@@ -147,6 +149,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Key(Key::Revoke(args)) => key::revoke(args, settings, console).await,
         Verb::Page(args) => page::page(args, settings, console).await,
         Verb::Status(args) => status::status(args, settings, console).await,
+        Verb::Alerts => commands::alerts::alerts(settings, console).await,
         Verb::Discover => discover::discover(settings, console).await,
         Verb::Doctor => doctor::doctor(settings, console).await,
         Verb::Wait(args) => wait::wait(args, settings, console).await,

@@ -3,6 +3,7 @@
 
 mod access;
 mod ages;
+mod alerts;
 mod backup;
 mod capture;
 mod common;

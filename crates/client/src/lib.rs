@@ -58,6 +58,7 @@ pub mod watch;
 
 pub use address_cache::AddressCache;
 pub use admin::{
+    alerts::local_alerts,
     members::{Change, Changed, Compacted, Stage},
     objects::NewAccessKey,
 };

@@ -24,7 +24,7 @@ pub enum Camera {
 pub struct AddCamera {
     /// The name of its folder in cams/: up to 64 letters, digits, `.`, `_` and `-`
     pub name: String,
-    /// Record how long the camera may go without a picture, for `camera list` to show: 10m, 12h, 2d
+    /// Raise the alert `camera-silent` when the camera has sent no picture for this long: 10m, 12h, 2d
     #[arg(long, value_name = "TIME", value_parser = parse_age)]
     pub silent_after: Option<Duration>,
 }

@@ -40,8 +40,8 @@ Exit codes:
    5  rejected
    6  verification failed
    7  local file error
-  10  degraded (status --check, doctor), not to be stopped (can-stop)
-  11  unavailable (status --check), broken (doctor)
+  10  degraded (status --check, alerts, doctor), not to be stopped (can-stop)
+  11  unavailable (status --check, alerts), broken (doctor)
  124  the lock was lost (lock, elect)
  125  the command never ran (lock, elect)
 
@@ -144,6 +144,11 @@ pub enum Verb {
     Page(Page),
     /// Show every member and the state of the cluster
     Status(Status),
+    /// Show what needs attention now, and what to do about it
+    ///
+    /// Works without a quorum. Exits with 0 if there is no alert, with 10 if there are some, and with 11 if the
+    /// cluster has no quorum or no node answers.
+    Alerts,
     /// Show every node that mDNS sees
     Discover,
     /// Diagnose this machine, its node and the cluster, and suggest fixes

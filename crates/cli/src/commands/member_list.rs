@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use crate::{
+    alerts,
     connect::connect,
     exit::Exit,
     json_output,
@@ -13,7 +14,7 @@ use crate::{
     survey::{LOOK_MS, everybody},
     terminal::{
         console::Console,
-        text::{age, clean, name_or_id, table},
+        text::{age, clean, name_or_id, table, timestamp},
     },
 };
 use client::{
@@ -23,13 +24,16 @@ use client::{
 
 pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let view = ClusterView::of(
-        &everybody(&client, settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS))).await?,
-    );
+    let survey = everybody(&client, settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS))).await?;
+    let view = ClusterView::of(&survey);
+    let listed = alerts::beside(Some(&client), &survey, settings).await;
     if console.is_json() {
-        console.object(&json_output::Members::from(&view))?;
+        console
+            .object(&json_output::Members { alerts: listed.as_ref().map(Into::into), ..(&view).into() })?;
     } else {
         console.data(report(&view).as_bytes())?;
+        // On stderr, because scripts search the table for the names of boards.
+        alerts::report(&listed.unwrap_or_default()).lines().for_each(|line| console.message(line));
     }
     if view.leader().is_none() {
         console.message("no leader answers; the list may be stale");
@@ -48,10 +52,8 @@ fn report(view: &ClusterView) -> String {
     let mut text = String::new();
     if !view.members.is_empty() {
         let head = ["NAME", "ID", "ADDRESS", "KIND", "LAG", "INTACT", "CONTACT"];
-        text += &table(
-            head,
-            view.members.iter().map(|member| row(member, id(member.node_id), view.leader_id)).collect(),
-        );
+        text +=
+            &table(head, view.members.iter().map(|member| row(member, id(member.node_id), view)).collect());
     }
     if let Some(change) = &view.change {
         text += &format!("change in progress: {}\n", clean(change));
@@ -100,10 +102,18 @@ pub fn state_of(node: &PendingView) -> &'static str {
     if node.removed { "outside" } else { "pending" }
 }
 
-fn row(member: &MemberView, id: String, leader_id: Option<u64>) -> [String; 7] {
+/// The column `CONTACT`. A node forgets its contacts when it restarts, but not when a member went down.
+pub fn contact(member: &MemberView, view: &ClusterView) -> String {
+    match view.down_since_ms(member.node_id) {
+        Some(ms) => format!("down since {}", timestamp(ms)),
+        None => member.last_contact_ms.map_or("never".into(), age),
+    }
+}
+
+fn row(member: &MemberView, id: String, view: &ClusterView) -> [String; 7] {
     let none = || "-".to_string();
     let kind = match member.standing {
-        Standing::Voter if leader_id == Some(member.node_id) => "voter, leads",
+        Standing::Voter if view.leader_id == Some(member.node_id) => "voter, leads",
         Standing::Voter => "voter",
         Standing::Outgoing => "outgoing voter",
         Standing::Learner(_) => "learner",
@@ -115,7 +125,7 @@ fn row(member: &MemberView, id: String, leader_id: Option<u64>) -> [String; 7] {
         kind.into(),
         member.lag.map_or_else(none, |lag| lag.to_string()),
         member.whole_index.map_or_else(none, |index| index.to_string()),
-        member.last_contact_ms.map_or("never".into(), age),
+        contact(member, view),
     ]
 }
 

@@ -1,5 +1,6 @@
 //! One file for each command.
 
+pub mod alerts;
 pub mod backup;
 pub mod bucket;
 pub mod ca;

@@ -3,8 +3,9 @@
 use proto::v1::DiskUsage;
 
 use crate::{
+    alerts,
     args::Status,
-    commands::member_list::state_of,
+    commands::member_list::{contact, state_of},
     exit::Exit,
     json_output, lost,
     membership::{becomes, catching_up},
@@ -13,7 +14,7 @@ use crate::{
     terminal::{
         console::Console,
         escape::escape,
-        text::{age, clean, name_or_id, size, table},
+        text::{clean, name_or_id, size, table},
     },
 };
 use client::{
@@ -27,7 +28,7 @@ const LOST_KEYS_SHOWN: usize = 3;
 const NEXT_OF_UPLOAD: &str = "send this part again, or abort the upload";
 
 pub async fn status(args: Status, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let Surveyed { survey, caveat, .. } = match survey_all_or_local(settings).await {
+    let Surveyed { survey, caveat, client } = match survey_all_or_local(settings).await {
         Err(error) if args.check && error.kind == Kind::NotExecuted => {
             console.fail(&error);
             return Ok(Exit::Unavailable);
@@ -37,9 +38,15 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
     let mut view = ClusterView::of(&survey);
     // For a board that belongs to no cluster, no other node would know more.
     view.warnings.extend(caveat.filter(|_| view.id.is_some()).map(|caveat| caveat.describe(&view)));
+    let listed = alerts::beside(client.as_ref(), &survey, settings).await;
     let printed = match console.is_json() {
-        true => console.object(&json_output::Status::from(&view)),
-        false => console.data(report(&view, console.colours()).as_bytes()),
+        true => {
+            console.object(&json_output::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })
+        }
+        false => {
+            let text = report(&view, console.colours()) + &alerts::report(&listed.unwrap_or_default());
+            console.data(text.as_bytes())
+        }
     };
     match view.verdict {
         _ if !args.check => printed.map(|()| Exit::Done),
@@ -71,7 +78,7 @@ fn details(view: &ClusterView) -> String {
     if !view.members.is_empty() {
         let head = ["NAME", "ID", "ADDRESS", "ROLE", "LAG", "FREE", "CONTACT", "VERSION", "HASH@INDEX"];
         text += "\n";
-        text += &table(head, view.members.iter().map(row).collect());
+        text += &table(head, view.members.iter().map(|member| row(member, view)).collect());
     }
     for node in &view.pending {
         text += &format!(
@@ -152,7 +159,7 @@ fn verdict(verdict: &Verdict, colours: bool) -> String {
     if colours { format!("\x1b[{colour}m{text}\x1b[0m") } else { text }
 }
 
-fn row(member: &MemberView) -> [String; 9] {
+fn row(member: &MemberView, view: &ClusterView) -> [String; 9] {
     let none = || "-".to_string();
     let status = member.status.as_ref();
     let role = match status {
@@ -168,7 +175,7 @@ fn row(member: &MemberView) -> [String; 9] {
         role,
         member.lag.map_or_else(none, |lag| lag.to_string()),
         status.map_or_else(none, |status| size(status.free_bytes)),
-        member.last_contact_ms.map_or("never".into(), age),
+        contact(member, view),
         status.map_or_else(none, |status| clean(&status.version)),
         status.map_or_else(none, |status| {
             format!(

@@ -41,6 +41,9 @@ pub struct Camera {
     pub has_key: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_after_s: Option<u64>,
+    /// Whether the alert `camera-silent` holds for it; absent if the alerts could not be listed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent: Option<bool>,
     /// The key of its newest picture.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_picture: Option<String>,
@@ -61,9 +64,11 @@ pub struct Camera {
 
 impl Camera {
     /// `now_ms`: the time at the node that answered.
-    pub(crate) fn new(status: v1::CameraStatus, now_ms: u64) -> Camera {
+    pub(crate) fn new(status: v1::CameraStatus, now_ms: u64, alerts: Option<&[v1::Alert]>) -> Camera {
         let camera = status.camera.unwrap_or_default();
+        let is_silent = |alert: &v1::Alert| alert.alert == "camera-silent" && alert.subject == camera.name;
         Camera {
+            silent: alerts.map(|alerts| alerts.iter().any(is_silent)),
             name: camera.name,
             prefix: camera.prefix,
             id: Some(camera.key_id).filter(|id| !id.is_empty()),

@@ -4,7 +4,8 @@ use proto::v1::Role;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::bytes;
+use super::{alerts::Alerts, bytes};
+use crate::terminal::text::timestamp;
 use client::{
     find::Seen,
     view::{ClusterView, Intent, LostView, MemberView, PendingView, Standing, UploadView, Verdict},
@@ -37,6 +38,9 @@ pub struct Status {
     pub change: Option<String>,
     /// Large values that no voter holds.
     pub blobs_lost: Vec<Lost>,
+    /// The fields `alerts` and `unchecked`; absent if the nodes are too old to have alerts.
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    pub alerts: Option<Alerts>,
 }
 
 #[derive(Serialize)]
@@ -61,6 +65,9 @@ pub struct Members {
     /// The membership change in progress, as text for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<String>,
+    /// The fields `alerts` and `unchecked`; absent if the nodes are too old to have alerts.
+    #[serde(flatten, skip_serializing_if = "Option::is_none")]
+    pub alerts: Option<Alerts>,
 }
 
 /// The result of a membership change.
@@ -116,6 +123,9 @@ pub struct Member {
     /// Time since the leader heard from it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_contact_ms: Option<u64>,
+    /// When it went down by the boards' clocks; absent while it is up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub down_since: Option<String>,
     /// Number of entries by which it lags behind the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
@@ -223,12 +233,13 @@ impl From<&ClusterView> for Status {
             can_lose,
             leader_id: view.leader_id.map(node_id),
             feature_level: view.feature_level,
-            members: view.members.iter().map(Member::from).collect(),
+            members: view.members.iter().map(|member| Member::new(member, view)).collect(),
             pending: view.pending.iter().map(Pending::from).collect(),
             warnings: view.warnings.clone(),
             waits: view.waits.iter().map(|wait| wait.text.clone()).collect(),
             change: view.change.clone(),
             blobs_lost: view.lost.iter().map(Lost::from).collect(),
+            alerts: None,
         }
     }
 }
@@ -253,15 +264,16 @@ impl From<&ClusterView> for Members {
         Members {
             cluster_name: view.name.clone(),
             leader_id: view.leader_id.map(node_id),
-            members: view.members.iter().map(Member::from).collect(),
+            members: view.members.iter().map(|member| Member::new(member, view)).collect(),
             pending: view.pending.iter().map(Pending::from).collect(),
             change: view.change.clone(),
+            alerts: None,
         }
     }
 }
 
-impl From<&MemberView> for Member {
-    fn from(member: &MemberView) -> Member {
+impl Member {
+    fn new(member: &MemberView, view: &ClusterView) -> Member {
         let (kind, intent, replaces) = match member.standing {
             Standing::Voter => ("voter", None, None),
             Standing::Outgoing => ("outgoing", None, None),
@@ -280,6 +292,7 @@ impl From<&MemberView> for Member {
             reachable: member.status.is_some(),
             why_unreachable: member.why_silent.clone(),
             last_contact_ms: member.last_contact_ms,
+            down_since: view.down_since_ms(member.node_id).map(timestamp),
             lag: member.lag,
             whole_index: member.whole_index,
             snapshot_under_way: member.snapshot_under_way,

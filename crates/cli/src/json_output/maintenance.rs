@@ -180,7 +180,8 @@ pub struct Examination {
 pub struct Check {
     /// `machine`, `clock`, `system`, `processor`, `page size`, `power`, `wi-fi`, `journal`, `configuration`,
     /// `service`, `port`, `node`, `disk`, `free space`, `login`, `cluster`, `member`, `reach`, `multicast`,
-    /// `versions`, `backup` or `certificates`. `wi-fi` and `reach` may be present more than once.
+    /// `versions`, `backup`, `certificates` or `alerts`. `wi-fi`, `reach`, `free space` and `alerts` may be
+    /// present more than once.
     pub name: &'static str,
     /// `ok`, `unknown` (it could not be examined), `attention` (it works, but not well, or not for long) or
     /// `broken`.
@@ -193,4 +194,7 @@ pub struct Check {
     /// The next step; a command if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+    /// The alert that it shows, such as `board-down`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alert: Option<String>,
 }

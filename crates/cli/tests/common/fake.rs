@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use prost::Message;
 use proto::v1::admin_server::{Admin, AdminServer};
+use proto::v1::alerts_server::AlertsServer;
 use proto::v1::backup_server::BackupServer;
 use proto::v1::call_request::Call;
 use proto::v1::call_response::Answer;
@@ -73,6 +74,8 @@ pub struct Fake {
 pub struct State {
     pub identity: Mutex<v1::StatusResponse>,
     pub data: Mutex<Data>,
+    /// `None` for a node of an earlier version.
+    pub alerts: Mutex<Option<v1::ListAlertsResponse>>,
     /// Its clock, by which it dates what is written; `None` for a node of an earlier version.
     pub clock: Mutex<Option<v1::WallTime>>,
     pub written: Mutex<BTreeMap<Vec<u8>, v1::WallTime>>,
@@ -159,6 +162,7 @@ impl Fake {
         let state = Arc::new(State {
             identity: Mutex::new(identity),
             data: Mutex::default(),
+            alerts: Mutex::default(),
             clock: Mutex::new(Some(CLOCK)),
             written: Mutex::default(),
             lives_s: Mutex::default(),
@@ -179,6 +183,7 @@ impl Fake {
         let server = tonic::transport::Server::builder()
             .add_service(KvServer::new(Service(state.clone())))
             .add_service(AdminServer::new(Service(state.clone())))
+            .add_service(AlertsServer::new(Service(state.clone())))
             .add_service(KeysServer::new(Service(state.clone())))
             .add_service(ObjectsServer::new(Service(state.clone())))
             .add_service(BackupServer::new(Service(state.clone())))

@@ -2,6 +2,7 @@
 
 pub mod cluster;
 pub mod fake;
+mod fake_alerts;
 mod fake_backup;
 mod fake_keys;
 mod fake_listing;

@@ -1,5 +1,6 @@
-//! Administrative requests: members, buckets and access keys, cameras, scrubbing, tokens.
+//! Administrative requests: alerts, members, buckets and access keys, cameras, scrubbing, tokens.
 
+pub mod alerts;
 pub mod cameras;
 pub mod members;
 pub mod objects;

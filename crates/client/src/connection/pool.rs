@@ -18,6 +18,7 @@ use std::time::Duration;
 use dial::{Cause, Channel};
 use discovery::Peer;
 use proto::v1::admin_client::AdminClient;
+use proto::v1::alerts_client::AlertsClient;
 use proto::v1::backup_client::BackupClient;
 use proto::v1::call_request::Call;
 use proto::v1::call_response::Answer;
@@ -116,6 +117,10 @@ impl Node {
 
     pub fn admin(&self) -> AdminClient<Channel> {
         AdminClient::new(self.channel.clone())
+    }
+
+    pub fn alerts(&self) -> AlertsClient<Channel> {
+        AlertsClient::new(self.channel.clone())
     }
 
     pub fn trust(&self) -> TrustClient<Channel> {

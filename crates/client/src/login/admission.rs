@@ -226,7 +226,7 @@ pub async fn saved_authority(socket: &Path, time: Duration) -> Result<v1::SavedA
 }
 
 /// The timeout is necessary because the kernel accepts connections even for a node that hangs.
-async fn in_time<T>(
+pub(crate) async fn in_time<T>(
     socket: &Path,
     time: Duration,
     answer: impl Future<Output = Result<T, Error>>,

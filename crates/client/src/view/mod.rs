@@ -201,6 +201,20 @@ impl ClusterView {
         self.leader_id.and_then(|id| self.member(id)).filter(|leader| leader.status.is_some())
     }
 
+    /// When a member went down, in milliseconds since 1970; `None` while it is up, or if no node knows. The
+    /// leader's report counts, because the others may not have heard of its return yet.
+    pub fn down_since_ms(&self, node_id: u64) -> Option<u64> {
+        let reported_by = |witness: &MemberView| {
+            let members = &witness.status.as_ref()?.members;
+            members.iter().find(|member| member.node_id == node_id)?.down_since_ms
+        };
+        match self.leader() {
+            Some(leader) => reported_by(leader),
+            None if self.member(node_id)?.status.is_some() => None,
+            None => self.members.iter().filter_map(reported_by).min(),
+        }
+    }
+
     /// Whether the old and the new voters each need a quorum of their own.
     pub fn is_joint(&self) -> bool {
         self.members.iter().any(|member| member.outgoing_voter)

@@ -2,10 +2,13 @@
 
 mod setup;
 
+use std::time::Duration;
+
 use proto::v1;
 use serde_json::json;
 
 use crate::{
+    alerts,
     args::{AddCamera, RemoveCamera},
     connect::connect,
     exit::Exit,
@@ -21,6 +24,8 @@ use setup::Setup;
 
 const BUCKET: &str = "cams";
 const DAY_MS: u64 = 86_400_000;
+/// A board without power delays the list by up to this time.
+const SURVEY_MS: u64 = 2_000;
 
 pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let silent_after_s = args.silent_after.map_or(0, |time| time.as_millis().div_ceil(1_000) as u64);
@@ -52,8 +57,11 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
     let client = connect(settings).await?;
     let v1::ListCamerasResponse { cameras, now } = client.list_cameras().await?;
     let now_ms = now.unwrap_or_default().ms;
+    let survey = client.survey(Duration::from_millis(SURVEY_MS)).await;
+    let listed = alerts::fetch(Some(&client), &survey, settings).await.ok().flatten();
+    let alerts = listed.as_ref().map(|listed| &listed.alerts[..]);
     let cameras: Vec<_> =
-        cameras.into_iter().map(|status| json_output::Camera::new(status, now_ms)).collect();
+        cameras.into_iter().map(|status| json_output::Camera::new(status, now_ms, alerts)).collect();
     if console.is_json() {
         cameras.iter().try_for_each(|camera| console.object(camera))?;
         return Ok(Exit::Done);
@@ -85,6 +93,7 @@ fn row(camera: &json_output::Camera) -> [String; 6] {
         None if camera.files > 0 => "unknown".into(),
         None => "none".into(),
     };
+    let last = if camera.silent == Some(true) { format!("{last} (silent)") } else { last };
     let more = if camera.counting { "..." } else { "" };
     [
         clean(&camera.name),

@@ -9,6 +9,7 @@ use tokio::{
 };
 
 use crate::{
+    alerts,
     commands::doctor::facts::{Cluster, LocalNode},
     local_node::own_node,
     settings::Settings,
@@ -39,19 +40,35 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
     let deadline = Instant::now() + time;
     match timeout(time, survey_all_or_local(&settings)).await.unwrap_or_else(|_| Err(late())) {
         Ok(Surveyed { survey, caveat, client }) => {
-            let caveat = caveat.map(|caveat| caveat.describe(&ClusterView::of(&survey)));
-            let clocks = match client {
-                Some(client) => {
-                    let time = left(deadline).min(Duration::from_millis(CLOCKS_MS));
-                    unsynchronized(&client, &survey, time).await
-                }
-                None => Vec::new(),
+            let view = ClusterView::of(&survey);
+            let caveat = caveat.map(|caveat| caveat.describe(&view));
+            let clocks = async {
+                let time = left(deadline).min(Duration::from_millis(CLOCKS_MS));
+                Some(unsynchronized(client.as_ref()?, &survey, time).await)
             };
-            Cluster { survey: Ok(survey), caveat, login, was_named, unsynchronized: clocks }
+            let alerts = async {
+                view.id?;
+                let settings = Settings { timeout: Some(left(deadline)), ..settings.clone() };
+                Some(alerts::fetch(client.as_ref(), &survey, &settings).await)
+            };
+            let (clocks, alerts) = tokio::join!(clocks, alerts);
+            Cluster {
+                survey: Ok(survey),
+                caveat,
+                login,
+                was_named,
+                unsynchronized: clocks.unwrap_or_default(),
+                alerts,
+            }
         }
-        Err(error) => {
-            Cluster { survey: Err(error), caveat: None, login, was_named, unsynchronized: Vec::new() }
-        }
+        Err(error) => Cluster {
+            survey: Err(error),
+            caveat: None,
+            login,
+            was_named,
+            unsynchronized: Vec::new(),
+            alerts: None,
+        },
     }
 }
 

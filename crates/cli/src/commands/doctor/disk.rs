@@ -5,9 +5,9 @@
 //! - The file loses its name before it is written, so nothing stays behind, however this ends.
 //! - A separate process writes. On a disk that hangs it cannot even be killed, and any program that it were
 //!   part of would hang with it.
-//! - Not included: the cost of rare stalls, which such a short test misses. The node counts them, and its
-//!   metrics are used as well (`LongRun`). On btrfs a file without a name is hardly synced, so there only the
-//!   node's own metrics are accurate.
+//! - Not included: the cost of rare stalls, which such a short test misses. The node measures them, and
+//!   raises the alert `disk-slow`. On btrfs a file without a name is hardly synced, so there only that alert is
+//!   accurate.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -18,13 +18,12 @@ use std::time::{Duration, Instant};
 use rustix::io::Errno;
 
 use crate::commands::doctor::{
-    facts::{Hidden, LongRun, NoSyncs, Syncs},
+    facts::{Hidden, NoSyncs, Syncs},
     program::ask_within,
 };
 
 const WRITES: usize = 16;
 const WRITE_BYTES: usize = 4096;
-const NODE_SYNCS: &str = "rusty_kv_log_sync_duration_seconds";
 
 /// On a healthy card all writes end long before this.
 const WRITING_MS: u64 = 2_000;
@@ -96,15 +95,6 @@ fn nameless(dir: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// What a node's metrics report about its syncs; `None` if there were none yet.
-pub fn long_run(metrics: &str) -> Option<LongRun> {
-    let metric =
-        |name: String| metrics.lines().find_map(|line| line.strip_prefix(&name)?.trim().parse::<u64>().ok());
-    let syncs = metric(format!("{NODE_SYNCS}_count ")).filter(|syncs| *syncs > 0)?;
-    let within = metric(format!("{NODE_SYNCS}_bucket{{le=\"1\"}} "))?;
-    Some(LongRun { syncs, longer_than_a_second: syncs.saturating_sub(within) })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -123,16 +113,5 @@ mod tests {
         assert!(
             matches!(measure_here(&dir, BUDGET), Err(NoSyncs::Hidden(hidden)) if hidden.why.contains("cannot write to"))
         );
-    }
-
-    #[test]
-    fn the_long_run_is_read_from_the_metrics() {
-        let name = NODE_SYNCS;
-        let metrics = format!(
-            "# TYPE {name} histogram\n{name}_sum 9.5\n{name}_count 200\n{name}_bucket{{le=\"0.5\"}} \
-             190\n{name}_bucket{{le=\"1\"}} 195\n"
-        );
-        assert_eq!(long_run(&metrics), Some(LongRun { syncs: 200, longer_than_a_second: 5 }));
-        assert_eq!(long_run(&format!("{name}_count 0\n")), None);
     }
 }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use proto::v1::StatusResponse;
+use proto::v1::{ListAlertsResponse, StatusResponse};
 use serde::{Deserialize, Serialize};
 
+use crate::alerts::Listed;
 use client::{Error, Survey, find::Seen};
 
 #[derive(Clone, Debug)]
@@ -95,8 +96,6 @@ pub struct LocalNode {
     /// Whether a program listens on its port.
     pub port_taken: Option<bool>,
     pub disk: Option<Result<Syncs, NoSyncs>>,
-    /// What the node has recorded about its disk since it started.
-    pub long_run: Option<LongRun>,
     /// If the disk is short of space: the largest other files on it, with their sizes.
     pub large_files: Vec<(u64, String)>,
 }
@@ -146,7 +145,6 @@ pub struct Config {
     pub cluster_name: String,
     pub mdns: bool,
     pub mdns_when_closed: bool,
-    pub metrics: Option<String>,
     pub free_bytes: Option<u64>,
     pub low_mark_bytes: Option<u64>,
 }
@@ -156,12 +154,6 @@ pub struct Config {
 pub struct Syncs {
     pub median_ms: u64,
     pub longest_ms: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LongRun {
-    pub syncs: u64,
-    pub longer_than_a_second: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -176,4 +168,13 @@ pub struct Cluster {
     pub was_named: bool,
     /// The nodes that do not call their clocks synchronized.
     pub unsynchronized: Vec<u64>,
+    /// `None` if no member of a cluster answers.
+    pub alerts: Option<Listed>,
+}
+
+impl Cluster {
+    /// The alerts, if a node has listed them.
+    pub fn listed(&self) -> Option<&ListAlertsResponse> {
+        self.alerts.as_ref()?.as_ref().ok()?.as_ref()
+    }
 }

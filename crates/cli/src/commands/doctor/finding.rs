@@ -11,6 +11,10 @@ pub struct Finding {
     pub advice: String,
     /// The next step, a command or an action; empty if there is none.
     pub next: String,
+    /// The board that it is about, unless that is this machine.
+    pub node_id: Option<u64>,
+    /// The name of the alert that it shows.
+    pub alert: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +41,19 @@ impl State {
 
 impl Finding {
     pub fn ok(check: &'static str, detail: impl Into<String>) -> Finding {
-        Finding { check, state: State::Ok, detail: detail.into(), advice: String::new(), next: String::new() }
+        Finding {
+            check,
+            state: State::Ok,
+            detail: detail.into(),
+            advice: String::new(),
+            next: String::new(),
+            node_id: None,
+            alert: None,
+        }
+    }
+
+    pub fn about(self, node_id: u64) -> Finding {
+        Finding { node_id: Some(node_id), ..self }
     }
 
     pub fn unknown(check: &'static str, why: impl Into<String>, next: impl Into<String>) -> Finding {

@@ -77,8 +77,8 @@ async fn look(settings: &Settings, time: Duration) -> Facts {
             }
         };
         let (disk, cluster) = tokio::join!(disk, cluster::look(settings, node.as_ref(), left(deadline)));
-        if let (Some(node), Some((syncs, long_run))) = (&mut node, disk) {
-            (node.disk, node.long_run) = (Some(syncs), long_run);
+        if let Some(node) = &mut node {
+            node.disk = disk;
         }
         if let (Some(node), Some(search)) = (&mut node, large_files) {
             node.large_files =

@@ -8,16 +8,13 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 use crate::{
     commands::{
         doctor::{
             disk,
-            facts::{Config, EXIT_CONFIG, LocalNode, LongRun, NoSyncs, Service, Syncs},
+            facts::{Config, EXIT_CONFIG, LocalNode, NoSyncs, Service, Syncs},
             program::{answer, ask},
         },
         recover::program,
@@ -30,8 +27,6 @@ const UNIT: &str = "rusty-kv.service";
 /// systemd has this unit if /etc/fstab mounts a disk at /var/lib/rusty-kv.
 const DISK_UNIT: &str = r"var-lib-rusty\x2dkv.mount";
 const ANSWER_MS: u64 = 3_000;
-/// Far more than any node reports.
-const METRICS_BYTES: u64 = 1 << 20;
 /// The state of a listening socket in the kernel's tables.
 const LISTENS: &str = "0A";
 const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
@@ -60,31 +55,14 @@ pub async fn look() -> Option<LocalNode> {
         config,
         port_taken: port.and_then(port_taken),
         disk: None,
-        long_run: None,
         large_files: Vec::new(),
     })
 }
 
-/// How fast its disk is now, and how it has behaved since the node started.
-pub async fn look_at_disk(config: &Config, time: Duration) -> (Result<Syncs, NoSyncs>, Option<LongRun>) {
+/// How fast its disk is now.
+pub async fn look_at_disk(config: &Config, time: Duration) -> Result<Syncs, NoSyncs> {
     let dir = config.data_dir.clone();
-    let measuring = spawn_blocking(move || disk::measure(&dir, time));
-    let scraped = timeout(time.min(Duration::from_millis(ANSWER_MS)), metrics(config.metrics.as_deref()));
-    let (measured, scraped) = tokio::join!(measuring, scraped);
-    (
-        measured.expect("asking a program does not panic"),
-        scraped.ok().flatten().and_then(|text| disk::long_run(&text)),
-    )
-}
-
-async fn metrics(address: Option<&str>) -> Option<String> {
-    // A program that listens on all addresses also listens on this one.
-    let address = address?.replace("0.0.0.0", "127.0.0.1").replace("[::]", "[::1]");
-    let mut stream = TcpStream::connect(&address).await.ok()?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.ok()?;
-    let mut text = String::new();
-    stream.take(METRICS_BYTES).read_to_string(&mut text).await.ok()?;
-    Some(text)
+    spawn_blocking(move || disk::measure(&dir, time)).await.expect("asking a program does not panic")
 }
 
 fn service() -> Option<Service> {

@@ -35,6 +35,7 @@ fn check(finding: &Finding) -> json_output::Check {
         detail: finding.detail.clone(),
         advice: some(&finding.advice),
         next: some(&finding.next),
+        alert: finding.alert.clone(),
     }
 }
 

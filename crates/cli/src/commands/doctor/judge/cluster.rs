@@ -19,7 +19,7 @@ use client::{
 };
 
 const OWN_VERSION: &str = env!("CARGO_PKG_VERSION");
-/// Nightly backups have failed more than twice.
+/// Only for nodes without alerts. Nightly backups have failed more than twice.
 const BACKUP_OLD_S: u64 = 3 * DAY_S;
 const ALLOW_MDNS: &str = "sudo ufw allow 5353/udp";
 
@@ -48,7 +48,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     );
     findings.push(multicast(facts, &members));
     findings.push(versions(survey));
-    findings.extend(backup(survey));
+    findings.extend(backup(facts, survey));
     findings.extend(certificates(&members));
     findings
 }
@@ -114,15 +114,16 @@ fn full_disk(member: &MemberView) -> Option<Finding> {
     let (label, usage) = (&member.label, member.status.as_ref()?.disk_usage?);
     let found = format!("{label} is low on space: {}", disk_usage(usage));
     let advice = "It accepts no new data. On that board, the command lists the largest other files.";
-    Some(Finding::attention("free space", found, advice, format!("on {label}: sudo rusty-kv doctor")))
+    let next = format!("on {label}: sudo rusty-kv doctor");
+    Some(Finding::attention("free space", found, advice, next).about(member.node_id))
 }
 
 /// Nothing for a cluster that never had a backup: it may have copies elsewhere.
-fn backup(survey: &Survey) -> Option<Finding> {
+fn backup(facts: &Facts, survey: &Survey) -> Option<Finding> {
     const CHECK: &str = "backup";
     let age_s = survey.answers.iter().filter_map(|(_, status)| status.backup_age_s).min()?;
     let found = format!("the last one is {} old", age(age_s.saturating_mul(1_000)));
-    Some(match age_s > BACKUP_OLD_S {
+    Some(match facts.cluster.listed().is_none() && age_s > BACKUP_OLD_S {
         false => Finding::ok(CHECK, found),
         true => {
             let advice = "What was written since then would be lost with the boards.";
@@ -182,7 +183,7 @@ fn reach(facts: &Facts, view: &ClusterView) -> Vec<Finding> {
         };
         Finding::attention(CHECK, format!("{name} does not answer{address}: {why}"), advice, next)
     };
-    silent.into_iter().map(found).collect()
+    silent.into_iter().map(|member| found(member).about(member.node_id)).collect()
 }
 
 fn has_firewall(facts: &Facts) -> bool {
@@ -315,10 +316,11 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_is_old_after_three_days_and_none_is_no_fault() {
+    fn backup_age_is_judged_only_for_nodes_without_alerts() {
         assert!(found(|_| {}).iter().all(|finding| finding.check != "backup"));
         // Another node may have heard of a newer one.
         let aged = |facts: &mut Facts, days: [u64; 2]| {
+            facts.cluster.alerts = Some(Ok(None));
             for (answer, days) in survey(facts).answers.iter_mut().zip(days) {
                 answer.1.backup_age_s = Some(days * DAY_S);
             }
@@ -327,6 +329,8 @@ mod tests {
         let old = one("backup", |facts| aged(facts, [9, 4]));
         assert_eq!(old.state, State::Attention);
         assert!(old.detail.contains("96 h"), "{}", old.detail);
+        let listed = one("backup", |facts| survey(facts).answers[0].1.backup_age_s = Some(9 * DAY_S));
+        assert_eq!(listed.state, State::Ok);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! - What does not apply has no finding: a laptop gets none about its disk, and a board with a cable none
 //!   about its Wi-Fi.
 
+mod alerts;
 mod cluster;
 mod machine;
 mod node;
@@ -15,5 +16,7 @@ use crate::commands::doctor::{facts::Facts, finding::Finding};
 
 /// The findings in the order in which they are reported: first the machine, on which the rest depends.
 pub fn judge(facts: &Facts) -> Vec<Finding> {
-    [machine::judge(facts), node::judge(facts), cluster::judge(facts)].concat()
+    let mut findings = [machine::judge(facts), node::judge(facts), cluster::judge(facts)].concat();
+    alerts::add(facts, &mut findings);
+    findings
 }

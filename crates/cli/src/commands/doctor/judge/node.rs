@@ -22,7 +22,8 @@ const ABSENT: &str = "The cluster keeps working without this board, as long as a
 pub fn judge(facts: &Facts) -> Vec<Finding> {
     let Some(node) = &facts.node else { return Vec::new() };
     let service = node.service.as_ref().map(service);
-    [configuration(node), service, port(node), status_reply(node), disk(node), free_space(node)]
+    let disk = disk(node, facts.cluster.listed().is_some());
+    [configuration(node), service, port(node), status_reply(node), disk, free_space(node)]
         .into_iter()
         .flatten()
         .collect()
@@ -171,7 +172,7 @@ fn position(status: &StatusResponse) -> String {
     }
 }
 
-fn disk(node: &LocalNode) -> Option<Finding> {
+fn disk(node: &LocalNode, has_alerts: bool) -> Option<Finding> {
     const CHECK: &str = "disk";
     let Some(disk) = &node.disk else {
         let why = "rusty-kvd does not report its data directory: it is older than this command, or not \
@@ -197,16 +198,12 @@ fn disk(node: &LocalNode) -> Option<Finding> {
         }
     };
     let found = format!("a small write takes {} ms, {} at most", syncs.median_ms, syncs.longest_ms);
-    // More than one sync in a hundred.
-    let has_stalled = node.long_run.filter(|run| run.longer_than_a_second * 100 > run.syncs);
-    let found = match has_stalled {
-        Some(run) => format!(
-            "{found}; {} of {} since the node started took longer than a second",
-            run.longer_than_a_second, run.syncs
-        ),
-        None if syncs.median_ms >= SLOW_MS || syncs.longest_ms >= STALL_MS => found,
-        None => return Some(Finding::ok(CHECK, found)),
-    };
+    // A node that has written lately knows its disk better than a few probes do, and raises `disk-slow` itself.
+    let health = node.status_reply.as_ref().and_then(|status| status.as_ref().ok()?.health);
+    let node_judges = has_alerts && health.is_some_and(|health| health.sync_p99_us.is_some());
+    if node_judges || (syncs.median_ms < SLOW_MS && syncs.longest_ms < STALL_MS) {
+        return Some(Finding::ok(CHECK, found));
+    }
     let advice = "Every write waits for the disks of a majority, and a leader whose disk stalls for two \
                   seconds steps down. Cards become slow before they fail, and when power is short: the \
                   command shows errors of both kinds. An A1 or A2 card is faster, and an SSD much faster.";
@@ -242,7 +239,7 @@ fn free_space(node: &LocalNode) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::commands::doctor::facts::{Config, Hidden, LongRun, Syncs};
+    use crate::commands::doctor::facts::{Config, Hidden, Syncs};
     use crate::commands::doctor::finding::State;
     use crate::commands::doctor::judge::samples::{board, pi4, status};
     use client::{Error, Kind};
@@ -379,9 +376,12 @@ mod tests {
                 "{disk:?}"
             );
         }
-        let run = |longer_than_a_second| Some(LongRun { syncs: 1_000, longer_than_a_second });
-        assert!(only(|node| node.long_run = run(11)).detail.contains("11 of 1000"));
-        assert!(found(|node| node.long_run = run(10)).iter().all(|finding| finding.state == State::Ok));
+        let measured_by_the_node = found(|node| {
+            node.disk = Some(Ok(Syncs { median_ms: 300, longest_ms: 420 }));
+            let health = proto::v1::BoardHealth { sync_p99_us: Some(9_000), ..Default::default() };
+            node.status_reply.as_mut().unwrap().as_mut().unwrap().health = Some(health);
+        });
+        assert!(measured_by_the_node.iter().all(|finding| finding.state == State::Ok));
     }
 
     #[test]

@@ -63,7 +63,6 @@ pub fn board(machine: Machine) -> Facts {
         })),
         port_taken: Some(true),
         disk: Some(Ok(Syncs { median_ms: 8, longest_ms: 30 })),
-        long_run: None,
     };
     let cluster = Cluster {
         survey: Ok(Survey { answers, silent: Vec::new() }),
@@ -71,6 +70,7 @@ pub fn board(machine: Machine) -> Facts {
         login: None,
         was_named: false,
         unsynchronized: Vec::new(),
+        alerts: Some(Ok(Some(Default::default()))),
     };
     Facts { machine: Some(machine), node: Some(node), cluster, heard: Ok((1..=3).map(heard).collect()) }
 }

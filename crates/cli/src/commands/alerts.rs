@@ -1,0 +1,41 @@
+//! `alerts`: what needs attention now, and what to do. It needs no quorum, and exits as `doctor` does.
+
+use client::{Error, Kind, view::ClusterView};
+use proto::v1::Reason;
+
+use crate::{
+    alerts::{NO_QUORUM, TOO_OLD, UPGRADE, fetch, report},
+    exit::Exit,
+    json_output,
+    settings::Settings,
+    survey::{Caveat, Surveyed, survey_all_or_local},
+    terminal::console::Console,
+};
+
+pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let Surveyed { survey, caveat, client } = match survey_all_or_local(settings).await {
+        // A cluster of which no node answers is the worst alert, and cannot report it.
+        Err(error) if error.kind == Kind::NotExecuted => {
+            console.fail(&error);
+            return Ok(Exit::Unavailable);
+        }
+        surveyed => surveyed?,
+    };
+    match caveat {
+        Some(Caveat::Several(error)) => return Err(error),
+        Some(caveat) => console.message(&caveat.describe(&ClusterView::of(&survey))),
+        None => {}
+    }
+    let too_old = || Error::new(Kind::Rejected, TOO_OLD, UPGRADE).because(Reason::ProtocolVersion);
+    let listed = fetch(client.as_ref(), &survey, settings).await?.ok_or_else(too_old)?;
+    let printed = match console.is_json() {
+        true => console.object(&json_output::Alerts::from(&listed)),
+        false => console.data(report(&listed).as_bytes()),
+    };
+    if listed.alerts.is_empty() {
+        console.message("no alerts");
+        return console.answer(Exit::Done, printed);
+    }
+    let serves = listed.alerts.iter().all(|alert| alert.alert != NO_QUORUM);
+    console.answer(if serves { Exit::Degraded } else { Exit::Unavailable }, printed)
+}

@@ -1,0 +1,118 @@
+//! Adds the cluster's alerts to the findings. An alert joins the check that examined the same thing, so that
+//! scripts find it under the name that they know. Any other is a finding of the check `alerts`.
+
+use proto::v1::Alert;
+
+use crate::{
+    alerts::{NO_QUORUM, TOO_OLD, UPGRADE, headline},
+    commands::doctor::{
+        facts::Facts,
+        finding::{Finding, State},
+    },
+};
+
+const CHECK: &str = "alerts";
+
+pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
+    let listed = match &facts.cluster.alerts {
+        None => return,
+        Some(Err(error)) => return findings.push(Finding::unknown(CHECK, &error.message, &error.next)),
+        Some(Ok(None)) => return findings.push(Finding::unknown(CHECK, TOO_OLD, UPGRADE)),
+        Some(Ok(Some(listed))) => listed,
+    };
+    let own = facts.node.as_ref().and_then(|node| node.status_reply.as_ref()?.as_ref().ok());
+    for alert in &listed.alerts {
+        let is_local = alert.node_id == 0 || own.is_some_and(|own| own.node_id == alert.node_id);
+        let is_same = |finding: &&mut Finding| {
+            finding.alert.is_none()
+                && Some(finding.check) == check_of(alert)
+                && finding.node_id.map_or(is_local, |id| id == alert.node_id)
+        };
+        match findings.iter_mut().find(is_same) {
+            Some(same) => *same = joined(alert, same),
+            None => findings.push(shown(CHECK, alert)),
+        }
+    }
+    findings.extend(listed.unchecked.iter().map(|why| Finding::unknown(CHECK, why, "")));
+    if listed.alerts.is_empty() && listed.unchecked.is_empty() {
+        findings.push(Finding::ok(CHECK, "none"));
+    }
+}
+
+fn check_of(alert: &Alert) -> Option<&'static str> {
+    match alert.alert.as_str() {
+        "board-down" => Some("reach"),
+        "disk-nearly-full" | "disk-full" => Some("free space"),
+        "disk-slow" => Some("disk"),
+        "under-voltage" => Some("power"),
+        "backup-old" => Some("backup"),
+        _ => None,
+    }
+}
+
+/// Even a critical alert only needs attention while the cluster serves.
+fn shown(check: &'static str, alert: &Alert) -> Finding {
+    Finding {
+        state: if alert.alert == NO_QUORUM { State::Broken } else { State::Attention },
+        advice: alert.advice.clone(),
+        alert: Some(alert.alert.clone()),
+        ..Finding::ok(check, headline(alert))
+    }
+}
+
+/// A check that has found the problem too knows more: why a board does not answer, or what fills a disk.
+fn joined(alert: &Alert, own: &Finding) -> Finding {
+    let shown = shown(own.check, alert);
+    if own.state < State::Attention {
+        return shown;
+    }
+    Finding { detail: format!("{}; {}", shown.detail, own.detail), alert: shown.alert, ..own.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::ListAlertsResponse;
+
+    use super::*;
+    use crate::commands::doctor::judge::{
+        judge,
+        samples::{board, pi4},
+    };
+
+    /// The findings that are not ok, on pi1, if these alerts hold for these boards.
+    fn problems(mut facts: Facts, alerts: &[(&str, u64)]) -> Vec<(&'static str, State, Option<String>)> {
+        let alert =
+            |&(name, n): &(&str, u64)| Alert { alert: name.into(), node_id: n << 32, ..Alert::default() };
+        let listed = ListAlertsResponse { alerts: alerts.iter().map(alert).collect(), unchecked: Vec::new() };
+        facts.cluster.alerts = Some(Ok(Some(listed)));
+        let findings = judge(&facts).into_iter().filter(|finding| finding.state != State::Ok);
+        findings.map(|finding| (finding.check, finding.state, finding.alert)).collect()
+    }
+
+    #[test]
+    fn alerts_keep_the_names_of_existing_checks() {
+        let mut facts = board(pi4());
+        facts.cluster.survey.as_mut().unwrap().answers[0].1.backup_age_s = Some(1);
+        for (name, node, check, state) in [
+            ("disk-slow", 1, "disk", State::Attention),
+            ("under-voltage", 1, "power", State::Attention),
+            ("disk-nearly-full", 1, "free space", State::Attention),
+            ("backup-old", 0, "backup", State::Attention),
+            ("disk-slow", 2, "alerts", State::Attention),
+            ("of-a-later-version", 0, "alerts", State::Attention),
+            ("no-quorum", 0, "alerts", State::Broken),
+        ] {
+            assert_eq!(problems(facts.clone(), &[(name, node)]), [(check, state, Some(name.into()))]);
+        }
+    }
+
+    #[test]
+    fn down_board_is_listed_once() {
+        let mut facts = board(pi4());
+        facts.cluster.survey.as_mut().unwrap().answers.pop();
+        assert_eq!(
+            problems(facts, &[("board-down", 3)]),
+            [("cluster", State::Attention, None), ("reach", State::Attention, Some("board-down".into()))]
+        );
+    }
+}

@@ -1,0 +1,68 @@
+//! The cluster's alerts. Every node can list them, also without a quorum.
+
+use std::cmp::Reverse;
+use std::path::Path;
+use std::time::Duration;
+
+use discovery::Peer;
+use proto::v1::{ListAlertsRequest, ListAlertsResponse, Reason, Role, alerts_client::AlertsClient};
+use tokio::time::Instant;
+use tonic::Code;
+
+use crate::client::Client;
+use crate::connection::retry::attempt;
+use crate::error::Error;
+use crate::explain;
+use crate::fault::Effect;
+use crate::login::admission::{in_time, local, refused};
+use crate::survey::Survey;
+
+/// A node that has not listed its alerts by then is passed over. It needs time to ask the others.
+const ATTEMPT_MS: u64 = 4_000;
+
+impl Client {
+    /// The alerts that this user may see, the most severe first. Asks the nodes that answered
+    /// [`Client::survey`], beginning with the leader, and ends within `time`. Returns `None` if all of them
+    /// run a version without alerts.
+    pub async fn list_alerts(
+        &self,
+        survey: &Survey,
+        time: Duration,
+    ) -> Result<Option<ListAlertsResponse>, Error> {
+        let deadline = Instant::now() + time;
+        let mut members: Vec<_> =
+            survey.answers.iter().filter(|(_, status)| !status.cluster_id.is_empty()).collect();
+        if members.is_empty() {
+            return Err(explain::no_leader(survey, Duration::ZERO));
+        }
+        members.sort_by_key(|(_, status)| Reverse((status.role() == Role::Leader, status.term)));
+        let mut failure = None;
+        for (peer, _) in members {
+            let bound = deadline.min(Instant::now() + Duration::from_millis(ATTEMPT_MS));
+            match self.alerts_at(peer, bound).await {
+                Ok(listed) => return Ok(Some(listed)),
+                Err(error) if error.reason == Reason::ProtocolVersion => {}
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        failure.map_or(Ok(None), Err)
+    }
+
+    async fn alerts_at(&self, peer: &Peer, bound: Instant) -> Result<ListAlertsResponse, Error> {
+        let node = self.node_at(&[peer.to_string()], bound).await?;
+        let listed = attempt(bound, Effect::None, node.alerts().list_alerts(ListAlertsRequest {})).await;
+        listed.map_err(|fault| explain::refusal(peer, &fault))
+    }
+}
+
+/// The alerts as the node of this board sees them; `None` if its version has none.
+pub async fn local_alerts(socket: &Path, time: Duration) -> Result<Option<ListAlertsResponse>, Error> {
+    let asking = async {
+        match AlertsClient::new(local(socket).await?).list_alerts(ListAlertsRequest {}).await {
+            Ok(listed) => Ok(Some(listed.into_inner())),
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            Err(status) => Err(refused(&status)),
+        }
+    };
+    in_time(socket, time, asking).await
+}
