@@ -12,7 +12,7 @@ use storage::BlobHash;
 use tokio::{
     sync::mpsc,
     task::JoinHandle,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -26,6 +26,8 @@ use crate::{
 /// A peer that accepts no chunk for this long is dropped from the transfer. The upload sends it the file
 /// again while a quorum is missing; otherwise the peer fetches the blob later by itself.
 const CHUNK_TIMEOUT_MS: u64 = 10_000;
+/// The same, for a peer that the upload does not need.
+const SPARE_PEER_TIMEOUT: Duration = Duration::from_millis(500);
 /// Longest time from the last chunk to the peer's acknowledgement that the blob is durable there. A slow card
 /// syncs a few MiB in this time.
 const HAVE_TIMEOUT_MS: u64 = 60_000;
@@ -111,8 +113,32 @@ impl Push {
     }
 
     /// Returns false once the transfer has failed; the peer is then sent the whole file again, or fetches it.
-    pub async fn write(&mut self, chunk: Bytes) -> bool {
+    async fn write(&mut self, chunk: Bytes) -> bool {
         self.give(wire::push_blob_request::Part::Chunk(chunk)).await
+    }
+
+    /// Sends a chunk on each transfer, and returns those that continue. Stalled ones are dropped early if those
+    /// that have accepted the chunk `suffice`.
+    pub async fn write_to_all(
+        pushes: Vec<Push>,
+        chunk: Bytes,
+        suffice: impl Fn(&[Push]) -> bool,
+    ) -> Vec<Push> {
+        let deadline = Instant::now() + SPARE_PEER_TIMEOUT;
+        let (mut accepted, mut stalled) = (Vec::new(), Vec::new());
+        for mut push in pushes {
+            match timeout_at(deadline, push.write(chunk.clone())).await {
+                Ok(true) => accepted.push(push),
+                Ok(false) => {}
+                Err(_) => stalled.push(push),
+            }
+        }
+        for mut push in stalled {
+            if !suffice(&accepted) && push.write(chunk.clone()).await {
+                accepted.push(push);
+            }
+        }
+        accepted
     }
 
     /// Returns true if the peer has stored the blob durably and has confirmed that in response to this `Question`.
@@ -195,5 +221,32 @@ async fn open_link(node: &Node, peer: NodeId) -> Result<PushLink, Option<DialErr
     match node.blobs.links.take(peer) {
         Some(link) => Ok(link),
         None => Ok(PushLink::new(dial_known(node, peer).await?, peer)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A transfer with a full queue, whose peer begins to read after `pause`.
+    fn paused(peer: u64, pause: Duration) -> Push {
+        let (parts, mut stream) = mpsc::channel(1);
+        parts.try_send(wire::PushBlobRequest::default()).unwrap();
+        let done = tokio::spawn(async move {
+            sleep(pause).await;
+            while stream.recv().await.is_some() {}
+            Ok(wire::Have::default())
+        });
+        Push { peer: NodeId(peer), parts, done }
+    }
+
+    #[tokio::test]
+    async fn stalled_peer_is_awaited_only_if_needed() {
+        let continuing = async |needed: usize| -> Vec<u64> {
+            let pushes = vec![paused(1, 4 * SPARE_PEER_TIMEOUT), paused(2, Duration::ZERO)];
+            let pushes = Push::write_to_all(pushes, Bytes::new(), |accepted| accepted.len() >= needed).await;
+            pushes.iter().map(|push| push.peer().0).collect()
+        };
+        assert_eq!(tokio::join!(continuing(1), continuing(2)), (vec![2], vec![2, 1]));
     }
 }

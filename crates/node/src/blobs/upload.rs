@@ -35,6 +35,10 @@ use crate::{
 /// Longest time from the last chunk until a quorum has confirmed the blob.
 const QUORUM_TIMEOUT_MS: u64 = 30_000;
 const PUSH_AGAIN_PAUSE_MS: u64 = 500;
+/// Up to this size, an upload soon leaves a stalled peer behind if the others are a quorum. The buffers to a peer
+/// that has just lost power are full before that, and its connection takes longer to fail than a camera waits.
+/// A later stall is more likely a pause of its card, and sending all those bytes again would cost more.
+const EARLY_BYTES: u64 = 4 << 20;
 
 pub struct Upload {
     node: Arc<Node>,
@@ -117,13 +121,13 @@ impl Upload {
             written = self.local.write(chunk.clone()) => written?,
             () = deposed(&self.node), if self.is_bound_to_lead => return Err(UploadError::Deposed),
         }
-        let mut keep = Vec::with_capacity(self.peers.len());
-        for mut peer in std::mem::take(&mut self.peers) {
-            if peer.write(chunk.clone()).await {
-                keep.push(peer);
-            }
-        }
-        self.peers = keep;
+        let (node, is_early) = (&self.node, self.size <= EARLY_BYTES);
+        let suffice = |peers: &[Push]| {
+            let has_chunk = |id| id == node.id || peers.iter().any(|push| push.peer() == id);
+            let is_quorum = |member: &Member| member.engine.status().membership.has_quorum(has_chunk);
+            is_early && node.member().is_some_and(is_quorum)
+        };
+        self.peers = Push::write_to_all(std::mem::take(&mut self.peers), chunk, suffice).await;
         Ok(())
     }
 
