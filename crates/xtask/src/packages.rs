@@ -56,7 +56,16 @@ const IPROUTE2: Package = Package {
 };
 
 /// Needed by tests that give nodes their own network.
-pub const LAN: &[Package] = &[IPROUTE2];
+pub const LAN: &[Package] = &[
+    IPROUTE2,
+    CURL,
+    // Its own service does not start without a configuration.
+    Package {
+        name: "keepalived",
+        why: "moves the shared address",
+        present: || has_system_tool("keepalived"),
+    },
+];
 
 const ENGINE: Package = Package {
     name: "docker.io",
@@ -70,7 +79,7 @@ const MMDEBSTRAP: Package = Package {
 };
 
 /// Needed by tests that run boards as containers.
-pub const BOARDS: &[Package] = &[ENGINE, MMDEBSTRAP];
+pub const BOARDS: &[Package] = &[ENGINE, MMDEBSTRAP, CURL];
 
 const LINTIAN: Package = Package {
     name: "lintian",

@@ -104,10 +104,10 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "lan",
-        about: "boards on a network inside this machine: formation, partitions, moving addresses, slow \
-                cards, attackers; needs root",
+        about: "boards on a network inside this machine: formation, partitions, moving addresses, the \
+                shared address, slow cards, attackers; needs root",
         packages: packages::LAN,
-        minutes: 7,
+        minutes: 14,
         steps: lan,
     },
     Stage {
@@ -121,9 +121,9 @@ pub const ALL: &[Stage] = &[
     Stage {
         name: "board",
         about: "flashed boards, each a container with systemd: apt install, mDNS, power, addresses, \
-                watchdog; needs root and a container engine",
+                the shared address, watchdog; needs root and a container engine",
         packages: packages::BOARDS,
-        minutes: 5,
+        minutes: 9,
         steps: board,
     },
     Stage {

@@ -19,6 +19,7 @@ pub mod bench;
 pub mod boards;
 pub mod browser;
 pub mod calls;
+pub mod cameras;
 pub mod controller;
 pub mod frames;
 pub mod power;

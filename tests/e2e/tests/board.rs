@@ -1,6 +1,8 @@
 //! Boards as users have them: a flashed card, `apt install`, `cluster create` and `join`. Then a board loses
 //! power, all addresses change, and a node hangs.
 
+mod failover;
+
 use std::fs;
 use std::net::Ipv4Addr;
 use std::time::Instant;

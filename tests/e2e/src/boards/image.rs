@@ -25,10 +25,11 @@ impl Debian {
     }
 }
 
-/// The packages that Raspberry Pi OS also has, as far as the tests need them, some that many owners add, and
-/// libfaketime, which lets programs see another year. (Ansible installs packages through a Python module.)
+/// The packages that Raspberry Pi OS also has, as far as the tests need them, some that many owners add,
+/// keepalived for the shared address, and libfaketime, which lets programs see another year. (Ansible installs
+/// packages through a Python module.)
 const PACKAGES: &str = "systemd,systemd-sysv,dbus,openssh-server,sudo,ca-certificates,iproute2,procps,python3,python3-apt,python3-debian,\
-    apt-utils,gpg,gpg-agent,needrestart,libfaketime";
+    apt-utils,gpg,gpg-agent,needrestart,libfaketime,avahi-daemon,libnss-mdns,curl,keepalived";
 
 /// Runs on the new file system. A flashed card has neither an identity nor an apt source, and its owner is
 /// the user `pi`. The service's limits are set to values that a container allows. needrestart is not run

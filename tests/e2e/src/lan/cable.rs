@@ -28,6 +28,8 @@ const FRAMES_WAITING: usize = 4_096;
 /// The network conditions at one board's cable.
 #[derive(Debug, Default)]
 pub struct Conditions {
+    /// No frame passes in either direction. The board does not notice, as if a switch further on had failed.
+    pub unplugged: bool,
     /// The senders whose frames do not reach the board.
     pub blocked: BTreeSet<Mac>,
     /// The maximum random delay of each frame to the board.
@@ -54,7 +56,7 @@ impl Cable {
         let mut random = Random::new();
         let to_board = |frame: &[u8]| {
             let mut conditions = self.conditions.lock().unwrap();
-            if conditions.blocked.contains(&source(frame)) {
+            if conditions.unplugged || conditions.blocked.contains(&source(frame)) {
                 return None;
             }
             conditions.arrived += 1;
@@ -65,7 +67,7 @@ impl Cable {
             if conditions.watched.iter().any(|address| names(frame, *address)) {
                 conditions.mentions += 1;
             }
-            Some(Duration::ZERO)
+            (!conditions.unplugged).then_some(Duration::ZERO)
         };
         tokio::try_join!(pump(&bridge, &board, to_board), pump(&board, &bridge, from_board))?;
         Ok(())

@@ -4,6 +4,7 @@
 mod addresses;
 mod avahi;
 mod credentials;
+mod failover;
 mod floods;
 mod formation;
 mod mdns_spoofing;

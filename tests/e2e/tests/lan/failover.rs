@@ -1,0 +1,229 @@
+//! Cameras that know only the shared address keep uploading while boards fail. Real keepalived moves the
+//! address; the stage `board` covers its systemd unit.
+
+use std::fs;
+use std::net::Ipv4Addr;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use e2e::cameras::{Cameras, FTP_PORT};
+use e2e::{Board, Cluster, Lan, Node, eventually, installed, on_lan, skip};
+use tokio::time::sleep;
+
+const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
+const BOARDS: usize = 3;
+const LIMIT_S: u64 = 40;
+/// Longer than the checks and keepalived need to move the address.
+const A_WHILE: Duration = Duration::from_secs(10);
+
+#[test]
+#[ignore = "runs the cluster"]
+fn each_board_loses_power() {
+    with_site("lan-power", async |mut site| {
+        let mut cameras = site.cameras().await;
+        for victim in 0..BOARDS {
+            let other = (victim + 1) % BOARDS;
+            let roles = [
+                ("leader", other, victim),
+                ("neither leader nor holder", other, (victim + 2) % BOARDS),
+                ("holder", victim, other),
+                ("leader and holder", victim, victim),
+            ];
+            for (role, holder, leader) in roles {
+                site.arrange(holder, leader, &cameras).await;
+                let since = Instant::now();
+                site.cut_power(victim);
+                cameras.recover(&format!("board {} loses power as {role}", victim + 1), since).await;
+                site.restore_power(victim);
+            }
+        }
+        site.cluster.converged().await;
+        site.cluster.assert_no_panics();
+    });
+}
+
+#[test]
+#[ignore = "runs the cluster"]
+fn holder_fails_with_power_on() {
+    with_site("lan-holder", async |mut site| {
+        let mut cameras = site.cameras().await;
+
+        site.arrange(0, 0, &cameras).await;
+        let since = Instant::now();
+        site.cluster.nodes[0].kill();
+        cameras.recover("the holder's node is killed", since).await;
+        let holder = site.holder().await;
+        site.cluster.nodes[0].start();
+        site.cluster.settled().await;
+        sleep(A_WHILE).await;
+        assert_eq!(site.holders(), [holder], "a board that returns leaves the address where it is");
+
+        // The cameras still reach it, so there are two holders, of which one cannot store anything.
+        site.arrange(holder, holder, &cameras).await;
+        let since = Instant::now();
+        for other in site.cluster.followers(holder) {
+            site.lan.cut(holder, other);
+            site.lan.cut(other, holder);
+        }
+        sleep(A_WHILE).await;
+        cameras.recover("the holder is cut off from the other boards", since).await;
+        let since = Instant::now();
+        site.lan.heal();
+        let holder = site.holder().await;
+        cameras.recover("that partition ends", since).await;
+
+        site.arrange(holder, holder, &cameras).await;
+        let since = Instant::now();
+        site.lan.boards[holder].conditions().unplugged = true;
+        cameras.recover("the holder's cable is pulled", since).await;
+        let since = Instant::now();
+        site.lan.boards[holder].conditions().unplugged = false;
+        site.holder().await;
+        cameras.recover("that cable is plugged in again", since).await;
+        site.cluster.assert_no_panics();
+    });
+}
+
+/// The last board keeps the address, so that the page can say what is wrong.
+#[test]
+#[ignore = "runs the cluster"]
+fn address_stays_without_quorum() {
+    with_site("lan-no-quorum", async |mut site| {
+        let mut cameras = site.cameras().await;
+        let last = site.cluster.followers(site.holder().await)[0];
+        let others = site.cluster.followers(last);
+        others.iter().for_each(|index| site.cut_power(*index));
+        let since = Instant::now();
+        sleep(A_WHILE).await;
+        assert_eq!(site.holder().await, last);
+        serde_json::from_slice::<serde_json::Value>(&cameras.get("-/state")).expect("the page gets JSON");
+        assert_eq!(cameras.stored_since(since), 0);
+
+        site.restore_power(others[0]);
+        cameras.recover("two boards are off for a while", since).await;
+        site.cluster.assert_no_panics();
+    });
+}
+
+#[test]
+#[ignore = "runs the cluster"]
+fn address_of_another_device_is_not_taken() {
+    with_site("lan-taken", async |mut site| {
+        let device = site.lan.boards[BOARDS].network.clone();
+        device.ip(&format!("addr add {SHARED}/24 dev eth0\n")).unwrap();
+        site.services.iter_mut().for_each(Node::start);
+        for service in &site.services {
+            service.logged(&format!("another device has {SHARED}"), LIMIT_S).await;
+        }
+        sleep(A_WHILE).await;
+        assert!(site.holders().is_empty());
+
+        device.ip(&format!("addr del {SHARED}/24 dev eth0\n")).unwrap();
+        site.holder().await;
+    });
+}
+
+/// A cluster with the packaged timing on the first boards of a LAN. The last board is another device.
+struct Site {
+    /// On each board, the process that `rusty-kv-address.service` runs.
+    services: Vec<Node>,
+    cluster: Cluster,
+    lan: Lan,
+}
+
+/// The nodes run, and the services do not yet.
+fn with_site(name: &str, test: impl AsyncFnOnce(Site) + Send) {
+    if installed("keepalived").is_none() || installed("curl").is_none() {
+        return skip("keepalived or curl is not installed");
+    }
+    on_lan(BOARDS as u8 + 1, async |lan| {
+        let mut cluster = Cluster::on_lan(name, &lan.boards[..BOARDS]);
+        cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", &SHARED.to_string());
+        cluster.set("RUSTY_KV_NETWORK_FTP", &format!("0.0.0.0:{FTP_PORT}"));
+        cluster.close(BOARDS).await;
+        let services = cluster.nodes.iter().map(|node| service_of(&cluster, node)).collect();
+        test(Site { services, cluster, lan }).await;
+    });
+}
+
+fn service_of(cluster: &Cluster, node: &Node) -> Node {
+    let mut service = Node::new(cluster.path(), &format!("{}-address", node.name), node.port);
+    let dir = service.data_dir().to_string_lossy().into_owned();
+    fs::create_dir(&dir).unwrap();
+    service.set_data_dir(node.data_dir());
+    service.args = [node.args.clone(), vec!["--hold-address".into(), dir]].concat();
+    (service.network, service.config) = (node.network.clone(), node.config.clone());
+    service.env = node.env.clone();
+    // In a PID namespace, keepalived ends with the service, however that ends.
+    service.launcher = ["unshare", "--pid", "--mount-proc", "--kill-child"].map(String::from).into();
+    service
+}
+
+impl Site {
+    /// Starts the services and the cameras.
+    async fn cameras(&mut self) -> Cameras {
+        self.services.iter_mut().for_each(Node::start);
+        self.holder().await;
+        Cameras::start(self.cluster.path(), SHARED, |args| self.cluster.command(args).stdout).await
+    }
+
+    fn holders(&self) -> Vec<usize> {
+        (0..BOARDS).filter(|index| holds(&self.lan.boards[*index])).collect()
+    }
+
+    async fn holder(&self) -> usize {
+        eventually(LIMIT_S, "one board has the address", async || self.holders(), |all| all.len() == 1).await
+            [0]
+    }
+
+    /// Returns once these boards have these roles, every board could take over, and the cameras upload.
+    async fn arrange(&mut self, holder: usize, leader: usize, cameras: &Cameras) {
+        self.cluster.settled().await;
+        if self.holder().await != holder {
+            let others = self.cluster.followers(holder);
+            others.iter().for_each(|index| self.kill_service(*index));
+            assert_eq!(self.holder().await, holder);
+            others.iter().for_each(|index| self.start_service(*index));
+        }
+        for service in &self.services {
+            service.logged("Entering BACKUP STATE", LIMIT_S).await;
+        }
+        let transfer =
+            async || self.cluster.command(&["leader", "transfer", &self.cluster.nodes[leader].name]);
+        eventually(LIMIT_S, "leadership is transferred", transfer, |output| output.status.success()).await;
+        cameras.steady(Instant::now()).await;
+        assert_eq!((self.holder().await, self.cluster.settled().await), (holder, leader));
+    }
+
+    /// The cable goes first, because a board without power does not close its connections.
+    fn cut_power(&mut self, index: usize) {
+        self.lan.boards[index].conditions().unplugged = true;
+        self.cluster.nodes[index].kill();
+        self.kill_service(index);
+    }
+
+    fn restore_power(&mut self, index: usize) {
+        self.lan.boards[index].network.ip("neigh flush dev eth0\n").unwrap();
+        self.lan.boards[index].conditions().unplugged = false;
+        self.cluster.nodes[index].start();
+        self.start_service(index);
+    }
+
+    /// Also removes the address, as a reboot would.
+    fn kill_service(&mut self, index: usize) {
+        self.services[index].kill();
+        let _ = self.lan.boards[index].network.ip(&format!("addr del {SHARED}/32 dev eth0\n"));
+    }
+
+    /// With an empty log, so that it describes only this run.
+    fn start_service(&mut self, index: usize) {
+        let log = self.services[index].log_path();
+        fs::rename(log, log.with_extension("log.1")).unwrap();
+        self.services[index].start();
+    }
+}
+
+fn holds(board: &Board) -> bool {
+    let list = || Command::new("ip").args(["address", "show", "to", &SHARED.to_string()]).output();
+    !board.network.run(list).expect("the LAN was made with it").stdout.is_empty()
+}
