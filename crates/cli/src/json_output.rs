@@ -70,6 +70,7 @@ mod cluster;
 mod keys;
 mod maintenance;
 mod objects;
+mod shared;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -88,6 +89,7 @@ pub use self::{
         Survivor, Verified, VerifiedBackup, WrongKey,
     },
     objects::{AccessKey, Bucket, BucketUsage, NewKey, access_role},
+    shared::Shared,
 };
 
 /// `{name: text}` or `{name_b64: base64}`.

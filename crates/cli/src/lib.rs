@@ -28,6 +28,7 @@ mod lost;
 mod membership;
 mod operands;
 mod settings;
+mod shared_endpoint;
 mod survey;
 mod terminal;
 

@@ -13,6 +13,15 @@ pub struct Survey {
     pub silent: Vec<(Peer, NodeError)>,
 }
 
+/// Whether `peer` is the name or the address that this node shares with the others, and so not its own.
+pub(crate) fn is_shared(peer: &Peer, status: &StatusResponse) -> bool {
+    status.shared.as_ref().is_some_and(|shared| {
+        let host = peer.host.to_ascii_lowercase();
+        let label = [".local", ".lan", ".home.arpa"].iter().find_map(|domain| host.strip_suffix(domain));
+        host == shared.address || label == Some(shared.name.as_str())
+    })
+}
+
 impl Survey {
     /// Why the node at one of these addresses has not answered.
     pub fn why_silent(&self, addresses: &[String]) -> Option<&NodeError> {

@@ -1,7 +1,7 @@
-//! The process's single mDNS engine. It is started with a scope, announces one node and browses for others.
+//! An mDNS engine. It is started with a scope, announces one node and browses for others.
 //!
 //! Invariants:
-//! - There is one engine and one open browse per process. A second browse would silence the first.
+//! - An engine has one open browse. A second browse would silence the first.
 //! - The scope is set before anything can be announced, because the engine executes commands in order.
 //! - Dropping a [`Discovery`] ends the engine's thread; `shutdown` also waits for the goodbye to be sent.
 //!
@@ -9,7 +9,7 @@
 //! as avahi-daemon does. If avahi is configured with `disallow-other-stacks=yes`, `start` fails with
 //! [`Error::Port`].
 
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -37,15 +37,27 @@ pub struct Discovery {
 impl Discovery {
     /// Starts the engine. Interfaces of the scope that are not up yet are used as soon as they come up.
     pub fn start(scope: Scope) -> Result<Discovery, Error> {
+        Discovery::start_without(scope, None)
+    }
+
+    /// The same, but `borrowed` never counts as this machine's address, because it moves between machines.
+    pub fn start_without(scope: Scope, borrowed: Option<IpAddr>) -> Result<Discovery, Error> {
+        let discovery = Discovery::open(scope, borrowed)?;
+        log::info!(interfaces = discovery.shared.scope.interfaces().as_str(); "mDNS started");
+        Ok(discovery)
+    }
+
+    pub(crate) fn open(scope: Scope, borrowed: Option<IpAddr>) -> Result<Discovery, Error> {
         probe_port().map_err(|errno| Error::Port { interfaces: scope.interfaces(), source: errno.into() })?;
         let engine = ServiceDaemon::new().map_err(|why| engine_error(&scope, why))?;
         let chosen = scope.clone();
-        let admitted = IfPredicate::new(move |interface| chosen.admits(&interface.name, interface.ip()));
+        let admitted = IfPredicate::new(move |interface| {
+            Some(interface.ip()) != borrowed && chosen.admits(&interface.name, interface.ip())
+        });
         engine
             .disable_interface(IfKind::All)
             .and_then(|()| engine.enable_interface(IfKind::Predicate(admitted)))
             .map_err(|why| engine_error(&scope, why))?;
-        log::info!(interfaces = scope.interfaces().as_str(); "mDNS started");
         let shared = Shared { engine, scope, browsing: AtomicBool::new(false), announced: Mutex::new(None) };
         Ok(Discovery { shared: Arc::new(shared) })
     }

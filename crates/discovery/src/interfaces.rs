@@ -64,6 +64,13 @@ impl Scope {
         }
     }
 
+    /// This machine's addresses in this scope at which mDNS works now, sorted.
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        let all = if_addrs::get_if_addrs().unwrap_or_default();
+        let usable = self.up_among(&all).filter(|interface| !interface.is_p2p());
+        usable.map(Interface::ip).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
     /// The point-to-point interfaces of this scope that have an address now: `wg0, tun1`. mDNS does not work
     /// on them. Empty if there are none.
     pub fn tunnels(&self) -> String {

@@ -4,10 +4,13 @@
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use discovery::{Browser, Discovery, Error, Event, PROTOCOL_VERSION, Record, Scope, Sighting, State, find};
+use discovery::{
+    Browser, Discovery, Error, Event, HostName, PROTOCOL_VERSION, Record, Scope, Sighting, State, find,
+    resolve,
+};
 use tokio::time::{sleep, timeout};
 
 /// Generous: a node is seen within about a second on an idle machine.
@@ -143,4 +146,22 @@ async fn a_node_that_comes_back_elsewhere_is_seen_there() {
     node.discovery.announce(&node.record, SocketAddr::from((Ipv4Addr::LOCALHOST, 7))).unwrap();
     watcher.sees(&ours, vec![node.sighting(7)]).await;
     node.sees_nothing(&[ours[1]], Duration::from_millis(500)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn withdrawn_host_name_resolves_only_to_its_successor() {
+    let label = format!("cams-{:x}", random_id());
+    let (old, new) = ([127, 0, 0, 2].into(), [127, 0, 0, 3].into());
+    let engines = [(); 2].map(|()| Discovery::start(Scope::Loopback).unwrap());
+    let [first, second] = engines.each_ref().map(|engine| HostName::new(engine, &label, random_id(), 7));
+    let resolves_to = async |address: IpAddr| {
+        while resolve(Scope::Loopback, &label, Duration::from_millis(1_500)).await.unwrap()
+            != [address].into()
+        {}
+    };
+    first.announce(&[old]).unwrap();
+    timeout(TIMEOUT, resolves_to(old)).await.unwrap();
+    second.announce(&[new]).unwrap();
+    drop(first);
+    timeout(TIMEOUT, resolves_to(new)).await.unwrap();
 }

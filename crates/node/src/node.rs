@@ -16,8 +16,9 @@ use crate::{
     fatal::Fatal,
     shared::{
         backup_snapshots::BackupSnapshots, board_hint, damage::Damage, disk::Disk, feature_level::Features,
-        guesses::Guesses, holdings::Holdings, last_backup::LastBackup, locks::Locks, relay::Relay,
-        removal::Removal, scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns, unformed::Unformed,
+        guesses::Guesses, holdings::Holdings, last_backup::LastBackup, locks::Locks, name_status::NameStatus,
+        relay::Relay, removal::Removal, scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns,
+        unformed::Unformed,
     },
 };
 
@@ -59,6 +60,7 @@ pub struct Node {
     pub(crate) damage: Damage,
     /// Which board may receive the state; one at a time.
     pub(crate) turns: Turns,
+    pub(crate) name_status: Mutex<NameStatus>,
     member: OnceLock<Member>,
     formed: watch::Sender<bool>,
     alarm: Mutex<String>,
@@ -112,6 +114,7 @@ impl Node {
             scrub: Scrub::default(),
             damage: Damage::default(),
             turns: Turns::default(),
+            name_status: Mutex::default(),
             member: OnceLock::new(),
             formed: watch::Sender::new(false),
             alarm: Mutex::default(),

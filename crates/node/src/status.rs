@@ -19,6 +19,7 @@ use crate::{
     convert::Identity,
     engine::EngineStatus,
     membership::{board, changes::not_removed, newcomers::UPGRADE, pending::outside},
+    peers::shared_endpoint,
     shared::lost_blob::Named,
 };
 
@@ -118,6 +119,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         values_damaged: node.damage.values(),
         database_damaged: node.damage.is_in_tables(),
         disk_usage: node.disk.usage(),
+        shared: Some(shared_endpoint(node)),
         buckets: node.counts.buckets().into_iter().filter_map(bucket).collect(),
         ..wire::StatusResponse::default()
     };

@@ -7,7 +7,7 @@ use node::{
     caller::Caller,
     convert::{shown_bucket, shown_camera, time_from_wire, time_to_wire},
     error::{not_executed, rejected},
-    peers::{own_address, own_host},
+    peers::{public_address, public_host},
 };
 use proto::v1::{self as wire, Reason, cameras_server};
 use replica::state::{ACCESS_KEYS_MAX, BUCKETS_MAX, CAMERAS_MAX};
@@ -51,7 +51,7 @@ impl cameras_server::Cameras for CamerasService {
         };
         let (node, config) = (store.node(), store.node().config());
         let [http_address, ftp_address] = [config.network.http, config.network.ftp]
-            .map(|listener| listener.map(|listener| own_address(node, listener)).unwrap_or_default());
+            .map(|listener| listener.map(|listener| public_address(node, listener)).unwrap_or_default());
         Ok(Response::new(wire::AddCameraResponse {
             camera: Some(shown_camera(added.camera)),
             secret: added.key.secret,
@@ -59,7 +59,7 @@ impl cameras_server::Cameras for CamerasService {
             bucket_created: added.is_bucket_new,
             adopted: added.is_adopted,
             node_name: config.node_name.to_string(),
-            host: own_host(node),
+            host: public_host(node),
             http_address,
             ftp_address,
         }))

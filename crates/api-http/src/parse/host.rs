@@ -23,8 +23,8 @@ pub enum Endpoint {
 }
 
 /// Each way to read the header `Host` as a bucket and an endpoint. `own`: the names of this board, without
-/// domains.
-pub fn splits(host: &str, own: &[&str]) -> Vec<(String, Endpoint)> {
+/// domains. `shared`: the cluster's name. It is often that of a bucket too, so it counts only as an endpoint.
+pub fn splits(host: &str, own: &[&str], shared: Option<&str>) -> Vec<(String, Endpoint)> {
     let name = host.split(':').next().unwrap_or_default().trim_end_matches('.').to_ascii_lowercase();
     let is_own = |name: &str| {
         let first = name.split('.').next().unwrap_or_default();
@@ -39,7 +39,7 @@ pub fn splits(host: &str, own: &[&str]) -> Vec<(String, Endpoint)> {
         let (bucket, rest): (&str, &str) = (&name[..dot], &name[dot + 1..]);
         let endpoint = match rest.split_once('.') {
             _ if PRIVATE_DOMAINS.contains(&rest) => return None,
-            _ if is_own(rest) => Endpoint::Own,
+            _ if is_own(rest) || rest.split('.').next() == shared => Endpoint::Own,
             Some((_, domain)) if PRIVATE_DOMAINS.contains(&domain) => Endpoint::Private,
             _ if rest.split('.').count() >= PUBLIC_DEVICE_MIN_LABELS => Endpoint::Public,
             _ => return None,
@@ -60,6 +60,8 @@ mod tests {
             "pi1",
             "PI1.local:50080",
             "pi1.home.example.com",
+            "cams",
+            "cams.local:50080",
             "cams.lan",
             "cams.home.arpa.",
             "cams.fritz.box",
@@ -67,7 +69,7 @@ mod tests {
             "192.168.100.200:50080",
             "[::ffff:10.0.0.1]:50080",
         ] {
-            assert_eq!(splits(host, &["pi1"]), [], "{host}");
+            assert_eq!(splits(host, &["pi1"], Some("cams")), [], "{host}");
         }
     }
 
@@ -78,11 +80,13 @@ mod tests {
             ("Cams.PI1.lan.:50080", "cams", Endpoint::Own),
             ("my.cams.pi1.example.com", "my.cams", Endpoint::Own),
             ("cams.localhost:50080", "cams", Endpoint::Own),
+            ("cams.cams.local:50080", "cams", Endpoint::Own),
+            ("photos.cams", "photos", Endpoint::Own),
             ("cams.10.0.0.1", "cams", Endpoint::Own),
             ("cams.nas.home.arpa", "cams", Endpoint::Private),
             ("cams.nas.example.com", "cams", Endpoint::Public),
         ] {
-            assert!(splits(host, &["pi1"]).contains(&(bucket.into(), endpoint)), "{host}");
+            assert!(splits(host, &["pi1"], Some("cams")).contains(&(bucket.into(), endpoint)), "{host}");
         }
     }
 }

@@ -56,7 +56,7 @@ async fn check_host(store: &Store, request: &mut S3AccessContext<'_>) -> S3Resul
     if is_subdomain && request.s3_op().name() == "CreateBucket" && is_in_url(request.uri()) {
         return Err(not_path_style());
     }
-    for (bucket, endpoint) in splits(host, &own) {
+    for (bucket, endpoint) in splits(host, &own, store.node().config().network.shared.name.as_deref()) {
         let is_rejected = match (endpoint, exists(store, &bucket).await?) {
             (Endpoint::Own | Endpoint::Private, true) => true,
             // A mistyped bucket or an alias of this board; a bucket, or a host that has the name of one.

@@ -10,6 +10,7 @@ use crate::{
     json_output, lost,
     membership::{becomes, catching_up},
     settings::Settings,
+    shared_endpoint,
     survey::{Surveyed, survey_all_or_local},
     terminal::{
         console::Console,
@@ -80,6 +81,7 @@ fn details(view: &ClusterView) -> String {
         text += "\n";
         text += &table(head, view.members.iter().map(|member| row(member, view)).collect());
     }
+    text += &shared_endpoint::status_lines(view);
     for node in &view.pending {
         text += &format!(
             "{}: {} ({}) at {}: {}\n",

@@ -26,6 +26,9 @@ pub struct Status {
     pub can_lose: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader_id: Option<String>,
+    /// Absent if the boards share no name and no address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared: Option<super::Shared>,
     /// The active feature level, which all members understand. 0: as in the first release; buckets and access
     /// keys need 1.
     pub feature_level: u32,
@@ -232,6 +235,7 @@ impl From<&ClusterView> for Status {
             why,
             can_lose,
             leader_id: view.leader_id.map(node_id),
+            shared: super::Shared::of(view),
             feature_level: view.feature_level,
             members: view.members.iter().map(|member| Member::new(member, view)).collect(),
             pending: view.pending.iter().map(Pending::from).collect(),

@@ -389,9 +389,9 @@ impl Pool {
         }
         self.learn(identity.members.iter().flat_map(|member| &member.addresses));
         if let (Some(cache), Some(id)) = (&self.cache, id) {
-            let own = peer.to_string();
+            let own = (!crate::survey::is_shared(peer, identity)).then(|| peer.to_string());
             let addresses = identity.members.iter().flat_map(|member| member.addresses.iter().cloned());
-            let known = KnownCluster::new(id, &identity.cluster_name, addresses.chain([own]));
+            let known = KnownCluster::new(id, &identity.cluster_name, addresses.chain(own));
             // A board that still fetches the state knows no members, and cannot serve yet.
             match identity.members.is_empty() {
                 true => cache.store_if_new(&known),

@@ -23,7 +23,7 @@ use discovery::Peer;
 use proto::v1::{LearnerIntent, Member, MemberKind, Role, StatusResponse};
 
 use crate::cluster_id::ClusterId;
-use crate::survey::Survey;
+use crate::survey::{Survey, is_shared};
 
 pub use verdict::{Verdict, quorum};
 
@@ -344,9 +344,17 @@ fn view(
     survey: &Survey,
 ) -> MemberView {
     let status = answer.map(|(_, status)| status.clone());
-    let answered_at = answer.map(|(peer, _)| peer.to_string());
-    let mut addresses: Vec<String> =
-        answered_at.into_iter().chain(member.addresses.iter().cloned()).collect();
+    let mut addresses = member.addresses.clone();
+    match answer {
+        // It may lead to another node by now. A node does not list its own addresses, but the others do.
+        Some((peer, status)) if is_shared(peer, status) => {
+            let listed = survey.answers.iter().flat_map(|(_, other)| &other.members);
+            let own = listed.filter(|listed| listed.node_id == member.node_id);
+            addresses.extend(own.flat_map(|own| own.addresses.clone()).chain([peer.to_string()]));
+        }
+        Some((peer, _)) => addresses.insert(0, peer.to_string()),
+        None => {}
+    }
     let mut seen = Vec::new();
     addresses.retain(|address| {
         !seen.contains(address) && {

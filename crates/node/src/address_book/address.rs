@@ -18,6 +18,13 @@ impl Address {
     pub fn is_at(&self, address: IpAddr) -> bool {
         self.0.parse::<SocketAddr>().is_ok_and(|own| own.ip().to_canonical() == address.to_canonical())
     }
+
+    /// Whether the host is the address or the name that all boards share.
+    pub fn is_shared(&self, shared: &config::Shared) -> bool {
+        let is_named = |name: &String| self.0.to_ascii_lowercase().starts_with(&format!("{name}.local:"));
+        shared.address.is_some_and(|address| self.is_at(address.into()))
+            || shared.name.as_ref().is_some_and(is_named)
+    }
 }
 
 impl From<SocketAddr> for Address {

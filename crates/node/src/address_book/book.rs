@@ -7,6 +7,7 @@
 //!   from the membership;
 //! - an address at which another cluster answers is probed again with exponential backoff, or at once if it is
 //!   reported again;
+//! - the shared address and name lead to changing nodes, and are never entered;
 //! - the book is bounded. When it is full, the oldest candidate is evicted, starting with those that never answered.
 
 use std::{
@@ -16,6 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use config::Shared;
 use raft::NodeId;
 use tokio::sync::watch;
 
@@ -45,6 +47,7 @@ pub enum Origin {
 #[derive(Debug)]
 pub struct Book {
     me: NodeId,
+    shared: Shared,
     pages: Mutex<Pages>,
     /// Nodes to which this node's stream is up.
     pub streams: Arc<Streams>,
@@ -78,12 +81,15 @@ struct Candidate {
 }
 
 impl Book {
-    pub fn new(me: NodeId) -> Book {
-        Book { me, pages: Mutex::default(), streams: Arc::default(), changes: watch::Sender::new(0) }
+    pub fn new(me: NodeId, shared: Shared) -> Book {
+        Book { me, shared, pages: Mutex::default(), streams: Arc::default(), changes: watch::Sender::new(0) }
     }
 
     /// Adds an address where a node may listen.
     pub fn suggest(&self, address: Address, origin: Origin) {
+        if address.is_shared(&self.shared) {
+            return;
+        }
         let mut pages = self.pages.lock().unwrap();
         let now = Instant::now();
         if let Some(known) = pages.candidates.get_mut(&address) {
@@ -212,6 +218,9 @@ impl Book {
 
     /// Notes a node that asked for this node's identity and gave its own.
     pub fn called(&self, address: Address, identity: Identity) {
+        if address.is_shared(&self.shared) {
+            return;
+        }
         let mut pages = self.pages.lock().unwrap();
         pages.callers.insert(identity.id, (address, identity, Instant::now()));
         if pages.callers.len() > CALLERS_MAX
@@ -278,6 +287,12 @@ impl Book {
         proven.any(|(other, _)| other.is_at(address))
     }
 
+    /// Whether a node of this cluster was reported at this IP address, even if it has not answered there.
+    pub fn has_candidate_at(&self, address: IpAddr) -> bool {
+        let pages = self.pages.lock().unwrap();
+        pages.candidates.iter().any(|(other, known)| known.pause.is_zero() && other.is_at(address))
+    }
+
     /// The name in the node's last answer; if it never answered, the name that it gave when it called.
     pub fn name_of(&self, id: NodeId) -> Option<String> {
         let pages = self.pages.lock().unwrap();
@@ -339,8 +354,20 @@ mod tests {
     }
 
     #[test]
+    fn shared_address_and_name_are_never_entered() {
+        let shared =
+            Shared { name: Some("cams".into()), address: Some([10, 0, 0, 50].into()), router_id: None };
+        let book = Book::new(NodeId(1), shared);
+        let all = ["10.0.0.50:7", "Cams.local:7", "10.0.0.5:7"].map(|text| Address::from(text.to_owned()));
+        book.recall(NodeId(2), "pi2".into(), None, all.clone());
+        book.called(all[0].clone(), identity(2, "pi2"));
+        assert_eq!(book.addresses_of(NodeId(2)), all[2..]);
+        assert!(book.callers(Duration::MAX).is_empty());
+    }
+
+    #[test]
     fn foreign_address_backs_off_until_named_again() {
-        let book = Book::new(NodeId(1));
+        let book = Book::new(NodeId(1), Shared::default());
         let address = Address::from("10.0.0.2:7".to_owned());
         let asked = || book.to_ask(Duration::ZERO, |_| true) == [address.clone()];
         book.suggest(address.clone(), Origin::Heard);
@@ -361,7 +388,7 @@ mod tests {
 
     #[test]
     fn level_comes_from_the_stream_or_the_latest_response() {
-        let book = Book::new(NodeId(1));
+        let book = Book::new(NodeId(1), Shared::default());
         let level = |level| Identity { level, ..identity(2, "pi2") };
         let [lan, wlan] = ["10.0.0.2:7", "10.0.1.2:7"].map(|address| Address::from(address.to_owned()));
         assert_eq!(book.level_of(NodeId(2)), None);
@@ -378,7 +405,7 @@ mod tests {
 
     #[test]
     fn one_that_called_and_died_before_it_answered_keeps_its_name() {
-        let book = Book::new(NodeId(1));
+        let book = Book::new(NodeId(1), Shared::default());
         assert_eq!(book.name_of(NodeId(2)), None);
         book.called(Address::from("10.0.0.2:7".to_owned()), identity(2, "pi2"));
         assert_eq!(book.name_of(NodeId(2)).as_deref(), Some("pi2"));

@@ -7,37 +7,54 @@ use discovery::{Peer, Scope};
 use if_addrs::get_if_addrs;
 use raft::NodeId;
 
+use super::shared_name::shared_address;
 use crate::Node;
 
-/// `host:port` of this node and then of the other members; nothing if this node does not serve HTTP.
+/// `host:port` of the whole cluster if it has one, of this node, and then of the other members; nothing if this
+/// node does not serve HTTP.
 pub fn http_addresses(node: &Node) -> Vec<String> {
     let Some(http) = node.config.network.http else { return Vec::new() };
     if !http.ip().is_unspecified() {
         // The others have different addresses, or listen on their own loopback.
         return vec![http.to_string()];
     }
-    let hosts = std::iter::once(own_host(node)).chain(hosts_of_others(node));
+    let hosts = shared_host(node).into_iter().chain([own_host(node)]).chain(hosts_of_others(node));
     hosts.map(|host| Peer { host, port: http.port() }.to_string()).collect()
 }
 
-/// `host:port` of one of this node's listeners.
-pub fn own_address(node: &Node, listener: SocketAddr) -> String {
+/// `host:port` to enter in a camera for one of this node's listeners.
+pub fn public_address(node: &Node, listener: SocketAddr) -> String {
     match listener.ip().is_unspecified() {
-        true => Peer { host: own_host(node), port: listener.port() }.to_string(),
+        true => Peer { host: public_host(node), port: listener.port() }.to_string(),
         false => listener.to_string(),
     }
 }
 
+/// The host of the whole cluster if it has one, else this board's.
+pub fn public_host(node: &Node) -> String {
+    shared_host(node).unwrap_or_else(|| own_host(node))
+}
+
+/// The shared address, which every device can use; else the shared name, if it leads here from other machines.
+fn shared_host(node: &Node) -> Option<String> {
+    let network = &node.config.network;
+    let scope = if node.tls.current().is_some() { &network.mdns_when_closed } else { &network.mdns };
+    let is_usable = scope.as_ref().is_some_and(|scope| *scope != Scope::Loopback)
+        && node.name_status.lock().unwrap().conflict.is_none();
+    let name = network.shared.name.as_ref().filter(|_| is_usable).map(|name| format!("{name}.local"));
+    network.shared.address.map(|address| address.to_string()).or(name)
+}
+
 /// The host at which other machines reach this board.
-pub fn own_host(node: &Node) -> String {
-    best(own_hosts()).unwrap_or_else(|| format!("{}.local", node.config.node_name))
+fn own_host(node: &Node) -> String {
+    best(own_hosts(shared_address(node))).unwrap_or_else(|| format!("{}.local", node.config.node_name))
 }
 
 /// This board's addresses in networks that may have other machines.
-fn own_hosts() -> impl Iterator<Item = String> {
+fn own_hosts(shared: Option<IpAddr>) -> impl Iterator<Item = String> {
     let interfaces = get_if_addrs().unwrap_or_default().into_iter();
     let in_lan = interfaces.filter(|found| found.is_oper_up() && Scope::Lan.admits(&found.name, found.ip()));
-    in_lan.map(|found| found.ip().to_string())
+    in_lan.map(|found| found.ip()).filter(move |ip| Some(*ip) != shared).map(|ip| ip.to_string())
 }
 
 /// `host:port` of another member; `None` if it was not found, or if this node does not know.

@@ -11,6 +11,7 @@ use std::{
 use config::Listen;
 use discovery::{Discovery, Event, PROTOCOL_VERSION, Record, Scope, Sighting, State};
 
+use super::shared_name::{self, shared_address};
 use crate::{
     Node,
     address_book::{Address, Origin},
@@ -28,6 +29,7 @@ pub const WITHOUT_MDNS: &str = "mDNS does not work on point-to-point interfaces,
 
 /// Runs until the node stops, and then sends a goodbye, within a second.
 pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
+    shared_name::warn_if_address_is_own(&node);
     let mut is_logged = false;
     let mut credentials = node.tls.watch();
     loop {
@@ -42,10 +44,11 @@ pub async fn announce(node: Arc<Node>, listen: SocketAddr) {
                 () = node.stopped() => return,
             }
         };
-        match Discovery::start(scope.clone()) {
+        match Discovery::start_without(scope.clone(), shared_address(&node)) {
             Ok(discovery) => {
                 let moved = tokio::select! {
                     never = warn_of_tunnels(&node, &scope) => match never {},
+                    never = shared_name::announce(&node, &discovery, &scope) => match never {},
                     ended = take_part(&node, &discovery, here(&node, listen)) => {
                         if let Err(error) = ended {
                             log::warn!(error:%; "mDNS stopped working; trying again");

@@ -5,8 +5,11 @@ mod http_addresses;
 pub mod lan;
 mod link;
 mod locate;
+mod name_claim;
+mod shared_name;
 
 pub use dial::{DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known};
-pub use http_addresses::{http_address_of, http_addresses, own_address, own_host};
+pub use http_addresses::{http_address_of, http_addresses, public_address, public_host};
 pub use link::Link;
 pub use locate::{identify, locate};
+pub use shared_name::{holds_shared_address, shared_endpoint};

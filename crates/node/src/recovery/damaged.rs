@@ -147,7 +147,7 @@ impl Damaged {
     fn reach(&self, config: &Config) -> Result<Reach, String> {
         let formation = &self.image.formation;
         let started = formation.started.as_ref().ok_or("a node outside any cluster has nobody to ask")?;
-        let book = Book::new(formation.node);
+        let book = Book::new(formation.node, config.network.shared.clone());
         if let Formation::Peers(peers) = &config.formation {
             for peer in peers {
                 book.suggest(Address::from(peer), Origin::Fixed);

@@ -15,6 +15,7 @@ pub mod holdings;
 pub mod last_backup;
 pub mod locks;
 pub mod lost_blob;
+pub mod name_status;
 pub mod push_links;
 pub mod relay;
 pub mod removal;

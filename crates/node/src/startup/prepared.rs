@@ -70,7 +70,7 @@ impl Prepared {
         let space = SpaceMonitor::new(dir.path(), config.storage.low_mark_bytes);
         let reserve = Reserve::new(&dir.reserve_path()).map_err(with_advice)?;
         let report = space.read().map_err(with_advice)?;
-        let book = Arc::new(Book::new(id));
+        let book = Arc::new(Book::new(id, config.network.shared.clone()));
         if let Formation::Peers(peers) = &config.formation {
             for peer in peers {
                 book.suggest(Address::from(peer), Origin::Fixed);

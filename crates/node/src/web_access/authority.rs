@@ -4,6 +4,7 @@
 //!   only `ca rotate --https` replaces it, because people's phones and computers trust it by then.
 //! - Each node creates its own certificate in memory, with a new key, for its names and its addresses in private
 //!   networks. When these change, or after a month, it creates another. Nothing is written for that.
+//! - The shared name and address are always in it, so https works as soon as they move to this node.
 //! - A handshake that begins after this node has applied a rotation uses the new authority.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
@@ -184,21 +185,24 @@ impl Subjects {
         let addresses = addresses.iter().map(|interface| interface.ip()).chain(listener);
         // Others may change every day, and the authority does not sign for them.
         let addresses: BTreeSet<IpAddr> = addresses.filter(|address| is_private_address(*address)).collect();
+        let shared = &node.config.network.shared;
+        let shared_address = shared.address.map(IpAddr::V4).filter(|address| is_private_address(*address));
         Subjects {
-            names: names(node.config.node_name.as_str(), &host),
-            addresses: addresses.into_iter().take(ADDRESSES_MAX).collect(),
+            names: names(node.config.node_name.as_str(), &host, shared.name.as_deref()),
+            addresses: shared_address.into_iter().chain(addresses).take(ADDRESSES_MAX).collect(),
         }
     }
 }
 
 /// mDNS answers for the host's name, whatever the node is called.
-fn names(node: &str, host: &str) -> BTreeSet<String> {
+fn names(node: &str, host: &str, shared: Option<&str>) -> BTreeSet<String> {
     let (node, host) = (node.to_ascii_lowercase(), host.trim().to_ascii_lowercase());
     let short = host.split('.').next().unwrap_or_default();
     let in_domains = |name: &str| DOMAINS.map(|domain| format!("{name}.{domain}"));
     let mut names = BTreeSet::from(["localhost".to_owned(), host.clone()]);
     names.extend(in_domains(&node));
     names.extend(in_domains(short));
+    names.extend(shared.into_iter().flat_map(in_domains));
     names
 }
 
@@ -222,10 +226,16 @@ mod tests {
 
     #[test]
     fn a_node_is_known_by_its_own_name_and_by_its_hosts() {
-        let names = names("Garden", "pi1.fritz.box");
+        let names = names("Garden", "pi1.fritz.box", None);
         for name in ["garden.local", "garden.lan", "garden.home.arpa", "pi1.local", "localhost"] {
             assert!(names.contains(name), "{name}: {names:?}");
         }
+    }
+
+    #[test]
+    fn shared_name_is_in_every_domain() {
+        let names = names("pi1", "pi1", Some("cams"));
+        assert!(["cams.local", "cams.lan", "cams.home.arpa"].iter().all(|name| names.contains(*name)));
     }
 
     #[test]

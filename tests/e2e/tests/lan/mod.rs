@@ -10,4 +10,5 @@ mod formation;
 mod mdns_spoofing;
 mod membership;
 mod partitions;
+mod shared_name;
 mod slow_disks;

@@ -1,7 +1,8 @@
 //! What `camera add` prints. Pure.
 //!
-//! The addresses are those of the node that answered. For a protocol that is off, they are those that the printed
-//! configuration opens. In an open cluster anybody could have sent the response, so all of it is escaped.
+//! The addresses are the shared ones, or those of the node that answered. For a protocol that is off, they are those
+//! that the printed configuration opens. In an open cluster anybody could have sent the response, so all
+//! of it is escaped.
 
 use std::net::IpAddr;
 
@@ -136,6 +137,12 @@ impl Setup {
             quote(&format!("{}-viewer", clean(&self.camera.name))),
             quote(&clean(&self.camera.prefix))
         )];
+        if self.added.host.ends_with(".local") {
+            notes.push(format!(
+                "many cameras cannot resolve {}; for those, set `network.shared_address`, or enter a board's address",
+                clean(&self.added.host)
+            ));
+        }
         let node = clean(&self.added.node_name);
         notes.extend([&self.http, &self.ftp].into_iter().filter_map(|listener| listener.problem(&node)));
         notes.join("\n")
@@ -206,6 +213,13 @@ Pi camera   rpicam-still -n -o - | curl -sS --fail-with-body --data-binary @- ht
 ";
         assert_eq!(setup.settings(), expected);
         assert!(!setup.notes().contains("pi1"), "{}", setup.notes());
+    }
+
+    #[test]
+    fn shared_name_comes_with_a_note() {
+        let setup = setup("cams.local", "cams.local:50080", "cams.local:50021");
+        assert!(setup.settings().contains("FTP server  cams.local\n"));
+        assert!(setup.notes().contains("cannot resolve cams.local"));
     }
 
     #[test]

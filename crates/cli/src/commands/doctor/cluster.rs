@@ -19,6 +19,8 @@ use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::
 
 /// Longest wait for what the nodes say of their clocks.
 const CLOCKS_MS: u64 = 2_000;
+/// Longest wait for the list of cameras.
+const CAMERAS_MS: u64 = 2_000;
 
 pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> Cluster {
     let was_named = settings.peers.is_some();
@@ -51,12 +53,14 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
                 let settings = Settings { timeout: Some(left(deadline)), ..settings.clone() };
                 Some(alerts::fetch(client.as_ref(), &survey, &settings).await)
             };
-            let (clocks, alerts) = tokio::join!(clocks, alerts);
+            let cameras = async { Some(has_cameras(client.as_ref()?, &survey, left(deadline)).await) };
+            let (clocks, alerts, cameras) = tokio::join!(clocks, alerts, cameras);
             Cluster {
                 survey: Ok(survey),
                 caveat,
                 login,
                 was_named,
+                has_cameras: cameras.unwrap_or_default(),
                 unsynchronized: clocks.unwrap_or_default(),
                 alerts,
             }
@@ -66,10 +70,19 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
             caveat: None,
             login,
             was_named,
+            has_cameras: false,
             unsynchronized: Vec::new(),
             alerts: None,
         },
     }
+}
+
+async fn has_cameras(client: &Client, survey: &Survey, time: Duration) -> bool {
+    // Without a leader, nobody answers.
+    survey.answers.iter().any(|(_, status)| status.leader_id != 0)
+        && timeout(time.min(Duration::from_millis(CAMERAS_MS)), client.list_cameras())
+            .await
+            .is_ok_and(|listed| listed.is_ok_and(|listed| !listed.cameras.is_empty()))
 }
 
 /// The nodes that do not call their clocks synchronized.

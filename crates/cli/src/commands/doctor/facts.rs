@@ -166,6 +166,8 @@ pub struct Cluster {
     pub login: Option<String>,
     /// Whether the nodes to ask were named, so that none had to be found.
     pub was_named: bool,
+    /// Also `false` if that is unknown.
+    pub has_cameras: bool,
     /// The nodes that do not call their clocks synchronized.
     pub unsynchronized: Vec<u64>,
     /// `None` if no member of a cluster answers.

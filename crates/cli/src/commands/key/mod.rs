@@ -128,7 +128,7 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
             scope.bucket
         ));
     }
-    if let Some(caveat) = caveat(address) {
+    if let Some(caveat) = caveat(address, &made.addresses) {
         console.message(caveat);
     }
     for recipe in recipes(made, address, scope) {

@@ -78,22 +78,34 @@ pub fn recipes(made: &NewAccessKey, address: &str, scope: &Scope) -> Vec<Recipe>
     let mut recipes = vec![curl(made, address, scope)];
     let role = made.key.role();
     if role != AccessRole::Add {
-        let address = without_mdns(address);
+        let address = without_mdns(address, &made.addresses);
         recipes.push(rclone(made, &address, scope, role));
         recipes.push(aws(made, &address, scope, role));
     }
     recipes
 }
 
-/// The official builds of rclone and restic do not resolve `.local`. A node reports such a name only if it listens
-/// on all interfaces and has no address in a network, so loopback is what remains.
-fn without_mdns(address: &str) -> String {
-    address.rsplit_once(".local:").map_or_else(|| address.into(), |(_, port)| format!("127.0.0.1:{port}"))
+/// The official builds of rclone and restic do not resolve `.local`. They get a board's address in place of the
+/// shared name. A board that has no address in a network reports its own name, and loopback is what remains.
+fn without_mdns(address: &str, all: &[String]) -> String {
+    let Some((_, port)) = address.rsplit_once(".local:") else { return address.into() };
+    board_address(all).map_or_else(|| format!("127.0.0.1:{port}"), Into::into)
+}
+
+fn board_address(all: &[String]) -> Option<&str> {
+    all.iter().map(String::as_str).find(|address| !address.contains(".local:"))
 }
 
 /// What limits the examples at this address, if anything does.
-pub fn caveat(address: &str) -> Option<&'static str> {
-    if without_mdns(address) != address {
+pub fn caveat(address: &str, all: &[String]) -> Option<&'static str> {
+    let needs_mdns = address.contains(".local:");
+    if needs_mdns && board_address(all).is_some() {
+        return Some(
+            "rclone and restic do not resolve .local, so the lines for S3 clients name one board and fail while \
+             it is off; `network.shared_address` gives all boards one address",
+        );
+    }
+    if needs_mdns {
         return Some(
             "the board has no network address, and rclone and restic do not resolve .local: the lines for S3 \
              clients work only on the board itself, until you put its IP address in them",
@@ -251,9 +263,12 @@ aws --endpoint-url http://192.168.1.5:50080 s3 cp picture.jpg s3://cams/front/
         for Recipe { lines, .. } in &all[1..] {
             assert!(lines.contains("//127.0.0.1:50080") && !lines.contains(".local"), "{lines}");
         }
-        assert!(caveat("pi1.local:50080").unwrap().contains("only on the board"));
-        assert!(caveat("203.0.113.7:50080").unwrap().contains("certificate"));
-        assert_eq!((caveat(ADDRESS), caveat("[fd00::5]:50080")), (None, None));
+        assert!(caveat("pi1.local:50080", &[]).unwrap().contains("only on the board"));
+        assert!(caveat("203.0.113.7:50080", &[]).unwrap().contains("certificate"));
+        assert_eq!((caveat(ADDRESS, &[]), caveat("[fd00::5]:50080", &[])), (None, None));
+        let shared = ["cams.local:50080", "10.0.0.1:50080"].map(String::from);
+        assert_eq!(without_mdns(&shared[0], &shared), shared[1]);
+        assert!(caveat(&shared[0], &shared).unwrap().contains("network.shared_address"));
     }
 
     #[test]

@@ -11,12 +11,14 @@ mod machine;
 mod node;
 #[cfg(test)]
 mod samples;
+mod shared;
 
 use crate::commands::doctor::{facts::Facts, finding::Finding};
 
 /// The findings in the order in which they are reported: first the machine, on which the rest depends.
 pub fn judge(facts: &Facts) -> Vec<Finding> {
-    let mut findings = [machine::judge(facts), node::judge(facts), cluster::judge(facts)].concat();
+    let mut findings =
+        [machine::judge(facts), node::judge(facts), cluster::judge(facts), shared::judge(facts)].concat();
     alerts::add(facts, &mut findings);
     findings
 }

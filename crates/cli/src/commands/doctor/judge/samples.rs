@@ -69,6 +69,7 @@ pub fn board(machine: Machine) -> Facts {
         caveat: None,
         login: None,
         was_named: false,
+        has_cameras: false,
         unsynchronized: Vec::new(),
         alerts: Some(Ok(Some(Default::default()))),
     };

@@ -1,0 +1,87 @@
+//! A host name in `.local` that moves between nodes.
+//!
+//! - It is announced without probing. A successor that still hears its predecessor would otherwise rename
+//!   itself. So the caller must ask first whether another host has the name: see [`resolve`].
+//! - It is withdrawn without a goodbye. The successor may announce the same record, and some caches drop all
+//!   records of a name at a goodbye. The successor's announcement flushes the old record.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use mdns_sd::{HostnameResolutionEvent, ServiceInfo};
+
+use crate::announce::instance_name;
+use crate::discovery::{Discovery, engine_error};
+use crate::error::Error;
+use crate::interfaces::Scope;
+use crate::shared::Shared;
+
+/// The engine announces host names only as part of a service.
+const SERVICE_TYPE: &str = "_rusty-kv-name._tcp.local.";
+/// Most addresses collected for one name.
+const RESOLVED_MAX: usize = 64;
+
+/// This node's announcement of a name. Drop it before [`Discovery::shutdown`], which would send a goodbye.
+pub struct HostName {
+    shared: Arc<Shared>,
+    host: String,
+    instance: String,
+    port: u16,
+}
+
+impl HostName {
+    /// Prepares `label`.local for the node that listens on `port`. Nothing is sent yet.
+    pub fn new(discovery: &Discovery, label: &str, node_id: u64, port: u16) -> HostName {
+        HostName {
+            shared: discovery.shared.clone(),
+            host: host(label),
+            instance: instance_name(node_id),
+            port,
+        }
+    }
+
+    /// Announces the name now and a second later, and answers queries from then on. Each address is used on
+    /// the interfaces of its subnet. No address withdraws the name.
+    pub fn announce(&self, addresses: &[IpAddr]) -> Result<(), Error> {
+        let no_text: &[(&str, &str)] = &[];
+        ServiceInfo::new(SERVICE_TYPE, &self.instance, &self.host, addresses, self.port, no_text)
+            .and_then(|mut info| {
+                info.set_requires_probe(false);
+                self.shared.engine.register(info)
+            })
+            .map_err(|why| engine_error(&self.shared.scope, why))
+    }
+}
+
+impl Drop for HostName {
+    fn drop(&mut self) {
+        let _ended_already_or_busy = self.announce(&[]);
+    }
+}
+
+/// Every address that is reported for `label`.local within `time`. Queries are sent after 0, 1 and 3 s.
+pub async fn resolve(scope: Scope, label: &str, time: Duration) -> Result<BTreeSet<IpAddr>, Error> {
+    // A new engine has no cache, so only hosts that answer now count.
+    let discovery = Discovery::open(scope.clone(), None)?;
+    let failed = |why| engine_error(&scope, why);
+    let events = discovery.shared.engine.resolve_hostname(&host(label), None).map_err(failed)?;
+    let mut found = BTreeSet::new();
+    let collect = async {
+        while let Ok(event) = events.recv_async().await {
+            if let HostnameResolutionEvent::AddressesFound(_, addresses) = event {
+                let free = RESOLVED_MAX - found.len();
+                found.extend(addresses.iter().map(|address| address.to_ip_addr()).take(free));
+            }
+        }
+    };
+    match tokio::time::timeout(time, collect).await {
+        Ok(()) => Err(failed(mdns_sd::Error::DaemonShutdown)),
+        Err(_elapsed) => Ok(found),
+    }
+}
+
+fn host(label: &str) -> String {
+    format!("{label}.local.")
+}

@@ -1,0 +1,232 @@
+//! Decides whether this node announces the shared name, with which addresses, and when. Pure.
+//!
+//! - Nothing is announced in a network before a check has found the name free there. A host outside the
+//!   cluster that has the name keeps it.
+//! - With a shared address, every member announces that. Without one, the leader announces its own addresses.
+//! - Without a leader, one node stands in while no other answers for the name, so that the page can say what is
+//!   wrong.
+
+use std::{
+    net::IpAddr,
+    time::{Duration, Instant},
+};
+
+/// Interval between two checks for another host with the name.
+const CHECK_PERIOD_S: u64 = 60;
+/// The same while there is no leader, or while no check has succeeded.
+const URGENT_CHECK_PERIOD_S: u64 = 10;
+/// A conflict ends after this many checks in a row without it, because Wi-Fi loses multicast.
+const CLEAR_CHECKS: u32 = 3;
+/// Pauses between announcements, for the same reason. The last one repeats.
+const ANNOUNCE_PAUSES_S: [u64; 3] = [5, 10, 60];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// Belongs to no cluster, or was removed.
+    Outsider,
+    Follower,
+    Leader,
+    /// Knows no leader, and has the lowest id of the members that it reaches.
+    StandIn,
+}
+
+/// Who answered for the name in one check.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Answers {
+    pub other_member: bool,
+    pub other_host: Option<IpAddr>,
+}
+
+#[derive(Debug)]
+pub struct Claim {
+    shared_address: Option<IpAddr>,
+    role: Role,
+    own: Vec<IpAddr>,
+    check_started: Option<Instant>,
+    /// Whether a check has finished since `own` changed.
+    is_checked: bool,
+    /// The other host, and the number of checks since it last answered.
+    conflict: Option<(IpAddr, u32)>,
+    /// Whether the last check found neither a leader nor another member with the name.
+    is_vacant: bool,
+    announced: Vec<IpAddr>,
+    /// The time of the last announcement, and how many repetitions there have been.
+    sent: Option<(Instant, usize)>,
+}
+
+impl Claim {
+    pub fn new(shared_address: Option<IpAddr>) -> Claim {
+        Claim {
+            shared_address,
+            role: Role::Outsider,
+            own: Vec::new(),
+            check_started: None,
+            is_checked: false,
+            conflict: None,
+            is_vacant: false,
+            announced: Vec::new(),
+            sent: None,
+        }
+    }
+
+    pub fn set_role(&mut self, role: Role) {
+        self.role = role;
+        self.is_vacant &= role == Role::StandIn;
+    }
+
+    /// Notes this board's addresses. Returns whether they changed: it may be in another network then, and a
+    /// check in flight does not count.
+    pub fn set_addresses(&mut self, own: &[IpAddr]) -> bool {
+        let is_changed = self.own != own;
+        if is_changed {
+            (self.own, self.is_checked, self.check_started) = (own.to_vec(), false, None);
+        }
+        is_changed
+    }
+
+    /// Whether to start a check now.
+    pub fn start_check(&mut self, now: Instant) -> bool {
+        let is_urgent = !self.is_checked || (self.role == Role::StandIn && self.shared_address.is_none());
+        let period = Duration::from_secs(if is_urgent { URGENT_CHECK_PERIOD_S } else { CHECK_PERIOD_S });
+        let is_due = !self.own.is_empty() && self.check_started.is_none_or(|started| now - started >= period);
+        if is_due {
+            self.check_started = Some(now);
+        }
+        is_due
+    }
+
+    pub fn finish_check(&mut self, answers: Answers) {
+        self.is_checked = true;
+        self.is_vacant = self.role == Role::StandIn && !answers.other_member;
+        let earlier = self.conflict.map(|(host, clear)| (host, clear + 1));
+        self.conflict =
+            answers.other_host.map(|host| (host, 0)).or(earlier).filter(|(_, clear)| *clear < CLEAR_CHECKS);
+    }
+
+    /// The addresses to announce now, if an announcement is due. None at all withdraws the name.
+    pub fn due(&self, now: Instant) -> Option<Vec<IpAddr>> {
+        let wanted = self.wanted();
+        let is_repeated = self.sent.is_some_and(|(at, repeats)| {
+            now - at >= Duration::from_secs(ANNOUNCE_PAUSES_S[repeats.min(ANNOUNCE_PAUSES_S.len() - 1)])
+        });
+        (wanted != self.announced || (is_repeated && !wanted.is_empty())).then_some(wanted)
+    }
+
+    pub fn note_announced(&mut self, addresses: Vec<IpAddr>, now: Instant) {
+        let repeats = self.sent.filter(|_| addresses == self.announced).map_or(0, |(_, repeats)| repeats + 1);
+        (self.announced, self.sent) = (addresses, Some((now, repeats)));
+    }
+
+    pub fn is_announced(&self) -> bool {
+        !self.announced.is_empty()
+    }
+
+    pub fn conflict(&self) -> Option<IpAddr> {
+        self.conflict.map(|(host, _)| host)
+    }
+
+    fn wanted(&self) -> Vec<IpAddr> {
+        if !self.is_checked || self.conflict.is_some() || self.role == Role::Outsider {
+            return Vec::new();
+        }
+        match self.shared_address {
+            Some(address) => vec![address],
+            None if self.role == Role::Leader || self.is_vacant => self.own.clone(),
+            None => Vec::new(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ip(last: u8) -> IpAddr {
+        [10, 0, 0, last].into()
+    }
+
+    /// A node at 10.0.0.1 that has found the name free.
+    fn checked(shared_address: Option<IpAddr>, role: Role) -> Claim {
+        let mut claim = Claim::new(shared_address);
+        claim.set_addresses(&[ip(1)]);
+        claim.finish_check(Answers::default());
+        claim.set_role(role);
+        claim
+    }
+
+    /// The seconds at which `happens` during 140 s.
+    fn seconds(mut happens: impl FnMut(Instant) -> bool) -> Vec<u64> {
+        let start = Instant::now();
+        (0..140).filter(|second| happens(start + Duration::from_secs(*second))).collect()
+    }
+
+    #[test]
+    fn leader_announces_itself_and_members_the_shared_address() {
+        for (role, alone, with_address) in [
+            (Role::Leader, vec![ip(1)], vec![ip(50)]),
+            (Role::Follower, vec![], vec![ip(50)]),
+            (Role::StandIn, vec![], vec![ip(50)]),
+            (Role::Outsider, vec![], vec![]),
+        ] {
+            assert_eq!(checked(None, role).wanted(), alone, "{role:?}");
+            assert_eq!(checked(Some(ip(50)), role).wanted(), with_address, "{role:?}");
+        }
+    }
+
+    #[test]
+    fn announcements_repeat_until_the_leader_is_deposed() {
+        let mut claim = checked(None, Role::Leader);
+        let announce = |claim: &mut Claim| {
+            seconds(|now| claim.due(now).map(|addresses| claim.note_announced(addresses, now)).is_some())
+        };
+        assert_eq!(announce(&mut claim), [0, 5, 15, 75, 135]);
+        assert!(claim.is_announced());
+        claim.set_role(Role::Follower);
+        assert_eq!(announce(&mut claim), [0]);
+        assert!(!claim.is_announced());
+        claim.set_role(Role::Leader);
+        assert_eq!(announce(&mut claim), [0, 5, 15, 75, 135]);
+    }
+
+    #[test]
+    fn each_network_is_checked_first() {
+        let mut claim = Claim::new(None);
+        claim.set_role(Role::Leader);
+        assert!(!claim.start_check(Instant::now()), "without a network, nobody could answer");
+        for own in [ip(1), ip(2)] {
+            assert!(claim.set_addresses(&[own]) && !claim.set_addresses(&[own]));
+            assert!(claim.wanted().is_empty() && claim.start_check(Instant::now()));
+            claim.finish_check(Answers::default());
+            assert_eq!(claim.wanted(), [own]);
+        }
+        let mut claim = checked(None, Role::Follower);
+        assert_eq!(seconds(|now| claim.start_check(now)), [0, 60, 120]);
+    }
+
+    #[test]
+    fn other_host_keeps_the_name_despite_lost_answers() {
+        for shared_address in [None, Some(ip(50))] {
+            let mut claim = checked(shared_address, Role::Leader);
+            for other_host in [Some(ip(9)), None, None, Some(ip(9)), None, None] {
+                claim.finish_check(Answers { other_host, other_member: false });
+                assert_eq!((claim.wanted(), claim.conflict()), (vec![], Some(ip(9))));
+            }
+            claim.finish_check(Answers::default());
+            assert_eq!((claim.wanted().len(), claim.conflict()), (1, None));
+        }
+    }
+
+    #[test]
+    fn stand_in_announces_only_while_nobody_else_does() {
+        let mut claim = checked(None, Role::StandIn);
+        assert_eq!(seconds(|now| claim.start_check(now))[..3], [0, 10, 20]);
+        claim.finish_check(Answers::default());
+        assert_eq!(claim.wanted(), [ip(1)]);
+        claim.finish_check(Answers { other_member: true, other_host: None });
+        assert!(claim.wanted().is_empty(), "the others have a leader that it cannot reach");
+        claim.finish_check(Answers::default());
+        claim.set_role(Role::Follower);
+        claim.set_role(Role::StandIn);
+        assert!(claim.wanted().is_empty(), "each election needs a new check");
+    }
+}

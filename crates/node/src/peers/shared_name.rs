@@ -1,0 +1,149 @@
+//! Announces `network.shared_name` by mDNS, as a [`Claim`] decides, and reports on the shared name and address.
+
+use std::{
+    collections::BTreeSet,
+    convert::Infallible,
+    net::{IpAddr, SocketAddr},
+    time::{Duration, Instant},
+};
+
+use discovery::{Discovery, HostName, Scope, resolve};
+use if_addrs::{IfAddr, get_if_addrs};
+use proto::v1 as wire;
+use tokio::{task::JoinSet, time::sleep};
+
+use super::name_claim::{Answers, Claim, Role};
+use crate::{Node, shared::name_status::NameStatus};
+
+/// Interval between two looks at this node's role and addresses.
+const POLL_MS: u64 = 200;
+/// How long a check listens: for three queries and their answers.
+const CHECK_MS: u64 = 3_500;
+/// keepalived adds the address without a subnet.
+const HOST_PREFIX_BITS: u8 = 32;
+
+pub fn shared_endpoint(node: &Node) -> wire::SharedEndpoint {
+    let network = &node.config.network;
+    let status = *node.name_status.lock().unwrap();
+    let port = |listener: Option<SocketAddr>| listener.map_or(0, |listener| listener.port().into());
+    wire::SharedEndpoint {
+        name: network.shared.name.clone().unwrap_or_default(),
+        address: network.shared.address.map(|address| address.to_string()).unwrap_or_default(),
+        holds_address: holds_shared_address(node),
+        announces_name: status.is_announced,
+        name_conflict: status.conflict.map(|host| host.to_string()).unwrap_or_default(),
+        http_port: port(network.http),
+        ftp_port: port(network.ftp),
+    }
+}
+
+/// Whether keepalived has given the shared address to this board.
+pub fn holds_shared_address(node: &Node) -> bool {
+    prefix_bits(node) == Some(HOST_PREFIX_BITS)
+}
+
+/// The other nodes do not dial the shared address, so they would lose this board.
+pub(super) fn warn_if_address_is_own(node: &Node) {
+    if prefix_bits(node).is_some_and(|bits| bits != HOST_PREFIX_BITS) {
+        log::warn!("network.shared_address is this board's own address; choose one that no host has");
+    }
+}
+
+/// The prefix length with which an interface has the shared address.
+fn prefix_bits(node: &Node) -> Option<u8> {
+    let shared = node.config.network.shared.address?;
+    get_if_addrs().ok()?.into_iter().find_map(|interface| match interface.addr {
+        IfAddr::V4(found) if found.ip == shared => Some(found.prefixlen),
+        _ => None,
+    })
+}
+
+pub(super) fn shared_address(node: &Node) -> Option<IpAddr> {
+    node.config.network.shared.address.map(IpAddr::V4)
+}
+
+/// Withdraws the name when it is dropped.
+pub(super) async fn announce(node: &Node, discovery: &Discovery, scope: &Scope) -> Infallible {
+    let Some(label) = &node.config.network.shared.name else { return std::future::pending().await };
+    let name = HostName::new(discovery, label, node.id.0, node.config.port);
+    let reporter = Reporter { node, label };
+    let mut claim = Claim::new(shared_address(node));
+    let mut check = JoinSet::new();
+    loop {
+        let (now, own) = (Instant::now(), scope.addresses());
+        claim.set_role(role(node));
+        if claim.set_addresses(&announceable(node, &own)) {
+            check = JoinSet::new();
+        }
+        match check.try_join_next() {
+            Some(Ok(Ok(found))) => claim.finish_check(classify(node, found, &own)),
+            Some(Ok(Err(error))) => log::debug!(error:%; "cannot check the shared name"),
+            Some(Err(_)) | None => {}
+        }
+        if claim.start_check(now) {
+            let (scope, label) = (scope.clone(), label.clone());
+            check.spawn(async move { resolve(scope, &label, Duration::from_millis(CHECK_MS)).await });
+        }
+        if let Some(addresses) = claim.due(now)
+            && name.announce(&addresses).is_ok()
+        {
+            claim.note_announced(addresses, now);
+        }
+        reporter.report(NameStatus { is_announced: claim.is_announced(), conflict: claim.conflict() });
+        sleep(Duration::from_millis(POLL_MS)).await;
+    }
+}
+
+fn role(node: &Node) -> Role {
+    let Some(member) = node.member().filter(|_| !node.is_removed()) else { return Role::Outsider };
+    let status = member.engine.status();
+    let yields = || status.membership.members().any(|id| id < node.id && node.book.is_reached(id));
+    match status.leader {
+        Some(leader) if leader == node.id => Role::Leader,
+        None if !yields() => Role::StandIn,
+        _ => Role::Follower,
+    }
+}
+
+/// Only IPv4, because HTTP and FTP usually listen only there, and cameras try one address.
+fn announceable(node: &Node, own: &[IpAddr]) -> Vec<IpAddr> {
+    let listener = node.config.network.http.map(|http| http.ip()).filter(|ip| own.contains(ip));
+    let is_served = |ip: &IpAddr| listener.is_none_or(|listener| listener == *ip);
+    own.iter()
+        .copied()
+        .filter(|ip| ip.is_ipv4() && Some(*ip) != shared_address(node) && is_served(ip))
+        .collect()
+}
+
+fn classify(node: &Node, found: BTreeSet<IpAddr>, own: &[IpAddr]) -> Answers {
+    let others = found.into_iter().filter(|ip| !own.contains(ip) && Some(*ip) != shared_address(node));
+    let (members, hosts): (Vec<IpAddr>, Vec<IpAddr>) = others.partition(|ip| node.book.has_candidate_at(*ip));
+    Answers { other_member: !members.is_empty(), other_host: hosts.first().copied() }
+}
+
+/// Keeps the node's status current, and logs its changes.
+struct Reporter<'a> {
+    node: &'a Node,
+    label: &'a str,
+}
+
+impl Reporter<'_> {
+    fn report(&self, status: NameStatus) {
+        let before = std::mem::replace(&mut *self.node.name_status.lock().unwrap(), status);
+        let name = self.label;
+        if let (None, Some(host)) = (before.conflict, status.conflict) {
+            log::warn!(name, host:%; "another host has the shared name; choose another network.shared_name");
+        }
+        match (before.is_announced, status.is_announced) {
+            (false, true) => log::info!(name; "announcing the shared name"),
+            (true, false) => log::info!(name; "no longer announcing the shared name"),
+            _ => {}
+        }
+    }
+}
+
+impl Drop for Reporter<'_> {
+    fn drop(&mut self) {
+        self.report(NameStatus::default());
+    }
+}
