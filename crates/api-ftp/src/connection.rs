@@ -370,6 +370,7 @@ impl Connection {
     /// An upload uses up the data port even if it is rejected: the client may have sent bytes for it.
     async fn upload(&mut self, path: &str, mode: Mode) -> Result<(), FtpError> {
         let (session, port) = (self.session.clone(), self.state.data_port.take());
+        let _in_flight = session.server.store.node().uploads().begin();
         let mode = match mem::take(&mut self.state.offset) {
             0 => mode,
             offset => Mode::Resume(offset),

@@ -18,7 +18,7 @@ use crate::{
         backup_snapshots::BackupSnapshots, board_hint, damage::Damage, disk::Disk, feature_level::Features,
         guesses::Guesses, holdings::Holdings, last_backup::LastBackup, locks::Locks, name_status::NameStatus,
         relay::Relay, removal::Removal, scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns,
-        unformed::Unformed,
+        unformed::Unformed, uploads::Uploads,
     },
 };
 
@@ -64,6 +64,8 @@ pub struct Node {
     member: OnceLock<Member>,
     formed: watch::Sender<bool>,
     alarm: Mutex<String>,
+    uploads: Uploads,
+    leaving: watch::Sender<bool>,
     stopping: watch::Sender<bool>,
 }
 
@@ -118,6 +120,8 @@ impl Node {
             member: OnceLock::new(),
             formed: watch::Sender::new(false),
             alarm: Mutex::default(),
+            uploads: Uploads::default(),
+            leaving: watch::Sender::new(false),
             stopping: watch::Sender::new(false),
         }
     }
@@ -227,6 +231,19 @@ impl Node {
 
     pub fn raise_alarm(&self, what: String) {
         *self.alarm.lock().unwrap() = what;
+    }
+
+    pub fn uploads(&self) -> &Uploads {
+        &self.uploads
+    }
+
+    pub(crate) fn leave(&self) {
+        self.leaving.send_replace(true);
+    }
+
+    /// Resolves once the node is about to stop. It still serves, but clients should move to another one.
+    pub async fn leaving(&self) {
+        let _ = self.leaving.subscribe().wait_for(|leaving| *leaving).await;
     }
 
     pub fn stop(&self) {

@@ -113,6 +113,8 @@ impl Server {
     }
 
     pub async fn answer(&self, client: Client, request: Request<Incoming>) -> Response<Permitted<Body>> {
+        let is_upload = matches!(*request.method(), Method::PUT | Method::POST);
+        let _in_flight = is_upload.then(|| self.store.node().uploads().begin());
         let mut request = request.map(RequestBody::new);
         let endpoint = s3::Endpoint::of(client.is_encrypted, request.headers());
         request.extensions_mut().insert(endpoint);

@@ -24,3 +24,4 @@ pub mod timekeeper;
 pub mod tls;
 pub mod turns;
 pub mod unformed;
+pub mod uploads;

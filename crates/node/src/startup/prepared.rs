@@ -119,7 +119,7 @@ impl Prepared {
         tokio::spawn(metrics::serve(node.clone()));
         tokio::spawn(form(node.clone(), member.image.formation.clone(), member));
         let announcer = tokio::spawn(lan::announce(node.clone(), listen));
-        Running { node, failures, draining: vec![announcer], watchdog: None, _dir: dir }
+        Running { node, failures, draining: vec![announcer], leaving: Vec::new(), watchdog: None, _dir: dir }
     }
 }
 

@@ -1,5 +1,5 @@
-//! Stops a node: hand over the leadership, refuse new requests, let those in flight finish, send an mDNS goodbye,
-//! stop the engine, and flush the state.
+//! Stops a node: let uploads finish, release the shared address, hand over the leadership, refuse new requests, let
+//! those in flight finish, send an mDNS goodbye, stop the engine, and flush the state.
 //!
 //! Stopping takes a limited time even if a disk hangs or no other node can take over, because everything
 //! acknowledged is durable at any time.
@@ -20,6 +20,8 @@ use crate::{
     supervision::{self, Phase},
 };
 
+/// How long a stopping node keeps serving for the sake of uploads over HTTP, S3 and FTP.
+const UPLOADS_TIMEOUT: Duration = Duration::from_millis(5_000);
 /// How long a stopping leader waits until another node leads.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// How long requests in flight may take to finish.
@@ -33,6 +35,8 @@ pub struct Running {
     pub(super) failures: UnboundedReceiver<String>,
     /// Tasks that end by themselves once the node stops, and are waited for.
     pub(super) draining: Vec<JoinHandle<()>>,
+    /// The same for tasks that end before, while the node still serves.
+    pub(super) leaving: Vec<JoinHandle<()>>,
     pub(super) watchdog: Option<JoinHandle<()>>,
     /// Holds the lock on the data directory.
     pub(super) _dir: DataDir,
@@ -42,6 +46,11 @@ impl Running {
     /// Spawns a protocol's server. It must end after [`Node::stopped`], when its requests are finished.
     pub fn serve(&mut self, server: impl Future<Output = ()> + Send + 'static) {
         self.draining.push(tokio::spawn(server));
+    }
+
+    /// Spawns a task that directs clients to this node. It must end soon after [`Node::leaving`].
+    pub fn serve_until_leaving(&mut self, task: impl Future<Output = ()> + Send + 'static) {
+        self.leaving.push(tokio::spawn(task));
     }
 
     /// Reports READY to the service manager, and starts feeding its watchdog.
@@ -57,9 +66,15 @@ impl Running {
     }
 
     pub async fn stop(self) {
-        let Running { node, draining, watchdog, _dir, .. } = self;
+        let Running { node, draining, leaving, watchdog, _dir, .. } = self;
         if let Some(watchdog) = watchdog {
             watchdog.abort();
+        }
+        // In this order, because an upload breaks when the address moves.
+        finish_uploads(&node).await;
+        node.leave();
+        for task in leaving {
+            let _ = task.await;
         }
         supervision::notify(&Phase::HandingOver, Some(NotifyState::Stopping));
         hand_over(&node).await;
@@ -87,6 +102,17 @@ impl Running {
                 "stopped before the disk was done; nothing acknowledged is lost, the next start takes longer"
             ),
         }
+    }
+}
+
+/// New uploads are accepted meanwhile: their clients may know no other node.
+async fn finish_uploads(node: &Node) {
+    if node.uploads().in_flight() == 0 {
+        return;
+    }
+    supervision::notify(&Phase::Uploading, Some(NotifyState::Stopping));
+    if timeout(UPLOADS_TIMEOUT, node.uploads().finished()).await.is_err() {
+        log::info!(uploads = node.uploads().in_flight(); "not waiting any longer for uploads");
     }
 }
 

@@ -39,6 +39,7 @@ pub enum Phase {
         /// Names of the members that lag, and how many entries each lacks.
         behind: Vec<(String, Index)>,
     },
+    Uploading,
     HandingOver,
     Finishing,
     Flushing,
@@ -127,6 +128,7 @@ impl fmt::Display for Phase {
                 }
                 Ok(())
             }
+            Phase::Uploading => write!(out, "stopping: waiting for the uploads in flight"),
             Phase::HandingOver => write!(out, "stopping: another node takes the lead"),
             Phase::Finishing => write!(out, "stopping: finishing the requests in flight"),
             Phase::Flushing => write!(out, "stopping: the state is written to the disk"),
