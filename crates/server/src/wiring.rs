@@ -33,6 +33,7 @@ pub fn start(prepared: Prepared, listeners: Vec<TcpListener>) -> io::Result<(Run
     let mut running = prepared.start(listen);
     running.serve(api_grpc::serve(node.clone(), listener::open(node.clone(), listeners, local)));
     running.serve(api_http::serve(node.clone()));
+    running.serve_until_leaving(crate::address::report::serve(node.clone()));
     running.serve(api_ftp::serve(node));
     Ok((running, listen))
 }

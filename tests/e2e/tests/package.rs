@@ -187,6 +187,7 @@ async fn purge(board: &Board<'_>, other: &Board<'_>) {
     wait_healthy(board).await;
     assert_eq!(node_id(board), id);
 
+    board.exec(&["systemctl", "enable", "rusty-kv-address"], 0);
     // The purge may happen any time after the removal.
     board.exec(&["apt-get", "remove", "--yes", "rusty-kv"], 0);
     let printed = board.exec(&["apt-get", "purge", "--yes", "rusty-kv"], 0);
@@ -195,7 +196,7 @@ async fn purge(board: &Board<'_>, other: &Board<'_>) {
         .find_map(|line| line.trim().strip_prefix("sudo "))
         .unwrap_or_else(|| panic!("{printed}"));
     assert_eq!(line, format!("rusty-kv member remove {id}"));
-    for dir in ["/var/lib/rusty-kv", "/etc/rusty-kv"] {
+    for dir in ["/var/lib/rusty-kv", "/etc/rusty-kv", "/etc/systemd/system/rusty-kv.service.wants"] {
         board.exec(&["test", "-e", dir], 1);
     }
     other.exec(&["sh", "-c", &format!("{line} --yes")], 0);

@@ -17,4 +17,5 @@ mod text;
 mod written;
 
 pub use families::{FAMILIES, Family, Kind};
+pub use health::ready;
 pub use serve::serve;

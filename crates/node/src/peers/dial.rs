@@ -3,7 +3,7 @@
 use std::{error::Error, io, iter::successors, time::Duration};
 
 use dial::Channel;
-use proto::v1::raft_client::RaftClient;
+use proto::v1::{StatusRequest, StatusResponse, admin_client::AdminClient, raft_client::RaftClient};
 use raft::NodeId;
 use tonic::transport::Endpoint;
 use trust::Who;
@@ -76,11 +76,36 @@ pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, 
     Err(last)
 }
 
+/// The status of this member, from the first of its known addresses that responds. The caller sets a timeout.
+pub async fn status_of(node: &Node, id: NodeId) -> Option<StatusResponse> {
+    for address in node.book.addresses_of(id) {
+        if let Ok((channel, _)) = connect(&node.tls, &address, |endpoint| endpoint).await
+            && let Ok(status) = AdminClient::new(channel).status(StatusRequest::default()).await
+            && status.get_ref().node_id == id.0
+        {
+            return Some(status.into_inner());
+        }
+    }
+    None
+}
+
 async fn open(
     tls: &Tls,
     address: &Address,
     tune: impl FnOnce(Endpoint) -> Endpoint,
 ) -> Result<Dialed, DialError> {
+    let (channel, proven) = connect(tls, address, tune).await?;
+    let client = RaftClient::new(channel)
+        .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
+        .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
+    Ok(Dialed { client, proven })
+}
+
+async fn connect(
+    tls: &Tls,
+    address: &Address,
+    tune: impl FnOnce(Endpoint) -> Endpoint,
+) -> Result<(Channel, Option<NodeId>), DialError> {
     let failed = |error: &(dyn Error + 'static)| DialError {
         address: address.to_string(),
         reason: dial::cause(error).to_string(),
@@ -109,11 +134,7 @@ async fn open(
             (channel, Some(NodeId(id)))
         }
     };
-    let client = RaftClient::new(channel);
-    let client = client
-        .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
-        .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
-    Ok(Dialed { client, proven })
+    Ok((channel, proven))
 }
 
 /// Whether the other side did not speak TLS, or failed to prove the expected identity. A closed connection

@@ -8,7 +8,7 @@ mod locate;
 mod name_claim;
 mod shared_name;
 
-pub use dial::{DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known};
+pub use dial::{DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known, status_of};
 pub use http_addresses::{http_address_of, http_addresses, public_address, public_host};
 pub use link::Link;
 pub use locate::{identify, locate};

@@ -6,7 +6,7 @@
 
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use api_http::thumbnails::decoder;
@@ -28,6 +28,8 @@ enum Verb {
     ForgetFormation,
     DescribeData,
     DescribeConfig,
+    /// Run keepalived, with its files in this directory.
+    HoldAddress(PathBuf),
     /// Recover the cluster of this name.
     Recover(String),
 }
@@ -49,7 +51,7 @@ pub fn main() -> ExitCode {
     };
     let loaded = config::load(&request, &Surroundings::of_process());
     if let Ok(config) = &loaded
-        && !matches!(verb, Verb::CheckConfig)
+        && !matches!(verb, Verb::CheckConfig | Verb::HoldAddress(_))
         && let Err(error) = owner::work_as_owner_of(&config.data_dir)
     {
         let _ = writeln!(
@@ -73,11 +75,25 @@ pub fn main() -> ExitCode {
         }
         (Ok(config), Verb::DescribeData) => describe_data::describe(&config),
         (Ok(config), Verb::DescribeConfig) => describe_config::describe(&config),
+        (Ok(config), Verb::HoldAddress(dir)) => hold_address(&config, &dir),
         (Ok(config), Verb::Recover(name)) => {
             logging::init(config.log_level);
             offline::recover(&config, &name)
         }
     }
+}
+
+fn hold_address(config: &Config, dir: &Path) -> ExitCode {
+    let Some(shared) = config.network.shared.address else {
+        let _ = writeln!(
+            io::stderr(),
+            "rusty-kvd: network.shared_address is not set; set it in /etc/rusty-kv/conf.d, or run `sudo systemctl \
+             disable rusty-kv-address`"
+        );
+        return ExitCode::from(EXIT_CONFIG);
+    };
+    logging::init(config.log_level);
+    crate::address::unit::hold(config, shared, dir)
 }
 
 fn refuse(error: &ConfigError, verb: &Verb) -> ExitCode {
@@ -131,6 +147,7 @@ fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<(Verb, Request), cl
         () if matches.get_flag("forget-formation") => Verb::ForgetFormation,
         () if matches.get_flag("describe-data") => Verb::DescribeData,
         () if matches.get_flag("describe-config") => Verb::DescribeConfig,
+        () if let Some(dir) = matches.get_one::<PathBuf>("hold-address") => Verb::HoldAddress(dir.clone()),
         () if let Some(name) = matches.get_one::<String>("recover-accept-loss") => {
             Verb::Recover(name.clone())
         }
@@ -195,6 +212,13 @@ pub fn command() -> Command {
                 .action(ArgAction::SetTrue)
                 .conflicts_with_all(["check-config", "forget-formation", "describe-data"])
                 .help("Print the effective configuration as TOML, and exit; works while the node is running"),
+        )
+        .arg(
+            path("hold-address", "DIR")
+                .conflicts_with_all(["check-config", "forget-formation", "describe-data", "describe-config"])
+                .conflicts_with("recover-accept-loss")
+                .help("Instead of a node, run keepalived for network.shared_address, with its files in DIR. \
+                       rusty-kv-address.service does this"),
         )
         .arg(
             Arg::new("recover-accept-loss")

@@ -31,6 +31,9 @@ struct Description {
     /// The address for FTP.
     #[serde(skip_serializing_if = "Option::is_none")]
     ftp: Option<String>,
+    /// The address that the boards share.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shared_address: Option<String>,
     /// Free space on the disk of the data directory; absent if that directory does not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     free_bytes: Option<u64>,
@@ -50,6 +53,7 @@ pub fn describe(config: &Config) -> ExitCode {
         metrics: config.network.metrics.map(|address| address.to_string()),
         http: config.network.http.map(|address| address.to_string()),
         ftp: config.network.ftp.map(|address| address.to_string()),
+        shared_address: config.network.shared.address.map(|address| address.to_string()),
         free_bytes: space.map(|space| space.free_bytes),
         low_mark_bytes: space.map(|space| space.low_mark_bytes),
     };

@@ -46,12 +46,18 @@ struct TestNode {
 impl Cluster {
     /// Returns when a leader is elected and all nodes have the newest feature level.
     pub async fn start() -> Cluster {
+        Cluster::start_with(|_| {}).await
+    }
+
+    /// The same, with a change to each node's configuration.
+    pub async fn start_with(change: impl Fn(&mut Config)) -> Cluster {
         let dir = Scratch::create();
         let listeners: Vec<_> = (0..NODES).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let ports: Vec<u16> =
             listeners.iter().map(|listener| listener.local_addr().unwrap().port()).collect();
         let start = |(index, listener): (usize, &TcpListener)| {
-            let config = config(&dir.join(index.to_string()), ports[index], &ports);
+            let mut config = config(&dir.join(index.to_string()), ports[index], &ports);
+            change(&mut config);
             Some(TestNode::start(config, NodeId(index as u64 + 1), listener.try_clone().unwrap()))
         };
         let cluster = Cluster {
@@ -186,7 +192,7 @@ pub async fn retry<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, 
     }
 }
 
-async fn wait_for<T>(what: &str, condition: impl AsyncFn() -> Option<T>) -> T {
+pub async fn wait_for<T>(what: &str, condition: impl AsyncFn() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
         if let Some(found) = condition().await {

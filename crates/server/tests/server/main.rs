@@ -8,5 +8,6 @@ mod failover;
 mod https;
 mod metrics;
 mod sample;
+mod shutdown;
 mod store;
 mod thumbnails;

@@ -1,0 +1,206 @@
+//! `rusty-kvd --hold-address DIR`: the process of rusty-kv-address.service.
+//!
+//! - It waits, for as long as it takes, until an interface is in the address's subnet, the node is up, and no
+//!   device outside the cluster answers for the address. Only then does it start keepalived.
+//! - It begins again when that interface changes, and fails when keepalived ends or freezes.
+//! - It never ends with the address assigned. In case it is killed, the unit runs [`RELEASE_FILE`].
+
+use std::{
+    io,
+    net::Ipv4Addr,
+    path::{self, Path, PathBuf},
+    pin::pin,
+    process::ExitCode,
+    time::Duration,
+};
+
+use config::Config;
+use sd_notify::NotifyState;
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::watch,
+    time::{MissedTickBehavior, interval, sleep},
+};
+
+use super::{
+    checks::{self, Checks},
+    ip,
+    keepalived::{self, Keepalived},
+    plan,
+    report::{self, State},
+};
+
+/// Commands for `ip -batch` that remove the address.
+const RELEASE_FILE: &str = "release";
+const TICK: Duration = Duration::from_secs(1);
+/// Ticks in which keepalived has not run, after which it counts as frozen. It should run twice in each.
+const FROZEN_TICKS: u32 = 4;
+/// Between ARP checks while another device has the address.
+const ARP_PAUSE: Duration = Duration::from_secs(2);
+const NODE_DOWN: &str = "the node is down, belongs to no cluster, or was not restarted with this address";
+
+struct Unit {
+    shared: Ipv4Addr,
+    router_id: Option<u8>,
+    dir: PathBuf,
+    socket: String,
+    checks: watch::Receiver<Checks>,
+    /// The last line for `systemctl status`.
+    status: String,
+}
+
+/// Runs until SIGTERM or SIGINT.
+pub fn hold(config: &Config, shared: Ipv4Addr, dir: &Path) -> ExitCode {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    match runtime.and_then(|runtime| runtime.block_on(run(config, shared, dir))) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            log::error!("{error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn run(config: &Config, shared: Ipv4Addr, dir: &Path) -> io::Result<()> {
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut stopped = pin!(async {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    });
+    let dir = path::absolute(dir)?;
+    if !dir.to_str().is_some_and(plan::is_plain) {
+        return Err(io::Error::other(format!(
+            "{dir:?} may have only letters, digits, '/', '.', '_' and '-'"
+        )));
+    }
+    keepalived::replace(&dir, RELEASE_FILE, "")?;
+    tokio::spawn(async {
+        loop {
+            let _ = sd_notify::notify(&[NotifyState::Watchdog]);
+            sleep(TICK).await;
+        }
+    });
+    let socket = report::socket(config, shared);
+    let checks = Checks::spawn(socket.clone(), config.network.http.map(|http| http.port()));
+    let router_id = config.network.shared.router_id;
+    let mut unit = Unit { shared, router_id, dir, socket, checks, status: String::new() };
+    ip::release(shared).await?;
+    loop {
+        let interface = tokio::select! {
+            interface = unit.wait_until_usable() => interface?,
+            () = &mut stopped => return Ok(()),
+        };
+        let mut keepalived = unit.start(&interface)?;
+        let supervised = tokio::select! {
+            biased;
+            () = &mut stopped => None,
+            supervised = unit.supervise(&mut keepalived, &interface) => Some(supervised),
+        };
+        keepalived.stop().await;
+        ip::release(shared).await?;
+        let Some(supervised) = supervised else { return Ok(()) };
+        supervised?;
+    }
+}
+
+impl Unit {
+    /// Returns the interface.
+    async fn wait_until_usable(&mut self) -> io::Result<String> {
+        let shared = self.shared;
+        // The address may just be moving, or this node may have yet to find its peers.
+        let mut is_confirmed = false;
+        loop {
+            let (level, why, pause) = match plan::interface(shared, &ip::assigned()?) {
+                _ if !Path::new(keepalived::PROGRAM).exists() => (
+                    log::Level::Error,
+                    "keepalived is missing; run `sudo apt install keepalived`".into(),
+                    TICK,
+                ),
+                Err(unusable) => (log::Level::Warn, unusable.to_string(), TICK),
+                Ok(_) if self.state() == State::Down => (log::Level::Info, NODE_DOWN.into(), TICK),
+                Ok(interface) => match self.other_device(&interface).await? {
+                    None => return Ok(interface),
+                    Some(_) if !std::mem::replace(&mut is_confirmed, true) => {
+                        sleep(ARP_PAUSE).await;
+                        continue;
+                    }
+                    Some(mac) => {
+                        let why = format!(
+                            "another device has {shared} ({mac}), and is no member that this board reaches; \
+                             set network.shared_address to a free address"
+                        );
+                        (log::Level::Error, why, ARP_PAUSE)
+                    }
+                },
+            };
+            if self.show(format!("not taking {shared}: {why}")) {
+                log::log!(level, "{}", self.status);
+            }
+            sleep(pause).await;
+        }
+    }
+
+    /// The MAC address of a device outside the cluster that has the address.
+    async fn other_device(&self, interface: &str) -> io::Result<Option<String>> {
+        let Some(mac) = ip::arp(self.shared, interface).await? else { return Ok(None) };
+        Ok((!checks::is_held_by_member(&self.socket).await).then_some(mac))
+    }
+
+    fn start(&self, interface: &str) -> io::Result<Keepalived> {
+        log::info!(address:% = self.shared, interface; "starting keepalived");
+        keepalived::replace(&self.dir, RELEASE_FILE, &(ip::removal(self.shared, interface) + "\n"))?;
+        let configuration = plan::configuration(self.shared, self.router_id, interface, &self.dir);
+        Keepalived::start(&self.dir, &configuration, self.state())
+    }
+
+    /// Returns when `interface` is no longer the right one.
+    async fn supervise(&mut self, keepalived: &mut Keepalived, interface: &str) -> io::Result<()> {
+        let shared = self.shared;
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut wakeups, mut idle_ticks) = (None, 0);
+        loop {
+            keepalived.set_state(self.state())?;
+            tokio::select! {
+                status = keepalived.exited() => {
+                    return Err(io::Error::other(format!("keepalived has ended ({})", status?)));
+                }
+                Ok(()) = self.checks.changed() => continue,
+                _ = ticks.tick() => {}
+            }
+            let assigned = ip::assigned()?;
+            if !plan::interface(shared, &assigned).is_ok_and(|chosen| chosen == interface) {
+                return Ok(());
+            }
+            let (is_held, state) = (assigned.iter().any(|own| own.is_shared(shared)), self.state());
+            // While the node is down, keepalived has nothing to do.
+            let (before, is_due) = (wakeups, is_held || state != State::Down);
+            wakeups = keepalived.wakeups();
+            idle_ticks = if is_due && wakeups.is_some() && wakeups == before { idle_ticks + 1 } else { 0 };
+            if idle_ticks >= FROZEN_TICKS {
+                return Err(io::Error::other("keepalived is frozen"));
+            }
+            self.show(match state {
+                _ if is_held => format!("holding {shared} on {interface}"),
+                State::Down => format!("not taking {shared}: {NODE_DOWN}"),
+                _ => format!("standing by for {shared} on {interface}"),
+            });
+        }
+    }
+
+    fn state(&self) -> State {
+        self.checks.borrow().state()
+    }
+
+    /// Returns whether the status is new.
+    fn show(&mut self, status: String) -> bool {
+        let is_new = status != self.status;
+        if is_new {
+            let _ = sd_notify::notify(&[NotifyState::Status(&status)]);
+            self.status = status;
+        }
+        is_new
+    }
+}
