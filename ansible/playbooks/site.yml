@@ -53,6 +53,12 @@
         name: rusty_kv.cluster.node
         tasks_from: enter
 
+    # Also on boards whose node needed no change.
+    - name: Set the shared address
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.node
+        tasks_from: address
+
     - name: Set the nightly backups
       ansible.builtin.include_role:
         name: rusty_kv.cluster.node

@@ -2,6 +2,7 @@
 //! README of the collection describes.
 
 use std::fs;
+use std::net::Ipv4Addr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Instant;
@@ -31,6 +32,7 @@ async fn install_configure_and_upgrade() {
     capture(&mut controller).await;
     change_a_setting(&controller).await;
     back_up_every_night(&controller);
+    share_an_address(&controller).await;
     upgrade(&controller, &versions).await;
 }
 
@@ -106,6 +108,32 @@ async fn change_a_setting(controller: &Controller<'_>) {
     );
     assert_eq!(controller.play("site", &setting).assert_success().steps_that_changed(), [""; 0]);
     recorder.verify().await;
+}
+
+/// One board holds the address while the variables are set, and none afterwards.
+async fn share_an_address(controller: &Controller<'_>) {
+    // The engine hands out the addresses of the test's network from the lowest.
+    let [a, b, c, _] = controller.boards[0].address().parse::<Ipv4Addr>().unwrap().octets();
+    let address = Ipv4Addr::new(a, b, c, 250).to_string();
+    let holders = async || {
+        let listed =
+            controller.boards.iter().map(|board| board.exec(&["ip", "address", "show", "to", &address], 0));
+        listed.filter(|listed| !listed.is_empty()).count()
+    };
+    let before = ["-e", r#"{"node_config": {"limits": {"max_uploads": 5}}}"#];
+    let shared = format!("node_shared_name=cams node_shared_address={address}");
+    let setting = [&before[..], &["-e", &shared]].concat();
+    controller.play("site", &setting).assert_success();
+    eventually(60, "one board holds the address", holders, |holders| *holders == 1).await;
+    assert!(controller.boards[0].exec(&["rusty-kv", "status"], 0).contains("cams.local"));
+    assert_eq!(controller.play("site", &setting).assert_success().steps_that_changed(), [""; 0]);
+
+    controller.play("site", &before).assert_success();
+    assert_eq!(holders().await, 0);
+    for board in &controller.boards {
+        let state = ["ActiveState", "UnitFileState"].map(|name| board.property("rusty-kv-address", name));
+        assert_eq!(state, ["inactive", "disabled"]);
+    }
 }
 
 /// One board has the disk. The directory is set, changed and removed, and check mode says so each time before

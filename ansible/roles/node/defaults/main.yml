@@ -11,6 +11,12 @@ node_version: ""
 # Settings by section, as /etc/rusty-kv/rusty-kv.toml explains them: {storage: {block_cache_mib: 64}}
 node_config: {}
 
+# A name for the whole cluster, the same on all boards: "cams" is announced as cams.local. Empty: none.
+node_shared_name: ""
+
+# A free IPv4 address in the boards' subnet, the same on all boards, which moves to a working one. Empty: none.
+node_shared_address: ""
+
 # Changing a cluster of one or two boards briefly interrupts it. Set this to allow that.
 node_allow_interruption: false
 

@@ -23,6 +23,16 @@ argument_specs:
         description: Settings by section, as C(/etc/rusty-kv/rusty-kv.toml) explains them.
         type: dict
         default: {}
+      node_shared_name:
+        description: A name for the whole cluster, the same on all boards. V(cams) is announced by mDNS as C(cams.local). Empty for none.
+        type: str
+        default: ""
+      node_shared_address:
+        description:
+          - An IPv4 address that moves to a working board, the same on all boards. Empty for none.
+          - It must be in the boards' subnet, free, and outside the router's DHCP range. The role installs keepalived for it.
+        type: str
+        default: ""
       node_allow_interruption:
         description: Whether the cluster may be briefly unavailable. Needed for changes to clusters of one or two voters.
         type: bool
@@ -46,6 +56,9 @@ argument_specs:
     options: *options
   join:
     short_description: Joins a board to the cluster that other boards of the play belong to
+    options: *options
+  address:
+    short_description: Enables the service of the shared address if one is configured, and disables it otherwise
     options: *options
   backup:
     short_description: Enables the timer of the configured nightly backup, and disables any others

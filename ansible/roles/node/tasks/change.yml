@@ -32,6 +32,9 @@
           /bin/sh -ec 'all=$(mktemp -d); trap "rm -r $all" EXIT; cp -r /etc/rusty-kv/. $all; cp "$0" $all/conf.d/{{ node_config_file | basename }};
           rusty-kvd --check-config $all/rusty-kv.toml' %s
 
+    - name: Set the shared address
+      ansible.builtin.import_tasks: address.yml
+
     - name: Start the node
       ansible.builtin.systemd_service:
         name: rusty-kv
@@ -50,7 +53,8 @@
           {{ 'The remaining boards were not touched. ' if not node_seen.blank }}{{ node_was_started | ternary(node_way_back, 'Its node was not restarted.') }}
           Fix the problem and run the playbook again: it starts with this board.
       vars:
-        node_was_started: "{{ ansible_failed_task.name not in ['Finish an installation that was interrupted', 'Install the package', 'Write the configuration'] }}"
+        node_was_started: "{{ ansible_failed_task.name not in ['Finish an installation that was interrupted', 'Install the package', 'Write the configuration',
+          'Install keepalived', 'Enable the shared address', 'Disable the shared address'] }}"
         node_way_back: >-
           `journalctl -u rusty-kv -n 50` on {{ inventory_hostname }} says more. To go back to the previous version:
           -e node_version={{ node_seen.installed | default('VERSION', true) }}
