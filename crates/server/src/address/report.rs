@@ -70,7 +70,7 @@ pub async fn serve(node: Arc<Node>) {
         }
     }
     let is_watched = !open.is_empty();
-    // The end of its connection tells the service that this node is down.
+    // The end of its connection shows the service that this node is down.
     drop((listener, open));
     let released = async {
         while is_watched && ip::is_held(shared) {
