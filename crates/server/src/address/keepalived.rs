@@ -30,6 +30,7 @@ const STOP_TIMEOUT_MS: u64 = 2_000;
 pub struct Keepalived {
     child: Child,
     dir: PathBuf,
+    configuration: String,
     state: State,
 }
 
@@ -47,7 +48,7 @@ impl Keepalived {
             command.arg(flag).arg(dir.join(name));
         }
         let child = command.env_remove("NOTIFY_SOCKET").stdin(Stdio::null()).spawn()?;
-        Ok(Keepalived { child, dir: dir.to_owned(), state })
+        Ok(Keepalived { child, dir: dir.to_owned(), configuration: configuration.to_owned(), state })
     }
 
     /// Passes on the result of the checks, if it has changed.
@@ -57,6 +58,22 @@ impl Keepalived {
             self.state = state;
         }
         Ok(())
+    }
+
+    /// Reloads keepalived if the configuration has changed. It keeps the address. It must have finished starting.
+    pub fn reconfigure(&mut self, configuration: String) -> io::Result<()> {
+        if configuration != self.configuration {
+            replace(&self.dir, CONFIGURATION_FILE, &configuration)?;
+            self.configuration = configuration;
+            self.signal(Signal::HUP);
+        }
+        Ok(())
+    }
+
+    fn signal(&self, signal: Signal) {
+        if let Some(pid) = self.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
+            let _ = kill_process(pid, signal);
+        }
     }
 
     pub async fn exited(&mut self) -> io::Result<ExitStatus> {
@@ -72,9 +89,7 @@ impl Keepalived {
 
     /// Ends both processes, even frozen ones. Those leave the address behind.
     pub async fn stop(mut self) {
-        if let Some(pid) = self.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
-            let _ = kill_process(pid, Signal::TERM);
-        }
+        self.signal(Signal::TERM);
         let _ = timeout(Duration::from_millis(STOP_TIMEOUT_MS), self.child.wait()).await;
         if let Some((pid, _)) = self.vrrp_process() {
             let _ = kill_process(pid, Signal::KILL);

@@ -151,8 +151,11 @@ impl Unit {
     fn start(&self, interface: &str) -> io::Result<Keepalived> {
         log::info!(address:% = self.shared, interface; "starting keepalived");
         keepalived::replace(&self.dir, RELEASE_FILE, &(ip::removal(self.shared, interface) + "\n"))?;
-        let configuration = plan::configuration(self.shared, self.router_id, interface, &self.dir);
-        Keepalived::start(&self.dir, &configuration, self.state())
+        Keepalived::start(&self.dir, &self.configuration(interface), self.state())
+    }
+
+    fn configuration(&self, interface: &str) -> String {
+        plan::configuration(self.shared, self.router_id, interface, &self.dir, self.state() == State::Ready)
     }
 
     /// Returns when `interface` is no longer the right one.
@@ -181,6 +184,9 @@ impl Unit {
             idle_ticks = if is_due && wakeups.is_some() && wakeups == before { idle_ticks + 1 } else { 0 };
             if idle_ticks >= FROZEN_TICKS {
                 return Err(io::Error::other("keepalived is frozen"));
+            }
+            if is_held {
+                keepalived.reconfigure(self.configuration(interface))?;
             }
             self.show(match state {
                 _ if is_held => format!("holding {shared} on {interface}"),

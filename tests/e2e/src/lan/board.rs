@@ -32,7 +32,7 @@ impl Board {
             bridge: open_tap(bridge, &port)?,
             conditions: Arc::default(),
         };
-        let mac_text = mac.map(|byte| format!("{byte:02x}")).join(":");
+        let mac_text = text_of(mac);
         network.ip(&format!("link set {INTERFACE} address {mac_text}\nlink set {INTERFACE} up\n"))?;
         bridge.ip(&format!("link set {port} master {} up\n", super::BRIDGE))?;
         let board = Board { network, address, mac, conditions: cable.conditions.clone() };
@@ -49,6 +49,10 @@ impl Board {
             .expect("an interface takes an address");
     }
 
+    pub fn mac_address(&self) -> String {
+        text_of(self.mac)
+    }
+
     /// The network conditions at this board's cable.
     pub fn conditions(&self) -> MutexGuard<'_, Conditions> {
         self.conditions.lock().expect("no cable has panicked")
@@ -57,4 +61,8 @@ impl Board {
     fn take_address(&self) -> io::Result<()> {
         self.network.ip(&format!("addr add {}/{} brd + dev {INTERFACE}\n", self.address, super::PREFIX_BITS))
     }
+}
+
+fn text_of(mac: Mac) -> String {
+    mac.map(|byte| format!("{byte:02x}")).join(":")
 }

@@ -13,8 +13,8 @@ use tokio::time::sleep;
 const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
 const BOARDS: usize = 3;
 const LIMIT_S: u64 = 40;
-/// Longer than the checks and keepalived need to move the address.
-const A_WHILE: Duration = Duration::from_secs(10);
+/// Longer than the checks need to move the address, and than the interval at which a holder announces it.
+const A_WHILE: Duration = Duration::from_secs(11);
 
 #[test]
 #[ignore = "runs the cluster"]
@@ -66,6 +66,12 @@ fn holder_fails_with_power_on() {
             site.lan.cut(other, holder);
         }
         sleep(A_WHILE).await;
+        let in_use = || ip(&site.lan.client, &["neighbour", "show", &SHARED.to_string()]);
+        let (mac, end) = (site.lan.boards[holder].mac_address(), Instant::now() + A_WHILE);
+        while Instant::now() < end {
+            assert!(!in_use().contains(&mac), "the cameras were drawn back to the former holder");
+            sleep(Duration::from_millis(200)).await;
+        }
         cameras.recover("the holder is cut off from the other boards", since).await;
         let since = Instant::now();
         site.lan.heal();
@@ -168,7 +174,8 @@ impl Site {
     }
 
     fn holders(&self) -> Vec<usize> {
-        (0..BOARDS).filter(|index| holds(&self.lan.boards[*index])).collect()
+        let list = ["address", "show", "to", &SHARED.to_string()];
+        (0..BOARDS).filter(|index| !ip(&self.lan.boards[*index], &list).is_empty()).collect()
     }
 
     async fn holder(&self) -> usize {
@@ -223,7 +230,7 @@ impl Site {
     }
 }
 
-fn holds(board: &Board) -> bool {
-    let list = || Command::new("ip").args(["address", "show", "to", &SHARED.to_string()]).output();
-    !board.network.run(list).expect("the LAN was made with it").stdout.is_empty()
+fn ip(board: &Board, args: &[&str]) -> String {
+    let output = board.network.run(|| Command::new("ip").args(args).output());
+    String::from_utf8(output.expect("the LAN was made with it").stdout).unwrap()
 }
