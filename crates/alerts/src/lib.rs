@@ -1,1 +1,24 @@
 //! The conditions that need the owner's attention, and notifications about them.
+//!
+//! There is one list of [`Condition`]s, and one place that judges them. The command line, the page, the metrics and
+//! the notifications all show the [`Report`] of a [`Monitor`].
+//!
+//! - `facts`: what a node knows; `history`: what it has seen change; `stored`: what it reads from the state;
+//! - `judge`: a pure function from facts to a report;
+//! - `recorder`: the log entries with which the leader records incidents; `hints`: their substitute without a quorum.
+//!
+//! Every node can judge, also without a quorum. An alert whose facts are missing neither begins nor ends.
+
+mod condition;
+mod facts;
+mod hints;
+mod history;
+mod judge;
+mod monitor;
+mod recorder;
+mod report;
+mod stored;
+
+pub use condition::{Condition, Severity};
+pub use monitor::Monitor;
+pub use report::{Alert, Report};

@@ -2,11 +2,13 @@
 
 use std::{io, sync::Arc, time::Duration};
 
+use alerts::Monitor;
 use node::{Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_MAX_BYTES};
 use proto::v1::{
-    DESCRIPTORS, admin_server::AdminServer, backup_server::BackupServer, cameras_server::CamerasServer,
-    keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer, objects_server::ObjectsServer,
-    page_server::PageServer, raft_server::RaftServer, scrub_server::ScrubServer, trust_server::TrustServer,
+    DESCRIPTORS, admin_server::AdminServer, alerts_server::AlertsServer, backup_server::BackupServer,
+    cameras_server::CamerasServer, keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer,
+    objects_server::ObjectsServer, page_server::PageServer, raft_server::RaftServer,
+    scrub_server::ScrubServer, trust_server::TrustServer,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, service::interceptor::InterceptedService, transport::Server};
@@ -16,8 +18,8 @@ use trust::Role;
 use crate::{
     listener::{Connection, Gate},
     services::{
-        AdminService, BackupService, CamerasService, KeysService, KvService, LocksService, ObjectsService,
-        PageService, ScrubService, TrustService,
+        AdminService, AlertsService, BackupService, CamerasService, KeysService, KvService, LocksService,
+        ObjectsService, PageService, ScrubService, TrustService,
     },
 };
 
@@ -50,7 +52,7 @@ const KEEPALIVE_TIMEOUT_MS: u64 = 10_000;
 const CONNECTION_AGE_MS: u64 = 3_600_000;
 
 /// Serves until the node stops.
-pub async fn serve(node: Arc<Node>, callers: ReceiverStream<io::Result<Connection>>) {
+pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStream<io::Result<Connection>>) {
     let (health, health_service) = tonic_health::server::health_reporter();
     let health_watch = tokio::spawn(report_health(node.clone(), health));
     // Existing tools use either of the two versions.
@@ -62,6 +64,8 @@ pub async fn serve(node: Arc<Node>, callers: ReceiverStream<io::Result<Connectio
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
     let admin =
         AdminServer::new(AdminService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
+    let alerts =
+        AlertsServer::new(AlertsService::new(monitor)).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let objects = ObjectsServer::new(ObjectsService::new(node.clone()))
         .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let cameras = CamerasServer::new(CamerasService::new(node.clone()))
@@ -92,6 +96,7 @@ pub async fn serve(node: Arc<Node>, callers: ReceiverStream<io::Result<Connectio
             .add_service(kv)
             .add_service(raft)
             .add_service(admin)
+            .add_service(alerts)
             .add_service(objects)
             .add_service(cameras)
             .add_service(page)
@@ -214,6 +219,7 @@ mod tests {
         for service in [
             "rustykv.v1.Kv",
             "rustykv.v1.Admin",
+            "rustykv.v1.Alerts",
             "rustykv.v1.Objects",
             "rustykv.v1.Cameras",
             "rustykv.v1.Page",

@@ -15,10 +15,10 @@ use crate::{
     engine::{Engine, OfferedSnapshot, active_state::ActiveState},
     fatal::Fatal,
     shared::{
-        backup_snapshots::BackupSnapshots, board_hint, damage::Damage, disk::Disk, feature_level::Features,
-        guesses::Guesses, holdings::Holdings, last_backup::LastBackup, locks::Locks, name_status::NameStatus,
-        relay::Relay, removal::Removal, scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns,
-        unformed::Unformed, uploads::Uploads,
+        alerts::Alerts, backup_snapshots::BackupSnapshots, board_hint, damage::Damage, disk::Disk,
+        feature_level::Features, guesses::Guesses, hardware::Hardware, holdings::Holdings,
+        last_backup::LastBackup, locks::Locks, name_status::NameStatus, relay::Relay, removal::Removal,
+        scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns, unformed::Unformed, uploads::Uploads,
     },
 };
 
@@ -58,6 +58,8 @@ pub struct Node {
     pub(crate) timekeeper: Timekeeper,
     pub(crate) scrub: Scrub,
     pub(crate) damage: Damage,
+    pub(crate) hardware: Hardware,
+    pub(crate) alerts: Alerts,
     /// Which board may receive the state; one at a time.
     pub(crate) turns: Turns,
     pub(crate) name_status: Mutex<NameStatus>,
@@ -115,6 +117,8 @@ impl Node {
             timekeeper: Timekeeper::default(),
             scrub: Scrub::default(),
             damage: Damage::default(),
+            hardware: Hardware::default(),
+            alerts: Alerts::default(),
             turns: Turns::default(),
             name_status: Mutex::default(),
             member: OnceLock::new(),
@@ -156,6 +160,10 @@ impl Node {
 
     pub fn features(&self) -> &Features {
         &self.features
+    }
+
+    pub fn alerts(&self) -> &Alerts {
+        &self.alerts
     }
 
     pub fn timekeeper(&self) -> &Timekeeper {

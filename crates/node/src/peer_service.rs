@@ -410,7 +410,7 @@ fn level_asked_for(operation: &Operation) -> Option<u32> {
         Bucket(BucketChange::ListOlder { .. } | BucketChange::Retire { .. }) => None,
         Store { .. } | Copy { .. } | Delete { .. } | Bucket(_) | Access(_) | Upload(_) => Some(1),
         Put { .. } | StoreUntil { .. } | Lock(_) => None,
-        Collect | Trust(_) | Level(_) | Clock { .. } | IndexPictures { .. } => None,
+        Collect | Trust(_) | Level(_) | Clock { .. } | IndexPictures { .. } | Incident(_) => None,
     }
 }
 

@@ -1,6 +1,9 @@
 //! This node's own view of its status, which is available without a quorum and before a cluster exists.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use config::Listen;
 use proto::v1 as wire;
@@ -25,8 +28,8 @@ use crate::{
 
 /// Two followers do not exchange messages, but a stream between them is pinged at this interval.
 const PINGED_MS: u64 = 2_000;
-/// A voter silent for this long may be the node that ran on a new node's board before.
-const SILENT_MS: u64 = 5_000;
+/// A member that is silent for this long counts as down. It may be the node that ran on a new node's board before.
+pub const SILENT_MS: u64 = 5_000;
 /// Keys and multipart uploads listed for one lost blob.
 const LOST_KEYS_MAX: usize = 16;
 
@@ -67,10 +70,20 @@ pub async fn report(node: &Arc<Node>, caller: &Caller) -> Result<wire::StatusRes
                 .blobs_lost
                 .iter_mut()
                 .for_each(|lost| lost.keys.retain(|key| caller.may(Role::Read, Some(key)).is_ok()));
-            status.blobs_lost.retain(|lost| !lost.keys.is_empty());
+            // Another node needs only the hashes, for its alerts.
+            let is_node = matches!(caller.proven, Proven::Node(_));
+            status.blobs_lost.retain(|lost| is_node || !lost.keys.is_empty());
         }
     }
     Ok(status)
+}
+
+/// The status for this node's own use. It reads no disk, so lost blobs have no keys.
+pub fn local(node: &Node) -> wire::StatusResponse {
+    let lost =
+        node.blobs.lost().into_iter().map(|hash| Named { hash, keys: Vec::new(), uploads: Vec::new() });
+    let blobs_lost = lost.chain(node.damage.lost()).map(|named| named.to_wire()).collect();
+    wire::StatusResponse { blobs_lost, ..snapshot(node) }
 }
 
 /// What is known without reading the disk.
@@ -120,6 +133,14 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         database_damaged: node.damage.is_in_tables(),
         disk_usage: node.disk.usage(),
         shared: Some(shared_endpoint(node)),
+        health: Some(wire::BoardHealth {
+            under_voltage: node.hardware.under_voltage(Instant::now()),
+            sync_p99_us: node.hardware.sync_p99_us(&node.counts.log_syncs.tally()),
+            blobs_damaged: node.blobs.damaged(),
+            values_repaired: node.damage.repaired.get(),
+            uptime_s: node.counts.started.elapsed().as_secs(),
+            disk_bytes: space.free_bytes.saturating_add(space.used_bytes),
+        }),
         buckets: node.counts.buckets().into_iter().filter_map(bucket).collect(),
         ..wire::StatusResponse::default()
     };
@@ -221,7 +242,7 @@ fn one(node: &Node, id: NodeId, status: &EngineStatus) -> wire::Member {
             .map(|durable| status.last.index.saturating_sub(durable)),
         snapshot_under_way: known.is_some_and(|peer| peer.needs_snapshot),
         feature_level: if me { Some(LEVEL) } else { node.book.level_of(id) },
-        down_since_ms: None,
+        down_since_ms: node.alerts.down_since_ms(id).filter(|_| since.is_none_or(|ms| ms > PINGED_MS)),
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::{io, net::SocketAddr, sync::Arc};
 
+use alerts::Monitor;
 use api_grpc::listener;
 use config::Config;
 use node::startup::{Prepared, Running};
@@ -31,8 +32,14 @@ pub fn start(prepared: Prepared, listeners: Vec<TcpListener>) -> io::Result<(Run
         )
         .ok();
     let mut running = prepared.start(listen);
-    running.serve(api_grpc::serve(node.clone(), listener::open(node.clone(), listeners, local)));
-    running.serve(api_http::serve(node.clone()));
+    let monitor = Monitor::new(node.clone());
+    tokio::spawn(monitor.clone().run());
+    running.serve(api_grpc::serve(
+        node.clone(),
+        monitor.clone(),
+        listener::open(node.clone(), listeners, local),
+    ));
+    running.serve(api_http::serve(node.clone(), monitor));
     running.serve_until_leaving(crate::address::report::serve(node.clone()));
     running.serve(api_ftp::serve(node));
     Ok((running, listen))

@@ -27,13 +27,14 @@ const LAYERS: &[(&str, &str)] = &[
     ("thumbnails", ""),
     ("node", "raft storage replica proto discovery trust dial config"),
     ("store", "raft storage replica proto trust thumbnails node"),
+    ("alerts", "raft storage replica proto node store"),
     // The protocols are siblings: none uses another.
-    ("api-grpc", "raft storage replica proto discovery trust dial config node store"),
-    ("api-http", "raft proto thumbnails node store"),
+    ("api-grpc", "raft storage replica proto discovery trust dial config node store alerts"),
+    ("api-http", "raft proto thumbnails node store alerts"),
     ("api-ftp", "proto node store"),
     (
         "rusty-kvd",
-        "raft storage storage-rocks replica discovery trust config thumbnails node store api-grpc api-http api-ftp",
+        "raft storage storage-rocks replica discovery trust config thumbnails node store alerts api-grpc api-http api-ftp",
     ),
     ("programs", "rusty-kv rusty-kvd"),
     ("xtask", ""),
@@ -46,7 +47,7 @@ const LAYERS: &[(&str, &str)] = &[
 /// Third-party crates, by the prefix of their names, with the only crates that may use them. Asynchronous IO
 /// stays in the outer crates, so that the simulator can run the code that keeps data safe.
 const RESTRICTED: &[(&str, &str)] = &[
-    ("tokio", "discovery dial client rusty-kv node store api-grpc api-http api-ftp rusty-kvd e2e"),
+    ("tokio", "discovery dial client rusty-kv node store alerts api-grpc api-http api-ftp rusty-kvd e2e"),
     ("tonic", "proto discovery dial client rusty-kv node api-grpc e2e"),
     ("rocksdb", "storage-rocks"),
     ("librocksdb", "storage-rocks"),

@@ -2,6 +2,7 @@
 
 mod access_keys;
 mod admin;
+mod alerts;
 mod backup;
 mod calls;
 mod cameras;
@@ -17,6 +18,7 @@ mod trust;
 mod watch;
 
 pub use admin::AdminService;
+pub use alerts::AlertsService;
 pub use backup::BackupService;
 pub use cameras::CamerasService;
 pub use keys::KeysService;

@@ -65,7 +65,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Serves HTTP at the configured address until the node stops, and ends once the requests in flight are
 /// answered.
-pub async fn serve(node: Arc<Node>) {
+pub async fn serve(node: Arc<Node>, _monitor: Arc<alerts::Monitor>) {
     let Some(address) = node.config().network.http else { return };
     let listener = tokio::select! {
         listener = net::bind(address, "network.http", "HTTP clients") => listener,

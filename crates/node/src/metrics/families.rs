@@ -59,7 +59,7 @@ pub struct Look<'a> {
     status: Option<Arc<EngineStatus>>,
 }
 
-pub static FAMILIES: [Family; 39] = [
+pub static FAMILIES: [Family; 40] = [
     Family {
         name: "rusty_kv_build_info",
         kind: Kind::Gauge,
@@ -73,6 +73,16 @@ pub static FAMILIES: [Family; 39] = [
         labels: &[],
         help: "1 if the node belongs to a cluster, 0 while it waits to form or to enter one.",
         read: |look| one(look.status.is_some()),
+    },
+    Family {
+        name: "rusty_kv_alert",
+        kind: Kind::Gauge,
+        labels: &["alert", "subject", "severity"],
+        help: "1 for each current alert. Silent cameras are not named: their subject is empty, and the value is \
+               their number.",
+        read: |look| {
+            look.node.alerts.gauges().into_iter().map(|(labels, count)| labelled(labels, count)).collect()
+        },
     },
     Family {
         name: "rusty_kv_has_leader",

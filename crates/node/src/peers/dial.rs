@@ -3,7 +3,7 @@
 use std::{error::Error, io, iter::successors, time::Duration};
 
 use dial::Channel;
-use proto::v1::{StatusRequest, StatusResponse, admin_client::AdminClient, raft_client::RaftClient};
+use proto::v1::{admin_client::AdminClient, raft_client::RaftClient};
 use raft::NodeId;
 use tonic::transport::Endpoint;
 use trust::Who;
@@ -76,14 +76,14 @@ pub async fn dial_known(node: &Node, id: NodeId) -> Result<RaftClient<Channel>, 
     Err(last)
 }
 
-/// The status of this member, from the first of its known addresses that responds. The caller sets a timeout.
-pub async fn status_of(node: &Node, id: NodeId) -> Option<StatusResponse> {
+/// Connects to a node for its status. The connection is not pinged between requests.
+pub(super) async fn dial_admin(node: &Node, id: NodeId) -> Option<AdminClient<Channel>> {
     for address in node.book.addresses_of(id) {
-        if let Ok((channel, _)) = connect(&node.tls, &address, |endpoint| endpoint).await
-            && let Ok(status) = AdminClient::new(channel).status(StatusRequest::default()).await
-            && status.get_ref().node_id == id.0
+        let connected = connect(&node.tls, &address, |endpoint| endpoint.keep_alive_while_idle(false)).await;
+        if let Ok((channel, proven)) = connected
+            && proven.is_none_or(|proven| proven == id)
         {
-            return Some(status.into_inner());
+            return Some(AdminClient::new(channel));
         }
     }
     None
@@ -101,6 +101,7 @@ async fn open(
     Ok(Dialed { client, proven })
 }
 
+/// Also returns the node that the certificate names.
 async fn connect(
     tls: &Tls,
     address: &Address,
@@ -117,7 +118,7 @@ async fn connect(
         .http2_keep_alive_interval(Duration::from_millis(KEEPALIVE_INTERVAL_MS))
         .keep_alive_timeout(Duration::from_millis(KEEPALIVE_TIMEOUT_MS))
         .keep_alive_while_idle(true);
-    let (channel, proven) = match tls.current() {
+    Ok(match tls.current() {
         None => (dial::plain(tune(endpoint)).await.map_err(|error| failed(&error))?, None),
         Some(secured) => {
             let name = trust::server_name(&secured.cluster_id);
@@ -133,8 +134,7 @@ async fn connect(
             };
             (channel, Some(NodeId(id)))
         }
-    };
-    Ok((channel, proven))
+    })
 }
 
 /// Whether the other side did not speak TLS, or failed to prove the expected identity. A closed connection

@@ -7,9 +7,11 @@ mod link;
 mod locate;
 mod name_claim;
 mod shared_name;
+mod statuses;
 
-pub use dial::{DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known, status_of};
+pub use dial::{DialError, Dialed, PEER_MESSAGE_MAX_BYTES, dial, dial_for_blobs, dial_known};
 pub use http_addresses::{http_address_of, http_addresses, public_address, public_host};
 pub use link::Link;
 pub use locate::{identify, locate};
 pub use shared_name::{holds_shared_address, shared_endpoint};
+pub use statuses::{StatusPoller, status_of};

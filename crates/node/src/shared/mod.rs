@@ -2,6 +2,7 @@
 //!
 //! Nothing here starts work or knows the node. The tasks that use this data are in the higher layers.
 
+pub mod alerts;
 pub mod backup_snapshots;
 pub mod board_hint;
 pub mod charged;
@@ -11,6 +12,7 @@ pub mod expiry_clock;
 pub mod feature_level;
 pub mod forecast;
 pub mod guesses;
+pub mod hardware;
 pub mod holdings;
 pub mod last_backup;
 pub mod locks;

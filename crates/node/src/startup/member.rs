@@ -25,7 +25,7 @@ use crate::{
     scrub::keep_verified,
     shared::disk::disk_space_of,
     snapshots::Fetcher,
-    supervision::{compact_tables, keep_usage_measured, maintenance},
+    supervision::{compact_tables, keep_usage_measured, maintenance, watch_hardware},
 };
 
 /// Everything that is needed to become a member; used once.
@@ -134,6 +134,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     tokio::spawn(watch_for_damage(node.clone()));
     tokio::spawn(keep_repaired(node.clone()));
     tokio::spawn(keep_usage_measured(node.clone()));
+    tokio::spawn(watch_hardware(node.clone()));
     if node.tls.current().is_some() {
         tokio::spawn(auth::keep_time(node.clone()));
         tokio::spawn(auth::found(node.clone()));

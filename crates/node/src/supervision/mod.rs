@@ -16,6 +16,7 @@
 //! waits for them.
 
 mod compaction;
+mod hardware;
 pub mod maintenance;
 mod opening;
 mod phase;
@@ -24,6 +25,7 @@ mod usage;
 mod watch;
 
 pub use compaction::compact_tables;
+pub use hardware::watch_hardware;
 pub use opening::with_extended_timeout;
 pub use phase::Phase;
 pub use usage::keep_usage_measured;

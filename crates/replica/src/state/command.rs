@@ -13,7 +13,8 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{
-    AccessChange, BackupNote, BucketChange, CameraChange, LockChange, Transaction, TrustChange, UploadChange,
+    AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, Transaction,
+    TrustChange, UploadChange,
 };
 use crate::{About, Key, Malformed};
 
@@ -114,6 +115,8 @@ pub enum Operation<B = Vec<u8>> {
     },
     /// Level 6.
     Camera(CameraChange),
+    /// Level 7.
+    Incident(IncidentChange),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -209,6 +212,7 @@ impl<'a> Command<&'a [u8]> {
             Operation::Lock(change) => Operation::Lock(change.clone()),
             Operation::Backup(note) => Operation::Backup(*note),
             Operation::Camera(change) => Operation::Camera(change.clone()),
+            Operation::Incident(change) => Operation::Incident(change.clone()),
             Operation::StoreUntil { key, value, condition, about, expires } => Operation::StoreUntil {
                 key: key.owned(),
                 value: value.owned(),

@@ -50,6 +50,9 @@
 //! - `a` "authority"          -> an authority for https whose certificate is a chain of two;
 //! - `a` "uploads"            -> the secret for upload ids, once the first authority for https is replaced.
 //!
+//! Since feature level 7 there are also:
+//! - `m` "incident", alert "/" subject -> when that alert last began and ended.
+//!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
 //!   randomness or on settings;
@@ -70,6 +73,7 @@ pub(crate) mod command;
 mod cors;
 mod expiry;
 mod features;
+mod incidents;
 mod locks;
 mod members;
 mod outcome;
@@ -110,6 +114,7 @@ pub use changes::{Change, Changes, What, Why};
 pub use cors::{CORS_MAX_BYTES, CorsRule, cors, cors_fits};
 pub use expiry::next_expiry;
 pub use features::{cluster_time, expiry_time, level};
+pub use incidents::{INCIDENTS_LEVEL, INCIDENTS_MAX, Incident, IncidentChange, incidents};
 pub use locks::{
     FENCE_FLOOR_MAX, LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome,
     fence_offset, lock, locks,
@@ -119,7 +124,7 @@ pub use outcome::{ObjectOutcome, Outcome};
 use pictures::Candidate;
 pub use pictures::{
     CameraTotals, EXIF_TIME, Listed, PICTURES_LEVEL, Picture, PictureList, Taken, camera_of, camera_totals,
-    has_picture_index, pictures, pictures_in_last_day,
+    has_picture_index, pictures, pictures_in_last_day, pictures_per_hour,
 };
 pub use record::{
     Head, HeadValue, Meta, Record, get, head, heads, heads_reverse, list, records, salvaged_records,
@@ -343,6 +348,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 | Backup(_)
                 | Operation::IndexPictures { .. }
                 | Camera(_)
+                | Operation::Incident(_)
         )
     }
 }
@@ -536,6 +542,7 @@ impl<'a> Run<'a> {
             Operation::Transact(transaction) => self.transact(id.index, transaction),
             Operation::Lock(change) => self.change_locks(id, change).map(Outcome::Lock),
             Operation::Backup(note) => self.note_backup(&note),
+            Operation::Incident(change) => self.change_incidents(change),
             Operation::Camera(change) => self.change_cameras(id.index, change).map(Outcome::Object),
         }
     }

@@ -7,6 +7,7 @@ mod apart;
 mod cameras;
 mod expiry;
 mod fixture;
+mod incidents;
 mod locks;
 mod pictures;
 mod released;

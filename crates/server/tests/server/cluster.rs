@@ -32,12 +32,21 @@ pub struct Cluster {
     /// `None` while a node is down.
     nodes: Vec<Option<TestNode>>,
     /// Held until the end, so that no other socket gets the port of a node that is down.
-    _ports: Vec<TcpListener>,
+    ports: Vec<TcpListener>,
     _dir: Scratch,
 }
 
+/// What a node needs to start again.
+pub struct Stopped {
+    config: Config,
+    disk: Disk,
+}
+
+type Disk = (Arc<MemLog>, Arc<MemHome>);
+
 struct TestNode {
     store: Store,
+    disk: Disk,
     running: Option<Running>,
     /// Each node has its own, because shutting it down is what ends the node's tasks.
     runtime: Option<Runtime>,
@@ -58,13 +67,10 @@ impl Cluster {
         let start = |(index, listener): (usize, &TcpListener)| {
             let mut config = config(&dir.join(index.to_string()), ports[index], &ports);
             change(&mut config);
-            Some(TestNode::start(config, NodeId(index as u64 + 1), listener.try_clone().unwrap()))
+            Some(TestNode::start(config, NodeId(index as u64 + 1), listener.try_clone().unwrap(), None))
         };
-        let cluster = Cluster {
-            nodes: listeners.iter().enumerate().map(start).collect(),
-            _ports: listeners,
-            _dir: dir,
-        };
+        let cluster =
+            Cluster { nodes: listeners.iter().enumerate().map(start).collect(), ports: listeners, _dir: dir };
         for index in 0..NODES {
             let is_ready = async || is_active(cluster.node(index), replica::LEVEL).await.ok()?.then_some(());
             wait_for("the cluster forms", is_ready).await;
@@ -95,10 +101,16 @@ impl Cluster {
     }
 
     /// Stops a node as SIGTERM does.
-    pub async fn stop(&mut self, index: usize) {
+    pub async fn stop(&mut self, index: usize) -> Stopped {
         let mut node = self.nodes[index].take().expect("the node is up");
         let stopping = node.running.take().unwrap().stop();
         node.runtime.as_ref().unwrap().spawn(stopping).await.unwrap();
+        Stopped { config: node.store.node().config().clone(), disk: node.disk.clone() }
+    }
+
+    pub fn start_again(&mut self, index: usize, stopped: Stopped) {
+        let (id, listener) = (NodeId(index as u64 + 1), self.ports[index].try_clone().unwrap());
+        self.nodes[index] = Some(TestNode::start(stopped.config, id, listener, Some(stopped.disk)));
     }
 
     /// Stops a node without notice to the others.
@@ -132,10 +144,11 @@ impl Cluster {
 }
 
 impl TestNode {
-    fn start(config: Config, id: NodeId, listener: TcpListener) -> TestNode {
+    fn start(config: Config, id: NodeId, listener: TcpListener, disk: Option<Disk>) -> TestNode {
         let Opened { dir, anchor, formation, .. } =
             DataDir::open(&config.data_dir, id, config.cluster_name.as_str()).unwrap();
-        let (log, home) = (Arc::new(MemLog::create(&formation)), Arc::new(MemHome::new()));
+        let disk = disk.unwrap_or_else(|| (Arc::new(MemLog::create(&formation)), Arc::new(MemHome::new())));
+        let (log, home) = disk.clone();
         let (image, state) = (log.load(0).unwrap(), home.open(0).unwrap());
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
@@ -146,7 +159,7 @@ impl TestNode {
         let listener = tokio::net::TcpListener::from_std(listener).unwrap();
         let (running, _) = server::wiring::start(prepared, vec![listener]).unwrap();
         drop(context);
-        TestNode { store, running: Some(running), runtime: Some(runtime) }
+        TestNode { store, disk, running: Some(running), runtime: Some(runtime) }
     }
 }
 

@@ -157,6 +157,14 @@ pub fn pictures_in_last_day(store: &dyn StateStore, camera: &[u8], now_ms: u64) 
     Ok(sum)
 }
 
+/// How many of a camera's pictures were taken in each of the 24 full hours before `ms`. Hours without any are left
+/// out.
+pub fn pictures_per_hour(store: &dyn StateStore, camera: &[u8], ms: u64) -> Result<Vec<u64>, Error> {
+    let (start, end) = (hour_key(camera, ms.saturating_sub(24 * HOUR_MS)), Some(hour_key(camera, ms)));
+    let found = store.scan(&Scan { start, end, max_items: 24, max_bytes: usize::MAX })?;
+    found.iter().map(|(_, record)| Ok(decode(record, "pictures of an hour")?)).collect()
+}
+
 impl Picture {
     /// The latest time at which it can have been taken, on the clock of `arrival_ms`.
     pub fn taken_by_ms(&self) -> u64 {

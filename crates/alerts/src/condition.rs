@@ -1,0 +1,134 @@
+//! The list of conditions: their names, their severities, and what to do about them. Names never change.
+
+use raft::NodeId;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Condition {
+    NoQuorum,
+    DataLost,
+    StatesDiffer,
+    MemberSuspect,
+    DiskFull,
+    BoardDown,
+    DiskDamaged,
+    DiskNearlyFull,
+    DiskSlow,
+    UnderVoltage,
+    CameraSilent,
+    RetentionShort,
+    BackupOld,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Everything works, but something needs attention.
+    Warning,
+    /// Something does not work, or data is at risk.
+    Critical,
+}
+
+impl Condition {
+    /// The most severe first.
+    pub const ALL: [Condition; 13] = [
+        Condition::NoQuorum,
+        Condition::DataLost,
+        Condition::StatesDiffer,
+        Condition::MemberSuspect,
+        Condition::DiskFull,
+        Condition::BoardDown,
+        Condition::DiskDamaged,
+        Condition::DiskNearlyFull,
+        Condition::DiskSlow,
+        Condition::UnderVoltage,
+        Condition::CameraSilent,
+        Condition::RetentionShort,
+        Condition::BackupOld,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Condition::NoQuorum => "no-quorum",
+            Condition::DataLost => "data-lost",
+            Condition::StatesDiffer => "states-differ",
+            Condition::MemberSuspect => "member-suspect",
+            Condition::DiskFull => "disk-full",
+            Condition::BoardDown => "board-down",
+            Condition::DiskDamaged => "disk-damaged",
+            Condition::DiskNearlyFull => "disk-nearly-full",
+            Condition::DiskSlow => "disk-slow",
+            Condition::UnderVoltage => "under-voltage",
+            Condition::CameraSilent => "camera-silent",
+            Condition::RetentionShort => "retention-short",
+            Condition::BackupOld => "backup-old",
+        }
+    }
+
+    pub fn from_name(name: &str) -> Option<Condition> {
+        Condition::ALL.into_iter().find(|condition| condition.name() == name)
+    }
+
+    pub fn severity(self) -> Severity {
+        use Condition::{DataLost, DiskFull, MemberSuspect, NoQuorum, StatesDiffer};
+        match self {
+            NoQuorum | DataLost | StatesDiffer | MemberSuspect | DiskFull => Severity::Critical,
+            _ => Severity::Warning,
+        }
+    }
+
+    /// Commands name a board by its id, because its name may be ambiguous.
+    pub(crate) fn advice(self, node: Option<NodeId>) -> String {
+        let old = node.map_or_else(|| "OLD".into(), |id| id.to_string());
+        let advice = match self {
+            Condition::NoQuorum => {
+                "Check the power and the network of the boards. If most of them are gone for good, see \
+                 `rusty-kv cluster recover --help`."
+            }
+            Condition::DataLost => {
+                "`rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them."
+            }
+            Condition::StatesDiffer => {
+                "Stop writing, keep every data directory as it is, and report this: it is a bug, or faulty memory."
+            }
+            Condition::MemberSuspect => &format!(
+                "Replace its card, unless you restored it from an image. The board returns as a new node, which \
+                 `rusty-kv member list` shows: `rusty-kv member replace {old} NEW`."
+            ),
+            Condition::DiskFull | Condition::DiskNearlyFull => {
+                "Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board \
+                 shows what fills a full disk."
+            }
+            Condition::BoardDown => &format!(
+                "Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, \
+                 or was wiped: `rusty-kv member replace {old} NEW`."
+            ),
+            Condition::DiskDamaged => {
+                "The node fetches intact copies from the other boards. Replace its card before it damages more."
+            }
+            Condition::DiskSlow => {
+                "Cards become slow before they fail, and when power is short. Check `sudo dmesg` on that board, \
+                 and replace the card or use an SSD."
+            }
+            Condition::UnderVoltage => "Use the power supply made for this board, with its own cable.",
+            Condition::CameraSilent => {
+                "Check the camera's power and network, and the address and password that it uploads with."
+            }
+            Condition::RetentionShort => {
+                "Raise `--max` or lower `--keep` with `rusty-kv bucket set`, store less, or use larger disks."
+            }
+            Condition::BackupOld => {
+                "Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` \
+                 on the board with the disk."
+            }
+        };
+        advice.to_owned()
+    }
+}
+
+impl Severity {
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::Warning => "warning",
+            Severity::Critical => "critical",
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! What a node knows when it judges. Durations come from its monotonic clock.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use proto::v1::StatusResponse;
+use raft::{Membership, NodeId};
+use replica::WallTime;
+
+use crate::report::Alert;
+
+/// The start of 2020. A clock that shows less was never set.
+const EARLIEST_MS: u64 = 1_577_836_800_000;
+
+#[derive(Clone, Debug)]
+pub struct Facts {
+    pub me: NodeId,
+    pub membership: Membership,
+    /// Of this node, and of the members that responded.
+    pub statuses: BTreeMap<NodeId, StatusResponse>,
+    /// The time since this node last saw each other member up.
+    pub last_up: BTreeMap<NodeId, Duration>,
+    /// Members that have lost acknowledged entries. Only the leader knows them.
+    pub suspects: Option<BTreeSet<NodeId>>,
+    /// For how long this node has known no leader.
+    pub leaderless: Duration,
+    /// For how long it has known one, elections aside.
+    pub serving: Duration,
+    /// `None` if the state could not be read.
+    pub data: Option<Data>,
+    /// The open incidents in the state.
+    pub recorded: Vec<Alert>,
+    /// The other alerts of this node's last report.
+    pub previous: Vec<Alert>,
+    /// Alerts from before this node's start. They may be outdated, and only supply start times.
+    pub hints: Vec<Alert>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Data {
+    pub cameras: Vec<CameraFacts>,
+    /// The buckets that promise to keep values for a time, and may delete them earlier.
+    pub buckets: Vec<BucketFacts>,
+    /// What buckets with `delete-oldest` hold.
+    pub evictable_bytes: u64,
+    pub last_backup_ms: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct CameraFacts {
+    pub name: String,
+    pub silent_after_s: Option<u64>,
+    pub added: WallTime,
+    pub last_write: Option<WallTime>,
+    /// Its pictures in each of the 24 hours before the last one, without the hours that have none.
+    pub per_hour: Vec<u64>,
+    /// For how long this node has watched it without seeing a new file.
+    pub quiet: Duration,
+    /// That time began with a new file, rather than with the watching.
+    pub saw_arrival: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct BucketFacts {
+    pub name: String,
+    pub keep_s: u64,
+    /// The age of its oldest value.
+    pub oldest_s: u64,
+    /// For how long this node has watched it without seeing an early deletion.
+    pub quiet: Duration,
+    /// That time began with one.
+    pub saw_early_deletion: bool,
+}
+
+impl Facts {
+    pub fn own(&self) -> &StatusResponse {
+        &self.statuses[&self.me]
+    }
+
+    /// The best clock among the boards: a synchronized one, and preferably this node's. `None` if none was ever set.
+    pub fn now(&self) -> Option<WallTime> {
+        let clocks = std::iter::once(self.own()).chain(self.statuses.values());
+        let clocks =
+            clocks.map(|status| WallTime { ms: status.clock_ms, is_certain: status.clock_synchronized });
+        clocks.filter(|clock| is_plausible(clock.ms)).min_by_key(|clock| !clock.is_certain)
+    }
+
+    pub fn ago_ms(&self, time: Duration) -> Option<u64> {
+        Some(self.now()?.ms.saturating_sub(u64::try_from(time.as_millis()).ok()?))
+    }
+}
+
+pub fn is_plausible(ms: u64) -> bool {
+    ms >= EARLIEST_MS
+}
+
+/// Whether an age falls clearly short of `--keep`. Ages are known only to within a 24th of it.
+pub fn is_short(age_s: u64, keep_s: u64) -> bool {
+    age_s < keep_s - keep_s / 10
+}

@@ -1,0 +1,189 @@
+//! What this node has seen change, timed by its monotonic clock, which wrong wall clocks do not affect. Pure.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use raft::NodeId;
+use replica::WallTime;
+
+use crate::{
+    facts::{BucketFacts, CameraFacts, Data, is_short},
+    stored::{Stored, StoredBucket},
+};
+
+/// A shorter time without a leader is an election, not an outage.
+pub const ELECTION_MAX: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Default)]
+pub struct History {
+    last_up: BTreeMap<NodeId, Instant>,
+    leaderless_since: Option<Instant>,
+    serving_since: Option<Instant>,
+    cameras: BTreeMap<String, Watched<Vec<WallTime>>>,
+    buckets: BTreeMap<String, Watched<StoredBucket>>,
+}
+
+/// Something that is watched for an event.
+#[derive(Debug)]
+struct Watched<T> {
+    last: T,
+    /// The last event, or the start of the watching.
+    since: Instant,
+    saw_event: bool,
+}
+
+impl<T> Watched<T> {
+    fn next(before: Option<Watched<T>>, last: T, now: Instant, is_event: impl Fn(&T) -> bool) -> Watched<T> {
+        match before {
+            Some(before) if is_event(&before.last) => Watched { last, since: now, saw_event: true },
+            Some(before) => Watched { last, ..before },
+            None => Watched { last, since: now, saw_event: false },
+        }
+    }
+}
+
+impl History {
+    /// `members`: each with whether it is up.
+    pub fn note_members(&mut self, members: impl Iterator<Item = (NodeId, bool)>, now: Instant) {
+        let last_up =
+            |(id, is_up): (NodeId, bool)| Some((id, if is_up { now } else { *self.last_up.get(&id)? }));
+        self.last_up = members.filter_map(last_up).collect();
+    }
+
+    pub fn note_leader(&mut self, is_known: bool, now: Instant) {
+        if is_known {
+            self.leaderless_since = None;
+            self.serving_since.get_or_insert(now);
+        } else if now - *self.leaderless_since.get_or_insert(now) >= ELECTION_MAX {
+            self.serving_since = None;
+        }
+    }
+
+    pub fn note_stored(&mut self, stored: &Stored, now: Instant) {
+        let mut cameras = std::mem::take(&mut self.cameras);
+        for camera in &stored.cameras {
+            let (name, writes) = (&camera.camera.name, &camera.last_writes);
+            // A folder whose files are all deleted loses its time, which is no arrival.
+            let has_arrived = |before: &Vec<WallTime>| {
+                before != writes && writes.iter().any(|write| !before.contains(write))
+            };
+            self.cameras
+                .insert(name.clone(), Watched::next(cameras.remove(name), writes.clone(), now, has_arrived));
+        }
+        let mut buckets = std::mem::take(&mut self.buckets);
+        for bucket in &stored.buckets {
+            // Rules delete the oldest value first. If that one was not due, none was.
+            let is_early = |before: &StoredBucket| {
+                bucket.deleted_values > before.deleted_values
+                    && is_short(age_s(stored, before), bucket.keep_s.min(before.keep_s))
+            };
+            let watched = Watched::next(buckets.remove(&bucket.name), bucket.clone(), now, is_early);
+            self.buckets.insert(bucket.name.clone(), watched);
+        }
+    }
+
+    pub fn last_up(&self, now: Instant) -> BTreeMap<NodeId, Duration> {
+        self.last_up.iter().map(|(id, at)| (*id, now - *at)).collect()
+    }
+
+    pub fn leaderless(&self, now: Instant) -> Duration {
+        self.leaderless_since.map_or(Duration::ZERO, |since| now - since)
+    }
+
+    pub fn serving(&self, now: Instant) -> Duration {
+        self.serving_since.map_or(Duration::ZERO, |since| now - since)
+    }
+
+    /// `stored`: what was noted last.
+    pub fn data(&self, stored: &Stored, now: Instant) -> Data {
+        let cameras = stored.cameras.iter().map(|stored| {
+            let watched = &self.cameras[&stored.camera.name];
+            CameraFacts {
+                name: stored.camera.name.clone(),
+                silent_after_s: stored.camera.silent_after_s,
+                added: stored.camera.added,
+                last_write: stored.last_writes.iter().max().copied(),
+                per_hour: stored.per_hour.clone(),
+                quiet: now - watched.since,
+                saw_arrival: watched.saw_event,
+            }
+        });
+        let buckets = self.buckets.values().map(|watched| BucketFacts {
+            name: watched.last.name.clone(),
+            keep_s: watched.last.keep_s,
+            oldest_s: age_s(stored, &watched.last),
+            quiet: now - watched.since,
+            saw_early_deletion: watched.saw_event,
+        });
+        Data {
+            cameras: cameras.collect(),
+            buckets: buckets.collect(),
+            evictable_bytes: stored.evictable_bytes,
+            last_backup_ms: stored.last_backup_ms,
+        }
+    }
+}
+
+/// The age that the bucket's oldest value has, or would have, at the time of `stored`.
+fn age_s(stored: &Stored, bucket: &StoredBucket) -> u64 {
+    stored.expiry_time.saturating_add_signed(bucket.oldest_at.saturating_neg())
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::state::Camera;
+
+    use super::*;
+    use crate::stored::StoredCamera;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn arrival_counts_whatever_its_clock_says() {
+        let (mut history, start) = (History::default(), Instant::now());
+        let mut quiet = |at_s: u32, writes: &[u64]| {
+            let (name, key_id, added) = ("front".into(), String::new(), WallTime::default());
+            let camera = Camera { name, key_id, silent_after_s: None, added, request: None };
+            let last_writes = writes.iter().map(|ms| WallTime { ms: *ms, is_certain: false }).collect();
+            let cameras = vec![StoredCamera { camera, last_writes, per_hour: Vec::new() }];
+            let (stored, now) = (Stored { cameras, ..Stored::default() }, start + SECOND * at_s);
+            history.note_stored(&stored, now);
+            let camera = history.data(&stored, now).cameras.remove(0);
+            (camera.quiet.as_secs(), camera.saw_arrival)
+        };
+        assert_eq!(quiet(0, &[900]), (0, false));
+        assert_eq!(quiet(10, &[900]), (10, false));
+        assert_eq!(quiet(20, &[5]), (0, true));
+        assert_eq!(quiet(30, &[]), (10, true), "its files were deleted");
+    }
+
+    #[test]
+    fn only_a_deletion_before_its_time_is_early() {
+        let (mut history, now) = (History::default(), Instant::now());
+        let mut is_early = |expiry_time, deleted_values, oldest_at| {
+            let name = "cams".into();
+            let bucket = StoredBucket { name, keep_s: 1_000, deleted_values, oldest_revision: 1, oldest_at };
+            let stored = Stored { buckets: vec![bucket], expiry_time, ..Stored::default() };
+            history.note_stored(&stored, now);
+            history.data(&stored, now).buckets[0].saw_early_deletion
+        };
+        assert!(!is_early(990, 3, 0));
+        assert!(!is_early(1_000, 4, 950), "it was due, however young the next one is");
+        assert!(!is_early(1_010, 4, 960), "a user deleted it");
+        assert!(is_early(1_020, 5, 970));
+    }
+
+    #[test]
+    fn outage_restarts_the_serving_time_and_an_election_does_not() {
+        let (mut history, start) = (History::default(), Instant::now());
+        let mut serving = |at_s: u32, has_leader| {
+            history.note_leader(has_leader, start + SECOND * at_s);
+            history.serving(start + SECOND * at_s).as_secs()
+        };
+        let notes =
+            [(0, true), (100, false), (105, true), (200, false), (220, false), (230, true), (240, true)];
+        assert_eq!(notes.map(|(at_s, has_leader)| serving(at_s, has_leader)), [0, 100, 105, 200, 0, 0, 10]);
+    }
+}

@@ -1,0 +1,190 @@
+//! The conditions of each board: whether it is up, its disk, and its power supply.
+
+use std::time::Duration;
+
+use node::status::SILENT_MS;
+use proto::v1::{Member, Role, StatusResponse};
+use raft::NodeId;
+
+use super::verdicts::{Subject, Verdict, Verdicts};
+use crate::{
+    condition::Condition,
+    facts::{Facts, is_plausible},
+};
+
+const SILENT: Duration = Duration::from_millis(SILENT_MS);
+/// A connection to a board without power seems to be up for several more seconds.
+const CONTACT_SLACK_MS: u64 = 15_000;
+/// A disk is nearly full below this multiple of its low mark.
+const NEARLY_FULL_FACTOR: u64 = 2;
+/// An alert about free space ends 1/n above the threshold at which it began.
+const SPACE_HYSTERESIS_DIVISOR: u64 = 16;
+/// A disk is slow above this 99th percentile, and remains so down to half of it.
+const SLOW_SYNC_US: u64 = 1_000_000;
+const HUNG_WRITE_MS: u64 = 5_000;
+/// One damaged value may be chance.
+const DAMAGED_VALUES_MAX: u64 = 1;
+
+pub struct Board {
+    pub id: NodeId,
+    pub name: String,
+    pub state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    Up,
+    Down {
+        since_ms: Option<u64>,
+    },
+    /// It did not respond, but has not been silent for long.
+    Unknown,
+}
+
+pub fn judge(verdicts: &mut Verdicts<'_>) -> Vec<Board> {
+    let facts = verdicts.facts;
+    let board = |id| Board { id, name: name(facts, id), state: state(facts, id) };
+    let boards: Vec<Board> = facts.membership.members().map(board).collect();
+    for Board { id, name, state } in &boards {
+        let (subject, status) = (Subject { name, node: Some(*id) }, facts.statuses.get(id));
+        let down = match *state {
+            State::Up => Verdict::Clear,
+            State::Down { since_ms } => Verdict::Holds { message: format!("{name} is down"), since_ms },
+            State::Unknown => Verdict::Unknown,
+        };
+        verdicts.add(Condition::BoardDown, subject, down);
+        verdicts.add(Condition::MemberSuspect, subject, suspect(facts, *id, name));
+        if status.is_none() {
+            verdicts.unchecked(format!("the disk and the power supply of {name}: it does not respond"));
+        }
+        for (condition, check) in CHECKS {
+            let is_open = verdicts.open(condition, subject).is_some();
+            let verdict = status.map(|status| check(&Checked { facts, name, status, is_open }));
+            verdicts.add(condition, subject, verdict.unwrap_or(Verdict::Unknown));
+        }
+    }
+    boards
+}
+
+/// What the responding boards report about a member.
+fn views(facts: &Facts, id: NodeId) -> impl Iterator<Item = (&StatusResponse, &Member)> {
+    facts.statuses.values().filter_map(move |status| {
+        Some((status, status.members.iter().find(|member| member.node_id == id.0)?))
+    })
+}
+
+fn name(facts: &Facts, id: NodeId) -> String {
+    let known = views(facts, id).map(|(_, member)| &member.name).find(|name| !name.is_empty());
+    known.cloned().unwrap_or_else(|| id.to_string())
+}
+
+fn state(facts: &Facts, id: NodeId) -> State {
+    if facts.statuses.contains_key(&id) {
+        return State::Up;
+    }
+    let contact = |member: &Member| member.last_contact_ms.map(Duration::from_millis);
+    let contacts = views(facts, id).filter_map(|(_, member)| contact(member));
+    let heard = contacts.chain(facts.last_up.get(&id).copied()).min();
+    let uptimes = facts.statuses.values().filter_map(|status| status.health.as_ref());
+    let silence =
+        heard.unwrap_or(Duration::from_secs(uptimes.map(|health| health.uptime_s).max().unwrap_or(0)));
+    // The leader exchanges heartbeats with every member, so it is the first to know.
+    let leader = views(facts, id).filter(|(status, _)| status.role() == Role::Leader);
+    let by_leader = leader.max_by_key(|(status, _)| status.term).and_then(|(_, member)| contact(member));
+    if by_leader.unwrap_or(silence) < SILENT {
+        return State::Unknown;
+    }
+    // Boards remember an outage across their restarts. If one has heard the member since, that was an earlier outage.
+    let silent_since_ms = facts.ago_ms(silence);
+    let floor_ms = heard.and(silent_since_ms).map_or(0, |ms| ms.saturating_sub(CONTACT_SLACK_MS));
+    let hint = Subject { name: "", node: Some(id) }.find(Condition::BoardDown, &facts.hints);
+    let others = views(facts, id).filter(|(status, _)| status.node_id != facts.me.0);
+    let remembered =
+        others.filter_map(|(_, member)| member.down_since_ms).chain(hint.and_then(|hint| hint.since_ms));
+    let since_ms = remembered.filter(|ms| is_plausible(*ms) && *ms >= floor_ms).chain(silent_since_ms).min();
+    State::Down { since_ms }
+}
+
+fn suspect(facts: &Facts, id: NodeId, name: &str) -> Verdict {
+    match &facts.suspects {
+        Some(suspects) if suspects.contains(&id) => {
+            Verdict::holds(format!("the disk of {name} has lost data, so the board no longer counts"))
+        }
+        // A suspect node exits, so a later leader cannot find out.
+        Some(_) if facts.statuses.contains_key(&id) => Verdict::Clear,
+        _ => Verdict::Unknown,
+    }
+}
+
+/// A board that has responded, and whether it has the alert in question already.
+struct Checked<'a> {
+    facts: &'a Facts,
+    name: &'a str,
+    status: &'a StatusResponse,
+    is_open: bool,
+}
+
+type Check = fn(&Checked<'_>) -> Verdict;
+
+const CHECKS: [(Condition, Check); 5] = [
+    (Condition::DiskFull, disk_full),
+    (Condition::DiskNearlyFull, disk_nearly_full),
+    (Condition::DiskSlow, disk_slow),
+    (Condition::DiskDamaged, disk_damaged),
+    (Condition::UnderVoltage, under_voltage),
+];
+
+impl Checked<'_> {
+    fn has_less_than(&self, bytes: u64) -> bool {
+        let margin = if self.is_open { bytes / SPACE_HYSTERESIS_DIVISOR } else { 0 };
+        self.status.free_bytes < bytes.saturating_add(margin)
+    }
+}
+
+fn disk_full(board: &Checked<'_>) -> Verdict {
+    Verdict::when(board.status.room_low || board.has_less_than(board.status.low_mark_bytes), || {
+        format!("the disk of {} is full, and accepts no new data", board.name)
+    })
+}
+
+fn disk_nearly_full(board: &Checked<'_>) -> Verdict {
+    let Checked { facts, name, status, is_open } = *board;
+    let Some(data) = &facts.data else { return Verdict::Unknown };
+    // Buckets with `delete-oldest` keep a disk nearly full on purpose.
+    let is_managed = data.evictable_bytes >= status.low_mark_bytes;
+    let is_low = board.has_less_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR));
+    // A full disk has its own alert, but must not look like the end of this one.
+    Verdict::when(is_low && !is_managed && (is_open || !status.room_low), || {
+        format!("the disk of {name} is nearly full: {} MiB are free", status.free_bytes >> 20)
+    })
+}
+
+fn disk_slow(board: &Checked<'_>) -> Verdict {
+    let Checked { name, status, is_open, .. } = *board;
+    if status.disk_waits_ms >= HUNG_WRITE_MS {
+        return Verdict::holds(format!("the disk of {name} hangs"));
+    }
+    let limit_us = if is_open { SLOW_SYNC_US / 2 } else { SLOW_SYNC_US };
+    let p99_us = status.health.as_ref().and_then(|health| health.sync_p99_us);
+    Verdict::when(p99_us.is_some_and(|p99_us| p99_us > limit_us), || {
+        format!("the disk of {name} is slow: some writes take more than {} ms", limit_us / 1_000)
+    })
+}
+
+fn disk_damaged(board: &Checked<'_>) -> Verdict {
+    let Checked { name, status, .. } = *board;
+    if status.database_damaged {
+        return Verdict::holds(format!("the disk of {name} has damaged its database"));
+    }
+    let found = status
+        .health
+        .as_ref()
+        .map_or(0, |health| health.blobs_damaged.saturating_add(health.values_repaired));
+    let damaged = found.saturating_add(status.values_damaged);
+    Verdict::when(damaged > DAMAGED_VALUES_MAX, || format!("the disk of {name} has damaged {damaged} values"))
+}
+
+fn under_voltage(board: &Checked<'_>) -> Verdict {
+    let is_low = board.status.health.as_ref().is_some_and(|health| health.under_voltage == Some(true));
+    Verdict::when(is_low, || format!("{} has had under-voltage within the last hour", board.name))
+}

@@ -1,0 +1,72 @@
+//! The conditions of the cluster: its quorum, and whether its data is complete and the same everywhere.
+
+use std::collections::BTreeSet;
+
+use super::{
+    boards::{Board, State},
+    verdicts::{Subject, Verdict, Verdicts},
+};
+use crate::{condition::Condition, facts::Facts, history::ELECTION_MAX};
+
+pub fn judge(verdicts: &mut Verdicts<'_>, boards: &[Board]) {
+    let facts = verdicts.facts;
+    let cluster = Subject::named(&facts.own().cluster_name);
+    let hint_ms = cluster.find(Condition::NoQuorum, &facts.hints).and_then(|hint| hint.since_ms);
+    verdicts.add(Condition::NoQuorum, cluster, no_quorum(facts, boards, hint_ms));
+    verdicts.add(Condition::DataLost, cluster, data_lost(facts));
+    verdicts.add(Condition::StatesDiffer, cluster, states_differ(facts));
+}
+
+fn no_quorum(facts: &Facts, boards: &[Board], hint_ms: Option<u64>) -> Verdict {
+    let own = &facts.own().name;
+    let mut down: Vec<(Option<u64>, &Board)> = Vec::new();
+    for board in boards.iter().filter(|board| facts.membership.is_voter(board.id)) {
+        if let State::Down { since_ms } = board.state {
+            down.push((since_ms, board));
+        }
+    }
+    down.sort_by_key(|(since_ms, _)| *since_ms);
+    let is_lost_with = |last: &usize| {
+        !facts.membership.has_quorum(|id| down[..=*last].iter().all(|(_, board)| board.id != id))
+    };
+    if let Some(last) = (0..down.len()).find(is_lost_with) {
+        let mut names: Vec<&str> = down.iter().map(|(_, board)| board.name.as_str()).collect();
+        names.sort_unstable();
+        let message = format!(
+            "no quorum: {own} cannot reach {}, so it cannot store or read anything",
+            names.join(", ")
+        );
+        return Verdict::Holds { message, since_ms: down[last].0 };
+    }
+    if facts.statuses.values().any(|status| status.leader_id != 0) {
+        return Verdict::Clear;
+    }
+    if facts.leaderless < ELECTION_MAX {
+        return Verdict::Unknown;
+    }
+    let message = format!("no quorum: {own} reaches enough boards, but they elect no leader");
+    Verdict::Holds { message, since_ms: hint_ms.or(facts.ago_ms(facts.leaderless)) }
+}
+
+fn data_lost(facts: &Facts) -> Verdict {
+    let statuses = || facts.statuses.values();
+    let lost: BTreeSet<_> =
+        statuses().flat_map(|status| &status.blobs_lost).map(|lost| &lost.hash[..]).collect();
+    // After a restart, a node searches for a while before it knows that a value is lost.
+    let is_searching = statuses().any(|status| status.blobs_missing > 0 || status.values_damaged > 0);
+    match lost.len() {
+        0 if is_searching || facts.serving < ELECTION_MAX => Verdict::Unknown,
+        0 => Verdict::Clear,
+        1 => Verdict::holds("1 value has no intact copy on any board".into()),
+        count => Verdict::holds(format!("{count} values have no intact copy on any board")),
+    }
+}
+
+fn states_differ(facts: &Facts) -> Verdict {
+    if facts.statuses.values().any(|status| !status.alarm.is_empty()) {
+        return Verdict::holds("the boards' data differ, and no majority agrees on what is right".into());
+    }
+    // Only the board that has noticed it reports it.
+    let is_complete = facts.membership.members().all(|id| facts.statuses.contains_key(&id));
+    if is_complete { Verdict::Clear } else { Verdict::Unknown }
+}

@@ -1,0 +1,119 @@
+//! The conditions of what is stored: cameras, retention and backups.
+
+use std::time::Duration;
+
+use super::verdicts::{Subject, Verdict, Verdicts};
+use crate::{
+    condition::Condition,
+    facts::{BucketFacts, CameraFacts, Facts, is_plausible, is_short},
+    report::Alert,
+};
+
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 24 * HOUR_S;
+/// Nightly backups have failed more than twice.
+const BACKUP_OLD_S: u64 = 3 * DAY_S;
+/// Without `--silent-after`, a steady camera is silent after this many intervals, but not before the minimum.
+const SILENT_INTERVALS: u64 = 10;
+const SILENT_MIN_S: u64 = 15 * 60;
+/// After an outage or a restart, a camera gets its full time again, up to this much.
+const GRACE_MAX_S: u64 = 12 * HOUR_S;
+/// A bucket that deletes nothing early for this long keeps its promise again.
+const RETENTION_QUIET_S: u64 = DAY_S;
+
+pub fn judge(verdicts: &mut Verdicts<'_>) {
+    let facts = verdicts.facts;
+    let data = match &facts.data {
+        Some(data) if facts.own().leader_id != 0 => data,
+        stale => {
+            let why =
+                if stale.is_some() { "there is no leader" } else { "this board's database does not respond" };
+            verdicts.unchecked(format!("cameras, retention and backups: {why}"));
+            for condition in [Condition::CameraSilent, Condition::RetentionShort, Condition::BackupOld] {
+                verdicts.add_unknown(condition);
+            }
+            return;
+        }
+    };
+    for camera in &data.cameras {
+        let (condition, subject) = (Condition::CameraSilent, Subject::named(&camera.name));
+        verdicts.add(condition, subject, camera_silent(facts, camera, verdicts.open(condition, subject)));
+    }
+    for bucket in &data.buckets {
+        let (condition, subject) = (Condition::RetentionShort, Subject::named(&bucket.name));
+        verdicts.add(
+            condition,
+            subject,
+            retention_short(bucket, verdicts.open(condition, subject).is_some()),
+        );
+    }
+    let (condition, subject) = (Condition::BackupOld, Subject::named(&facts.own().cluster_name));
+    verdicts.add(
+        condition,
+        subject,
+        backup_old(facts, data.last_backup_ms, verdicts.open(condition, subject)),
+    );
+}
+
+fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> Verdict {
+    let last = camera.last_write.map_or(camera.added, |write| write.max(camera.added));
+    // Wall clocks are needed only for the time before this node began to watch.
+    let now = facts.now().filter(|now| now.is_certain && last.is_certain && !camera.saw_arrival);
+    let by_clock = Duration::from_millis(now.map_or(0, |now| now.ms.saturating_sub(last.ms)));
+    let silence = camera.quiet.max(by_clock);
+    let limit_s = camera.silent_after_s.or_else(|| default_limit_s(&camera.per_hour));
+    if let Some(limit_s) = limit_s
+        && silence.as_secs() >= limit_s
+        && facts.serving.as_secs() >= limit_s.min(GRACE_MAX_S)
+    {
+        let message = format!("the camera {} has sent nothing for more than {}", camera.name, span(limit_s));
+        let since_ms =
+            facts.ago_ms(silence).map(|ms| ms.max(last.ms.min(facts.now().map_or(0, |now| now.ms))));
+        return Verdict::Holds { message, since_ms };
+    }
+    // Only a new file ends the alert. A restart does not, nor does retention that deletes the camera's last files.
+    let is_sending = camera.saw_arrival && silence.as_secs() < limit_s.unwrap_or(SILENT_MIN_S);
+    match open {
+        Some(open) if !is_sending && open.since_ms.is_none_or(|since_ms| last.ms <= since_ms) => {
+            Verdict::Unknown
+        }
+        _ => Verdict::Clear,
+    }
+}
+
+/// Only a camera that sends at a steady rate around the clock has a limit. Any other may be waiting for motion or for
+/// daylight.
+fn default_limit_s(per_hour: &[u64]) -> Option<u64> {
+    let mut counts: [u64; 24] = per_hour.try_into().ok()?;
+    counts.sort_unstable();
+    let (low, median, high) = (counts[3], counts[12], counts[20]);
+    (high - low <= median / 4).then(|| (SILENT_INTERVALS * HOUR_S / median.max(1)).max(SILENT_MIN_S))
+}
+
+fn retention_short(bucket: &BucketFacts, is_open: bool) -> Verdict {
+    let is_recent = (bucket.saw_early_deletion || is_open) && bucket.quiet.as_secs() < RETENTION_QUIET_S;
+    Verdict::when(is_recent && is_short(bucket.oldest_s, bucket.keep_s), || {
+        let (name, keep) = (&bucket.name, span(bucket.keep_s));
+        format!("the bucket {name} should keep files for {keep}, but deletes them sooner for lack of space")
+    })
+}
+
+/// A cluster that never had a backup may have copies elsewhere.
+fn backup_old(facts: &Facts, last_ms: Option<u64>, open: Option<&Alert>) -> Verdict {
+    let Some(last_ms) = last_ms.filter(|ms| is_plausible(*ms)) else { return Verdict::Clear };
+    let due_ms = last_ms.saturating_add(BACKUP_OLD_S * 1_000);
+    // Only a new backup ends the alert, not a clock that goes back.
+    let is_same_backup = open.is_some_and(|open| open.since_ms == Some(due_ms));
+    if !is_same_backup && facts.now().is_none_or(|now| now.ms <= due_ms) {
+        return Verdict::Clear;
+    }
+    let message = format!("the last backup is more than {} old", span(BACKUP_OLD_S));
+    Verdict::Holds { message, since_ms: Some(due_ms) }
+}
+
+/// A duration in the largest unit of which it has at least two, rounded down.
+fn span(seconds: u64) -> String {
+    let units = [(DAY_S, "days"), (HOUR_S, "hours"), (60, "minutes")];
+    let (unit_s, unit) = units.into_iter().find(|(unit_s, _)| seconds >= 2 * unit_s).unwrap_or((1, "s"));
+    format!("{} {unit}", seconds / unit_s)
+}

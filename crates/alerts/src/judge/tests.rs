@@ -1,0 +1,337 @@
+//! The verdicts on a cluster of three, as pi1 sees it.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use proto::v1::{BoardHealth, LostBlob, Member, Role, StatusResponse};
+use raft::{Membership, NodeId};
+use replica::WallTime;
+
+use super::judge;
+use crate::{
+    condition::Condition::{self, *},
+    facts::{BucketFacts, CameraFacts, Data, Facts},
+    report::Alert,
+};
+
+const NOW_MS: u64 = 1_800_000_000_000;
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 24 * HOUR_S;
+const GIB: u64 = 1 << 30;
+const NONE: [&str; 0] = [];
+
+/// pi1 leads, and all is well.
+fn healthy() -> Facts {
+    let member =
+        |id| Member { node_id: id, name: format!("pi{id}"), last_contact_ms: Some(50), ..Member::default() };
+    let status = |id| StatusResponse {
+        node_id: id,
+        name: format!("pi{id}"),
+        cluster_name: "home".into(),
+        role: if id == 1 { Role::Leader } else { Role::Follower }.into(),
+        leader_id: 1,
+        members: (1..=3).map(member).collect(),
+        free_bytes: 20 * GIB,
+        low_mark_bytes: GIB,
+        clock_ms: NOW_MS,
+        clock_synchronized: true,
+        health: Some(BoardHealth { uptime_s: 600, ..BoardHealth::default() }),
+        ..StatusResponse::default()
+    };
+    Facts {
+        me: NodeId(1),
+        membership: Membership::of_voters((1..=3).map(NodeId)),
+        statuses: (1..=3).map(|id| (NodeId(id), status(id))).collect(),
+        last_up: Default::default(),
+        suspects: Some(BTreeSet::new()),
+        leaderless: Duration::ZERO,
+        serving: Duration::from_secs(30 * DAY_S),
+        data: Some(Data::default()),
+        recorded: Vec::new(),
+        previous: Vec::new(),
+        hints: Vec::new(),
+    }
+}
+
+impl Facts {
+    fn of(&mut self, id: u64) -> &mut StatusResponse {
+        self.statuses.get_mut(&NodeId(id)).unwrap()
+    }
+
+    fn stored(&mut self) -> &mut Data {
+        self.data.as_mut().unwrap()
+    }
+
+    /// `heard_ms`: how long ago the others last heard the board.
+    fn unplug(&mut self, id: u64, heard_ms: Option<u64>) {
+        self.statuses.remove(&NodeId(id));
+        for status in self.statuses.values_mut() {
+            status.members[id as usize - 1].last_contact_ms = heard_ms;
+        }
+    }
+
+    fn lose_leader(&mut self) {
+        for status in self.statuses.values_mut() {
+            (status.leader_id, status.role) = (0, Role::Candidate.into());
+        }
+    }
+
+    fn alerts(&self) -> Vec<String> {
+        judge(self).alerts.iter().map(|alert| format!("{} {}", alert.name(), alert.subject)).collect()
+    }
+
+    fn since_ms(&self, condition: Condition) -> Option<u64> {
+        judge(self).alerts.iter().find(|alert| alert.condition == condition).unwrap().since_ms
+    }
+}
+
+fn health(status: &mut StatusResponse) -> &mut BoardHealth {
+    status.health.as_mut().unwrap()
+}
+
+fn ago(seconds: u64) -> WallTime {
+    WallTime { ms: NOW_MS - seconds * 1_000, is_certain: true }
+}
+
+fn with_camera(silent_after_s: Option<u64>, silent_s: u64) -> Facts {
+    let mut facts = healthy();
+    let (name, added, last_write) = ("front".into(), ago(100 * DAY_S), Some(ago(silent_s)));
+    facts.stored().cameras.push(CameraFacts {
+        name,
+        silent_after_s,
+        added,
+        last_write,
+        ..CameraFacts::default()
+    });
+    facts
+}
+
+#[test]
+fn healthy_cluster_has_no_alerts() {
+    let mut facts = healthy();
+    // An older version.
+    (facts.of(3).health, facts.of(3).clock_ms) = (None, 0);
+    let report = judge(&facts);
+    assert!(report.alerts.is_empty() && report.unchecked.is_empty() && report.has_quorum, "{report:?}");
+}
+
+#[test]
+fn status_thresholds() {
+    type Change = fn(&mut StatusResponse);
+    let cases: [(Change, &[&str]); 12] = [
+        (|status| status.free_bytes = 2 * GIB, &[]),
+        (|status| status.free_bytes = 2 * GIB - 1, &["disk-nearly-full pi2"]),
+        (|status| (status.free_bytes, status.room_low) = (GIB - 1, true), &["disk-full pi2"]),
+        (|status| health(status).sync_p99_us = Some(1_000_000), &[]),
+        (|status| health(status).sync_p99_us = Some(2_500_000), &["disk-slow pi2"]),
+        (|status| status.disk_waits_ms = 5_000, &["disk-slow pi2"]),
+        (|status| health(status).blobs_damaged = 1, &[]),
+        (|status| (health(status).blobs_damaged, status.values_damaged) = (1, 1), &["disk-damaged pi2"]),
+        (|status| status.database_damaged = true, &["disk-damaged pi2"]),
+        (|status| health(status).under_voltage = Some(true), &["under-voltage pi2"]),
+        (|status| status.blobs_lost = vec![LostBlob::default()], &["data-lost home"]),
+        (|status| status.alarm = "they differ".into(), &["states-differ home"]),
+    ];
+    for (index, (change, expected)) in cases.into_iter().enumerate() {
+        let mut facts = healthy();
+        change(facts.of(2));
+        assert_eq!(facts.alerts(), expected, "case {index}");
+    }
+}
+
+#[test]
+fn free_space_has_hysteresis() {
+    let mut facts = healthy();
+    facts.recorded.push(Alert::sample(DiskNearlyFull, "pi2", Some(2), 1));
+    facts.of(2).free_bytes = 2 * GIB + 1;
+    assert_eq!(facts.alerts(), ["disk-nearly-full pi2"]);
+    facts.of(2).free_bytes = 3 * GIB;
+    assert_eq!(facts.alerts(), NONE);
+    (facts.of(2).free_bytes, facts.of(2).room_low) = (1, true);
+    assert_eq!(facts.alerts(), ["disk-full pi2", "disk-nearly-full pi2"]);
+}
+
+#[test]
+fn disk_that_delete_oldest_fills_is_not_nearly_full() {
+    let mut facts = healthy();
+    (facts.of(2).free_bytes, facts.stored().evictable_bytes) = (GIB + GIB / 2, 20 * GIB);
+    assert_eq!(facts.alerts(), NONE);
+}
+
+#[test]
+fn board_is_down_since_it_was_last_heard() {
+    let mut facts = healthy();
+    facts.unplug(3, Some(4_000));
+    assert_eq!(facts.alerts(), NONE, "a poll that timed out");
+    facts.unplug(3, Some(6_000));
+    // Followers do not hear each other.
+    facts.of(2).members[2].last_contact_ms = Some(900_000);
+    assert_eq!(facts.alerts(), ["board-down pi3"]);
+    assert_eq!(facts.since_ms(BoardDown), Some(NOW_MS - 6_000));
+    facts.recorded.push(Alert::sample(BoardDown, "pi3", Some(3), NOW_MS - 5_000));
+    assert_eq!(facts.since_ms(BoardDown), Some(NOW_MS - 5_000));
+}
+
+#[test]
+fn unrecorded_outage_survives_a_restart() {
+    let mut facts = healthy();
+    facts.unplug(3, None);
+    assert_eq!(facts.since_ms(BoardDown), Some(ago(600).ms));
+    facts.hints.push(Alert::sample(BoardDown, "pi3", Some(3), ago(HOUR_S).ms));
+    assert_eq!(facts.since_ms(BoardDown), Some(ago(HOUR_S).ms));
+    facts.of(2).members[2].down_since_ms = Some(ago(DAY_S).ms);
+    assert_eq!(facts.since_ms(BoardDown), Some(ago(DAY_S).ms));
+    facts.unplug(3, Some(60_000));
+    assert_eq!(facts.since_ms(BoardDown), Some(ago(60).ms), "it was up in between");
+}
+
+#[test]
+fn start_time_comes_from_the_best_clock() {
+    let mut facts = healthy();
+    facts.unplug(3, Some(6_000));
+    (facts.of(1).clock_ms, facts.of(1).clock_synchronized) = (ago(DAY_S).ms, false);
+    assert_eq!(facts.since_ms(BoardDown), Some(ago(6).ms));
+    (facts.of(1).clock_ms, facts.of(2).clock_ms) = (90_000, 90_000);
+    assert_eq!(facts.since_ms(BoardDown), None);
+}
+
+#[test]
+fn missing_facts_resolve_nothing() {
+    let mut facts = healthy();
+    let of_board = [MemberSuspect, DiskFull, BoardDown, DiskDamaged, DiskNearlyFull, DiskSlow, UnderVoltage];
+    facts.recorded.push(Alert::sample(StatesDiffer, "home", None, 1));
+    facts.recorded.extend(of_board.map(|condition| Alert::sample(condition, "pi3", Some(3), 1)));
+    facts.recorded.push(Alert::sample(CameraSilent, "front", None, 1));
+    assert_eq!(facts.alerts(), NONE);
+    facts.unplug(3, Some(100));
+    facts.data = None;
+    let report = judge(&facts);
+    assert_eq!(report.alerts, facts.recorded);
+    assert!(report.is_unknown(DiskFull, "pi3") && !report.is_unknown(DiskFull, "pi2"));
+    assert_eq!(report.unchecked.len(), 2);
+}
+
+#[test]
+fn suspect_stays_until_it_is_replaced() {
+    let mut facts = healthy();
+    facts.suspects = Some([NodeId(3)].into());
+    facts.recorded = judge(&facts).alerts;
+    facts.suspects = None;
+    assert_eq!(facts.alerts(), ["member-suspect pi3"]);
+    facts.membership = Membership::of_voters([1, 2].map(NodeId));
+    assert_eq!(facts.alerts(), NONE);
+}
+
+#[test]
+fn lost_quorum_names_the_boards_and_dates_from_the_second() {
+    let mut facts = healthy();
+    facts.unplug(2, Some(60_000));
+    assert!(judge(&facts).has_quorum);
+    facts.unplug(3, Some(9_000));
+    facts.lose_leader();
+    assert_eq!(facts.alerts(), ["no-quorum home", "board-down pi2", "board-down pi3"]);
+    let report = judge(&facts);
+    assert!(!report.has_quorum && report.alerts[0].message.contains("pi1 cannot reach pi2, pi3"));
+    assert_eq!(facts.since_ms(NoQuorum), Some(ago(9).ms));
+}
+
+#[test]
+fn only_a_long_election_is_a_lost_quorum() {
+    let mut facts = healthy();
+    facts.lose_leader();
+    assert_eq!(facts.alerts(), NONE);
+    facts.leaderless = Duration::from_secs(20);
+    assert_eq!(facts.alerts(), ["no-quorum home"]);
+}
+
+#[test]
+fn boards_of_one_name_have_distinct_alerts() {
+    let mut facts = healthy();
+    for status in facts.statuses.values_mut() {
+        status.members.iter_mut().for_each(|member| member.name = "pi".into());
+        status.database_damaged = status.node_id != 1;
+    }
+    assert_eq!(facts.alerts(), ["disk-damaged pi".into(), format!("disk-damaged pi ({})", NodeId(3))]);
+    facts.recorded = judge(&facts).alerts;
+    facts.of(2).database_damaged = false;
+    assert_eq!(judge(&facts).alerts, facts.recorded[1..]);
+}
+
+#[test]
+fn camera_is_silent_after_its_limit() {
+    assert_eq!(with_camera(Some(600), 599).alerts(), NONE);
+    let mut facts = with_camera(Some(600), 700);
+    assert_eq!(facts.alerts(), ["camera-silent front"]);
+    assert_eq!(facts.since_ms(CameraSilent), Some(ago(700).ms));
+    facts.stored().cameras[0].last_write = None;
+    assert_eq!(facts.since_ms(CameraSilent), Some(ago(100 * DAY_S).ms), "it never sent anything");
+    facts.serving = Duration::from_secs(599);
+    assert_eq!(facts.alerts(), NONE, "the cluster was off");
+}
+
+#[test]
+fn only_steady_cameras_have_a_default_limit() {
+    let is_silent = |per_hour: Vec<u64>, silent_s| {
+        let mut facts = with_camera(None, silent_s);
+        facts.stored().cameras[0].per_hour = per_hour;
+        !facts.alerts().is_empty()
+    };
+    assert!(!is_silent(vec![60; 24], 899) && is_silent(vec![60; 24], 900));
+    assert!(!is_silent(vec![1; 24], 9 * HOUR_S) && is_silent(vec![1; 24], 10 * HOUR_S));
+    assert!(!is_silent(vec![60; 14], 20 * DAY_S), "by daylight");
+    assert!(!is_silent((1..=24).collect(), 20 * DAY_S), "motion in every hour");
+    assert!(!is_silent(Vec::new(), 20 * DAY_S));
+}
+
+#[test]
+fn wrong_clock_does_not_silence_a_camera() {
+    let mut facts = with_camera(Some(600), 50 * DAY_S);
+    facts.stored().cameras[0].saw_arrival = true;
+    assert_eq!(facts.alerts(), NONE);
+    let mut facts = with_camera(Some(600), 0);
+    facts.stored().cameras[0].last_write = Some(WallTime { ms: NOW_MS * 2, is_certain: false });
+    facts.stored().cameras[0].quiet = Duration::from_secs(600);
+    assert_eq!(facts.alerts(), ["camera-silent front"]);
+}
+
+#[test]
+fn only_a_new_file_ends_the_silence() {
+    let mut facts = with_camera(Some(600), 700);
+    facts.recorded = judge(&facts).alerts;
+    facts.serving = Duration::ZERO;
+    assert_eq!(facts.alerts(), ["camera-silent front"]);
+    facts.stored().cameras[0].last_write = Some(ago(1));
+    assert_eq!(facts.alerts(), NONE);
+}
+
+#[test]
+fn retention_is_short_while_files_go_early() {
+    let alerts = |oldest_s, saw_early_deletion, quiet_s| {
+        let (mut facts, name, quiet) = (healthy(), "cams".into(), Duration::from_secs(quiet_s));
+        facts.stored().buckets.push(BucketFacts {
+            name,
+            keep_s: 30 * DAY_S,
+            oldest_s,
+            quiet,
+            saw_early_deletion,
+        });
+        facts.alerts()
+    };
+    assert_eq!(alerts(9 * DAY_S, true, 60), ["retention-short cams"]);
+    assert_eq!(alerts(9 * DAY_S, false, 60), NONE, "the bucket is young");
+    assert_eq!(alerts(9 * DAY_S, true, DAY_S), NONE);
+    assert_eq!(alerts(29 * DAY_S, true, 60), NONE);
+}
+
+#[test]
+fn backup_is_old_until_there_is_a_new_one() {
+    let mut facts = healthy();
+    facts.stored().last_backup_ms = Some(ago(3 * DAY_S).ms);
+    assert_eq!(facts.alerts(), NONE);
+    facts.stored().last_backup_ms = Some(ago(4 * DAY_S).ms);
+    assert_eq!(facts.since_ms(BackupOld), Some(ago(DAY_S).ms));
+    facts.recorded = judge(&facts).alerts;
+    facts.of(1).clock_ms = ago(2 * DAY_S).ms;
+    assert_eq!(facts.alerts(), ["backup-old home"]);
+    facts.stored().last_backup_ms = Some(NOW_MS);
+    assert_eq!(facts.alerts(), NONE);
+}

@@ -1,0 +1,233 @@
+//! Gathers the facts, has them judged, and records the result.
+//!
+//! - A report takes a limited time, whatever hangs: the other boards, or this one's disk.
+//! - A follower that sees nothing wrong polls nobody unless it is asked, and an unchanged state is not read again.
+//! - Nothing is written to a disk unless an alert begins or ends.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use node::{
+    Member, Node, clock,
+    peers::StatusPoller,
+    requests::write,
+    status::{self, SILENT_MS},
+};
+use raft::{Index, NodeId, RoleName};
+use replica::{Command, Operation, state::INCIDENTS_LEVEL};
+use tokio::{
+    sync::Mutex,
+    task::{JoinHandle, spawn_blocking},
+    time::{sleep, timeout},
+};
+
+use crate::{
+    condition::Condition,
+    facts::Facts,
+    hints,
+    history::History,
+    judge::judge,
+    recorder::Recorder,
+    report::{Alert, Report},
+    stored::Stored,
+};
+
+const PERIOD: Duration = Duration::from_secs(5);
+/// Callers share a report for this long.
+const REPORT_MAX_AGE: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The alerts of one node.
+pub struct Monitor {
+    node: Arc<Node>,
+    inner: Mutex<Inner>,
+}
+
+#[derive(Default)]
+struct Inner {
+    poller: StatusPoller,
+    history: History,
+    /// The last successful read of the state.
+    stored: Stored,
+    /// The applied index at that read; `None` if a later read has failed or hangs.
+    stored_at: Option<Index>,
+    /// A read that hangs is awaited again, so that it blocks only one thread.
+    reading: Option<(Index, JoinHandle<Result<Stored, replica::Error>>)>,
+    report: Arc<Report>,
+    reported: Option<Instant>,
+    /// The best clock at that time.
+    reported_ms: u64,
+    /// The alerts of the report that are not in the state.
+    unrecorded: Vec<Alert>,
+    /// What the file had at the start, until it is confirmed or refuted.
+    hints: Vec<Alert>,
+}
+
+impl Monitor {
+    pub fn new(node: Arc<Node>) -> Arc<Monitor> {
+        Arc::new(Monitor { node, inner: Mutex::default() })
+    }
+
+    /// The alerts now, for a caller who may see everything. This needs no quorum.
+    pub async fn current(&self) -> Arc<Report> {
+        let member = match self.node.member() {
+            None => return Arc::new(Report::unable("this node belongs to no cluster")),
+            Some(_) if self.node.is_removed() => {
+                self.node.alerts().publish(Default::default());
+                return Arc::new(Report::unable("this node was removed from its cluster"));
+            }
+            Some(member) => member,
+        };
+        let mut inner = self.inner.lock().await;
+        if inner.reported.is_none_or(|reported| reported.elapsed() >= REPORT_MAX_AGE) {
+            inner.refresh(&self.node, member).await;
+        }
+        inner.report.clone()
+    }
+
+    /// Keeps the status, the metrics and the recorded incidents up to date, until the node stops.
+    pub async fn run(self: Arc<Self>) {
+        tokio::select! {
+            () = self.watch() => {}
+            () = self.node.stopped() => {}
+        }
+    }
+
+    async fn watch(&self) {
+        let data_dir = self.node.config().data_dir.clone();
+        let mut saved = spawn_blocking(move || hints::load(&data_dir)).await.unwrap_or_default();
+        self.inner.lock().await.hints = saved.clone();
+        let _ = self.node.formed().wait_for(|formed| *formed).await;
+        let Some(member) = self.node.member() else { return };
+        let mut recorder = Recorder::default();
+        loop {
+            if self.needs_report(member).await {
+                self.current().await;
+                self.record(member, &mut recorder).await;
+                self.save_hints(&mut saved).await;
+            }
+            sleep(PERIOD).await;
+        }
+    }
+
+    /// Follows the state and the members, without any request to another board.
+    async fn needs_report(&self, member: &Member) -> bool {
+        let mut inner = self.inner.lock().await;
+        inner.read_state(&self.node, member).await;
+        let are_all_up = inner.note_members(&self.node, member, |_| false);
+        let is_follower = member.engine.status().leader.is_some_and(|leader| leader != self.node.id());
+        let has_alerts =
+            !inner.report.alerts.is_empty() || inner.stored.incidents.iter().any(|known| known.is_open());
+        !is_follower || !are_all_up || has_alerts || !inner.hints.is_empty()
+    }
+
+    async fn record(&self, member: &Member, recorder: &mut Recorder) {
+        if !member.engine.status().settled_leader || self.node.features().level() < INCIDENTS_LEVEL {
+            return;
+        }
+        let changes = {
+            let inner = self.inner.lock().await;
+            if inner.stored_at.is_none() || !inner.report.has_quorum {
+                return;
+            }
+            recorder.changes(&inner.report, &inner.stored.incidents, Instant::now(), inner.reported_ms)
+        };
+        for change in changes {
+            let command = Command { session: None, operation: Operation::Incident(change) };
+            if let Err(error) = write(&self.node, command, None).await {
+                return log::debug!(reason = error.message(); "an alert cannot be recorded now");
+            }
+        }
+    }
+
+    /// `saved`: what the file has.
+    async fn save_hints(&self, saved: &mut Vec<Alert>) {
+        let outages: Vec<Alert> = {
+            let inner = self.inner.lock().await;
+            if inner.report.has_quorum && saved.is_empty() {
+                return;
+            }
+            let is_outage =
+                |alert: &&Alert| matches!(alert.condition, Condition::BoardDown | Condition::NoQuorum);
+            inner.unrecorded.iter().chain(&inner.hints).filter(is_outage).cloned().collect()
+        };
+        // Start times that are derived from a silence vary by milliseconds, which is not worth a write.
+        let is_saved = |(new, old): (&Alert, &Alert)| {
+            new.is_same(old) && new.since_ms.is_some() == old.since_ms.is_some()
+        };
+        if outages.len() == saved.len() && outages.iter().zip(&*saved).all(is_saved) {
+            return;
+        }
+        saved.clone_from(&outages);
+        let data_dir = self.node.config().data_dir.clone();
+        if let Ok(Err(error)) = spawn_blocking(move || hints::save(&data_dir, &outages)).await {
+            log::warn!(error:%; "cannot update the file `outages`; after a restart, outages may have wrong start times");
+        }
+    }
+}
+
+impl Inner {
+    async fn refresh(&mut self, node: &Arc<Node>, member: &Member) {
+        self.read_state(node, member).await;
+        let mut statuses = self.poller.poll(node, member).await;
+        statuses.insert(node.id(), status::local(node));
+        self.note_members(node, member, |id| statuses.contains_key(&id));
+        let (status, now) = (member.engine.status(), Instant::now());
+        let suspects = status.peers.iter().filter(|peer| peer.forgot).map(|peer| peer.id);
+        let facts = Facts {
+            me: node.id(),
+            membership: status.membership.clone(),
+            statuses,
+            last_up: self.history.last_up(now),
+            suspects: status.settled_leader.then(|| suspects.collect()),
+            leaderless: self.history.leaderless(now),
+            serving: self.history.serving(now),
+            data: self.stored_at.map(|_| self.history.data(&self.stored, now)),
+            recorded: self.stored.incidents.iter().filter_map(Alert::of).collect(),
+            previous: std::mem::take(&mut self.unrecorded),
+            hints: self.hints.clone(),
+        };
+        let report = judge(&facts);
+        let is_unrecorded = |alert: &&Alert| !facts.recorded.iter().any(|recorded| recorded.is_same(alert));
+        self.unrecorded = report.alerts.iter().filter(is_unrecorded).cloned().collect();
+        self.hints.retain(|hint| report.is_unknown(hint.condition, &hint.subject));
+        node.alerts().publish(report.published());
+        self.reported_ms = facts.now().unwrap_or_else(clock::now).ms;
+        (self.report, self.reported) = (Arc::new(report), Some(now));
+    }
+
+    /// Returns whether all members seem to be up.
+    fn note_members(&mut self, node: &Node, member: &Member, has_responded: impl Fn(NodeId) -> bool) -> bool {
+        let (status, now) = (member.engine.status(), Instant::now());
+        // Followers exchange no messages, but the stream between them is pinged.
+        let is_up = |id| has_responded(id) || status.role != RoleName::Leader && node.book().is_reached(id);
+        let is_heard =
+            |id| node.book().since_contact(id).is_some_and(|time| time < Duration::from_millis(SILENT_MS));
+        let others = || status.membership.members().filter(|id| *id != node.id());
+        self.history.note_leader(status.leader.is_some(), now);
+        self.history.note_members(others().map(|id| (id, is_up(id))), now);
+        others().all(|id| is_up(id) || is_heard(id))
+    }
+
+    async fn read_state(&mut self, node: &Node, member: &Member) {
+        let applied = member.engine.status().applied;
+        if self.stored_at == Some(applied) {
+            return;
+        }
+        self.stored_at = None;
+        let (at, reading) = self.reading.get_or_insert_with(|| {
+            let (state, oldest) = (node.state(), self.stored.oldest());
+            (applied, spawn_blocking(move || Stored::read(&*state, &oldest)))
+        });
+        let at = *at;
+        let Ok(read) = timeout(READ_TIMEOUT, reading).await else { return };
+        self.reading = None;
+        // Other readers of the state report its errors.
+        if let Ok(Ok(stored)) = read {
+            self.history.note_stored(&stored, Instant::now());
+            (self.stored, self.stored_at) = (stored, Some(at));
+        }
+    }
+}

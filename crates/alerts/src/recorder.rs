@@ -1,0 +1,113 @@
+//! Chooses the log entries that make the incidents in the state match the leader's report. Pure.
+//!
+//! There are entries only when an alert begins or ends. The ends of each alert are rate-limited, and so its beginnings
+//! are too: an alert that flaps is recorded as one long incident.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use replica::state::{INCIDENTS_MAX, Incident, IncidentChange};
+
+use crate::{
+    condition::Condition,
+    report::{Alert, Report},
+};
+
+/// An alert may end this many times in a row, and then once per period.
+const ENDS_BURST: u32 = 5;
+const END_PERIOD: Duration = Duration::from_secs(300);
+/// Entries per check. The next check continues.
+const CHANGES_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub struct Recorder {
+    /// When each alert has its full burst again.
+    refilled: BTreeMap<(Condition, String), Instant>,
+    /// When the alerts ended whose ends are not recorded yet.
+    ended_ms: BTreeMap<(Condition, String), u64>,
+}
+
+impl Recorder {
+    pub fn changes(
+        &mut self,
+        report: &Report,
+        incidents: &[Incident],
+        now: Instant,
+        now_ms: u64,
+    ) -> Vec<IncidentChange> {
+        self.refilled.retain(|_, refilled| *refilled > now);
+        let open: Vec<Alert> = incidents.iter().filter_map(Alert::of).collect();
+        let mut changes = Vec::new();
+        let ended_before = std::mem::take(&mut self.ended_ms);
+        for ended in open.iter().filter(|open| !report.alerts.iter().any(|alert| alert.is_same(open))) {
+            if report.is_unknown(ended.condition, &ended.subject) {
+                continue;
+            }
+            let key = (ended.condition, ended.subject.clone());
+            let at_ms = ended_before.get(&key).copied().unwrap_or(now_ms);
+            self.ended_ms.insert(key.clone(), at_ms);
+            let refilled = self.refilled.entry(key).or_insert(now);
+            if *refilled - now <= END_PERIOD * (ENDS_BURST - 1) && changes.len() < CHANGES_MAX {
+                *refilled += END_PERIOD;
+                changes.push(IncidentChange::End {
+                    alert: ended.name().into(),
+                    subject: ended.subject.clone(),
+                    at_ms,
+                });
+            }
+        }
+        let is_missing = |alert: &&Alert| match open.iter().find(|open| open.is_same(alert)) {
+            Some(open) => open.since_ms.is_none() && alert.since_ms.is_some(),
+            // A leader has a quorum, so that alert is out of date.
+            None => alert.condition != Condition::NoQuorum,
+        };
+        // An entry that apply ignores would be repeated forever.
+        let free = INCIDENTS_MAX.saturating_sub(incidents.iter().filter(|known| known.is_open()).count());
+        let begun = report.alerts.iter().filter(is_missing).map(Alert::incident).filter(Incident::fits);
+        changes.extend(begun.take(free.min(CHANGES_MAX - changes.len())).map(IncidentChange::Begin));
+        changes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn down() -> Report {
+        Report { alerts: vec![Alert::sample(Condition::BoardDown, "pi2", Some(2), 7)], ..Report::default() }
+    }
+
+    #[test]
+    fn only_transitions_are_written() {
+        let (mut recorder, now, open) = (Recorder::default(), Instant::now(), [down().alerts[0].incident()]);
+        assert_eq!(recorder.changes(&Report::default(), &[], now, 9), []);
+        assert_eq!(recorder.changes(&down(), &[], now, 9), [IncidentChange::Begin(open[0].clone())]);
+        assert_eq!(recorder.changes(&down(), &open, now, 9), []);
+        assert_eq!(recorder.changes(&Report::unable("it stops"), &open, now, 9), []);
+        let end = IncidentChange::End { alert: "board-down".into(), subject: "pi2".into(), at_ms: 9 };
+        assert_eq!(recorder.changes(&Report::default(), &open, now, 9), [end]);
+    }
+
+    #[test]
+    fn flapping_is_rate_limited() {
+        let (mut recorder, now, open) = (Recorder::default(), Instant::now(), [down().alerts[0].incident()]);
+        let mut ends = 0;
+        for at_ms in 0..100 {
+            assert_eq!(recorder.changes(&down(), &open, now, at_ms), []);
+            ends += recorder.changes(&Report::default(), &open, now, at_ms).len();
+        }
+        assert_eq!(ends, ENDS_BURST as usize);
+        let late = recorder.changes(&Report::default(), &open, now + END_PERIOD, 500);
+        assert!(matches!(late[..], [IncidentChange::End { at_ms: 99, .. }]), "{late:?}");
+    }
+
+    #[test]
+    fn full_table_causes_no_entries() {
+        let other = Alert::sample(Condition::CameraSilent, "front", None, 1);
+        let (incidents, mut report) = (vec![other.incident(); INCIDENTS_MAX], down());
+        report.alerts.push(other);
+        assert_eq!(Recorder::default().changes(&report, &incidents, Instant::now(), 9), []);
+    }
+}

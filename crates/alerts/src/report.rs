@@ -1,0 +1,190 @@
+//! Alerts, who may see them, and their forms in the API, the metrics and the state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use node::shared::alerts::Published;
+use proto::v1 as wire;
+use raft::NodeId;
+use replica::state::{CAMERA_BUCKET, Incident};
+use store::{Access, Principal};
+
+use crate::condition::{Condition, Severity};
+
+/// A condition that holds. Condition and subject identify it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alert {
+    pub condition: Condition,
+    /// The name of a board, a camera, a bucket or the cluster.
+    pub subject: String,
+    pub node: Option<NodeId>,
+    pub message: String,
+    pub advice: String,
+    /// In milliseconds since 1970; `None` if no board has a usable clock.
+    pub since_ms: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Report {
+    /// The most severe first.
+    pub alerts: Vec<Alert>,
+    /// What could not be checked, and why, for display.
+    pub unchecked: Vec<String>,
+    /// This node is a member, and does not report `no-quorum`.
+    pub has_quorum: bool,
+    /// The free space above the low mark, of each board that responded.
+    pub spare_bytes: BTreeMap<NodeId, i64>,
+    /// Conditions whose facts are missing, for one subject or for all.
+    pub(crate) unknown: BTreeSet<(Condition, Option<String>)>,
+}
+
+impl Alert {
+    pub fn name(&self) -> &'static str {
+        self.condition.name()
+    }
+
+    pub fn severity(&self) -> Severity {
+        self.condition.severity()
+    }
+
+    /// Returns `None` if the incident has ended, or if only a later version knows its condition.
+    pub(crate) fn of(incident: &Incident) -> Option<Alert> {
+        let condition = Condition::from_name(&incident.alert).filter(|_| incident.is_open())?;
+        Some(Alert {
+            condition,
+            subject: incident.subject.clone(),
+            node: incident.node(),
+            message: incident.message.clone(),
+            advice: condition.advice(incident.node()),
+            since_ms: incident.since_ms,
+        })
+    }
+
+    pub(crate) fn incident(&self) -> Incident {
+        Incident {
+            alert: self.name().into(),
+            subject: self.subject.clone(),
+            node: self.node.map(|id| id.0),
+            message: self.message.clone(),
+            since_ms: self.since_ms,
+            ended_ms: None,
+        }
+    }
+
+    pub(crate) fn is_same(&self, other: &Alert) -> bool {
+        self.condition == other.condition && self.subject == other.subject
+    }
+}
+
+impl Report {
+    /// The report of a node that cannot judge anything.
+    pub(crate) fn unable(why: &str) -> Report {
+        let unknown = Condition::ALL.into_iter().map(|condition| (condition, None)).collect();
+        Report { unchecked: vec![format!("all conditions: {why}")], unknown, ..Report::default() }
+    }
+
+    /// Whether the facts are missing, so that the absence of this alert does not mean that it has ended.
+    pub fn is_unknown(&self, condition: Condition, subject: &str) -> bool {
+        [None, Some(subject.to_owned())]
+            .into_iter()
+            .any(|subject| self.unknown.contains(&(condition, subject)))
+    }
+
+    /// Without the alerts about keys that the principal may not read.
+    pub fn visible_to(&self, principal: &Principal) -> Report {
+        let is_visible = |alert: &&Alert| {
+            let prefix = match alert.condition {
+                Condition::CameraSilent => format!("{CAMERA_BUCKET}/{}/", alert.subject),
+                Condition::RetentionShort => format!("{}/", alert.subject),
+                Condition::DataLost | Condition::BackupOld => String::new(),
+                _ => return true,
+            };
+            principal.may(Access::Read, prefix.as_bytes())
+        };
+        Report { alerts: self.alerts.iter().filter(is_visible).cloned().collect(), ..self.clone() }
+    }
+
+    pub(crate) fn published(&self) -> Published {
+        let is_down = |alert: &&Alert| alert.condition == Condition::BoardDown;
+        let mut gauges = BTreeMap::new();
+        // To a board that is cut off, all others seem down.
+        for alert in self.alerts.iter().filter(|alert| self.has_quorum || !is_down(alert)) {
+            // Metrics need no login, and a camera's name is part of its keys.
+            let subject = if alert.condition == Condition::CameraSilent { "" } else { &alert.subject };
+            *gauges.entry([alert.name(), subject, alert.severity().name()].map(String::from)).or_insert(0) +=
+                1;
+        }
+        let down = self.alerts.iter().filter(is_down);
+        Published {
+            down_since_ms: down.filter_map(|alert| alert.node.zip(alert.since_ms)).collect(),
+            gauges: gauges.into_iter().collect(),
+        }
+    }
+}
+
+impl From<&Alert> for wire::Alert {
+    fn from(alert: &Alert) -> wire::Alert {
+        let severity = match alert.severity() {
+            Severity::Warning => wire::Severity::Warning,
+            Severity::Critical => wire::Severity::Critical,
+        };
+        wire::Alert {
+            alert: alert.name().into(),
+            subject: alert.subject.clone(),
+            severity: severity.into(),
+            message: alert.message.clone(),
+            advice: alert.advice.clone(),
+            // Times that are known to be wrong are absent.
+            since: alert.since_ms.map(|ms| wire::WallTime { ms, certain: true }),
+            node_id: alert.node.map_or(0, |id| id.0),
+        }
+    }
+}
+
+#[cfg(test)]
+impl Alert {
+    pub(crate) fn sample(condition: Condition, subject: &str, node: Option<u64>, since_ms: u64) -> Alert {
+        let (message, node) = ("as recorded".into(), node.map(NodeId));
+        let advice = condition.advice(node);
+        Alert { condition, subject: subject.into(), node, message, advice, since_ms: Some(since_ms) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use store::{AccessRole, fixture::access_key};
+
+    use super::*;
+
+    fn report() -> Report {
+        let alerts = vec![
+            Alert::sample(Condition::DataLost, "home", None, 1),
+            Alert::sample(Condition::BoardDown, "pi2", Some(2), 7),
+            Alert::sample(Condition::CameraSilent, "front", None, 1),
+            Alert::sample(Condition::CameraSilent, "front2", None, 1),
+            Alert::sample(Condition::RetentionShort, "cams", None, 1),
+        ];
+        Report { alerts, has_quorum: true, ..Report::default() }
+    }
+
+    #[test]
+    fn prefix_hides_other_cameras_and_buckets() {
+        let subjects = |prefix| -> Vec<String> {
+            let reader = Principal::Key(access_key(AccessRole::Read, prefix));
+            report().visible_to(&reader).alerts.into_iter().map(|alert| alert.subject).collect()
+        };
+        assert_eq!(subjects(""), ["home", "pi2", "front", "front2", "cams"]);
+        assert_eq!(subjects("cams/"), ["pi2", "front", "front2", "cams"]);
+        assert_eq!(subjects("cams/front/"), ["pi2", "front"]);
+        assert_eq!(subjects("docs/"), ["pi2"]);
+    }
+
+    #[test]
+    fn metrics_count_cameras_without_naming_them() {
+        let Published { down_since_ms, gauges } = report().published();
+        assert_eq!(down_since_ms, [(NodeId(2), 7)]);
+        assert_eq!(gauges[0], (["board-down", "pi2", "warning"].map(String::from), 1));
+        assert_eq!(gauges[1], (["camera-silent", "", "warning"].map(String::from), 2));
+        let cut_off = Report { has_quorum: false, ..report() }.published();
+        assert_eq!(cut_off.gauges, gauges[1..]);
+    }
+}

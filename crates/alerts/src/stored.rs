@@ -1,0 +1,97 @@
+//! Reads what the alerts need from this node's state. There is no read barrier, because that needs a quorum. The cost
+//! does not grow with the number of files.
+
+use std::collections::BTreeMap;
+
+use raft::Index;
+use replica::{
+    Error, WallTime,
+    state::{self, Camera, Incident, WhenFull},
+};
+use storage::StateStore;
+
+/// Folders of one camera that are looked at. Folders named after dates count as their parent.
+const FOLDERS_MAX: usize = 1_000;
+
+#[derive(Debug, Default)]
+pub struct Stored {
+    pub incidents: Vec<Incident>,
+    /// Those that have an access key. Revoking it is how an owner switches a camera off.
+    pub cameras: Vec<StoredCamera>,
+    /// Those with `--keep` and `delete-oldest` that have values.
+    pub buckets: Vec<StoredBucket>,
+    pub evictable_bytes: u64,
+    pub last_backup_ms: Option<u64>,
+    pub expiry_time: u64,
+}
+
+#[derive(Debug)]
+pub struct StoredCamera {
+    pub camera: Camera,
+    /// Of each folder, because the boards that received them may have different clocks.
+    pub last_writes: Vec<WallTime>,
+    pub per_hour: Vec<u64>,
+}
+
+#[derive(Clone, Debug)]
+pub struct StoredBucket {
+    pub name: String,
+    pub keep_s: u64,
+    pub deleted_values: u64,
+    pub oldest_revision: Index,
+    /// The expiry time at which that value was written.
+    pub oldest_at: i64,
+}
+
+impl Stored {
+    /// `oldest`: the oldest revision that each bucket had before. A database is slow to skip deleted values.
+    pub fn read(state: &dyn StateStore, oldest: &BTreeMap<String, Index>) -> Result<Stored, Error> {
+        let mut stored = Stored {
+            incidents: state::incidents(state)?,
+            last_backup_ms: state::last_backup(state)?.map(|note| note.at.ms),
+            ..Stored::default()
+        };
+        let cameras = if state::has_picture_index(state)? { state::cameras(state)? } else { Vec::new() };
+        for camera in cameras {
+            if state::access_key(state, &camera.key_id)?.is_some() {
+                stored.cameras.push(read_camera(state, camera)?);
+            }
+        }
+        for bucket in state::buckets(state)? {
+            let Some(usage) = bucket.usage.filter(|_| bucket.rules.when_full == WhenFull::DeleteOldest)
+            else {
+                continue;
+            };
+            stored.evictable_bytes = stored.evictable_bytes.saturating_add(usage.bytes);
+            let Some(keep_s) = bucket.rules.keep_s.filter(|_| !bucket.is_being_listed) else { continue };
+            let after = oldest.get(&bucket.name).map_or(0, |revision| revision.saturating_sub(1));
+            if let Some(first) = state::aged(state, &bucket.name, after, 1)?.first() {
+                stored.buckets.push(StoredBucket {
+                    name: bucket.name,
+                    keep_s,
+                    deleted_values: usage.retired_values,
+                    oldest_revision: first.revision,
+                    oldest_at: first.at,
+                });
+            }
+        }
+        // Read last, so that no deletion seems earlier than it was.
+        Ok(Stored { expiry_time: state::expiry_time(state)?, ..stored })
+    }
+
+    pub fn oldest(&self) -> BTreeMap<String, Index> {
+        self.buckets.iter().map(|bucket| (bucket.name.clone(), bucket.oldest_revision)).collect()
+    }
+}
+
+fn read_camera(state: &dyn StateStore, camera: Camera) -> Result<StoredCamera, Error> {
+    let folders = state::camera_totals(state, camera.folder().as_bytes(), FOLDERS_MAX)?;
+    let per_hour = match folders.iter().max_by_key(|(_, totals)| totals.last_write) {
+        Some((folder, totals)) if camera.silent_after_s.is_none() => {
+            state::pictures_per_hour(state, folder, totals.last_write.ms)?
+        }
+        _ => Vec::new(),
+    };
+    let last_writes = folders.iter().map(|(_, totals)| totals.last_write).collect();
+    Ok(StoredCamera { camera, last_writes, per_hour })
+}

@@ -1,0 +1,34 @@
+//! The service `Alerts`. It works without a quorum.
+
+use std::sync::Arc;
+
+use alerts::Monitor;
+use node::caller::Caller;
+use proto::v1::{self as wire, alerts_server};
+use store::Principal;
+use tonic::{Request, Response, Status};
+use trust::Role;
+
+pub struct AlertsService {
+    monitor: Arc<Monitor>,
+}
+
+impl AlertsService {
+    pub fn new(monitor: Arc<Monitor>) -> AlertsService {
+        AlertsService { monitor }
+    }
+}
+
+#[tonic::async_trait]
+impl alerts_server::Alerts for AlertsService {
+    async fn list_alerts(
+        &self,
+        request: Request<wire::ListAlertsRequest>,
+    ) -> Result<Response<wire::ListAlertsResponse>, Status> {
+        let caller = Caller::of(&request);
+        caller.may_somewhere(Role::Read)?;
+        let report = self.monitor.current().await.visible_to(&Principal::Caller(caller));
+        let alerts = report.alerts.iter().map(wire::Alert::from).collect();
+        Ok(Response::new(wire::ListAlertsResponse { alerts, unchecked: report.unchecked }))
+    }
+}

@@ -1,0 +1,62 @@
+//! Polls the other members for their status, in parallel and for a limited time. Nodes of every version respond.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use dial::Channel;
+use proto::v1::{StatusRequest, StatusResponse, admin_client::AdminClient};
+use raft::NodeId;
+use tokio::{task::JoinSet, time::timeout};
+
+use super::dial::dial_admin;
+use crate::{Member, Node};
+
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Keeps the connections that have worked.
+#[derive(Default)]
+pub struct StatusPoller(BTreeMap<NodeId, AdminClient<Channel>>);
+
+impl StatusPoller {
+    /// The statuses of the other members that respond in time.
+    pub async fn poll(&mut self, node: &Arc<Node>, member: &Member) -> BTreeMap<NodeId, StatusResponse> {
+        let (mut clients, mut polls) = (std::mem::take(&mut self.0), JoinSet::new());
+        let status = member.engine.status();
+        for id in status.membership.members().filter(|id| *id != node.id) {
+            let (node, client) = (node.clone(), clients.remove(&id));
+            polls
+                .spawn(async move { Some((id, timeout(POLL_TIMEOUT, ask(&node, id, client)).await.ok()??)) });
+        }
+        let mut statuses = BTreeMap::new();
+        while let Some(polled) = polls.join_next().await {
+            // In an open cluster, nothing else shows that another node has got the address.
+            if let Ok(Some((id, (client, status)))) = polled
+                && status.node_id == id.0
+                && status.cluster_id[..] == member.cluster_id[..]
+            {
+                self.0.insert(id, client);
+                statuses.insert(id, status);
+            }
+        }
+        statuses
+    }
+}
+
+/// The status of one member, over a new connection. The caller sets a timeout.
+pub async fn status_of(node: &Node, id: NodeId) -> Option<StatusResponse> {
+    ask(node, id, None).await.map(|(_, status)| status).filter(|status| status.node_id == id.0)
+}
+
+async fn ask(
+    node: &Node,
+    id: NodeId,
+    known: Option<AdminClient<Channel>>,
+) -> Option<(AdminClient<Channel>, StatusResponse)> {
+    if let Some(mut client) = known
+        && let Ok(status) = client.status(StatusRequest {}).await
+    {
+        return Some((client, status.into_inner()));
+    }
+    let mut client = dial_admin(node, id).await?;
+    let status = client.status(StatusRequest {}).await.ok()?;
+    Some((client, status.into_inner()))
+}

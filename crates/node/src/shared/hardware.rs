@@ -1,0 +1,86 @@
+//! Recent measurements of the board: its supply voltage, and the latency of its disk.
+
+use std::{
+    collections::VecDeque,
+    sync::Mutex,
+    time::{Duration, Instant},
+};
+
+use crate::counters::durations::{BOUNDS_US, Tally};
+
+/// A weak supply fails only under load, so a dip is reported for this long.
+const UNDER_VOLTAGE_HOLD: Duration = Duration::from_secs(3_600);
+/// Samples of the sync histogram, one a minute. The latency covers the time since the oldest.
+const SYNC_SAMPLES_MAX: usize = 10;
+/// The slowest syncs that never count, however few there were. Healthy cards stall now and then.
+const OUTLIERS_MIN: u64 = 2;
+
+#[derive(Debug, Default)]
+pub struct Hardware {
+    /// `None` without a sensor; otherwise the time of the last dip, if there was one.
+    voltage: Mutex<Option<Option<Instant>>>,
+    syncs: Mutex<VecDeque<Tally>>,
+}
+
+impl Hardware {
+    pub fn note_voltage(&self, is_low: bool, now: Instant) {
+        let mut voltage = self.voltage.lock().unwrap();
+        *voltage = Some(if is_low { Some(now) } else { voltage.flatten() });
+    }
+
+    pub fn under_voltage(&self, now: Instant) -> Option<bool> {
+        let dip = (*self.voltage.lock().unwrap())?;
+        Some(dip.is_some_and(|dip| now.duration_since(dip) < UNDER_VOLTAGE_HOLD))
+    }
+
+    pub fn note_syncs(&self, tally: Tally) {
+        let mut samples = self.syncs.lock().unwrap();
+        if samples.len() == SYNC_SAMPLES_MAX {
+            samples.pop_front();
+        }
+        samples.push_back(tally);
+    }
+
+    /// The 99th percentile of the recent syncs, rounded up to a bound of the histogram.
+    pub fn sync_p99_us(&self, now: &Tally) -> Option<u64> {
+        let before = *self.syncs.lock().unwrap().front()?;
+        let count = now.count.saturating_sub(before.count);
+        let rank = count.checked_sub((count / 100).max(OUTLIERS_MIN)).filter(|rank| *rank > 0)?;
+        let last = BOUNDS_US.len() - 1;
+        let bucket = (0..last).find(|at| now.within[*at].saturating_sub(before.within[*at]) >= rank);
+        Some(BOUNDS_US[bucket.unwrap_or(last)])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::counters::durations::Durations;
+
+    #[test]
+    fn voltage_dip_is_reported_for_a_while() {
+        let (hardware, start) = (Hardware::default(), Instant::now());
+        assert_eq!(hardware.under_voltage(start), None);
+        hardware.note_voltage(false, start);
+        assert_eq!(hardware.under_voltage(start), Some(false));
+        hardware.note_voltage(true, start);
+        hardware.note_voltage(false, start + UNDER_VOLTAGE_HOLD / 2);
+        assert_eq!(hardware.under_voltage(start + UNDER_VOLTAGE_HOLD / 2), Some(true));
+        assert_eq!(hardware.under_voltage(start + UNDER_VOLTAGE_HOLD), Some(false));
+    }
+
+    #[test]
+    fn p99_ignores_outliers_and_old_syncs() {
+        let (hardware, syncs) = (Hardware::default(), Durations::default());
+        let add = |count, ms| (0..count).for_each(|_| syncs.add(Duration::from_millis(ms)));
+        hardware.note_syncs(syncs.tally());
+        add(2, 2_000);
+        assert_eq!(hardware.sync_p99_us(&syncs.tally()), None);
+        add(50, 8);
+        assert_eq!(hardware.sync_p99_us(&syncs.tally()), Some(10_000));
+        add(1, 2_000);
+        assert_eq!(hardware.sync_p99_us(&syncs.tally()), Some(2_500_000));
+        (0..SYNC_SAMPLES_MAX).for_each(|_| hardware.note_syncs(syncs.tally()));
+        assert_eq!(hardware.sync_p99_us(&syncs.tally()), None);
+    }
+}

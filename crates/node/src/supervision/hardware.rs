@@ -1,0 +1,67 @@
+//! Samples the supply voltage and the latency of the disk. The service's sandbox has no `vcgencmd`, so the voltage
+//! comes from the kernel's sensor.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use tokio::{task::spawn_blocking, time::sleep};
+
+use crate::Node;
+
+const SENSORS: &str = "/sys/class/hwmon";
+const SYNC_PERIOD: Duration = Duration::from_secs(60);
+/// The kernel asks the firmware every 2 s, and shows only the last result.
+const VOLTAGE_READS_PER_PERIOD: u32 = 30;
+
+/// Runs as long as the node.
+pub async fn watch_hardware(node: Arc<Node>) {
+    while !node.is_stopping() {
+        node.hardware.note_syncs(node.counts.log_syncs.tally());
+        // The driver may be loaded after the node has started.
+        let Ok(Some(alarm)) = spawn_blocking(|| voltage_alarm(Path::new(SENSORS))).await else {
+            sleep(SYNC_PERIOD).await;
+            continue;
+        };
+        for _ in 0..VOLTAGE_READS_PER_PERIOD {
+            // The kernel answers from memory.
+            if let Ok(value) = fs::read_to_string(&alarm) {
+                node.hardware.note_voltage(value.trim() == "1", Instant::now());
+            }
+            sleep(SYNC_PERIOD / VOLTAGE_READS_PER_PERIOD).await;
+        }
+    }
+}
+
+/// The file in which a Raspberry Pi reports under-voltage.
+fn voltage_alarm(sensors: &Path) -> Option<PathBuf> {
+    let is_supply = |sensor: &PathBuf| {
+        fs::read_to_string(sensor.join("name")).is_ok_and(|name| name.trim() == "rpi_volt")
+    };
+    let sensor = fs::read_dir(sensors).ok()?.flatten().map(|entry| entry.path()).find(is_supply)?;
+    Some(sensor.join("in0_lcrit_alarm"))
+}
+
+#[cfg(test)]
+mod tests {
+    use storage::testing::Scratch;
+
+    use super::*;
+
+    #[test]
+    fn sensor_is_found_by_its_name() {
+        let dir = Scratch::create();
+        let sensors = dir.join("hwmon");
+        let add = |sensor: &str, name: &str| {
+            fs::create_dir_all(sensors.join(sensor)).unwrap();
+            fs::write(sensors.join(sensor).join("name"), name).unwrap();
+        };
+        add("hwmon0", "cpu_thermal\n");
+        assert_eq!(voltage_alarm(&sensors), None);
+        add("hwmon1", "rpi_volt\n");
+        assert_eq!(voltage_alarm(&sensors), Some(sensors.join("hwmon1/in0_lcrit_alarm")));
+    }
+}
