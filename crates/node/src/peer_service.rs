@@ -6,7 +6,7 @@ use proto::v1::{self as wire, Reason, raft_server};
 use raft::{NodeId, Term};
 use replica::{
     BlobAcks, Command, Operation,
-    state::{self, AccessChange, BlobRef, BucketChange, LockChange, UploadChange},
+    state::{self, AccessChange, BlobRef, BucketChange, LockChange, NotifyChange, UploadChange},
 };
 use storage::BlobHash;
 use tokio::{
@@ -402,6 +402,8 @@ impl RaftService {
 fn level_asked_for(operation: &Operation) -> Option<u32> {
     use Operation::*;
     match operation {
+        Notify(NotifyChange::Advance { .. }) => None,
+        Notify(_) => Some(7),
         Restore { .. } | Camera(_) | Bucket(BucketChange::SetCors { .. }) => Some(6),
         Access(AccessChange::ReplaceAuthority { .. }) | Upload(UploadChange::Header { .. }) => Some(6),
         Lock(LockChange::RaiseFence { .. }) => Some(5),

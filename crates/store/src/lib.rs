@@ -31,6 +31,7 @@ pub mod media_type;
 mod multipart;
 mod principal;
 mod read;
+mod receivers;
 mod secrets;
 mod upload;
 mod upload_ids;

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::records::{page, value_of};
 use crate::{
     Error, Node, clock,
-    convert::{cors, shown, shown_bucket, shown_camera},
+    convert::{cors, receivers, shown, shown_bucket, shown_camera},
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, read_barrier},
@@ -59,6 +59,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
         cameras: state::cameras(state)?.into_iter().map(shown_camera).collect(),
         fence_offset: state::fence_offset(state)?,
         cors: cors_of(state)?,
+        receivers: state::receivers(state)?.into_iter().map(receivers::to_wire).collect(),
         ..wire::FreezeResponse::default()
     })
 }

@@ -14,6 +14,7 @@ use storage::entry_crc;
 pub mod cors;
 mod identity;
 pub mod page;
+pub mod receivers;
 
 pub use identity::{Identity, PROTOCOL_VERSION};
 

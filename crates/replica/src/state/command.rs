@@ -13,8 +13,8 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{
-    AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, Transaction,
-    TrustChange, UploadChange,
+    AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, NotifyChange,
+    Transaction, TrustChange, UploadChange,
 };
 use crate::{About, Key, Malformed};
 
@@ -117,6 +117,8 @@ pub enum Operation<B = Vec<u8>> {
     Camera(CameraChange),
     /// Level 7.
     Incident(IncidentChange),
+    /// Level 7.
+    Notify(NotifyChange),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -210,6 +212,7 @@ impl<'a> Command<&'a [u8]> {
             Operation::Clock { at } => Operation::Clock { at: *at },
             Operation::Transact(transaction) => Operation::Transact(transaction.clone()),
             Operation::Lock(change) => Operation::Lock(change.clone()),
+            Operation::Notify(change) => Operation::Notify(change.clone()),
             Operation::Backup(note) => Operation::Backup(*note),
             Operation::Camera(change) => Operation::Camera(change.clone()),
             Operation::Incident(change) => Operation::Incident(change.clone()),

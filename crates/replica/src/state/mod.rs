@@ -51,7 +51,9 @@
 //! - `a` "uploads"            -> the secret for upload ids, once the first authority for https is replaced.
 //!
 //! Since feature level 7 there are also:
-//! - `m` "incident", alert "/" subject -> when that alert last began and ended.
+//! - `m` "incident", alert "/" subject -> when that alert last began and ended;
+//! - `a` "receiver", id       -> a receiver of notifications, with its outbox;
+//! - `m` "receivers"          -> the last such id.
 //!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
@@ -78,6 +80,7 @@ mod locks;
 mod members;
 mod outcome;
 mod pictures;
+mod receivers;
 mod record;
 mod references;
 mod repair;
@@ -125,6 +128,10 @@ use pictures::Candidate;
 pub use pictures::{
     CameraTotals, EXIF_TIME, Listed, PICTURES_LEVEL, Picture, PictureList, Taken, camera_of, camera_totals,
     has_picture_index, pictures, pictures_in_last_day, pictures_per_hour,
+};
+pub use receivers::{
+    Announced, DeliveryFailure, Notification, NotifyChange, Progress, RECEIVER_URL_MAX_BYTES,
+    RECEIVERS_LEVEL, RECEIVERS_MAX, Receiver, ReceiverFormat, ReceiverSettings, receiver, receivers,
 };
 pub use record::{
     Head, HeadValue, Meta, Record, get, head, heads, heads_reverse, list, records, salvaged_records,
@@ -345,6 +352,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 | Upload(_)
                 | Transact(_)
                 | Lock(_)
+                | Operation::Notify(_)
                 | Backup(_)
                 | Operation::IndexPictures { .. }
                 | Camera(_)
@@ -541,6 +549,7 @@ impl<'a> Run<'a> {
             Operation::Upload(change) => self.change_uploads(id.index, change),
             Operation::Transact(transaction) => self.transact(id.index, transaction),
             Operation::Lock(change) => self.change_locks(id, change).map(Outcome::Lock),
+            Operation::Notify(change) => self.change_receivers(change).map(Outcome::Object),
             Operation::Backup(note) => self.note_backup(&note),
             Operation::Incident(change) => self.change_incidents(change),
             Operation::Camera(change) => self.change_cameras(id.index, change).map(Outcome::Object),

@@ -10,6 +10,7 @@ mod fixture;
 mod incidents;
 mod locks;
 mod pictures;
+mod receivers;
 mod released;
 mod repair;
 mod sequences;

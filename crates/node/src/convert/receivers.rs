@@ -1,0 +1,36 @@
+//! Receivers of notifications in protobuf. The messages contain URLs, so they are for administrators only.
+
+use proto::v1 as wire;
+use replica::state::{Receiver, ReceiverFormat};
+
+use super::time_to_wire;
+
+pub fn to_wire(receiver: Receiver) -> wire::Receiver {
+    let Receiver { id, settings, added, progress, .. } = receiver;
+    let format = match settings.format {
+        ReceiverFormat::Json => wire::ReceiverFormat::Json,
+        ReceiverFormat::Ntfy => wire::ReceiverFormat::Ntfy,
+        ReceiverFormat::Heartbeat => wire::ReceiverFormat::Heartbeat,
+    };
+    wire::Receiver {
+        id,
+        url: settings.url,
+        format: format.into(),
+        after_s: settings.after_s,
+        added: Some(time_to_wire(added)),
+        pending: progress.outbox.len() as u64,
+        dropped: progress.dropped,
+        last_success: progress.last_success.map(time_to_wire),
+        failing_since: progress.failure.as_ref().map(|failure| time_to_wire(failure.since)),
+        last_error: progress.failure.map(|failure| failure.error).unwrap_or_default(),
+    }
+}
+
+/// `None` for a format of a later version.
+pub fn format_from_wire(format: i32) -> Option<ReceiverFormat> {
+    Some(match wire::ReceiverFormat::try_from(format).ok()? {
+        wire::ReceiverFormat::Unspecified | wire::ReceiverFormat::Json => ReceiverFormat::Json,
+        wire::ReceiverFormat::Ntfy => ReceiverFormat::Ntfy,
+        wire::ReceiverFormat::Heartbeat => ReceiverFormat::Heartbeat,
+    })
+}

@@ -1,0 +1,186 @@
+//! Receivers of notifications (level 7): their URLs, what each was notified of, and what it has yet to get.
+//!
+//! Invariants:
+//! - a URL belongs to one receiver, and an id is never used again;
+//! - a receiver's [`Progress`] is replaced only by an entry that names its current version, so a retry or a deposed
+//!   leader changes nothing;
+//! - `Debug` shows no URL.
+//!
+//! The leader decides what to send and when; see the `alerts` crate.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use storage::{Scan, StateStore, Write};
+
+use super::{ObjectOutcome, Run, decode, encode, end_of_prefix};
+use crate::{Error, WallTime};
+
+pub const RECEIVERS_LEVEL: u32 = 7;
+/// How many receivers a cluster can have.
+pub const RECEIVERS_MAX: usize = 8;
+pub const RECEIVER_URL_MAX_BYTES: usize = 2 << 10;
+/// One receiver with its progress.
+const RECORD_MAX_BYTES: usize = 256 << 10;
+
+const RECEIVERS: &[u8] = b"areceiver";
+const LAST_ID_KEY: &[u8] = b"mreceivers";
+const WHAT: &str = "receiver";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NotifyChange {
+    /// Adds a receiver, or changes the settings of the one that has this URL.
+    Add {
+        settings: ReceiverSettings,
+        at: WallTime,
+    },
+    Remove {
+        id: u64,
+    },
+    /// Has no effect unless the receiver still has this version.
+    Advance {
+        id: u64,
+        version: u64,
+        progress: Progress,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Receiver {
+    pub id: u64,
+    pub settings: ReceiverSettings,
+    pub added: WallTime,
+    /// Counts the changes of this record.
+    pub version: u64,
+    pub progress: Progress,
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReceiverSettings {
+    /// May contain secrets.
+    pub url: String,
+    pub format: ReceiverFormat,
+    /// How long a condition lasts before it is announced.
+    pub after_s: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReceiverFormat {
+    Json,
+    Ntfy,
+    Heartbeat,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    /// The alerts whose last notification, delivered or not, says that they are firing.
+    pub announced: Vec<Announced>,
+    /// Not delivered yet, the oldest first.
+    pub outbox: Vec<Notification>,
+    /// How many notifications have entered the outbox, and how many have left it undelivered.
+    pub enqueued: u64,
+    pub dropped: u64,
+    pub last_success: Option<WallTime>,
+    /// Set while deliveries fail.
+    pub failure: Option<DeliveryFailure>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Announced {
+    pub alert: String,
+    pub subject: String,
+    pub since_ms: u64,
+    /// How long it must be over to count as resolved.
+    pub hold_s: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notification {
+    /// The value of [`Progress::enqueued`] that includes it.
+    pub number: u64,
+    pub alert: String,
+    pub subject: String,
+    pub is_firing: bool,
+    pub message: String,
+    /// When the condition began, in milliseconds since 1970.
+    pub since_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeliveryFailure {
+    /// Without the URL.
+    pub error: String,
+    pub since: WallTime,
+}
+
+impl fmt::Debug for ReceiverSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReceiverSettings")
+            .field("format", &self.format)
+            .field("after_s", &self.after_s)
+            .finish_non_exhaustive()
+    }
+}
+
+/// All receivers, in order of their ids.
+pub fn receivers(store: &dyn StateStore) -> Result<Vec<Receiver>, Error> {
+    let (start, end) = (RECEIVERS.to_vec(), end_of_prefix(RECEIVERS));
+    let found = store.scan(&Scan { start, end, max_items: RECEIVERS_MAX, max_bytes: usize::MAX })?;
+    found.iter().map(|(_, record)| Ok(decode(record, WHAT)?)).collect()
+}
+
+pub fn receiver(store: &dyn StateStore, id: u64) -> Result<Option<Receiver>, Error> {
+    Ok(store.peek(&receiver_key(id), |record| decode(record, WHAT))?.transpose()?)
+}
+
+impl Run<'_> {
+    pub(super) fn change_receivers(&mut self, change: NotifyChange) -> Result<ObjectOutcome, Error> {
+        match change {
+            NotifyChange::Add { settings, at } => self.add_receiver(settings, at),
+            NotifyChange::Remove { id } if receiver(self.store, id)?.is_some() => {
+                self.writes.push(Write::Delete(receiver_key(id)));
+                Ok(ObjectOutcome::Changed)
+            }
+            NotifyChange::Remove { .. } => Ok(ObjectOutcome::Unchanged),
+            NotifyChange::Advance { id, version, progress } => Ok(match receiver(self.store, id)? {
+                Some(known) if known.version == version => self.put_receiver(Receiver { progress, ..known }),
+                _ => ObjectOutcome::SourceChanged,
+            }),
+        }
+    }
+
+    fn add_receiver(&mut self, settings: ReceiverSettings, at: WallTime) -> Result<ObjectOutcome, Error> {
+        let all = receivers(self.store)?;
+        let is_full = all.len() >= RECEIVERS_MAX;
+        if let Some(mut known) = all.into_iter().find(|known| known.settings.url == settings.url) {
+            if known.settings == settings {
+                return Ok(ObjectOutcome::Unchanged);
+            }
+            if settings.format == ReceiverFormat::Heartbeat {
+                known.progress = Progress { enqueued: known.progress.enqueued, ..Progress::default() };
+            }
+            return Ok(self.put_receiver(Receiver { settings, ..known }));
+        }
+        if is_full || settings.url.len() > RECEIVER_URL_MAX_BYTES {
+            return Ok(ObjectOutcome::TooMany);
+        }
+        let last: Option<u64> = self.store.peek(LAST_ID_KEY, |record| decode(record, WHAT))?.transpose()?;
+        let id = last.unwrap_or(0).saturating_add(1);
+        self.writes.push(Write::Put(LAST_ID_KEY.to_vec(), encode(&id)));
+        Ok(self.put_receiver(Receiver { id, settings, added: at, version: 0, progress: Progress::default() }))
+    }
+
+    fn put_receiver(&mut self, mut receiver: Receiver) -> ObjectOutcome {
+        receiver.version = receiver.version.wrapping_add(1);
+        let record = encode(&receiver);
+        if record.len() > RECORD_MAX_BYTES {
+            return ObjectOutcome::TooMany;
+        }
+        self.writes.push(Write::Put(receiver_key(receiver.id), record));
+        ObjectOutcome::Changed
+    }
+}
+
+fn receiver_key(id: u64) -> Vec<u8> {
+    [RECEIVERS, &id.to_be_bytes()].concat()
+}
