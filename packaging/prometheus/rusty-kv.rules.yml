@@ -1,11 +1,137 @@
 # What the owner of a cluster has to act on. Each alert says what to do next.
 #
 # Name this file under rule_files in prometheus.yml. docs/monitoring.md in the repository explains the rest and what each figure means.
-# The leader reports the metrics of its peers; `max by` keeps an alert firing when the leader changes.
+# Several boards report the same thing; `max` makes that one alert, which keeps firing when the leader changes.
 groups:
+  # The conditions of `rusty-kv alerts`. The nodes judge them; docs/alerts.md has the thresholds.
   - name: rusty-kv
     rules:
-      # All other alerts are silent about a node whose metrics do not arrive.
+      - alert: RustyKvNoLeader
+        expr: max by (instance, subject) (rusty_kv_alert{alert="no-quorum"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no quorum: nothing can be read or written there"
+          description: >-
+            More than half of the voters must be up and reach each other. `rusty-kv alerts` names those that do not answer: check
+            their power and their network. If a majority is gone for good, follow docs/recovery.md.
+
+      - alert: RustyKvBlobsLost
+        expr: max by (subject) (rusty_kv_alert{alert="data-lost"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Some values of {{ $labels.subject }} have no intact copy on any board"
+          description: >-
+            `rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them.
+
+      - alert: RustyKvStatesDiffer
+        expr: max by (subject) (rusty_kv_alert{alert="states-differ"})
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "The boards of {{ $labels.subject }} have different data, and no majority agrees on what is right"
+          description: >-
+            Stop writing, and keep every data directory as it is. `rusty-kv status` says from which entry on they differ. Report
+            this: it is a bug, or faulty memory.
+
+      - alert: RustyKvMemberSuspect
+        expr: max by (subject) (rusty_kv_alert{alert="member-suspect"})
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.subject }} has lost data, so the board no longer counts"
+          description: >-
+            Replace its card, unless you restored it from an image. The board returns as a new node, which `rusty-kv member list`
+            shows, with the command that replaces the old one.
+
+      - alert: RustyKvDiskFull
+        expr: max by (subject) (rusty_kv_alert{alert="disk-full"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.subject }} is full, and accepts no new data"
+          description: >-
+            Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board shows what fills a full
+            disk.
+
+      - alert: RustyKvMemberSilent
+        expr: max by (subject) (rusty_kv_alert{alert="board-down"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subject }} is down: the cluster can lose fewer boards"
+          description: >-
+            Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, `rusty-kv alerts` shows
+            the command that replaces it.
+
+      - alert: RustyKvCardWearsOut
+        expr: max by (subject) (rusty_kv_alert{alert="disk-damaged"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.subject }} has damaged data"
+          description: >-
+            The node fetches intact copies from the other boards. Replace its card before it damages more.
+
+      - alert: RustyKvDiskLow
+        expr: max by (subject) (rusty_kv_alert{alert="disk-nearly-full"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.subject }} is nearly full"
+          description: >-
+            Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board shows what fills a full
+            disk.
+
+      - alert: RustyKvSyncSlow
+        expr: max by (subject) (rusty_kv_alert{alert="disk-slow"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.subject }} is slow"
+          description: >-
+            Cards become slow before they fail, and when power is short. Check `sudo dmesg` on that board, and replace the card or
+            use an SSD.
+
+      - alert: RustyKvUnderVoltage
+        expr: max by (subject) (rusty_kv_alert{alert="under-voltage"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subject }} has had under-voltage within the last hour"
+          description: >-
+            Use the power supply made for this board, with its own cable.
+
+      - alert: RustyKvCameraSilent
+        expr: max (rusty_kv_alert{alert="camera-silent"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Silent cameras: {{ $value }}"
+          description: >-
+            `rusty-kv alerts` names them. Check their power and network, and the address and password that they upload with.
+
+      - alert: RustyKvRetentionShort
+        expr: max by (subject) (rusty_kv_alert{alert="retention-short"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The bucket {{ $labels.subject }} deletes files sooner than its --keep promises"
+          description: >-
+            Raise `--max` or lower `--keep` with `rusty-kv bucket set`, store less, or use larger disks.
+
+      - alert: RustyKvBackupOld
+        expr: max by (subject) (rusty_kv_alert{alert="backup-old"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.subject }} is more than 3 days old"
+          description: >-
+            Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` on the board with the
+            disk.
+
+      # The remaining rules exist only here. All other alerts are silent about a node whose metrics do not arrive.
       - alert: RustyKvScrapeFails
         expr: up{job="rusty-kv"} == 0
         for: 5m
@@ -16,26 +142,6 @@ groups:
             Check its power and its network, then `systemctl status rusty-kv` on it. If the node runs,
             `network.metrics` of its configuration must name an address that Prometheus reaches. Prometheus must know
             the board by its address, or by a name that DNS resolves: names that end in .local do not work.
-
-      - alert: RustyKvNoLeader
-        expr: rusty_kv_has_leader == 0
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} knows no leader: nothing can be read or written there"
-          description: >-
-            More than half of the voters must be up and reach each other. `rusty-kv status` names those that do not answer: check their power
-            and their network. If a majority is gone for good, follow docs/recovery.md.
-
-      - alert: RustyKvMemberSilent
-        expr: max by (peer, name) (rusty_kv_peer_silent_seconds) > 60
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.name }} has not been heard for {{ $value | humanizeDuration }}: the cluster can lose fewer boards"
-          description: >-
-            Check its power and its network, then `systemctl status rusty-kv` on it. If the board is gone for good, replace it:
-            `rusty-kv member replace {{ $labels.peer }} NEW`.
 
       - alert: RustyKvMemberBehind
         expr: >-
@@ -48,24 +154,6 @@ groups:
           description: >-
             Its disk or its network is too slow, or its disk is full. `journalctl -xu rusty-kv` on it says more; `rusty-kv status` shows the free space of all.
 
-      - alert: RustyKvMemberSuspect
-        expr: max by (peer, name) (rusty_kv_peer_suspect) == 1
-        labels: {severity: critical}
-        annotations:
-          summary: "The disk of {{ $labels.name }} has lost what it had stored: the node is not counted any more"
-          description: >-
-            Replace its card if this was not your doing. The board comes back as a new node, which `rusty-kv member list` shows; let it
-            replace the old one: `rusty-kv member replace {{ $labels.peer }} NEW`.
-
-      - alert: RustyKvStatesDiffer
-        expr: rusty_kv_states_differ == 1
-        labels: {severity: critical}
-        annotations:
-          summary: "The nodes' data differ, and no majority agrees on what is right"
-          description: >-
-            Stop writing, and keep every data directory as it is. `rusty-kv status` says from which entry on they differ. Report this: it is a
-            fault of the program or of memory.
-
       - alert: RustyKvOutside
         expr: rusty_kv_member == 0
         for: 15m
@@ -75,36 +163,6 @@ groups:
           description: >-
             `rusty-kv status` on it says what it waits for. `rusty-kv cluster join TOKEN` there takes it into a cluster, `rusty-kv token new` on a
             member makes the token.
-
-      - alert: RustyKvDiskLow
-        expr: rusty_kv_disk_free_bytes < 2 * rusty_kv_disk_low_mark_bytes
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left"
-          description: >-
-            Before long it takes no new data. Delete values (`rusty-kv delete --prefix`), whose space is free again after about ten minutes, or
-            whatever else fills the disk.
-
-      - alert: RustyKvDiskFull
-        expr: rusty_kv_disk_free_bytes < rusty_kv_disk_low_mark_bytes
-        for: 1m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} is out of disk space and takes no new data"
-          description: >-
-            Delete values (`rusty-kv delete --prefix`; deleting still works), whose space is free again after about ten minutes, or whatever else
-            fills the disk.
-
-      - alert: RustyKvSyncSlow
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(rusty_kv_log_sync_duration_seconds_bucket[10m]))) > 1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a write"
-          description: >-
-            Worn cards become slow before they fail, and so do boards with a weak power supply (`dmesg` speaks of under-voltage). Replace the card,
-            or use an SSD.
 
       - alert: RustyKvLeaderUnstable
         expr: increase(rusty_kv_leader_changes_total[1h]) > 5
@@ -123,34 +181,6 @@ groups:
           summary: "{{ $labels.instance }} lacks {{ $value }} large values and cannot fetch them"
           description: >-
             It fetches them from other nodes while it has disk space and they are up. `rusty-kv status` shows both.
-
-      - alert: RustyKvBlobsLost
-        expr: max(rusty_kv_blobs_lost) > 0
-        for: 10m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $value }} large values are on no node"
-          description: >-
-            If a board that was taken away may still have them, bring it back. Else `rusty-kv status` names their keys: upload them again, or delete
-            them.
-
-      - alert: RustyKvCardWearsOut
-        expr: rusty_kv_blobs_damaged_total > 1 or rusty_kv_values_repaired_total > 1
-        labels: {severity: warning}
-        annotations:
-          summary: "The disk of {{ $labels.instance }} has damaged {{ $value }} values"
-          description: >-
-            They are fetched again from other nodes. Replace the card before it damages more, and let the board join as a new node.
-
-      - alert: RustyKvBackupOld
-        expr: min(rusty_kv_backup_age_seconds) > 3 * 86400
-        for: 1h
-        labels: {severity: warning}
-        annotations:
-          summary: "The last complete backup is {{ $value | humanizeDuration }} old"
-          description: >-
-            `systemctl list-units 'rusty-kv-backup@*'` on the board with the disk shows what became of the nightly ones; `rusty-kv backup DIR` makes
-            one now.
 
       - alert: RustyKvCertificateEnds
         expr: rusty_kv_certificate_left_seconds < 30 * 86400
