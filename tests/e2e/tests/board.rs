@@ -1,6 +1,7 @@
 //! Boards as users have them: a flashed card, `apt install`, `cluster create` and `join`. Then a board loses
 //! power, all addresses change, and a node hangs.
 
+mod address;
 mod failover;
 
 use std::fs;
