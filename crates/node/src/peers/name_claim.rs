@@ -113,6 +113,11 @@ impl Claim {
     }
 
     pub fn note_announced(&mut self, addresses: Vec<IpAddr>, now: Instant) {
+        // The engine announces an IPv4 address only over IPv4, but answers over IPv6 too, and avahi has a cache
+        // for each. The answers to a check flush the predecessor's address from the second one.
+        if !addresses.is_empty() && self.shared_address.is_none() {
+            self.check_started = None;
+        }
         let repeats = self.sent.filter(|_| addresses == self.announced).map_or(0, |(_, repeats)| repeats + 1);
         (self.announced, self.sent) = (addresses, Some((now, repeats)));
     }
@@ -186,6 +191,14 @@ mod tests {
         assert!(!claim.is_announced());
         claim.set_role(Role::Leader);
         assert_eq!(announce(&mut claim), [0, 5, 15, 75, 135]);
+    }
+
+    #[test]
+    fn check_follows_an_announcement() {
+        let (mut claim, now) = (checked(None, Role::Leader), Instant::now());
+        assert!(claim.start_check(now) && !claim.start_check(now));
+        claim.note_announced(vec![ip(1)], now);
+        assert!(claim.start_check(now));
     }
 
     #[test]

@@ -20,8 +20,8 @@ const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
 const HTTP_PORT: u16 = 50080;
 const UPLOAD_PERIOD: Duration = Duration::from_secs(1);
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(2);
-/// Half of the record's time to live: the name must move by an announcement, not by expiry.
-const GAP_LIMIT: Duration = Duration::from_secs(60);
+/// The name must move with the new leader's announcements, not with the next minute's check or by expiry.
+const GAP_LIMIT: Duration = Duration::from_secs(40);
 
 #[test]
 #[ignore = "runs the cluster"]
