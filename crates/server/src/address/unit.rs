@@ -19,7 +19,7 @@ use sd_notify::NotifyState;
 use tokio::{
     signal::unix::{SignalKind, signal},
     sync::watch,
-    time::{MissedTickBehavior, interval, sleep},
+    time::{MissedTickBehavior, interval, sleep, timeout},
 };
 
 use super::{
@@ -87,6 +87,8 @@ async fn run(config: &Config, shared: Ipv4Addr, dir: &Path) -> io::Result<()> {
     let router_id = config.network.shared.router_id;
     let mut unit = Unit { shared, router_id, dir, socket, checks, status: String::new() };
     ip::release(shared).await?;
+    // Before the first results of the checks, a running node would be reported as down.
+    let _ = timeout(TICK, unit.checks.wait_for(|checks| checks.state() != State::Down)).await;
     loop {
         let interface = tokio::select! {
             interface = unit.wait_until_usable() => interface?,
