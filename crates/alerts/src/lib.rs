@@ -5,7 +5,8 @@
 //!
 //! - `facts`: what a node knows; `history`: what it has seen change; `stored`: what it reads from the state;
 //! - `judge`: a pure function from facts to a report;
-//! - `recorder`: the log entries with which the leader records incidents; `hints`: their substitute without a quorum.
+//! - `recorder`: the log entries with which the leader records incidents; `hints`: their substitute without a quorum;
+//! - [`notify`]: sends the alerts to the owner's URLs.
 //!
 //! Every node can judge, also without a quorum. An alert whose facts are missing neither begins nor ends.
 
@@ -15,6 +16,7 @@ mod hints;
 mod history;
 mod judge;
 mod monitor;
+pub mod notify;
 mod recorder;
 mod report;
 mod stored;

@@ -7,8 +7,8 @@ use node::{Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_
 use proto::v1::{
     DESCRIPTORS, admin_server::AdminServer, alerts_server::AlertsServer, backup_server::BackupServer,
     cameras_server::CamerasServer, keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer,
-    objects_server::ObjectsServer, page_server::PageServer, raft_server::RaftServer,
-    scrub_server::ScrubServer, trust_server::TrustServer,
+    notifications_server::NotificationsServer, objects_server::ObjectsServer, page_server::PageServer,
+    raft_server::RaftServer, scrub_server::ScrubServer, trust_server::TrustServer,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, service::interceptor::InterceptedService, transport::Server};
@@ -19,7 +19,7 @@ use crate::{
     listener::{Connection, Gate},
     services::{
         AdminService, AlertsService, BackupService, CamerasService, KeysService, KvService, LocksService,
-        ObjectsService, PageService, ScrubService, TrustService,
+        NotificationsService, ObjectsService, PageService, ScrubService, TrustService,
     },
 };
 
@@ -70,6 +70,8 @@ pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStre
         .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let cameras = CamerasServer::new(CamerasService::new(node.clone()))
         .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
+    let notifications = NotificationsServer::new(NotificationsService::new(node.clone()))
+        .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let page =
         PageServer::new(PageService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let keys = KeysServer::new(KeysService::new(node.clone()))
@@ -97,6 +99,7 @@ pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStre
             .add_service(raft)
             .add_service(admin)
             .add_service(alerts)
+            .add_service(notifications)
             .add_service(objects)
             .add_service(cameras)
             .add_service(page)
@@ -220,6 +223,7 @@ mod tests {
             "rustykv.v1.Kv",
             "rustykv.v1.Admin",
             "rustykv.v1.Alerts",
+            "rustykv.v1.Notifications",
             "rustykv.v1.Objects",
             "rustykv.v1.Cameras",
             "rustykv.v1.Page",

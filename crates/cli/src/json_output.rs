@@ -25,6 +25,10 @@
 //! | `camera add` | one [`NewCamera`] |
 //! | `camera list` | one [`Camera`] per line |
 //! | `camera remove` | one `{"result": "done" or "absent", "name"}` |
+//! | `notify add`, `heartbeat` | one `{"result": "done", "id", "existed"}` |
+//! | `notify list` | one [`Receiver`] per line |
+//! | `notify remove` | one `{"result": "done" or "absent", "id"}`; `id` is null with `absent` |
+//! | `notify test` | one `{"result": "done" or "failed", "id", "error"}` per receiver; `error` is null with `done` |
 //! | `bucket create`, `set` | one `{"result": "done" or "unchanged", "name"}` |
 //! | `bucket list` | one [`Bucket`] per line |
 //! | `bucket delete` | one `{"result": "done" or "absent", "name"}` |
@@ -69,6 +73,7 @@ mod cameras;
 mod cluster;
 mod keys;
 mod maintenance;
+mod notifications;
 mod objects;
 mod shared;
 
@@ -88,6 +93,7 @@ pub use self::{
         Backup, BackupContents, Check, Examination, ListedBackup, PowertestRun, Recovery, Restored, Scrubbed,
         Survivor, Verified, VerifiedBackup, WrongKey,
     },
+    notifications::Receiver,
     objects::{AccessKey, Bucket, BucketUsage, NewKey, access_role},
     shared::Shared,
 };

@@ -34,6 +34,7 @@ pub fn start(prepared: Prepared, listeners: Vec<TcpListener>) -> io::Result<(Run
     let mut running = prepared.start(listen);
     let monitor = Monitor::new(node.clone());
     tokio::spawn(monitor.clone().run());
+    tokio::spawn(alerts::notify::run(node.clone(), monitor.clone()));
     running.serve(api_grpc::serve(
         node.clone(),
         monitor.clone(),

@@ -20,6 +20,7 @@ mod lint;
 mod nodes;
 mod notices;
 mod npm;
+mod ntfy;
 mod packages;
 mod pictures;
 mod python;

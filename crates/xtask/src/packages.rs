@@ -118,6 +118,10 @@ pub const LINT: &[Package] = &[
 /// Needed by tests of the example scripts.
 pub const KEYS: &[Package] = &[PYTHON_VENV];
 
+/// Needed by tests of notifications.
+pub const ALERTS: &[Package] =
+    &[Package { name: "openssl", why: "makes a certificate for ntfy", present: || has_tool("openssl") }];
+
 /// Needed by tests with HTTP and S3 clients.
 pub const HTTP: &[Package] = &[
     CURL,

@@ -14,6 +14,7 @@ use crate::engine::Engine;
 use crate::http_clients;
 use crate::lint;
 use crate::npm;
+use crate::ntfy;
 use crate::packages::{self, Package};
 use crate::pictures;
 use crate::step::{Kind, Step};
@@ -94,6 +95,13 @@ pub const ALL: &[Stage] = &[
         packages: packages::PICTURES,
         minutes: 20,
         steps: cameras,
+    },
+    Stage {
+        name: "alerts",
+        about: "notifications to a webhook and a real ntfy server, while boards and cameras fail",
+        packages: packages::ALERTS,
+        minutes: 4,
+        steps: alerts,
     },
     Stage {
         name: "power",
@@ -278,6 +286,11 @@ fn cameras(profile: Profile) -> Vec<Step> {
     pictures::fetch();
     npm::fetch("ftp", &["basic-ftp@6.2.8"]);
     vec![build(profile), e2e_tests(profile, &["pictures::"])]
+}
+
+fn alerts(profile: Profile) -> Vec<Step> {
+    ntfy::fetch();
+    vec![build(profile), e2e_tests(profile, &["alerts::"])]
 }
 
 fn power(profile: Profile) -> Vec<Step> {

@@ -1,6 +1,7 @@
 //! End-to-end tests, in one module for each stage of `cargo xtask test` or a part of one. They are a single
 //! program, because compiling the client separately for each module would take longer than most of the tests.
 
+mod alerts;
 mod ansible;
 mod ansible_boards;
 mod arm64;

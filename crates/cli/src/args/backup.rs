@@ -49,7 +49,7 @@ pub struct Restore {
     /// Restore old files even if a full bucket with delete-oldest then deletes newer ones
     #[arg(long)]
     pub evict_newer: bool,
-    /// Also restore the access keys, with their secrets; revoked ones stay revoked
+    /// Also restore the access keys and the receivers of notifications, with their secrets; revoked and removed ones stay so
     #[arg(long)]
     pub access_keys: bool,
 }

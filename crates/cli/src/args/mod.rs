@@ -6,6 +6,7 @@ mod capture;
 mod files;
 mod http;
 mod keys;
+mod notify;
 mod units;
 
 use std::ffi::OsString;
@@ -28,6 +29,7 @@ use client::{Condition, Error, standard};
 pub use files::{Copy, Download, Sync, Upload};
 pub use http::{Bucket, BucketName, Key, KeyRole, Limit, NewKey, Page, RevokeKey, SetBucket, WhenFull};
 pub use keys::{Lock, Txn, Watch};
+pub use notify::{AddReceiver, Notify, NotifyFormat};
 pub use units::{parse_age, parse_duration};
 
 const AFTER_HELP: &str = "\
@@ -134,6 +136,9 @@ pub enum Verb {
     /// Add, list and remove cameras
     #[command(subcommand)]
     Camera(Camera),
+    /// Send alerts to a phone or a webhook, and heartbeats to a monitoring service
+    #[command(subcommand)]
+    Notify(Notify),
     /// Manage the buckets in which HTTP clients see keys, and their retention rules
     #[command(subcommand)]
     Bucket(Bucket),

@@ -1,6 +1,6 @@
 //! What the other backups in a directory add to the one that is restored: older ones may have keys that it lacks,
-//! and newer ones show which access keys were revoked since, and which cameras were removed. Backups that cannot be
-//! read are skipped.
+//! and newer ones show which access keys were revoked since, and which cameras and receivers were removed. Backups
+//! that cannot be read are skipped.
 
 use std::collections::{HashMap, HashSet};
 
@@ -70,6 +70,16 @@ pub fn removed_cameras(store: &Store, name: &Name, chosen: &Manifest) -> Result<
     for newer in relatives(store, chosen, |other| other > name)?.filter_map(|(_, newer)| newer.cameras) {
         let names = chosen.cameras.iter().flatten().map(|camera| &camera.name);
         removed.extend(names.filter(|name| newer.iter().all(|camera| camera.name != **name)).cloned());
+    }
+    Ok(removed)
+}
+
+/// The ids of the chosen backup's receivers whose URLs a newer backup of its cluster no longer has.
+pub fn removed_receivers(store: &Store, name: &Name, chosen: &Manifest) -> Result<HashSet<u64>, Error> {
+    let mut removed = HashSet::new();
+    for newer in relatives(store, chosen, |other| other > name)?.filter_map(|(_, newer)| newer.receivers) {
+        let gone = chosen.receivers.iter().flatten().filter(|old| newer.iter().all(|new| new.url != old.url));
+        removed.extend(gone.map(|receiver| receiver.id));
     }
     Ok(removed)
 }

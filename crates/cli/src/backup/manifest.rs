@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     cameras::Camera,
+    receivers::Receiver,
     record::{bytes_of, text_of},
 };
 use crate::terminal::text::timestamp;
@@ -48,6 +49,9 @@ pub struct Manifest {
     /// `None` if the program that made the backup did not know cameras.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cameras: Option<Vec<Camera>>,
+    /// `None` if the program that made the backup did not know notifications.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receivers: Option<Vec<Receiver>>,
     /// Hashes of the files with the keys, in the order of the keys.
     pub files: Vec<String>,
     /// Hashes of blobs whose bytes no node had.
@@ -117,6 +121,7 @@ impl Manifest {
             buckets: head.buckets.iter().map(|bucket| Bucket::new(bucket, &head.cors)).collect(),
             access_keys: head.access_keys.iter().map(AccessKey::from).collect(),
             cameras: Some(head.cameras.iter().map(Camera::from).collect()),
+            receivers: Some(head.receivers.iter().map(Receiver::from).collect()),
             files: Vec::new(),
             lost: BTreeSet::new(),
             unsaved: BTreeSet::new(),

@@ -17,6 +17,7 @@ use super::{
     cameras, fence,
     manifest::{Bucket, Manifest},
     order::{Order, ROUNDS},
+    receivers,
     record::{hash_of, records_of, size_of},
     store::{Kept, Store},
 };
@@ -141,6 +142,15 @@ impl Restorer<'_> {
             removed.extend(saved.iter().map(|camera| camera.name.clone()));
         }
         cameras::restore(self.client, &saved, &removed, self.console).await
+    }
+
+    /// Restores the receivers of notifications, and returns how many came back. `removed`: ids that are known to be
+    /// removed.
+    pub async fn receivers(&self, removed: &HashSet<u64>) -> Result<u64, Error> {
+        let saved = self.manifest.receivers.as_deref().unwrap_or_default();
+        // In the cluster of the backup, a receiver is missing only if it was removed.
+        let is_removed = |saved: &receivers::Receiver| self.is_same_cluster() || removed.contains(&saved.id);
+        receivers::restore(self.client, saved, is_removed, self.console).await
     }
 
     /// Moves the fences of another cluster beyond all that the cluster of the backup has given out. Returns false

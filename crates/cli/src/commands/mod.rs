@@ -22,6 +22,7 @@ pub mod lock;
 pub mod login;
 pub mod member;
 pub mod member_list;
+pub mod notify;
 pub mod page;
 pub mod powertest;
 pub mod recover;

@@ -37,9 +37,10 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         let (older, revoked) =
             (history::older(&store, &name, &manifest, &wanted)?, history::revoked(&store, &name, &manifest)?);
         let removed = history::removed_cameras(&store, &name, &manifest)?;
-        Ok::<_, Error>((store, name, manifest, older, revoked, removed))
+        let removed_receivers = history::removed_receivers(&store, &name, &manifest)?;
+        Ok::<_, Error>((store, name, manifest, older, revoked, removed, removed_receivers))
     });
-    let (store, name, manifest, older, revoked, removed) =
+    let (store, name, manifest, older, revoked, removed, removed_receivers) =
         chosen.await.expect("reading files does not panic")?;
     let hints: Vec<String> = older.iter().map(|older| hint(older, name.number, &store, &prefix)).collect();
     if !manifest.is_complete() {
@@ -57,7 +58,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         console,
         bar: &bar,
     };
-    let (mut report, mut access_keys, mut cameras) = (Report::default(), 0, 0);
+    let (mut report, mut access_keys, mut cameras, mut receivers) = (Report::default(), 0, 0, 0);
     let work = async {
         restorer.buckets(&mut report).await?;
         // Before the keys: a program that finds its data again may take a lock at once.
@@ -68,6 +69,10 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
         restorer.keys(&mut report).await?;
         bar.clear();
         cameras = restorer.cameras(removed).await?;
+        // Only on request: the heartbeats of a trial restore would hide the death of the real cluster.
+        if args.access_keys {
+            receivers = restorer.receivers(&removed_receivers).await?;
+        }
         // A cluster that has just formed may have reached its feature level meanwhile.
         if !has_fences && !restorer.fences().await? {
             console.warn(
@@ -101,13 +106,24 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     if cameras > 0 {
         text.push_str(&format!("; {} restored", counted(cameras, "camera")));
     }
+    if receivers > 0 {
+        text.push_str(&format!("; {} restored", counted(receivers, "notification receiver")));
+    }
     if access_keys > 0 {
         text.push_str(&format!("; {} valid again", counted(access_keys, "access key")));
     }
     // Otherwise a user who restores onto new boards only notices when the cameras fail.
-    if !args.access_keys && prefix.is_empty() && !manifest.access_keys.is_empty() {
-        let count = counted(manifest.access_keys.len() as u64, "access key");
-        text.push_str(&format!("; --access-keys also restores {count}"));
+    let secrets = [
+        (manifest.access_keys.len(), "access key"),
+        (manifest.receivers.as_ref().map_or(0, Vec::len), "notification receiver"),
+    ];
+    let secrets: Vec<String> = secrets
+        .into_iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, noun)| counted(count as u64, noun))
+        .collect();
+    if !args.access_keys && prefix.is_empty() && !secrets.is_empty() {
+        text.push_str(&format!("; --access-keys also restores {}", secrets.join(" and ")));
     }
     match ended {
         Some(Ok(())) => {

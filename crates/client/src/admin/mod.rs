@@ -3,6 +3,7 @@
 pub mod alerts;
 pub mod cameras;
 pub mod members;
+pub mod notifications;
 pub mod objects;
 pub mod scrub;
 pub mod tokens;

@@ -26,6 +26,7 @@ use proto::v1::cameras_client::CamerasClient;
 use proto::v1::keys_client::KeysClient;
 use proto::v1::kv_client::KvClient;
 use proto::v1::locks_client::LocksClient;
+use proto::v1::notifications_client::NotificationsClient;
 use proto::v1::objects_client::ObjectsClient;
 use proto::v1::page_client::PageClient;
 use proto::v1::scrub_client::ScrubClient;
@@ -141,6 +142,10 @@ impl Node {
 
     pub fn cameras(&self) -> CamerasClient<Channel> {
         CamerasClient::new(self.channel.clone())
+    }
+
+    pub fn notifications(&self) -> NotificationsClient<Channel> {
+        NotificationsClient::new(self.channel.clone())
     }
 
     pub fn page(&self) -> PageClient<Channel> {

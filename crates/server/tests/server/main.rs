@@ -8,6 +8,7 @@ mod dates;
 mod failover;
 mod https;
 mod metrics;
+mod receivers;
 mod sample;
 mod shutdown;
 mod store;

@@ -1,0 +1,276 @@
+//! One HTTP request to a receiver.
+//!
+//! - It ends within [`TIMEOUT`]. Only the head of the response is read, up to [`HEAD_MAX_BYTES`].
+//! - https is verified against the system's roots. Redirects are not followed, and no proxy is used.
+//! - No error contains a part of the URL, or text from the receiver.
+
+use std::{
+    io,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use http::{Method, Request, Uri, header};
+use http_body_util::Full;
+use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
+use replica::state::RECEIVER_URL_MAX_BYTES;
+use rustls::{CertificateError, ClientConfig, RootCertStore, pki_types::ServerName};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::{TcpStream, lookup_host},
+    task::spawn_blocking,
+    time::timeout,
+};
+use tokio_rustls::TlsConnector;
+
+/// From the DNS lookup to the head of the response.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// For one of the host's addresses, so that IPv4 gets its turn where IPv6 is broken.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+const HEAD_MAX_BYTES: usize = 32 << 10;
+
+/// Loaded on first use, and again after a failed handshake: the owner may have installed a CA since.
+static TLS: Mutex<Option<Arc<ClientConfig>>> = Mutex::new(None);
+
+/// The content of a POST.
+pub struct Payload {
+    pub headers: Vec<(&'static str, String)>,
+    pub body: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Failure {
+    #[error("the URL is invalid: {0}")]
+    Url(&'static str),
+    #[error("the host name cannot be resolved")]
+    Dns,
+    #[error("cannot connect: {0}")]
+    Connect(io::ErrorKind),
+    #[error("https failed: {0}")]
+    Tls(&'static str),
+    #[error("no response within {} s", TIMEOUT.as_secs())]
+    Timeout,
+    #[error("the connection ended without a valid HTTP response")]
+    Protocol,
+    #[error("HTTP status {status}{hint}", status = .0, hint = hint(*.0))]
+    Status(u16),
+}
+
+fn hint(status: u16) -> &'static str {
+    match status {
+        300..=399 => "; redirects are not followed, so use the final URL",
+        401 | 403 => "; check the credentials in the URL",
+        _ => "",
+    }
+}
+
+/// A parsed URL. It has no `Debug`, because it may contain secrets.
+pub struct Target {
+    /// Without the brackets of an IPv6 address.
+    host: String,
+    port: u16,
+    /// The value of the `Host` header.
+    authority: String,
+    path: String,
+    authorization: Option<String>,
+    /// `None` for plain http.
+    tls_name: Option<ServerName<'static>>,
+}
+
+impl Target {
+    pub fn parse(url: &str) -> Result<Target, Failure> {
+        if url.len() > RECEIVER_URL_MAX_BYTES {
+            return Err(Failure::Url("it is longer than 2 KiB"));
+        }
+        let (is_tls, default_port) = match url.split_once("://") {
+            Some((scheme, _)) if scheme.eq_ignore_ascii_case("http") => (false, 80),
+            Some((scheme, _)) if scheme.eq_ignore_ascii_case("https") => (true, 443),
+            _ => return Err(Failure::Url("it must begin with http:// or https://")),
+        };
+        let malformed = || Failure::Url("check its host and port, and percent-encode special characters");
+        let uri = url.parse::<Uri>().ok().filter(|_| url.is_ascii()).ok_or_else(malformed)?;
+        let full = uri.authority().ok_or_else(malformed)?;
+        let (login, authority) = match full.as_str().rsplit_once('@') {
+            Some((login, authority)) => (Some(login), authority),
+            None => (None, full.as_str()),
+        };
+        let port = match authority.strip_prefix(full.host()).ok_or_else(malformed)? {
+            "" => default_port,
+            _ => full.port_u16().filter(|port| *port != 0).ok_or_else(malformed)?,
+        };
+        let host = full.host().trim_matches(['[', ']']).to_owned();
+        let name = ServerName::try_from(host.clone()).map_err(|_| malformed())?;
+        let authorization = login.map(|login| {
+            let mut pair: Vec<u8> = percent_decode_str(login).collect();
+            if !login.contains(':') {
+                pair.push(b':');
+            }
+            format!("Basic {}", STANDARD.encode(pair))
+        });
+        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        let path = format!("{}{query}", uri.path());
+        Ok(Target {
+            host,
+            port,
+            authority: authority.into(),
+            path,
+            authorization,
+            tls_name: is_tls.then_some(name),
+        })
+    }
+
+    fn request(&self, payload: Option<Payload>) -> Result<Request<Full<Bytes>>, Failure> {
+        let method = if payload.is_some() { Method::POST } else { Method::GET };
+        let Payload { mut headers, body } =
+            payload.unwrap_or(Payload { headers: Vec::new(), body: String::new() });
+        headers.extend(self.authorization.clone().map(|value| ("authorization", value)));
+        let request = Request::builder()
+            .method(method)
+            .uri(&self.path)
+            .header(header::HOST, &self.authority)
+            .header(header::USER_AGENT, format!("rusty-kv/{}", node::VERSION))
+            .header(header::CONNECTION, "close");
+        let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
+        request.body(Full::from(body)).map_err(|_| Failure::Url("it does not fit into a request"))
+    }
+
+    async fn connect(&self) -> Result<TcpStream, Failure> {
+        let mut failure = Failure::Dns;
+        for address in lookup_host((self.host.as_str(), self.port)).await.map_err(|_| Failure::Dns)? {
+            failure = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
+                Ok(Ok(stream)) => return Ok(stream),
+                Ok(Err(error)) => Failure::Connect(error.kind()),
+                Err(_) => Failure::Connect(io::ErrorKind::TimedOut),
+            };
+        }
+        Err(failure)
+    }
+}
+
+/// POSTs the payload, or sends a GET without one. Succeeds on a status of 2xx.
+pub async fn send(url: &str, payload: Option<Payload>) -> Result<(), Failure> {
+    let target = Target::parse(url)?;
+    let request = target.request(payload)?;
+    let attempt = async {
+        let Some(name) = target.tls_name.clone() else {
+            return exchange(target.connect().await?, request).await;
+        };
+        let connector = TlsConnector::from(tls_config().await?);
+        exchange(connector.connect(name, target.connect().await?).await.map_err(tls_failure)?, request).await
+    };
+    timeout(TIMEOUT, attempt).await.unwrap_or(Err(Failure::Timeout))
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<Full<Bytes>>,
+) -> Result<(), Failure> {
+    let mut builder = hyper::client::conn::http1::Builder::new();
+    // Small receivers compare header names by case.
+    builder.max_buf_size(HEAD_MAX_BYTES).title_case_headers(true);
+    let (mut sender, connection) =
+        builder.handshake(TokioIo::new(stream)).await.map_err(|_| Failure::Protocol)?;
+    let response = sender.send_request(request);
+    tokio::pin!(response);
+    let response = tokio::select! {
+        response = &mut response => response,
+        // It may have delivered the response in its last step.
+        _ = connection => response.await,
+    };
+    match response.map_err(|_| Failure::Protocol)?.status() {
+        status if status.is_success() => Ok(()),
+        status => Err(Failure::Status(status.as_u16())),
+    }
+}
+
+async fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
+    let cached = TLS.lock().unwrap().clone();
+    if let Some(config) = cached {
+        return Ok(config);
+    }
+    let mut roots = RootCertStore::empty();
+    let found = spawn_blocking(|| rustls_native_certs::load_native_certs().certs).await;
+    roots.add_parsable_certificates(found.unwrap_or_default());
+    if roots.is_empty() {
+        return Err(Failure::Tls("this board has no root certificates; install ca-certificates"));
+    }
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("ring supports the default versions")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    Ok(TLS.lock().unwrap().insert(Arc::new(config)).clone())
+}
+
+/// rustls' own messages contain the host name.
+fn tls_failure(error: io::Error) -> Failure {
+    use CertificateError::*;
+    TLS.lock().unwrap().take();
+    Failure::Tls(match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(problem)) => match problem {
+            UnknownIssuer => "the certificate is not signed by one of the board's root certificates",
+            NotValidForName | NotValidForNameContext { .. } => "the certificate is for another host name",
+            Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. } => {
+                "the certificate is not valid now; check it and the board's clock"
+            }
+            _ => "the certificate is invalid",
+        },
+        _ => "no handshake; check whether the receiver speaks https on this port",
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    #[test]
+    fn urls() {
+        let target = Target::parse("HTTPS://me:p%40ss@[::1]?a=b#c").unwrap();
+        assert_eq!((&target.host[..], target.port, &target.authority[..]), ("::1", 443, "[::1]"));
+        assert_eq!((&target.path[..], target.authorization.unwrap()), ("/?a=b", "Basic bWU6cEBzcw==".into()));
+        let long = format!("http://hush/{}", "a".repeat(RECEIVER_URL_MAX_BYTES));
+        let invalid =
+            ["hush/x", "ftp://hush", "http://", "http://:1/hush", "http://hush:99999", "http://u:hush/@h"];
+        for url in
+            invalid.into_iter().chain(["http://hush/a b", "http://hush/\r\nA: b", "http://hush/ü", &long])
+        {
+            let error = Target::parse(url).err().unwrap_or_else(|| panic!("{url} is accepted"));
+            assert!(!error.to_string().contains("hush"));
+        }
+    }
+
+    /// The result of a GET that gets this response, and the request.
+    async fn get(response: &[u8]) -> (Result<(), Failure>, String) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://me:pw@{}/ping?x=1", listener.local_addr().unwrap());
+        let server = async {
+            let (mut stream, mut head) = (listener.accept().await.unwrap().0, Vec::new());
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(stream.read_u8().await.unwrap());
+            }
+            // The client may hang up early.
+            let _ = stream.write_all(response).await;
+            String::from_utf8(head).unwrap()
+        };
+        tokio::join!(send(&url, None), server)
+    }
+
+    #[tokio::test]
+    async fn only_the_status_counts() {
+        let (result, request) = get(b"HTTP/1.1 200 OK\r\nContent-Length: 999999999\r\n\r\n").await;
+        assert_eq!(result, Ok(()));
+        assert!(request.starts_with("GET /ping?x=1 ") && request.contains("Basic bWU6cHc="), "{request}");
+        assert_eq!(get(b"HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n").await.0, Err(Failure::Status(302)));
+        assert_eq!(get(b"").await.0, Err(Failure::Protocol));
+        let large = format!("HTTP/1.1 200 OK\r\nA: {}\r\n\r\n", "a".repeat(4 * HEAD_MAX_BYTES));
+        assert_eq!(get(large.as_bytes()).await.0, Err(Failure::Protocol));
+    }
+}

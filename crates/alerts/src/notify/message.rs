@@ -1,0 +1,116 @@
+//! Notifications as HTTP requests, in JSON and for ntfy. Pure. Whatever a name contains, it stays text.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use replica::state::{Notification, ReceiverFormat};
+use serde_json::json;
+use time::{UtcDateTime, macros::format_description};
+
+use super::http::Payload;
+use crate::{Condition, Severity};
+
+/// The name of the alert in a test notification.
+const TEST: &str = "test";
+
+pub fn resolved_text(alert: &str, subject: &str) -> String {
+    let over = match Condition::from_name(alert) {
+        Some(Condition::BoardDown) => format!("{subject} is no longer down"),
+        Some(Condition::CameraSilent) => format!("the camera {subject} is no longer silent"),
+        Some(Condition::NoQuorum) => "the cluster has a quorum again".into(),
+        _ => format!("the alert {alert} for {subject} has ended"),
+    };
+    format!("{over}. Nothing needs to be done.")
+}
+
+pub fn test_notification(cluster: &str, now_ms: u64) -> Notification {
+    Notification {
+        number: 0,
+        alert: TEST.into(),
+        subject: cluster.into(),
+        is_firing: true,
+        message: "This is a test from `rusty-kv notify test`. Nothing needs to be done.".into(),
+        since_ms: now_ms,
+    }
+}
+
+/// `None` for a heartbeat, which has no content.
+pub fn payload(format: ReceiverFormat, cluster: &str, notification: &Notification) -> Option<Payload> {
+    let Notification { alert, subject, is_firing, message, since_ms, .. } = notification;
+    let state = if *is_firing { "firing" } else { "resolved" };
+    let (severity, priority, tag) = match Condition::from_name(alert).map(|known| known.severity()) {
+        Some(Severity::Critical) => ("critical", "high", "rotating_light"),
+        _ if alert == TEST => ("info", "default", "bell"),
+        _ => ("warning", "default", "warning"),
+    };
+    match format {
+        ReceiverFormat::Heartbeat => None,
+        ReceiverFormat::Json => {
+            let body = json!({
+                "alert": alert, "state": state, "subject": subject, "message": message,
+                "since": timestamp(*since_ms), "severity": severity, "cluster": cluster,
+            });
+            Some(Payload {
+                headers: vec![("content-type", "application/json".into())],
+                body: body.to_string(),
+            })
+        }
+        ReceiverFormat::Ntfy => {
+            let (prefix, priority, tag) =
+                if *is_firing { ("", priority, tag) } else { ("resolved: ", "default", "white_check_mark") };
+            let about = if subject == cluster { String::new() } else { format!(" {subject}") };
+            let headers = vec![
+                ("content-type", "text/plain; charset=utf-8".into()),
+                ("title", header_text(&format!("{prefix}{alert}{about} ({cluster})"))),
+                ("priority", priority.into()),
+                ("tags", tag.into()),
+            ];
+            Some(Payload { headers, body: printable(message) })
+        }
+    }
+}
+
+/// RFC 3339, in UTC.
+fn timestamp(ms: u64) -> Option<String> {
+    let time = UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).ok()?;
+    time.format(format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]Z")).ok()
+}
+
+fn printable(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { c.escape_default().to_string() } else { c.into() }).collect()
+}
+
+/// ntfy decodes RFC 2047, so text that only looks like it is encoded, too.
+fn header_text(text: &str) -> String {
+    let text = printable(text);
+    match text.is_ascii() && !text.contains("=?") {
+        true => text,
+        false => format!("=?UTF-8?B?{}?=", STANDARD.encode(text)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_text() {
+        let subject = "tür\r\nClick: \"x\"";
+        let notification = Notification {
+            alert: "camera-silent".into(),
+            subject: subject.into(),
+            message: subject.into(),
+            ..test_notification("home", 86_400_000)
+        };
+        let json = payload(ReceiverFormat::Json, "home", &notification).unwrap().body;
+        let json: serde_json::Value = serde_json::from_str(&json).unwrap();
+        assert_eq!(
+            [&json["subject"], &json["state"], &json["since"]],
+            [subject, "firing", "1970-01-02T00:00:00Z"]
+        );
+
+        let ntfy = payload(ReceiverFormat::Ntfy, "home", &notification).unwrap();
+        let title = STANDARD.encode(r#"camera-silent tür\r\nClick: "x" (home)"#);
+        assert!(ntfy.headers.contains(&("title", format!("=?UTF-8?B?{title}?="))));
+        assert_eq!(ntfy.body, r#"tür\r\nClick: "x""#);
+        assert_eq!([header_text("pi2"), header_text("=?a")], ["pi2", "=?UTF-8?B?PT9h?="]);
+    }
+}

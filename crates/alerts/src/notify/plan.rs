@@ -1,0 +1,179 @@
+//! Decides which notifications a receiver gets. Pure: time is an argument.
+//!
+//! - An alert is announced once it has lasted for `after`. Short outages that follow each other add up.
+//! - It is resolved once it has been over for a hold time, which grows to twice the longest pause after which it
+//!   came back. So a flapping board is reported, and causes no flood.
+//! - An alert that could not be checked is neither announced nor resolved.
+//! - For each alert, `firing` and `resolved` alternate in the outbox, also when it is full.
+//!
+//! Only [`Progress`] is durable. The planner's own memory affects when a notification is due, never whether it is
+//! a duplicate.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use replica::state::{Announced, Notification, Progress};
+
+use super::message::resolved_text;
+
+/// Notifications that wait for one receiver.
+pub const OUTBOX_MAX: usize = 64;
+/// Alerts that are firing for one receiver. Further ones wait until one is resolved.
+const ANNOUNCED_MAX: usize = 512;
+/// The hold time begins as half of `after`, within these bounds.
+const HOLD_MIN: Duration = Duration::from_secs(3);
+const HOLD_MAX: Duration = Duration::from_secs(60);
+/// An alert that returns within ten times `after`, within these bounds, is flapping.
+const FLAP_WINDOW_MIN: Duration = Duration::from_secs(20);
+const FLAP_WINDOW_MAX: Duration = Duration::from_secs(3_600);
+/// Nothing is announced for 2.5 times `after`, and at most this long, while boards and cameras boot.
+const BOOT_GRACE_MAX: Duration = Duration::from_secs(300);
+/// Of a longer time between two observations, only this much counts towards `after`.
+const INTERVAL_MAX: Duration = Duration::from_secs(30);
+
+/// An alert that holds now.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    pub alert: String,
+    pub subject: String,
+    pub message: String,
+    pub since_ms: Option<u64>,
+}
+
+pub struct Observation<'a> {
+    /// Monotonic.
+    pub at: Duration,
+    pub wall_ms: u64,
+    /// Time since the boards may have been switched on.
+    pub uptime: Duration,
+    pub findings: &'a [Finding],
+    /// Whether an alert with this name and subject could not be checked.
+    pub is_unknown: &'a dyn Fn(&str, &str) -> bool,
+}
+
+#[derive(Default)]
+pub struct Planner {
+    episodes: BTreeMap<(String, String), Episode>,
+    has_observed: bool,
+}
+
+/// The recent history of one alert.
+#[derive(Default)]
+struct Episode {
+    is_on: bool,
+    /// While it is on, the last observation; otherwise, since when it is known to be over.
+    at: Duration,
+    /// How long it was on since it was last resolved.
+    lasted: Duration,
+    since_ms: u64,
+    hold: Duration,
+}
+
+impl Planner {
+    /// Adds the notifications that are due to `progress`. If the caller cannot store that, the next call adds them
+    /// again.
+    pub fn plan(&mut self, progress: &mut Progress, after: Duration, now: &Observation) {
+        let window = after.saturating_mul(10).clamp(FLAP_WINDOW_MIN, FLAP_WINDOW_MAX);
+        self.observe(progress, window, now);
+        let hold = |episode: &Episode| episode.hold.max((after / 2).clamp(HOLD_MIN, HOLD_MAX)).min(window);
+
+        for announced in progress.announced.clone() {
+            let Announced { alert, subject, .. } = &announced;
+            let Some(episode) = self.episodes.get_mut(&(alert.clone(), subject.clone())) else { continue };
+            let is_over = !episode.is_on && now.at - episode.at >= hold(episode);
+            if is_over && enqueue(progress, &announced, false, resolved_text(alert, subject)) {
+                progress.announced.retain(|other| *other != announced);
+                episode.lasted = Duration::ZERO;
+            }
+        }
+
+        if now.uptime < (after.saturating_mul(5) / 2).min(BOOT_GRACE_MAX) {
+            return;
+        }
+        for Finding { alert, subject, message, .. } in now.findings {
+            let episode = &self.episodes[&(alert.clone(), subject.clone())];
+            let is_new =
+                progress.announced.iter().all(|known| (&known.alert, &known.subject) != (alert, subject));
+            if is_new && episode.lasted >= after && progress.announced.len() < ANNOUNCED_MAX {
+                let (since_ms, hold_s) = (episode.since_ms, hold(episode).as_secs());
+                let announced =
+                    Announced { alert: alert.clone(), subject: subject.clone(), since_ms, hold_s };
+                if enqueue(progress, &announced, true, message.clone()) {
+                    progress.announced.push(announced);
+                }
+            }
+        }
+    }
+
+    fn observe(&mut self, progress: &Progress, window: Duration, now: &Observation) {
+        let holds = |key: &(String, String)| {
+            now.findings.iter().any(|found| (&found.alert, &found.subject) == (&key.0, &key.1))
+        };
+        for (key, episode) in &mut self.episodes {
+            let (elapsed, is_on) = (now.at - episode.at, holds(key));
+            if episode.is_on {
+                episode.lasted += elapsed.min(INTERVAL_MAX);
+            } else if is_on {
+                episode.hold = episode.hold.max(2 * elapsed);
+            }
+            if episode.is_on || is_on || (now.is_unknown)(&key.0, &key.1) {
+                episode.at = now.at;
+            }
+            episode.is_on = is_on;
+        }
+        for Announced { alert, subject, since_ms, hold_s } in &progress.announced {
+            let key = (alert.clone(), subject.clone());
+            let (is_on, hold) = (holds(&key), Duration::from_secs(*hold_s));
+            let inherited = Episode { is_on, at: now.at, since_ms: *since_ms, hold, ..Episode::default() };
+            self.episodes.entry(key).or_insert(inherited);
+        }
+        for found in now.findings {
+            let since_ms = found.since_ms.unwrap_or(now.wall_ms);
+            // A new leader does not wait all over again. Later on, the wall clock decides nothing: it may jump.
+            let lasted = if self.has_observed { 0 } else { now.wall_ms.saturating_sub(since_ms) };
+            let lasted = Duration::from_millis(lasted);
+            let new = Episode { is_on: true, at: now.at, lasted, since_ms, hold: Duration::ZERO };
+            let episode = self.episodes.entry((found.alert.clone(), found.subject.clone())).or_insert(new);
+            if episode.lasted.is_zero() {
+                episode.since_ms = since_ms;
+            }
+        }
+        self.episodes.retain(|(alert, subject), episode| {
+            now.at - episode.at <= window
+                || progress.announced.iter().any(|known| (&known.alert, &known.subject) == (alert, subject))
+        });
+        self.has_observed = true;
+    }
+}
+
+/// Returns false if the outbox stays full.
+fn enqueue(progress: &mut Progress, about: &Announced, is_firing: bool, message: String) -> bool {
+    if progress.outbox.len() >= OUTBOX_MAX && !drop_oldest_pair(progress) {
+        return false;
+    }
+    progress.enqueued += 1;
+    let (number, alert, subject) = (progress.enqueued, about.alert.clone(), about.subject.clone());
+    progress.outbox.push(Notification {
+        number,
+        alert,
+        subject,
+        is_firing,
+        message,
+        since_ms: about.since_ms,
+    });
+    true
+}
+
+/// Drops an alert that began and ended undelivered. The first notification stays, because it may be in flight.
+fn drop_oldest_pair(progress: &mut Progress) -> bool {
+    let outbox = &mut progress.outbox;
+    let pair = (1..outbox.len()).filter(|first| outbox[*first].is_firing).find_map(|first| {
+        let Notification { alert, subject, .. } = &outbox[first];
+        let is_same = |other: &usize| outbox[*other].alert == *alert && outbox[*other].subject == *subject;
+        Some((first, (first + 1..outbox.len()).find(is_same)?))
+    });
+    let Some((firing, resolved)) = pair else { return false };
+    outbox.remove(resolved);
+    outbox.remove(firing);
+    progress.dropped += 2;
+    true
+}

@@ -1,0 +1,245 @@
+//! The planner and the retries together, in simulated time: scenarios, and seeded runs with changes of leader,
+//! lost log entries and failing receivers.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use replica::{
+    WallTime,
+    state::{Notification, Progress},
+};
+
+use super::{
+    http::Failure,
+    plan::{Finding, OUTBOX_MAX, Observation, Planner},
+    retry::Attempts,
+};
+
+const STEP_S: u64 = 5;
+const AFTER: Duration = Duration::from_secs(120);
+const HOUR_S: u64 = 3_600;
+
+#[derive(Default)]
+struct World {
+    now_s: u64,
+    up_since_s: u64,
+    /// The boards that are down, and since when.
+    down: BTreeMap<String, u64>,
+    is_unknown: bool,
+    failure: Option<Failure>,
+    loses_entries: bool,
+    progress: Progress,
+    entries: usize,
+    planner: Planner,
+    attempts: Attempts,
+    received: Vec<(u64, Notification)>,
+}
+
+impl World {
+    /// Its boards have been up for an hour.
+    fn new() -> World {
+        let mut world = World { now_s: HOUR_S, ..World::default() };
+        world.run(STEP_S);
+        world
+    }
+
+    fn set(&mut self, board: &str, is_down: bool) {
+        if is_down {
+            self.down.entry(board.into()).or_insert(self.now_s);
+        } else {
+            self.down.remove(board);
+        }
+    }
+
+    fn change_leader(&mut self) {
+        (self.planner, self.attempts) = Default::default();
+    }
+
+    fn commit(&mut self, progress: Progress) -> bool {
+        if progress != self.progress {
+            if self.loses_entries {
+                return false;
+            }
+            self.entries += 1;
+        }
+        assert!(progress.outbox.len() <= OUTBOX_MAX);
+        self.progress = progress;
+        true
+    }
+
+    /// Each step sends one notification at most, and records its result in the next step.
+    fn run(&mut self, seconds: u64) {
+        for _ in 0..seconds / STEP_S {
+            self.now_s += STEP_S;
+            let finding = |(board, since_s): (&String, &u64)| Finding {
+                alert: "board-down".into(),
+                subject: board.clone(),
+                message: String::new(),
+                since_ms: Some(since_s * 1_000),
+            };
+            let is_unknown = self.is_unknown;
+            let findings: Vec<_> = self.down.iter().filter(|_| !is_unknown).map(finding).collect();
+            let now = Observation {
+                at: Duration::from_secs(self.now_s),
+                wall_ms: self.now_s * 1_000,
+                uptime: Duration::from_secs(self.now_s - self.up_since_s),
+                findings: &findings,
+                is_unknown: &|_, _| is_unknown,
+            };
+            let mut progress = self.progress.clone();
+            self.attempts.settle(&mut progress);
+            self.planner.plan(&mut progress, AFTER, &now);
+            if !self.commit(progress) {
+                continue;
+            }
+            let Some(next) = self.attempts.due(&self.progress, now.at).cloned() else { continue };
+            self.attempts.note(
+                next.number,
+                self.failure.clone().map_or(Ok(()), Err),
+                now.at,
+                WallTime::default(),
+            );
+            if self.failure.is_none() {
+                self.received.push((self.now_s, next));
+            }
+        }
+    }
+
+    fn flap(&mut self, down_s: u64, up_s: u64, total_s: u64) {
+        for _ in 0..total_s / (down_s + up_s) {
+            self.set("pi", true);
+            self.run(down_s);
+            self.set("pi", false);
+            self.run(up_s);
+        }
+    }
+
+    fn states(&self) -> Vec<bool> {
+        self.received.iter().map(|(_, notification)| notification.is_firing).collect()
+    }
+}
+
+#[test]
+fn outage_is_reported_on_time_and_a_restart_is_not() {
+    let mut world = World::new();
+    world.flap(60, HOUR_S, 2 * (HOUR_S + 60));
+    assert_eq!(world.entries, 0);
+    let begun = world.now_s + STEP_S;
+    world.flap(600, 600, 1_200);
+    let times: Vec<u64> = world.received.iter().map(|(at, _)| at - begun).collect();
+    assert_eq!((world.states(), times), (vec![true, false], vec![120, 660]));
+}
+
+#[test]
+fn flapping_is_reported_without_a_flood() {
+    for (down_s, up_s, messages) in [(5, 10, 2), (30, 30, 2), (30, 600, 2), (180, 180, 4), (600, 900, 4)] {
+        let mut world = World::new();
+        world.flap(down_s, up_s, 24 * HOUR_S);
+        world.run(HOUR_S);
+        assert_eq!(world.states(), [true, false, true, false][..messages], "{down_s} s down, {up_s} s up");
+    }
+}
+
+#[test]
+fn unchecked_alert_is_not_resolved() {
+    let mut world = World::new();
+    world.set("pi", true);
+    world.run(300);
+    world.is_unknown = true;
+    world.run(HOUR_S);
+    world.change_leader();
+    world.run(HOUR_S);
+    assert_eq!(world.states(), [true]);
+}
+
+#[test]
+fn new_leaders_do_not_restart_the_wait() {
+    let mut world = World::new();
+    world.set("pi", true);
+    for _ in 0..3 {
+        world.change_leader();
+        world.run(50);
+    }
+    assert_eq!(world.states(), [true]);
+}
+
+#[test]
+fn slow_boot_is_no_outage() {
+    let mut world = World::new();
+    world.set("late", true);
+    world.set("dead", true);
+    world.now_s += HOUR_S;
+    world.up_since_s = world.now_s;
+    world.change_leader();
+    world.run(280);
+    world.set("late", false);
+    world.run(HOUR_S);
+    assert_eq!((world.states(), &world.received[0].1.subject[..]), (vec![true], "dead"));
+}
+
+#[test]
+fn retries_write_nothing_and_rejected_messages_do_not_block() {
+    for (failure, seconds, dropped) in [
+        (Failure::Timeout, 24 * HOUR_S, 0),
+        (Failure::Status(400), 200, 1),
+        (Failure::Status(500), 7 * HOUR_S, 1),
+    ] {
+        let mut world = World { failure: Some(failure), ..World::new() };
+        world.set("pi", true);
+        world.run(seconds);
+        assert_eq!((world.progress.dropped, world.entries as u64), (dropped, 2 + dropped));
+        assert!(world.progress.failure.is_some());
+        world.failure = None;
+        world.set("pi", false);
+        world.run(300);
+        assert_eq!(world.states(), [true, false][dropped as usize..]);
+        assert!(world.progress.failure.is_none());
+    }
+}
+
+#[test]
+fn receiver_ends_up_with_the_truth() {
+    let (mut repeats, mut dropped) = (0, 0);
+    for seed in 1..=40u64 {
+        let mut random = seed;
+        let mut below = |bound: u64| {
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            (random >> 33) % bound
+        };
+        // Some runs have a receiver that is down for long, and enough boards to fill its outbox.
+        let is_crowded = seed.is_multiple_of(8);
+        let (mut world, mut leaders) = (World::new(), 0);
+        for _ in 0..300 {
+            match below(8) {
+                0 => {
+                    world.change_leader();
+                    leaders += 1;
+                }
+                1 => world.failure = (is_crowded || below(3) == 0).then_some(Failure::Timeout),
+                2 => world.loses_entries = below(4) == 0,
+                3 => world.is_unknown = below(4) == 0,
+                _ => world.set(&below(if is_crowded { 50 } else { 3 }).to_string(), below(2) == 0),
+            }
+            world.run(STEP_S << below(6));
+        }
+        (world.failure, world.loses_entries, world.is_unknown) = (None, false, false);
+        world.run(HOUR_S);
+
+        let mut received: Vec<_> = world.received.iter().map(|(_, notification)| notification).collect();
+        received.dedup();
+        let repeated = world.received.len() - received.len();
+        assert!(repeated <= leaders, "seed {seed}");
+        assert!(received.is_sorted_by(|first, second| first.number < second.number), "seed {seed}");
+        assert_eq!(received.len() as u64 + world.progress.dropped, world.progress.enqueued, "seed {seed}");
+        assert!(is_crowded || world.progress.dropped == 0, "seed {seed}");
+        let mut firing = BTreeMap::new();
+        for notification in received {
+            let was_firing = firing.insert(&notification.subject, notification.is_firing).unwrap_or(false);
+            assert_ne!(was_firing, notification.is_firing, "seed {seed}");
+        }
+        firing.retain(|_, is_firing| *is_firing);
+        assert!(firing.into_keys().eq(world.down.keys()), "seed {seed}");
+        repeats += repeated;
+        dropped += world.progress.dropped;
+    }
+    assert!(repeats > 0 && dropped > 0, "the runs reach both: {repeats} repeats, {dropped} dropped");
+}

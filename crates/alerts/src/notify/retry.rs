@@ -1,0 +1,78 @@
+//! Decides when the first notification of an outbox is sent, and records the result. Pure: time is an argument.
+//!
+//! - A notification leaves the outbox when the receiver has accepted it or keeps rejecting it. One that gets no
+//!   response is retried for ever.
+//! - An accepted one is not sent again by this node, even if that could not be recorded yet.
+//! - Retries do not change [`Progress`], so they cause no log entries. Only a new error is recorded, ever more
+//!   rarely.
+
+use std::time::Duration;
+
+use replica::{
+    WallTime,
+    state::{DeliveryFailure, Notification, Progress},
+};
+
+use super::http::Failure;
+
+/// The pause after a failure doubles, within these bounds.
+const BACKOFF_MIN: Duration = Duration::from_secs(2);
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
+/// Responses that object to the notification itself, after which it is dropped.
+const REJECTIONS_MAX: u32 = 3;
+/// The same for other error responses: about six hours in which the owner can repair the receiver.
+const ERROR_RESPONSES_MAX: u32 = 360;
+
+/// The attempts for one notification.
+#[derive(Default)]
+pub struct Attempts {
+    number: u64,
+    count: u32,
+    rejections: u32,
+    error_responses: u32,
+    due: Duration,
+    last: Option<(Result<(), Failure>, WallTime)>,
+}
+
+impl Attempts {
+    /// What to send now. Call [`Attempts::settle`] and store its changes first.
+    pub fn due<'a>(&self, progress: &'a Progress, now: Duration) -> Option<&'a Notification> {
+        progress.outbox.first().filter(|first| first.number != self.number || now >= self.due)
+    }
+
+    pub fn note(&mut self, number: u64, result: Result<(), Failure>, now: Duration, wall: WallTime) {
+        if number != self.number {
+            *self = Attempts { number, ..Attempts::default() };
+        }
+        match result {
+            // These are about the URL, the credentials or the load.
+            Err(Failure::Status(401 | 403 | 404 | 408 | 429)) => self.error_responses += 1,
+            Err(Failure::Status(400..500)) => self.rejections += 1,
+            Err(Failure::Status(_)) => self.error_responses += 1,
+            _ => {}
+        }
+        self.due = now + BACKOFF_MIN.saturating_mul(2u32.saturating_pow(self.count)).min(BACKOFF_MAX);
+        self.count = self.count.saturating_add(1);
+        self.last = Some((result, wall));
+    }
+
+    /// Applies the last result, unless `progress` has it already.
+    pub fn settle(&self, progress: &mut Progress) {
+        let is_first = progress.outbox.first().is_some_and(|first| first.number == self.number);
+        let Some((result, at)) = self.last.as_ref().filter(|_| is_first) else { return };
+        let Err(failure) = result else {
+            progress.outbox.remove(0);
+            (progress.last_success, progress.failure) = (Some(*at), None);
+            return;
+        };
+        let since = progress.failure.as_ref().map(|known| known.since);
+        if since.is_none() || self.count.is_power_of_two() {
+            progress.failure =
+                Some(DeliveryFailure { error: failure.to_string(), since: since.unwrap_or(*at) });
+        }
+        if self.rejections >= REJECTIONS_MAX || self.error_responses >= ERROR_RESPONSES_MAX {
+            progress.outbox.remove(0);
+            progress.dropped += 1;
+        }
+    }
+}

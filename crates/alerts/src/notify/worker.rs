@@ -1,0 +1,202 @@
+//! The task of one receiver: plans, delivers and records its notifications, or calls its heartbeat URL. It has one
+//! request in flight at most, and a receiver that hangs delays only this task.
+
+use std::{sync::Arc, time::Duration};
+
+use node::{Error, Node, clock};
+use raft::Term;
+use replica::state::{DeliveryFailure, Progress, Receiver, ReceiverFormat};
+use tokio::{sync::watch, time::Instant};
+
+use super::{
+    http::send,
+    ledger::{Ledger, Local, Replicated},
+    message::payload,
+    plan::{Finding, Observation, Planner},
+    retry::Attempts,
+};
+use crate::{Alert, Condition, Report};
+
+const HEARTBEAT_PERIOD: Duration = Duration::from_secs(60);
+/// A heartbeat URL that fails now and then causes two log entries in this time at most.
+const HEARTBEAT_FAILURE_PERIOD: Duration = Duration::from_secs(600);
+const SUBJECT_MAX_BYTES: usize = 255;
+const MESSAGE_MAX_BYTES: usize = 1 << 10;
+
+/// What this node knows at one time. All workers get the same.
+#[derive(Clone)]
+pub struct Round {
+    pub at: Instant,
+    pub wall_ms: u64,
+    pub has_leader: bool,
+    /// The term in which this node leads.
+    pub leads: Option<Term>,
+    /// Since when the cluster has had a leader, short elections aside.
+    pub serving_since: Option<Instant>,
+    /// `None` on a follower that knows a leader.
+    pub report: Option<Arc<Report>>,
+    /// Of the boards that reach each other, this one reports a lost quorum.
+    pub is_speaker: bool,
+}
+
+/// Ends when the sender is dropped, which means that the receiver was removed. `started`: when the node did.
+pub async fn work(
+    node: Arc<Node>,
+    receiver: Receiver,
+    started: Instant,
+    mut rounds: watch::Receiver<Option<Round>>,
+) {
+    let id = receiver.id;
+    let mut local = Local::open(node.clone(), id, receiver.added).await;
+    let new =
+        || Queue { node: node.clone(), started, planner: Planner::default(), attempts: Attempts::default() };
+    let (mut own, mut shared, mut heartbeat, mut last_term) = (new(), new(), Heartbeat::default(), None);
+    while rounds.changed().await.is_ok() {
+        let Some(round) = rounds.borrow_and_update().clone() else { continue };
+        let mut result = own.report_quorum(&mut local, &round).await;
+        if let (Some(term), Some(report)) = (round.leads, &round.report) {
+            // Other leaders have seen what this node has missed.
+            if last_term.replace(term) != Some(term) {
+                shared.planner = Planner::default();
+            }
+            let mut ledger = Replicated { node: &node, id, term };
+            result = result.and(shared.report_alerts(&mut ledger, &round, report).await);
+            result = result.and(heartbeat.beat(&mut ledger).await);
+        }
+        if let Err(error) = result {
+            log::debug!(receiver = id, reason = error.message(); "notifications wait");
+        }
+    }
+    local.save(Progress::default()).await;
+}
+
+/// Feeds and drains one outbox.
+struct Queue {
+    node: Arc<Node>,
+    started: Instant,
+    planner: Planner,
+    attempts: Attempts,
+}
+
+impl Queue {
+    async fn report_quorum(&mut self, ledger: &mut Local, round: &Round) -> Result<(), Error> {
+        let alerts = round.report.iter().flat_map(|report| &report.alerts);
+        let lost = alerts.filter(|alert| alert.condition == Condition::NoQuorum && round.is_speaker);
+        let findings: Vec<_> = lost.map(finding).collect();
+        // The alert is also absent during the first seconds without a leader, as after a restart.
+        let is_unknown = !round.has_leader || round.report.as_ref().is_some_and(|report| !report.has_quorum);
+        self.advance(ledger, round, self.started, &findings, move |_, _| is_unknown).await
+    }
+
+    async fn report_alerts(
+        &mut self,
+        ledger: &mut Replicated<'_>,
+        round: &Round,
+        report: &Report,
+    ) -> Result<(), Error> {
+        let Some(serving_since) = round.serving_since.filter(|_| report.has_quorum) else { return Ok(()) };
+        let alerts = report.alerts.iter().filter(|alert| alert.condition != Condition::NoQuorum);
+        let findings: Vec<_> = alerts.map(finding).collect();
+        // A leader of a later version may have announced an alert that this one does not know.
+        let is_unknown = |alert: &str, subject: &str| {
+            Condition::from_name(alert).is_none_or(|condition| report.is_unknown(condition, subject))
+        };
+        self.advance(ledger, round, serving_since, &findings, is_unknown).await
+    }
+
+    /// Only what the ledger has stored is sent, and the next notification only after the last one has left it.
+    async fn advance(
+        &mut self,
+        ledger: &mut impl Ledger,
+        round: &Round,
+        up_since: Instant,
+        findings: &[Finding],
+        is_unknown: impl Fn(&str, &str) -> bool,
+    ) -> Result<(), Error> {
+        let mut is_planned = false;
+        loop {
+            let receiver = ledger.load().await?;
+            let (settings, mut progress) = (&receiver.settings, receiver.progress.clone());
+            if settings.format == ReceiverFormat::Heartbeat {
+                return Ok(());
+            }
+            self.attempts.settle(&mut progress);
+            if !std::mem::replace(&mut is_planned, true) {
+                let (at, uptime) = (round.at - self.started, round.at - up_since);
+                let now =
+                    Observation { at, wall_ms: round.wall_ms, uptime, findings, is_unknown: &is_unknown };
+                self.planner.plan(&mut progress, Duration::from_secs(settings.after_s), &now);
+            }
+            if progress != receiver.progress {
+                store(ledger, &receiver, progress).await?;
+                continue;
+            }
+            let Some(next) = self.attempts.due(&progress, self.started.elapsed()) else { return Ok(()) };
+            let content = payload(settings.format, self.node.config().cluster_name.as_str(), next);
+            let result = send(&settings.url, content).await;
+            self.attempts.note(next.number, result, self.started.elapsed(), clock::now());
+        }
+    }
+}
+
+#[derive(Default)]
+struct Heartbeat {
+    due: Option<Instant>,
+    failure_recorded: Option<Instant>,
+}
+
+impl Heartbeat {
+    /// Loading includes a read barrier, so the URL is called only while the cluster serves.
+    async fn beat(&mut self, ledger: &mut Replicated<'_>) -> Result<(), Error> {
+        let now = Instant::now();
+        if self.due.is_some_and(|due| now < due) {
+            return Ok(());
+        }
+        let receiver = ledger.load().await?;
+        // Counted from when it was due, so that the delays of the rounds do not add up.
+        let next = self.due.map(|due| due + HEARTBEAT_PERIOD).filter(|next| now < *next);
+        self.due = Some(next.unwrap_or(now + HEARTBEAT_PERIOD));
+        if receiver.settings.format != ReceiverFormat::Heartbeat {
+            return Ok(());
+        }
+        let is_recent = self.failure_recorded.is_some_and(|at| now - at < HEARTBEAT_FAILURE_PERIOD);
+        let failure = match (send(&receiver.settings.url, None).await, &receiver.progress.failure) {
+            (Ok(()), Some(_)) => None,
+            (Err(error), None) if !is_recent => {
+                self.failure_recorded = Some(now);
+                Some(DeliveryFailure { error: error.to_string(), since: clock::now() })
+            }
+            _ => return Ok(()),
+        };
+        store(ledger, &receiver, Progress { failure, ..receiver.progress.clone() }).await
+    }
+}
+
+/// Stores the progress, and logs what the owner should know of it.
+async fn store(ledger: &mut impl Ledger, old: &Receiver, progress: Progress) -> Result<(), Error> {
+    let (failure, dropped) = (progress.failure.clone(), progress.dropped - old.progress.dropped);
+    ledger.store(old, progress).await?;
+    match (&old.progress.failure, failure) {
+        (None, Some(failure)) => {
+            log::warn!(receiver = old.id, error = failure.error.as_str(); "cannot deliver to a receiver; retrying")
+        }
+        (Some(_), None) => log::info!(receiver = old.id; "deliveries to a receiver work again"),
+        _ => {}
+    }
+    if dropped > 0 {
+        log::warn!(receiver = old.id, dropped; "dropped notifications that could not be delivered");
+    }
+    Ok(())
+}
+
+fn finding(alert: &Alert) -> Finding {
+    let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
+    let [message, advice] =
+        [&alert.message, &alert.advice].map(|text| cut(text.trim_end_matches('.'), MESSAGE_MAX_BYTES / 2));
+    Finding {
+        alert: alert.name().into(),
+        subject: cut(&alert.subject, SUBJECT_MAX_BYTES),
+        message: format!("{message}. {advice}."),
+        since_ms: alert.since_ms,
+    }
+}

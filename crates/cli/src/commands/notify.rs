@@ -1,0 +1,190 @@
+//! `notify add|heartbeat|list|remove|test`. Only `list` prints URLs; messages and errors name receivers by id.
+
+use std::io::{BufRead as _, IsTerminal as _, Read as _, stdin};
+
+use proto::v1::ReceiverFormat;
+use serde_json::json;
+
+use crate::{
+    args::{AddReceiver, Notify, NotifyFormat},
+    connect::connect,
+    exit::Exit,
+    json_output::Receiver,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        text::{clean, span, table, timestamp},
+    },
+};
+use client::{Client, Error, Kind, standard};
+
+/// More than a node accepts as a URL, so a line that is cut here is rejected there.
+const LINE_MAX_BYTES: u64 = 4 << 10;
+const NONE: &str = "there are no receivers; `rusty-kv notify add URL` adds one";
+const UNKNOWN: &str = "there is no such receiver; `rusty-kv notify list` shows all";
+
+pub async fn run(command: Notify, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match command {
+        Notify::Add(AddReceiver { url, format, after }) => {
+            let format = match format {
+                NotifyFormat::Json => ReceiverFormat::Json,
+                NotifyFormat::Ntfy => ReceiverFormat::Ntfy,
+            };
+            let after_s = after.map(|time| time.as_millis().div_ceil(1_000) as u64);
+            add(&operand(url, console).await?, format, after_s, settings, console).await
+        }
+        Notify::Heartbeat { url } => {
+            add(&operand(url, console).await?, ReceiverFormat::Heartbeat, None, settings, console).await
+        }
+        Notify::List => list(settings, console).await,
+        Notify::Remove { receiver } => remove(&operand(receiver, console).await?, settings, console).await,
+        Notify::Test { receiver: None } => test(None, settings, console).await,
+        Notify::Test { receiver: Some(receiver) } => {
+            test(Some(&operand(receiver, console).await?), settings, console).await
+        }
+    }
+}
+
+async fn add(
+    url: &str,
+    format: ReceiverFormat,
+    after_s: Option<u64>,
+    settings: &Settings,
+    console: &Console,
+) -> Result<Exit, Error> {
+    let added = connect(settings).await?.add_receiver(url, format, after_s).await?;
+    let Receiver { id, format, after_s, .. } = added.receiver.unwrap_or_default().into();
+    if console.is_json() {
+        console.object(&json!({"result": "done", "id": id, "existed": added.existed}))?;
+    }
+    let gets = match after_s {
+        Some(after_s) => format!("it gets alerts that last {}, as {format}", span(after_s)),
+        None => "it is called every minute while the cluster serves".into(),
+    };
+    let done = if added.existed { "updated" } else { "added" };
+    console.message(&format!("{done} receiver {id}: {gets}; `rusty-kv notify test {id}` tries it"));
+    Ok(Exit::Done)
+}
+
+async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let receivers = connect(settings).await?.list_receivers().await?;
+    let receivers: Vec<Receiver> = receivers.into_iter().map(Receiver::from).collect();
+    if console.is_json() {
+        receivers.iter().try_for_each(|receiver| console.object(receiver))?;
+        return Ok(Exit::Done);
+    }
+    if receivers.is_empty() {
+        console.message(NONE);
+        return Ok(Exit::Done);
+    }
+    let head = ["ID", "FORMAT", "AFTER", "PENDING", "DROPPED", "URL", "STATE"];
+    console.data(table(head, receivers.iter().map(row).collect()).as_bytes())?;
+    Ok(Exit::Done)
+}
+
+fn row(receiver: &Receiver) -> [String; 7] {
+    let state = match (&receiver.error, receiver.last_success_ms) {
+        (Some(error), _) => {
+            format!("failing since {}: {}", timestamp(receiver.failing_since_ms.unwrap_or(0)), clean(error))
+        }
+        (None, Some(ms)) => format!("last delivery {}", timestamp(ms)),
+        (None, None) => "no failure".into(),
+    };
+    [
+        receiver.id.to_string(),
+        receiver.format.into(),
+        receiver.after_s.map_or_else(|| "-".into(), span),
+        receiver.pending.to_string(),
+        receiver.dropped.to_string(),
+        clean(&without_login(&receiver.url)),
+        state,
+    ]
+}
+
+fn without_login(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else { return url.into() };
+    match rest.split(['/', '?', '#']).next().and_then(|authority| authority.rfind('@')) {
+        Some(at) => format!("{scheme}://***{}", &rest[at..]),
+        None => url.into(),
+    }
+}
+
+async fn remove(given: &str, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let id = find(&client, given).await?;
+    if let Some(id) = id {
+        // It was just listed. If this finds nothing, an attempt whose response was lost has removed it.
+        client.remove_receiver(id).await?;
+    }
+    if console.is_json() {
+        console.object(&json!({"result": if id.is_some() { "done" } else { "absent" }, "id": id}))?;
+    }
+    let Some(id) = id else { return Ok(console.no("absent", UNKNOWN)) };
+    console.message(&format!("removed receiver {id}"));
+    Ok(Exit::Done)
+}
+
+async fn test(given: Option<&str>, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let id = match given {
+        Some(given) => find(&client, given).await?,
+        None => None,
+    };
+    if given.is_some() && id.is_none() {
+        return Ok(console.no("absent", UNKNOWN));
+    }
+    let attempts = client.test_receivers(id).await?;
+    if attempts.is_empty() {
+        return Ok(console.no("absent", NONE));
+    }
+    let exit = if attempts.iter().all(|attempt| attempt.error.is_empty()) { Exit::Done } else { Exit::No };
+    let printed = attempts.into_iter().try_for_each(|attempt| {
+        let id = attempt.receiver.unwrap_or_default().id;
+        let error = Some(attempt.error).filter(|error| !error.is_empty());
+        if console.is_json() {
+            let result = if error.is_some() { "failed" } else { "done" };
+            return console.object(&json!({"result": result, "id": id, "error": error}));
+        }
+        let result = error.map_or_else(|| "delivered".into(), |error| format!("failed: {}", clean(&error)));
+        console.data(format!("receiver {id}: {result}\n").as_bytes())
+    });
+    console.answer(exit, printed)
+}
+
+/// The id of the receiver that has this id or URL.
+async fn find(client: &Client, given: &str) -> Result<Option<u64>, Error> {
+    let receivers = client.list_receivers().await?;
+    Ok(receivers
+        .iter()
+        .find(|known| known.url == given || given.parse() == Ok(known.id))
+        .map(|known| known.id))
+}
+
+/// `-` stands for a line of stdin, where no process list shows it.
+async fn operand(given: String, console: &Console) -> Result<String, Error> {
+    if given != "-" {
+        return Ok(given);
+    }
+    let failed = |error| Error::file("cannot read the URL from stdin", error);
+    standard::stdin().map_err(failed)?;
+    if stdin().is_terminal() {
+        console.warn("paste the URL, then press Enter:");
+    }
+    let line = tokio::task::spawn_blocking(|| stdin().lock().take(LINE_MAX_BYTES).lines().next().transpose());
+    let line = line.await.expect("reading a line does not panic").map_err(failed)?.unwrap_or_default();
+    match line.trim() {
+        "" => Err(Error::new(Kind::Usage, "no URL came on stdin", "pass it as the first line")),
+        url => Ok(url.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn table_hides_logins() {
+        assert_eq!(without_login("https://me:p@ss@host/a@b"), "https://***@host/a@b");
+        assert_eq!(without_login("https://host?to=a@b"), "https://host?to=a@b");
+    }
+}

@@ -1,0 +1,81 @@
+//! The receivers of notifications. For administrators; any node answers, from feature level 7 on. Changes are sent
+//! again if a response was lost.
+
+use std::{sync::Arc, time::Duration};
+
+use proto::v1::{self, Reason, test_receivers_response::Attempt};
+use tonic::{Response, Status};
+
+use crate::client::Client;
+use crate::connection::{pool::Node, retry::Retry};
+use crate::error::{Error, Kind};
+use crate::fault::Effect;
+
+/// How long a node waits for a receiver, with a margin.
+const RECEIVER_TIMEOUT: Duration = Duration::from_secs(15);
+
+impl Client {
+    /// Adds a receiver, or changes the one that has this URL. `after_s`: how long a condition lasts before the
+    /// receiver is notified; `None` for 2 minutes.
+    pub async fn add_receiver(
+        &self,
+        url: &str,
+        format: v1::ReceiverFormat,
+        after_s: Option<u64>,
+    ) -> Result<v1::AddReceiverResponse, Error> {
+        let request = v1::AddReceiverRequest { url: url.into(), format: format.into(), after_s };
+        self.change_receiver(request, async |node, request| node.notifications().add_receiver(request).await)
+            .await
+    }
+
+    /// All receivers, with their URLs and the state of their deliveries.
+    pub async fn list_receivers(&self) -> Result<Vec<v1::Receiver>, Error> {
+        let listed = Retry::of_operator(&self.pool, self.options.timeout).send(
+            Effect::None,
+            Retry::attempt_bound,
+            v1::ListReceiversRequest {},
+            async |node, request| node.notifications().list_receivers(request).await,
+        );
+        listed.await.map(|listed| listed.receivers).map_err(advise)
+    }
+
+    /// Removes a receiver and its undelivered notifications. Returns whether the last attempt found it.
+    pub async fn remove_receiver(&self, id: u64) -> Result<bool, Error> {
+        let request = v1::RemoveReceiverRequest { id };
+        let done = self.change_receiver(request, async |node, request| {
+            node.notifications().remove_receiver(request).await
+        });
+        done.await.map(|done| done.existed)
+    }
+
+    /// Has one node send a test notification to this receiver, or to all. Waits up to 15 s longer than other calls.
+    pub async fn test_receivers(&self, id: Option<u64>) -> Result<Vec<Attempt>, Error> {
+        let tested = Retry::of_operator(&self.pool, self.options.timeout + RECEIVER_TIMEOUT).send(
+            Effect::None,
+            Retry::bound,
+            v1::TestReceiversRequest { id: id.unwrap_or(0) },
+            async |node, request| node.notifications().test_receivers(request).await,
+        );
+        tested.await.map(|tested| tested.attempts).map_err(advise)
+    }
+
+    async fn change_receiver<Q: Clone, A>(
+        &self,
+        request: Q,
+        call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
+    ) -> Result<A, Error> {
+        let retry = Retry::of_write(&self.pool, self.options.timeout);
+        retry.send(Effect::Possible, Retry::attempt_bound, request, call).await.map_err(advise)
+    }
+}
+
+fn advise(error: Error) -> Error {
+    let next = match (error.kind, error.reason) {
+        (Kind::Unknown, _) => "run the command again, or see `rusty-kv notify list`",
+        (_, Reason::Busy | Reason::ProtocolVersion) => {
+            "notifications need feature level 7: try again when all members are up and have this version"
+        }
+        _ => return error,
+    };
+    Error { next: next.into(), ..error }
+}

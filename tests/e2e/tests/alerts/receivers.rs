@@ -1,0 +1,153 @@
+//! Receivers of notifications on loopback: a small webhook, and a real ntfy server.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex};
+
+use e2e::{eventually, free_ports, installed, output_text, target_dir};
+use serde_json::Value;
+use tokio::net::TcpStream as AsyncStream;
+
+/// Every URL contains it, and no log may.
+pub const SECRET: &str = "s3cr3t";
+
+/// Serves one request at a time, until the test process ends.
+pub struct Webhook {
+    pub url: String,
+    shared: Arc<Mutex<Shared>>,
+}
+
+#[derive(Default)]
+struct Shared {
+    /// `None`: it does not respond.
+    status: Option<u16>,
+    /// The bodies of all requests, with the status that each got. A GET has `null`.
+    requests: Vec<(Option<u16>, Value)>,
+}
+
+impl Webhook {
+    pub fn start(status: Option<u16>) -> Webhook {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://user:{SECRET}@{}/{SECRET}", listener.local_addr().unwrap());
+        let shared = Arc::new(Mutex::new(Shared { status, requests: Vec::new() }));
+        let server = shared.clone();
+        std::thread::spawn(move || {
+            let mut unanswered = Vec::new();
+            for mut stream in listener.incoming().flatten() {
+                let Some(body) = read_request(&stream) else { continue };
+                let mut server = server.lock().unwrap();
+                let status = server.status;
+                server.requests.push((status, body));
+                match status {
+                    // The node may have been killed.
+                    Some(status) => drop(write!(stream, "HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n")),
+                    None => unanswered.push(stream),
+                }
+            }
+        });
+        Webhook { url, shared }
+    }
+
+    pub fn respond(&self, status: u16) {
+        self.shared.lock().unwrap().status = Some(status);
+    }
+
+    pub fn attempts(&self) -> usize {
+        self.shared.lock().unwrap().requests.len()
+    }
+
+    pub fn accepted(&self) -> Vec<Value> {
+        let shared = self.shared.lock().unwrap();
+        shared
+            .requests
+            .iter()
+            .filter(|(status, _)| *status == Some(200))
+            .map(|(_, body)| body.clone())
+            .collect()
+    }
+}
+
+fn read_request(stream: &TcpStream) -> Option<Value> {
+    let (mut reader, mut length) = (BufReader::new(stream), 0);
+    loop {
+        let mut line = String::new();
+        reader.read_line(&mut line).ok().filter(|read| *read > 0)?;
+        match line.to_lowercase().trim() {
+            "" => break,
+            line => {
+                length = line.strip_prefix("content-length: ").map_or(Some(length), |n| n.parse().ok())?
+            }
+        }
+    }
+    let mut body = vec![0; length];
+    reader.read_exact(&mut body).ok()?;
+    Some(serde_json::from_slice(&body).unwrap_or_default())
+}
+
+/// Has a self-signed certificate for 127.0.0.1.
+pub struct Ntfy {
+    /// Of a topic, over https.
+    pub url: String,
+    pub certificate: PathBuf,
+    http_port: u16,
+    process: Child,
+}
+
+impl Ntfy {
+    /// `None` if no ntfy server is installed.
+    pub async fn start(dir: &Path) -> Option<Ntfy> {
+        // Other programs have this name, too.
+        let is_server = |program: &PathBuf| {
+            let help = Command::new(program).args(["serve", "--help"]).output();
+            help.is_ok_and(|help| output_text(&help).contains("--listen-https"))
+        };
+        let program =
+            [target_dir().join("ntfy/bin/ntfy")].into_iter().chain(installed("ntfy")).find(is_server)?;
+        let request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=ntfy \
+                       -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE \
+                       -keyout ntfy.key -out ntfy.pem";
+        let made = Command::new("openssl").args(request.split(' ')).current_dir(dir).output().unwrap();
+        assert!(made.status.success(), "{}", output_text(&made));
+        let [http_port, https_port] = free_ports();
+        let config = format!(
+            "listen-http: 127.0.0.1:{http_port}\nlisten-https: 127.0.0.1:{https_port}\n\
+             key-file: ntfy.key\ncert-file: ntfy.pem\nvisitor-request-limit-exempt-hosts: 127.0.0.1\n"
+        );
+        std::fs::write(dir.join("ntfy.yml"), config).unwrap();
+        let mut command = Command::new(program);
+        command.args(["serve", "--config", "ntfy.yml"]).current_dir(dir).env_clear().stderr(Stdio::null());
+        let url = format!("https://127.0.0.1:{https_port}/{SECRET}");
+        let ntfy =
+            Ntfy { url, certificate: dir.join("ntfy.pem"), http_port, process: command.spawn().unwrap() };
+        for port in [http_port, https_port] {
+            eventually(20, "ntfy listens", || AsyncStream::connect(("127.0.0.1", port)), Result::is_ok)
+                .await
+                .unwrap();
+        }
+        Some(ntfy)
+    }
+
+    /// What a subscriber of the topic gets.
+    pub fn messages(&self) -> Vec<Value> {
+        let (mut stream, mut response) =
+            (TcpStream::connect(("127.0.0.1", self.http_port)).unwrap(), String::new());
+        write!(stream, "GET /{SECRET}/json?poll=1 HTTP/1.0\r\n\r\n").unwrap();
+        stream.read_to_string(&mut response).unwrap();
+        response
+            .split_once("\r\n\r\n")
+            .unwrap()
+            .1
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect()
+    }
+}
+
+impl Drop for Ntfy {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
