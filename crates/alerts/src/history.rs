@@ -15,6 +15,8 @@ use crate::{
 
 /// A shorter time without a leader is an election, not an outage.
 pub const ELECTION_MAX: Duration = Duration::from_secs(15);
+/// For this long after a start or an outage, new files may be old ones that the node replays or fetches.
+const CATCH_UP: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub struct History {
@@ -62,6 +64,7 @@ impl History {
     }
 
     pub fn note_stored(&mut self, stored: &Stored, now: Instant) {
+        let is_live = self.serving(now) >= CATCH_UP;
         let mut cameras = std::mem::take(&mut self.cameras);
         for camera in &stored.cameras {
             let (name, writes) = (&camera.camera.name, &camera.last_writes);
@@ -69,8 +72,9 @@ impl History {
             let has_arrived = |before: &Vec<WallTime>| {
                 before != writes && writes.iter().any(|write| !before.contains(write))
             };
-            self.cameras
-                .insert(name.clone(), Watched::next(cameras.remove(name), writes.clone(), now, has_arrived));
+            let mut watched = Watched::next(cameras.remove(name), writes.clone(), now, has_arrived);
+            watched.saw_event &= is_live;
+            self.cameras.insert(name.clone(), watched);
         }
         let mut buckets = std::mem::take(&mut self.buckets);
         for bucket in &stored.buckets {
@@ -143,6 +147,7 @@ mod tests {
     #[test]
     fn arrival_counts_whatever_its_clock_says() {
         let (mut history, start) = (History::default(), Instant::now());
+        history.note_leader(true, start);
         let mut quiet = |at_s: u32, writes: &[u64]| {
             let (name, key_id, added) = ("front".into(), String::new(), WallTime::default());
             let camera = Camera { name, key_id, silent_after_s: None, added, request: None };
@@ -153,10 +158,11 @@ mod tests {
             let camera = history.data(&stored, now).cameras.remove(0);
             (camera.quiet.as_secs(), camera.saw_arrival)
         };
-        assert_eq!(quiet(0, &[900]), (0, false));
-        assert_eq!(quiet(10, &[900]), (10, false));
-        assert_eq!(quiet(20, &[5]), (0, true));
-        assert_eq!(quiet(30, &[]), (10, true), "its files were deleted");
+        assert_eq!(quiet(0, &[800]), (0, false));
+        assert_eq!(quiet(5, &[900]), (0, false), "the node catches up");
+        assert_eq!(quiet(45, &[900]), (40, false));
+        assert_eq!(quiet(50, &[5]), (0, true));
+        assert_eq!(quiet(60, &[]), (10, true), "its files were deleted");
     }
 
     #[test]

@@ -18,6 +18,8 @@ const SILENT_INTERVALS: u64 = 10;
 const SILENT_MIN_S: u64 = 15 * 60;
 /// After an outage or a restart, a camera gets its full time again, up to this much.
 const GRACE_MAX_S: u64 = 12 * HOUR_S;
+/// The start of a silence is at most this much later than the file with which it began.
+const SAME_FILE_MS: u64 = 60_000;
 /// A bucket that deletes nothing early for this long keeps its promise again.
 const RETENTION_QUIET_S: u64 = DAY_S;
 
@@ -73,10 +75,12 @@ fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> V
     }
     // Only a new file ends the alert. A restart does not, nor does retention that deletes the camera's last files.
     let is_sending = camera.saw_arrival && silence.as_secs() < limit_s.unwrap_or(SILENT_MIN_S);
+    let has_ended = |since_ms: u64| {
+        // A node that catches up sees the camera's last file arrive late.
+        last.ms > since_ms || is_sending && since_ms - last.ms > SAME_FILE_MS
+    };
     match open {
-        Some(open) if !is_sending && open.since_ms.is_none_or(|since_ms| last.ms <= since_ms) => {
-            Verdict::Unknown
-        }
+        Some(open) if !open.since_ms.map_or(is_sending, has_ended) => Verdict::Unknown,
         _ => Verdict::Clear,
     }
 }

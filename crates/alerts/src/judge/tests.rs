@@ -299,6 +299,10 @@ fn only_a_new_file_ends_the_silence() {
     facts.recorded = judge(&facts).alerts;
     facts.serving = Duration::ZERO;
     assert_eq!(facts.alerts(), ["camera-silent front"]);
+    facts.stored().cameras[0].saw_arrival = true;
+    assert_eq!(facts.alerts(), ["camera-silent front"], "this node got the last file late");
+    facts.stored().cameras[0].last_write = Some(ago(DAY_S));
+    assert_eq!(facts.alerts(), NONE, "a board with a slow clock has received one");
     facts.stored().cameras[0].last_write = Some(ago(1));
     assert_eq!(facts.alerts(), NONE);
 }
