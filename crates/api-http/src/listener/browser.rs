@@ -84,7 +84,7 @@ impl Server {
         if is_state {
             let now_s = authority::time(self.store.node()).await?.0;
             let onwards = pass.map(|pass| pass.onwards(&key, now_s));
-            return self.page.state(self.store.node(), key, onwards.as_ref());
+            return self.page.state(self.store.node(), key, onwards.as_ref()).await;
         }
         self.page.call(&keyring.handle(key), &request).await
     }

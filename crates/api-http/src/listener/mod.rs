@@ -65,22 +65,18 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Serves HTTP at the configured address until the node stops, and ends once the requests in flight are
 /// answered.
-pub async fn serve(node: Arc<Node>, _monitor: Arc<alerts::Monitor>) {
+pub async fn serve(node: Arc<Node>, monitor: Arc<alerts::Monitor>) {
     let Some(address) = node.config().network.http else { return };
     let listener = tokio::select! {
         listener = net::bind(address, "network.http", "HTTP clients") => listener,
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over http and https");
-    let server = Arc::new(Server::new(node.clone()));
+    let server = Arc::new(Server::new(node.clone(), monitor));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
-    let watching = server.clone();
-    let watch = tokio::spawn(async move { watching.page.watch(watching.store.node()).await });
     let keep_alive = Arc::new(ConnectionLimits::new(KEEP_ALIVE_MAX, KEEP_ALIVE_PER_ADDRESS_MAX));
     let handle = |socket, from| converse(server.clone(), keep_alive.clone(), socket, from);
     net::serve(listener, limits, node.stopped(), handle).await;
-    // It ends with the node, too.
-    let _ = watch.await;
 }
 
 /// A client's connection, encrypted or not.

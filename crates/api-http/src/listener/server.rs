@@ -13,6 +13,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
+use alerts::Monitor;
 use hyper::{
     Method, Request, Response, StatusCode,
     body::Incoming,
@@ -99,13 +100,13 @@ impl Client {
 }
 
 impl Server {
-    pub fn new(node: Arc<Node>) -> Server {
+    pub fn new(node: Arc<Node>, monitor: Arc<Monitor>) -> Server {
         let store = Store::new(node);
         let s3 = s3::service(&store);
         Server {
             store,
             https: Https::default(),
-            page: Page::new(),
+            page: Page::new(monitor),
             s3,
             throttle: Throttle::default(),
             queue: Queue::new(),

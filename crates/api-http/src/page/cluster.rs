@@ -1,120 +1,97 @@
-//! The state of the cluster for its owner: which boards are up and since when, how much space is free, and
-//! what is wrong. This node reports what it knows, even if it reaches too few others to do anything
-//! else.
+//! The state of the cluster for the page: its boards, its free space and its alerts. All judgements come from the
+//! monitor's report, which needs no quorum.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
-
-use node::{Node, engine::EngineStatus, peers::http_address_of};
-use raft::{NodeId, RoleName};
+use alerts::{Alert, Condition, Report};
+use node::{Node, clock, peers::http_address_of, retention::disk_of};
 use serde::Serialize;
-use tokio::time::{Instant, sleep};
-
-use super::space::{FreeSpace, LeastSpace};
-
-/// A board that was silent for so long is away.
-const SILENT_MS: u64 = 5_000;
-const LOOK_PERIOD_MS: u64 = 5_000;
-
-/// Since when the same boards have been up, as far as this node has seen since its start.
-#[derive(Debug)]
-pub struct Since(Mutex<(BTreeSet<NodeId>, Instant)>);
+use store::{AccessKey, Principal};
 
 #[derive(Debug, Serialize)]
 pub struct Cluster {
-    pub name: String,
-    pub boards: Vec<Board>,
-    /// So many seconds ago, a board came or went.
-    pub unchanged_s: u64,
-    /// Of the board that has the least.
+    name: String,
+    boards: Vec<Board>,
     #[serde(rename = "room")]
-    pub space: LeastSpace,
-    /// That board is short of space.
-    pub is_short: bool,
-    /// The cluster takes no new files, because it is short of space.
-    pub is_full: bool,
-    /// Enough boards reach each other to store something.
-    pub is_led: bool,
-    /// What only people can solve; empty if there is nothing.
-    pub alarm: String,
+    space: LeastSpace,
+    alerts: Vec<ShownAlert>,
+    // The rest is for a page that was loaded before an upgrade, and is still open.
+    unchanged_s: u64,
+    is_short: bool,
+    is_full: bool,
+    is_led: bool,
+    alarm: String,
 }
 
 #[derive(Debug, Serialize)]
-pub struct Board {
-    pub name: String,
+struct Board {
+    name: String,
     /// It is the one that answers.
-    pub is_here: bool,
-    pub is_up: bool,
-    /// `None` if it was not heard since this node started.
-    pub silent_s: Option<u64>,
+    is_here: bool,
+    is_up: bool,
+    /// For how long it is down; `None` if it is up, or if that is unknown.
+    silent_s: Option<u64>,
     /// Where it is taken to show this page, `host:port`.
-    pub address: Option<String>,
+    address: Option<String>,
 }
 
-impl Default for Since {
-    fn default() -> Since {
-        Since(Mutex::new((BTreeSet::new(), Instant::now())))
-    }
+/// A picture is stored on each board, so the one with the least free space decides how many more fit.
+#[derive(Debug, Serialize)]
+struct LeastSpace {
+    board: String,
+    spare_bytes: u64,
+    /// All boards that are up have reported.
+    is_certain: bool,
 }
 
-impl Since {
-    /// Looks at the boards until the node stops.
-    pub async fn watch(&self, node: &Arc<Node>) {
-        loop {
-            if let Some(member) = node.member() {
-                let status = member.engine.status();
-                self.note(up(node, &status).collect(), Instant::now());
-            }
-            tokio::select! {
-                () = sleep(Duration::from_millis(LOOK_PERIOD_MS)) => {}
-                () = node.stopped() => return,
-            }
-        }
-    }
+#[derive(Debug, Serialize)]
+struct ShownAlert {
+    alert: &'static str,
+    subject: String,
+    severity: &'static str,
+    message: String,
+    advice: String,
+    /// In milliseconds since 1970, so that every board shows the same time.
+    since_ms: Option<u64>,
+}
 
-    fn note(&self, up: BTreeSet<NodeId>, now: Instant) {
-        let mut since = self.0.lock().unwrap();
-        if since.0 != up {
-            *since = (up, now);
-        }
-    }
-
-    pub fn cluster(&self, node: &Node, space: &FreeSpace) -> Option<Cluster> {
+impl Cluster {
+    /// `None` if the node belongs to no cluster. `uptime_s`: of the page.
+    pub fn of(node: &Node, report: &Report, viewer: &AccessKey, uptime_s: u64) -> Option<Cluster> {
         let status = node.member()?.engine.status();
-        let name_of = |id| {
-            let name = if id == node.id() {
-                Some(node.config().node_name.to_string())
-            } else {
-                node.book().name_of(id)
-            };
-            name.unwrap_or_else(|| id.to_string())
+        let name_of = |id| match id == node.id() {
+            true => node.config().node_name.to_string(),
+            false => node.book().name_of(id).unwrap_or_else(|| id.to_string()),
         };
-        let board = |id| {
-            let silence = silence(node, id, &status);
-            Board {
-                name: name_of(id),
-                is_here: id == node.id(),
-                is_up: is_up(silence),
-                silent_s: silence.map(|silence| silence.as_secs()),
-                address: http_address_of(node, id),
-            }
+        let outage = |id| {
+            report
+                .alerts
+                .iter()
+                .find(|alert| alert.condition == Condition::BoardDown && alert.node == Some(id))
+        };
+        let now_ms = clock::now().ms;
+        let board = |id| Board {
+            name: name_of(id),
+            is_here: id == node.id(),
+            is_up: outage(id).is_none(),
+            silent_s: outage(id).and_then(|alert| alert.since_ms).map(|ms| now_ms.saturating_sub(ms) / 1_000),
+            address: http_address_of(node, id),
         };
         let mut boards: Vec<Board> = status.membership.members().map(board).collect();
         boards.sort_by(|a, b| a.name.cmp(&b.name));
-        let least = space.least(node, up(node, &status));
+        let spare = report.spare_bytes.iter().map(|(id, bytes)| (*bytes, *id));
+        let own = || (disk_of(node).spare_bytes, node.id());
+        let (spare_bytes, fullest) = spare.min().unwrap_or_else(own);
+        let spare_bytes = u64::try_from(spare_bytes).unwrap_or(0);
+        let is_certain = status
+            .membership
+            .members()
+            .all(|id| outage(id).is_some() || report.spare_bytes.contains_key(&id));
         Some(Cluster {
             name: node.config().cluster_name.to_string(),
+            unchanged_s: boards.iter().filter_map(|board| board.silent_s).min().unwrap_or(uptime_s),
             boards,
-            unchanged_s: self.0.lock().unwrap().1.elapsed().as_secs(),
-            space: LeastSpace {
-                board: name_of(least.board),
-                spare_bytes: u64::try_from(least.spare_bytes).unwrap_or(0),
-                is_certain: least.is_certain,
-            },
-            is_short: least.spare_bytes <= 0,
+            space: LeastSpace { board: name_of(fullest), spare_bytes, is_certain },
+            alerts: shown_to(viewer, report),
+            is_short: spare_bytes == 0,
             is_full: status.refusing,
             is_led: status.leader.is_some(),
             alarm: node.alarm(),
@@ -122,44 +99,50 @@ impl Since {
     }
 }
 
-/// The members that are up.
-fn up(node: &Node, status: &EngineStatus) -> impl Iterator<Item = NodeId> {
-    status.membership.members().filter(|id| is_up(silence(node, *id, status)))
-}
-
-fn is_up(silence: Option<Duration>) -> bool {
-    silence.is_some_and(|silence| silence < Duration::from_millis(SILENT_MS))
-}
-
-/// For how long a member was not heard.
-fn silence(node: &Node, id: NodeId, status: &EngineStatus) -> Option<Duration> {
-    // Followers send each other nothing, but what is between them is pinged.
-    let is_reached = status.role != RoleName::Leader && node.book().is_reached(id);
-    if id == node.id() || is_reached { Some(Duration::ZERO) } else { node.book().since_contact(id) }
+/// A key for one folder gets the alerts about its own files, and those that explain why the page
+/// or the cameras do not work. Hardware and backups are for the owner.
+fn shown_to(viewer: &AccessKey, report: &Report) -> Vec<ShownAlert> {
+    use Condition::{BoardDown, CameraSilent, DiskFull, NoQuorum, RetentionShort, StatesDiffer};
+    let is_shown = |alert: &Alert| {
+        viewer.prefix.is_empty()
+            || matches!(
+                alert.condition,
+                NoQuorum | BoardDown | DiskFull | StatesDiffer | CameraSilent | RetentionShort
+            )
+    };
+    let show = |alert: Alert| ShownAlert {
+        alert: alert.name(),
+        severity: alert.severity().name(),
+        subject: alert.subject,
+        message: alert.message,
+        advice: alert.advice,
+        since_ms: alert.since_ms,
+    };
+    report.visible_to(&Principal::Key(viewer.clone())).alerts.into_iter().filter(is_shown).map(show).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use store::{AccessRole, fixture::access_key};
+
     use super::*;
 
     #[test]
-    fn the_time_counts_from_the_last_board_that_came_or_went() {
-        let (since, begun) = (Since::default(), Instant::now());
-        let after = |seconds, boards: &[u64]| {
-            let up = boards.iter().copied().map(NodeId).collect();
-            since.note(up, begun + Duration::from_secs(seconds));
-            (since.0.lock().unwrap().1 - begun).as_secs()
+    fn key_for_one_folder_sees_only_what_concerns_it() {
+        let mut report = Report::default();
+        report.alerts.extend(Condition::ALL.map(|condition| Alert {
+            condition,
+            subject: "front".into(),
+            node: None,
+            message: String::new(),
+            advice: String::new(),
+            since_ms: None,
+        }));
+        let seen = |prefix| -> Vec<&str> {
+            shown_to(&access_key(AccessRole::Read, prefix), &report).iter().map(|shown| shown.alert).collect()
         };
-        assert_eq!(after(1, &[1, 2, 3]), 1);
-        assert_eq!(after(60, &[1, 2, 3]), 1);
-        assert_eq!(after(61, &[1, 2]), 61);
-        assert_eq!(after(70, &[1, 2]), 61);
-        assert_eq!(after(71, &[1, 2, 3]), 71);
-    }
-
-    #[test]
-    fn a_board_that_was_never_heard_is_away() {
-        assert!(is_up(Some(Duration::ZERO)) && is_up(Some(Duration::from_secs(4))));
-        assert!(!is_up(Some(Duration::from_secs(5))) && !is_up(None));
+        assert_eq!(seen(""), Condition::ALL.map(Condition::name));
+        assert_eq!(seen("cams/yard/"), ["no-quorum", "states-differ", "disk-full", "board-down"]);
+        assert_eq!(seen("cams/front/")[4..], ["camera-silent"]);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! - `shell`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
 //! - `browse`: calls that show folders and files; `changes`: calls that change something;
-//! - `thumbnails`: small pictures; `cluster`: the state of the cluster; `space`: the board with the least free space;
+//! - `thumbnails`: small pictures; `cluster`: the state of the cluster, and its alerts;
 //! - `params`, `json`, `error`: the form of calls and responses.
 //!
 //! The page makes calls below `/-/`, and gets JSON. A call reads a bounded part of the state, however large that is.
@@ -14,11 +14,14 @@ mod error;
 mod json;
 mod params;
 mod shell;
-mod space;
 mod thumbnails;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
+use alerts::Monitor;
 use hyper::{Method, Response, http::request::Parts};
 use node::{Node, web_access::pass::Pass};
 use s3s::Body;
@@ -26,12 +29,7 @@ use serde::Serialize;
 use store::{Access, AccessKey, Handle, KEPT, Principal};
 use tokio::{sync::Semaphore, time::timeout};
 
-use self::{
-    cluster::{Cluster, Since},
-    error::busy,
-    params::Params,
-    space::FreeSpace,
-};
+use self::{cluster::Cluster, error::busy, params::Params};
 use crate::thumbnails::Thumbnails;
 
 pub use error::{PageError, Why};
@@ -46,8 +44,8 @@ const PERMIT_TIMEOUT_MS: u64 = 10_000;
 /// What the page's calls share.
 pub struct Page {
     reads: Semaphore,
-    since: Since,
-    space: FreeSpace,
+    monitor: Arc<Monitor>,
+    started: Instant,
     thumbnails: Arc<Thumbnails>,
 }
 
@@ -72,28 +70,24 @@ struct Viewer {
 }
 
 impl Page {
-    pub fn new() -> Page {
+    pub fn new(monitor: Arc<Monitor>) -> Page {
         Page {
             reads: Semaphore::new(READS_MAX),
-            since: Since::default(),
-            space: FreeSpace::default(),
+            monitor,
+            started: Instant::now(),
             thumbnails: Arc::default(),
         }
     }
 
-    /// Notes when boards come and go, and how much free space they have, until the node stops.
-    pub async fn watch(&self, node: &Arc<Node>) {
-        tokio::join!(self.since.watch(node), self.space.watch(node));
-    }
-
     /// `pass`: for another board.
-    pub fn state(
+    pub async fn state(
         &self,
         node: &Node,
         key: AccessKey,
         pass: Option<&Pass>,
     ) -> Result<Response<Body>, PageError> {
-        let cluster = self.since.cluster(node, &self.space);
+        let report = self.monitor.current().await;
+        let cluster = Cluster::of(node, &report, &key, self.started.elapsed().as_secs());
         let cluster =
             cluster.ok_or_else(|| PageError::new(Why::Away, "this board belongs to no cluster yet"))?;
         let principal = Principal::Key(key.clone());

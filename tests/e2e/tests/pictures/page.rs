@@ -17,6 +17,9 @@ pub const NO_BROWSER: &str =
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 const ABSENCE: Duration = Duration::from_secs(1);
 
+const ALERTED: &str =
+    "return !!document.querySelector(`[data-alert='${arguments[0]}']`)?.textContent.includes(arguments[1]);";
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn survives_node_failures() {
@@ -54,6 +57,10 @@ async fn survives_node_failures() {
     desk.steps_by_keys(DAYS[2]).await;
     desk.keeps_downloads_and_deletes(DAYS[2], 13).await;
     desk.browser.shows("2 of 3 boards up").await;
+    desk.browser
+        .wait_until("the alert has its start", ALERTED, &[json!("board-down"), json!("Since ")])
+        .await;
+    desk.screenshot("board-down").await;
     cluster.nodes[idle].start();
     desk.ends().await;
     cluster.converged().await;

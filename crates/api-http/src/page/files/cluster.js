@@ -1,4 +1,4 @@
-// The line about the cluster, and what is wrong with it and what to do.
+// The line about the cluster, and its alerts with their advice. The node judges; this only shows.
 
 import { call, events } from './calls.js';
 import { el, name, sentence, size } from './dom.js';
@@ -12,15 +12,6 @@ const TIMEOUT_MS = 8_000;
 export let cluster = null;
 let trouble = null;
 let shown = '';
-
-const known = new Map();
-
-// The time so many seconds ago. It stays the same while nothing happens, whatever is lost by rounding.
-function ago(what, seconds) {
-  const then = new Date(Date.now() - seconds * 1000);
-  if (!known.has(what) || Math.abs(known.get(what) - then) > 30_000) known.set(what, then);
-  return known.get(what);
-}
 
 export function watch() {
   events.addEventListener('answered', () => {
@@ -69,17 +60,16 @@ function show() {
 
 function summary() {
   if (!cluster) return '';
-  const { boards, room: space, unchanged_s: unchanged } = cluster;
+  const { boards, room: space } = cluster;
   const up = boards.filter((board) => board.is_up).length;
   if (trouble?.why === 'silent') return 'No answer';
   const count = up === boards.length ? `All ${up} boards up` : `${up} of ${boards.length} boards up`;
-  const since = shortTime(ago('boards', unchanged));
   const free = size(space.spare_bytes);
-  if (boards.length === 1) return `The board is up since ${since} · ${free} free`;
+  if (boards.length === 1) return `The board is up · ${free} free`;
   // Each picture is on all boards.
   const least = space.is_certain ? `least free space: ${free} on ${space.board}` : `${free} free on ${space.board}`;
   // On a phone, the line may end between the two, but not within the second.
-  return `${count} since ${since} · ${least.replaceAll(' ', '\u00a0')}`;
+  return `${count} · ${least.replaceAll(' ', '\u00a0')}`;
 }
 
 // One element for each thing that is wrong.
@@ -90,45 +80,22 @@ function found() {
       problem([name(here), ' does not answer.'], 'This page goes on by itself once it is back.', others()),
     ];
   }
+  const alerts = (cluster?.alerts ?? []).map(alertOf);
   if (trouble?.why === 'away') {
-    return [problem([name(here), ' cannot answer now.'], sentence(trouble.message), others())];
+    return [problem([name(here), ' cannot answer now.'], sentence(trouble.message), others()), ...alerts];
   }
-  if (!cluster) return [];
-  const problems = [];
-  const silent = cluster.boards.filter((board) => !board.is_up);
-  if (!cluster.is_led) {
-    problems.push(
-      problem(['Too few boards reach each other.'], 'Switch on the others, and check their network.'),
-    );
-  }
-  for (const board of silent) {
-    const away =
-      board.silent_s === null
-        ? ' is away.'
-        : ` has been away since ${shortTime(ago(board.name, board.silent_s))}.`;
-    problems.push(
-      problem(
-        [name(board.name), away],
-        cluster.is_led && 'Nothing is lost, and the others go on.',
-        'Check its power and its network.',
-      ),
-    );
-  }
-  if (cluster.is_full) {
-    problems.push(
-      problem(
-        ['The cards are full, and no new pictures are stored.'],
-        'Delete some, or let a bucket delete its oldest ones: ',
-        el('code', {}, 'rusty-kv bucket set cams --when-full delete-oldest'),
-      ),
-    );
-  } else if (cluster.is_short) {
-    problems.push(
-      problem([name(cluster.room.board), ' is short of space.'], 'Delete something that you do not need.'),
-    );
-  }
-  if (cluster.alarm) problems.push(problem(['Something needs you: '], cluster.alarm));
-  return problems;
+  return alerts;
+}
+
+function alertOf({ alert: condition, subject, severity, message, advice, since_ms: since }) {
+  const when = since !== null && `Since ${shortTime(new Date(since))}.`;
+  // Commands come between backticks.
+  const parts = advice.split('`').map((part, at) => (at % 2 ? el('code', {}, part) : part));
+  // A board's name keeps its spelling.
+  const text = message.startsWith(subject) ? `${message}.` : sentence(message);
+  const paragraph = problem([name(text)], when, parts);
+  Object.assign(paragraph.dataset, { alert: condition, severity });
+  return paragraph;
 }
 
 const problem = (what, ...hints) =>
