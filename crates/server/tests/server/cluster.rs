@@ -4,6 +4,7 @@
 //! reach each other over loopback, on ports that the system picks. Tests wait for conditions, never for a time.
 
 use std::{
+    fs,
     net::TcpListener,
     path::{Path, PathBuf},
     sync::Arc,
@@ -145,8 +146,7 @@ impl Cluster {
 
 impl TestNode {
     fn start(config: Config, id: NodeId, listener: TcpListener, disk: Option<Disk>) -> TestNode {
-        let Opened { dir, anchor, formation, .. } =
-            DataDir::open(&config.data_dir, id, config.cluster_name.as_str()).unwrap();
+        let Opened { dir, anchor, formation, .. } = open_data_dir(&config, id);
         let disk = disk.unwrap_or_else(|| (Arc::new(MemLog::create(&formation)), Arc::new(MemHome::new())));
         let (log, home) = disk.clone();
         let (image, state) = (log.load(0).unwrap(), home.open(0).unwrap());
@@ -170,6 +170,24 @@ impl Drop for TestNode {
             member.engine.stop();
         }
     }
+}
+
+/// The log is in memory, so a used directory has an anchor that its empty `raft/` contradicts. Both are created
+/// again, and all other files are kept.
+fn open_data_dir(config: &Config, id: NodeId) -> Opened {
+    let (path, used) = (&config.data_dir, config.data_dir.with_extension("used"));
+    let is_used = fs::rename(path, &used).is_ok();
+    let opened = DataDir::open(path, id, config.cluster_name.as_str()).unwrap();
+    if is_used {
+        for item in fs::read_dir(&used).unwrap() {
+            let name = item.unwrap().file_name();
+            if !path.join(&name).exists() {
+                fs::rename(used.join(&name), path.join(&name)).unwrap();
+            }
+        }
+        fs::remove_dir_all(used).unwrap();
+    }
+    opened
 }
 
 /// A node that listens on nothing but `port`, and talks to nobody but the other `ports`.
