@@ -160,15 +160,25 @@ impl Cameras {
         for index in 0..self.cameras.len() {
             let camera = &self.cameras[index];
             let attempts = camera.attempts.lock().unwrap().clone();
+            let mut stored = Vec::new();
             for (number, attempt) in attempts.iter().enumerate().skip(camera.verified) {
-                let path = format!("cams/{}/{number}.jpg", camera.protocol);
                 match &attempt.error {
-                    Some((code, message)) => assert_ne!(*code, Some(BAD_CERTIFICATE), "{path}: {message}"),
-                    None => {
-                        let expected = picture(number as u64, camera.picture_bytes);
-                        assert!(self.get(&path) == expected, "{path} has other bytes");
-                    }
+                    Some((code, message)) => assert_ne!(*code, Some(BAD_CERTIFICATE), "{message}"),
+                    None => stored.push(number.to_string()),
                 }
+            }
+            // With one process for each, the downloads would not keep up with the cameras on a busy machine.
+            let paths = format!("cams/{}/{{{}}}.jpg", camera.protocol, stored.join(","));
+            self.browse(
+                &["--cookie", "cookies", "--parallel", "--parallel-max", "4", "--output", "#1.got"],
+                &paths,
+            );
+            for number in stored {
+                let file = self.home.join(format!("{number}.got"));
+                let expected = picture(number.parse().expect("it is a number"), camera.picture_bytes);
+                let is_intact = fs::read(&file).is_ok_and(|got| got == expected);
+                assert!(is_intact, "picture {number} by {} is lost or has other bytes", camera.protocol);
+                fs::remove_file(file).expect("it is ours");
             }
             self.cameras[index].verified = attempts.len();
         }
@@ -176,13 +186,13 @@ impl Cameras {
 
     /// What the logged-in browser gets at this path.
     pub fn get(&self, path: &str) -> Vec<u8> {
-        self.browse(&["--cookie", "cookies"], path)
+        self.browse(&["--cookie", "cookies", "--output", "response"], path);
+        fs::read(self.home.join("response")).expect("curl has written it")
     }
 
-    fn browse(&self, args: &[&str], path: &str) -> Vec<u8> {
+    fn browse(&self, args: &[&str], path: &str) {
         let url = format!("https://{}:{HTTP_PORT}/{path}", self.address);
-        self.curl.run_ok(&[&CURL[..], args, &["--max-time", "60", "--output", "response", &url]].concat());
-        fs::read(self.home.join("response")).expect("curl has written it")
+        self.curl.run_ok(&[&CURL[..], args, &["--max-time", "60", &url]].concat());
     }
 
     /// Begins another upload by HTTP, which stays in flight until the test finishes it.
