@@ -59,6 +59,9 @@ async fn cluster_survives_board_failures() {
 }
 
 fn install(board: &Board) {
+    // The boards share this machine's disk, which must not count as nearly full.
+    board.exec(&["mkdir", "-p", "/etc/rusty-kv/conf.d"], 0);
+    board.write("/etc/rusty-kv/conf.d/disk.toml", b"[storage]\nlow_mark_mib = 64\n");
     let script = format!(
         "cp {GIVEN}/apt/rusty-kv.sources /etc/apt/sources.list.d/ && apt-get update && apt-get install --yes \
          rusty-kv"
