@@ -26,7 +26,7 @@ const GAP_LIMIT: Duration = Duration::from_secs(40);
 #[test]
 #[ignore = "runs the cluster"]
 fn name_follows_the_leader() {
-    with_avahi(async |mut lan| {
+    with_avahi(async |lan| {
         let mut cluster = named_cluster("lan-name", &lan);
         let avahi = start_avahi(&lan.client, "laptop", cluster.path()).await;
         cluster.close(3).await;
@@ -49,16 +49,14 @@ fn name_follows_the_leader() {
             announcers_are(&cluster, json!([cluster.nodes[board].name])).await;
             camera.next_success().await;
             let before = Instant::now();
+            lan.boards[board].conditions().unplugged = true;
             cluster.nodes[board].kill();
-            // Without an address the board is silent; it does not even reset connections.
-            lan.boards[board].network.ip("addr flush dev eth0\n").unwrap();
             camera.next_success().await;
             println!(
                 "board {board} lost power as the leader: no upload by name for {:.1?}",
                 before.elapsed()
             );
-            let address = lan.boards[board].address;
-            lan.boards[board].move_to(address);
+            lan.boards[board].conditions().unplugged = false;
             cluster.nodes[board].start();
             cluster.settled().await;
         }
