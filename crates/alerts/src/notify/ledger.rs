@@ -57,7 +57,7 @@ impl Ledger for Replicated<'_> {
 pub struct Local {
     node: Arc<Node>,
     id: u64,
-    /// Tells the receiver from one with the same id in a cluster to which this board belonged before.
+    /// Distinguishes the receiver from one with the same id in a cluster to which this board belonged before.
     added: WallTime,
     progress: Progress,
 }

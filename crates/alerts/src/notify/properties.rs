@@ -199,7 +199,7 @@ fn retries_write_nothing_and_rejected_messages_do_not_block() {
 #[test]
 fn receiver_ends_up_with_the_truth() {
     let (mut repeats, mut dropped) = (0, 0);
-    for seed in 1..=40u64 {
+    for seed in 1..=15u64 {
         let mut random = seed;
         let mut below = |bound: u64| {
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);

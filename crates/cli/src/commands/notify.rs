@@ -88,6 +88,7 @@ fn row(receiver: &Receiver) -> [String; 7] {
             format!("failing since {}: {}", timestamp(receiver.failing_since_ms.unwrap_or(0)), clean(error))
         }
         (None, Some(ms)) => format!("last delivery {}", timestamp(ms)),
+        (None, None) if receiver.after_s.is_some() => "no alert yet".into(),
         (None, None) => "no failure".into(),
     };
     [
