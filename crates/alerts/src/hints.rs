@@ -1,4 +1,5 @@
-//! The file `outages`: since when boards are down, while there is no quorum to record that in the state.
+//! The file `outages`: since when boards are down. Without a quorum, the state can neither record that, nor replay
+//! what it had recorded before a power cut.
 //!
 //! It is only a hint. A missing or damaged file makes outages date from this node's start.
 

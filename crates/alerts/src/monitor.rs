@@ -38,6 +38,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 /// Callers share a report for this long.
 const REPORT_MAX_AGE: Duration = Duration::from_secs(2);
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
+const SAME_TIME_MS: u64 = 500;
 
 /// The alerts of one node.
 pub struct Monitor {
@@ -144,18 +145,23 @@ impl Monitor {
 
     /// `saved`: what the file has.
     async fn save_hints(&self, saved: &mut Vec<Alert>) {
-        let outages: Vec<Alert> = {
+        let mut outages: Vec<Alert> = {
             let inner = self.inner.lock().await;
-            if inner.report.has_quorum && saved.is_empty() {
-                return;
-            }
-            let is_outage =
-                |alert: &&Alert| matches!(alert.condition, Condition::BoardDown | Condition::NoQuorum);
-            inner.unrecorded.iter().chain(&inner.hints).filter(is_outage).cloned().collect()
+            let has_quorum = inner.report.has_quorum;
+            // With a quorum the file follows the state, whose changes are rate-limited.
+            let is_due = |alert: &&Alert| !has_quorum || saved.iter().any(|saved| saved.is_same(alert));
+            let recorded = inner.stored.incidents.iter().filter_map(Alert::of);
+            let others = inner.unrecorded.iter().chain(&inner.hints).filter(is_due).cloned();
+            recorded.chain(others).collect()
         };
-        // Start times that are derived from a silence vary by milliseconds, which is not worth a write.
+        outages.retain(|alert| matches!(alert.condition, Condition::BoardDown | Condition::NoQuorum));
+        outages.sort_by_key(|alert| (alert.condition, alert.node));
+        outages.dedup_by_key(|alert| (alert.condition, alert.node));
         let is_saved = |(new, old): (&Alert, &Alert)| {
-            new.is_same(old) && new.since_ms.is_some() == old.since_ms.is_some()
+            // Start times that are derived from a silence vary by milliseconds, which is not worth a write.
+            let is_close =
+                new.since_ms.zip(old.since_ms).is_some_and(|(new, old)| new.abs_diff(old) < SAME_TIME_MS);
+            new.is_same(old) && (new.since_ms == old.since_ms || is_close)
         };
         if outages.len() == saved.len() && outages.iter().zip(&*saved).all(is_saved) {
             return;

@@ -59,7 +59,7 @@ const CLOSED: &[(&str, &str)] = &[
     // A third-party checker, with which the tests compare ours.
     ("linearizability", "stateright"),
     // It is compiled before clang and protoc are installed.
-    ("xtask", "clap serde_json tempfile proc-macro2"),
+    ("xtask", "clap serde_json tempfile proc-macro2 png"),
 ];
 
 /// The members of the workspace, as `cargo metadata` describes them.

@@ -58,6 +58,7 @@ async fn lone_board_remembers_the_outage() {
     let mut cluster = Cluster::start().await;
     let (id, name) = (cluster.node(1).id().0, cluster.node(1).config().node_name.to_string());
     cluster.kill(1);
+    wait_for("the outage is recorded", async || incident(&cluster, 0, "board-down", Some(id))).await;
     cluster.kill(2);
     let file = cluster.node(0).config().data_dir.join("outages");
     let is_saved = async || std::fs::read_to_string(&file).ok().filter(|text| text.contains("no-quorum"));
@@ -66,7 +67,7 @@ async fn lone_board_remembers_the_outage() {
 
     let stopped = cluster.stop(0).await;
     let stopped_ms = store::now().ms;
-    cluster.start_again(0, stopped);
+    cluster.start_again(0, stopped.without_state());
     let again_ms = wait_for("the board is down again", async || down_since_ms(&cluster, 0, id)).await;
     assert!(again_ms < stopped_ms - 4_000 && again_ms.abs_diff(since_ms) < 1_000, "{again_ms} {since_ms}");
     let report = Monitor::new(cluster.node(0).clone()).current().await;

@@ -43,6 +43,13 @@ pub struct Stopped {
     disk: Disk,
 }
 
+impl Stopped {
+    /// As after a power cut before the first flush: only a quorum lets the node rebuild its state from its log.
+    pub fn without_state(self) -> Stopped {
+        Stopped { disk: (self.disk.0, Arc::new(MemHome::new())), ..self }
+    }
+}
+
 type Disk = (Arc<MemLog>, Arc<MemHome>);
 
 struct TestNode {
