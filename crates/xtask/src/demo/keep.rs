@@ -13,8 +13,8 @@ use crate::nodes::{self, COUNT, Nodes, name};
 const PICTURE_INTERVAL: Duration = Duration::from_secs(2);
 /// The oldest pictures are deleted, so a demo that is forgotten does not fill the disk.
 const BUCKET_MAX: &str = "100MiB";
-const HELP: &str = "\
-   kill 1      kills node1 with SIGKILL, like a pulled plug; watch the page of another node
+const HELP: &str =
+    "   kill 1      kills node1 with SIGKILL, like a pulled plug; watch the page of another node
    start 1     starts it again
    status      and any other command of rusty-kv, such as `alerts` or `camera list`
    quit        or Ctrl+C: stops the nodes and deletes their data";
