@@ -217,7 +217,10 @@ fn receiver_ends_up_with_the_truth() {
                 1 => world.failure = (is_crowded || below(3) == 0).then_some(Failure::Timeout),
                 2 => world.loses_entries = below(4) == 0,
                 3 => world.is_unknown = below(4) == 0,
-                _ => world.set(&below(if is_crowded { 50 } else { 3 }).to_string(), below(2) == 0),
+                _ => {
+                    let board = below(if is_crowded { 30 } else { 3 }).to_string();
+                    world.set(&board, !world.down.contains_key(&board));
+                }
             }
             world.run(STEP_S << below(6));
         }
