@@ -33,11 +33,6 @@ pub fn disk_of(node: &Node) -> Disk {
     Disk { spare_bytes: space.spare_bytes(), used_bytes: space.used_bytes, reclaimed }
 }
 
-/// What another member reports about its disk.
-pub async fn disk_of_member(node: &Node, member: &Member, id: NodeId) -> Option<Disk> {
-    ask(node, member.cluster_id, id, None).await.map(|(_, disk)| disk)
-}
-
 impl Members {
     /// Asks all voters at the same time.
     pub async fn disks(&mut self, node: &Arc<Node>, member: &Member) -> Vec<Disk> {

@@ -57,7 +57,7 @@ use crate::{
 };
 
 pub use limit::Limit;
-pub use members::{disk_of, disk_of_member};
+pub use members::disk_of;
 pub use timekeeper::{date, keep_expiry_time};
 
 /// Intervals between checks: until rules are supported, normally, and while disks are nearly full.
