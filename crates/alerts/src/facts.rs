@@ -79,12 +79,18 @@ impl Facts {
         &self.statuses[&self.me]
     }
 
-    /// The best clock among the boards: a synchronized one, and preferably this node's. `None` if none was ever set.
+    /// The best clock among the boards: a synchronized one, and preferably this node's; otherwise their median. `None`
+    /// if none was ever set.
     pub fn now(&self) -> Option<WallTime> {
-        let clocks = std::iter::once(self.own()).chain(self.statuses.values());
-        let clocks =
-            clocks.map(|status| WallTime { ms: status.clock_ms, is_certain: status.clock_synchronized });
-        clocks.filter(|clock| is_plausible(clock.ms)).min_by_key(|clock| !clock.is_certain)
+        let clock = |status: &StatusResponse| {
+            let clock = WallTime { ms: status.clock_ms, is_certain: status.clock_synchronized };
+            is_plausible(clock.ms).then_some(clock)
+        };
+        let mut clocks: Vec<WallTime> = self.statuses.values().filter_map(clock).collect();
+        clocks.sort_by_key(|clock| clock.ms);
+        let synchronized = clock(self.own()).iter().chain(&clocks).copied().find(|clock| clock.is_certain);
+        // Of two, the later one: a clock without a battery falls behind.
+        synchronized.or(clocks.get(clocks.len() / 2).copied())
     }
 
     pub fn ago_ms(&self, time: Duration) -> Option<u64> {

@@ -21,6 +21,15 @@ pub fn describe(shared: &Shared) -> Vec<String> {
     address.chain(name).collect()
 }
 
+/// A warning if cameras could not reach the cluster at its shared address now.
+pub fn unheld(view: &ClusterView) -> Option<String> {
+    let address = Shared::of(view).filter(|shared| shared.holders.is_empty())?.address?;
+    Some(format!(
+        "warning: no board that answers holds the shared address {}; see `rusty-kv doctor`",
+        clean(&address)
+    ))
+}
+
 /// The lines of `status`.
 pub fn status_lines(view: &ClusterView) -> String {
     let Some(shared) = Shared::of(view) else { return String::new() };

@@ -190,8 +190,18 @@ fn start_time_comes_from_the_best_clock() {
     facts.unplug(3, Some(6_000));
     (facts.of(1).clock_ms, facts.of(1).clock_synchronized) = (ago(DAY_S).ms, false);
     assert_eq!(facts.since_ms(BoardDown), Some(ago(6).ms));
+    facts.of(2).clock_synchronized = false;
+    assert_eq!(facts.since_ms(BoardDown), Some(ago(6).ms));
     (facts.of(1).clock_ms, facts.of(2).clock_ms) = (90_000, 90_000);
     assert_eq!(facts.since_ms(BoardDown), None);
+}
+
+#[test]
+fn namesakes_never_share_a_subject() {
+    let mut facts = healthy();
+    facts.of(1).members[2].name = "pi2".into();
+    facts.unplug(3, Some(6_000));
+    assert_eq!(facts.alerts(), [format!("board-down pi2 ({})", NodeId(3))]);
 }
 
 #[test]

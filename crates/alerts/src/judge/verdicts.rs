@@ -110,10 +110,10 @@ impl<'a> Verdicts<'a> {
     /// Boards may have the same name, but their alerts must differ.
     fn unused_name(&self, condition: Condition, subject: Subject<'_>) -> String {
         let mut alerts = self.report.alerts.iter().chain(&self.facts.recorded).chain(&self.facts.previous);
+        let is_taken = alerts.any(|alert| alert.condition == condition && alert.subject == subject.name);
+        let namesakes = self.facts.own().members.iter().filter(|member| member.name == subject.name).count();
         match subject.node {
-            Some(id) if alerts.any(|alert| alert.condition == condition && alert.subject == subject.name) => {
-                format!("{} ({id})", subject.name)
-            }
+            Some(id) if is_taken || namesakes > 1 => format!("{} ({id})", subject.name),
             _ => subject.name.to_owned(),
         }
     }

@@ -92,6 +92,10 @@ impl Target {
         };
         let malformed = || Failure::Url("check its host and port, and percent-encode special characters");
         let uri = url.parse::<Uri>().ok().filter(|_| url.is_ascii()).ok_or_else(malformed)?;
+        // `http://me:12#34@host` would go to the host "me".
+        if url.split_once('#').is_some_and(|(_, fragment)| fragment.contains('@')) {
+            return Err(malformed());
+        }
         let full = uri.authority().ok_or_else(malformed)?;
         let (login, authority) = match full.as_str().rsplit_once('@') {
             Some((login, authority)) => (Some(login), authority),
@@ -216,7 +220,7 @@ fn tls_failure(error: io::Error) -> Failure {
             Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. } => {
                 "the certificate is not valid now; check it and the board's clock"
             }
-            _ => "the certificate is invalid",
+            _ => "the certificate is invalid; a self-signed one needs a CA that the board trusts",
         },
         _ => "no handshake; check whether the receiver speaks https on this port",
     })
@@ -239,9 +243,13 @@ mod tests {
         let long = format!("http://hush/{}", "a".repeat(RECEIVER_URL_MAX_BYTES));
         let invalid =
             ["hush/x", "ftp://hush", "http://", "http://:1/hush", "http://hush:99999", "http://u:hush/@h"];
-        for url in
-            invalid.into_iter().chain(["http://hush/a b", "http://hush/\r\nA: b", "http://hush/ü", &long])
-        {
+        for url in invalid.into_iter().chain([
+            "http://hush:12#34@h",
+            "http://hush/a b",
+            "http://hush/\r\nA: b",
+            "http://hush/ü",
+            &long,
+        ]) {
             let error = Target::parse(url).err().unwrap_or_else(|| panic!("{url} is accepted"));
             assert!(!error.to_string().contains("hush"));
         }

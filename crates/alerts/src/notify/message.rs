@@ -13,8 +13,8 @@ const TEST: &str = "test";
 
 pub fn resolved_text(alert: &str, subject: &str) -> String {
     let over = match Condition::from_name(alert) {
-        Some(Condition::BoardDown) => format!("{subject} is no longer down"),
-        Some(Condition::CameraSilent) => format!("the camera {subject} is no longer silent"),
+        Some(Condition::BoardDown) => format!("{subject} is up again, or was removed"),
+        Some(Condition::CameraSilent) => format!("the camera {subject} is sending again, or was removed"),
         Some(Condition::NoQuorum) => "the cluster has a quorum again".into(),
         _ => format!("the alert {alert} for {subject} has ended"),
     };

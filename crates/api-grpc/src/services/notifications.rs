@@ -46,12 +46,12 @@ impl notifications_server::Notifications for NotificationsService {
         let store = self.handle(&request);
         let wire::AddReceiverRequest { url, format, after_s } = request.into_inner();
         check_url(&url).map_err(|invalid| rejected(Reason::Malformed, invalid.to_string()))?;
-        let format = format_from_wire(format)
-            .ok_or_else(|| rejected(Reason::Malformed, "a format that this node does not know"))?;
-        let after_s =
-            if format == ReceiverFormat::Heartbeat { 0 } else { after_s.unwrap_or(AFTER_DEFAULT_S) };
-        let (receiver, existed) =
-            store.add_receiver(ReceiverSettings { url, format, after_s }).await.map_err(failure)?;
+        let unknown = || rejected(Reason::Malformed, "a format that this node does not know");
+        let format = (format != 0).then(|| format_from_wire(format).ok_or_else(unknown)).transpose()?;
+        let receivers = store.receivers().await.map_err(failure)?;
+        let known = receivers.into_iter().map(|known| known.settings).find(|known| known.url == url);
+        let settings = settings(url, format, after_s, known.as_ref())?;
+        let (receiver, existed) = store.add_receiver(settings).await.map_err(failure)?;
         Ok(Response::new(wire::AddReceiverResponse { receiver: Some(to_wire(receiver)), existed }))
     }
 
@@ -94,6 +94,24 @@ impl notifications_server::Notifications for NotificationsService {
     }
 }
 
+/// What is not given stays as the receiver with this URL has it.
+fn settings(
+    url: String,
+    format: Option<ReceiverFormat>,
+    after_s: Option<u64>,
+    known: Option<&ReceiverSettings>,
+) -> Result<ReceiverSettings, Error> {
+    let is_heartbeat = format == Some(ReceiverFormat::Heartbeat);
+    if known.is_some_and(|known| is_heartbeat != (known.format == ReceiverFormat::Heartbeat)) {
+        let message =
+            "a URL gets either alerts or heartbeats; to change that, run `rusty-kv notify remove` first";
+        return Err(rejected(Reason::Malformed, message));
+    }
+    let format = format.or(known.map(|known| known.format)).unwrap_or(ReceiverFormat::Json);
+    let after_s = after_s.or(known.map(|known| known.after_s)).unwrap_or(AFTER_DEFAULT_S);
+    Ok(ReceiverSettings { url, format, after_s: if is_heartbeat { 0 } else { after_s } })
+}
+
 fn failure(error: store::Error) -> Error {
     match error {
         // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
@@ -105,5 +123,23 @@ fn failure(error: store::Error) -> Error {
             rejected(Reason::Overloaded, message)
         }
         other => messages::failure(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn known_receiver_keeps_what_is_not_given() {
+        use ReceiverFormat::{Heartbeat, Json, Ntfy};
+        let known = ReceiverSettings { url: String::new(), format: Ntfy, after_s: 5 };
+        let set = |format, after_s, known| {
+            settings(String::new(), format, after_s, known).ok().map(|set| (set.format, set.after_s))
+        };
+        assert_eq!(set(None, None, None), Some((Json, AFTER_DEFAULT_S)));
+        assert_eq!(set(None, Some(9), Some(&known)), Some((Ntfy, 9)));
+        assert_eq!(set(Some(Json), None, Some(&known)), Some((Json, 5)));
+        assert_eq!(set(Some(Heartbeat), None, Some(&known)), None);
     }
 }

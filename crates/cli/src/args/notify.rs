@@ -10,7 +10,7 @@ use super::units::parse_duration;
 pub enum Notify {
     /// Send alerts to a URL: one message when a condition has lasted a while, and one when it ends
     ///
-    /// Adding a URL again changes its settings. user:password@ in the URL is sent as basic authentication.
+    /// Adding a URL again changes the settings that are given. user:password@ in the URL is sent as basic authentication.
     Add(AddReceiver),
     /// Call a URL every minute while the cluster serves, for a service that raises the alarm when the calls stop
     #[command(override_usage = "rusty-kv notify heartbeat [OPTIONS] <URL>")]
@@ -38,9 +38,9 @@ pub enum Notify {
 pub struct AddReceiver {
     /// An http or https URL; - reads it from stdin, which keeps it out of the shell's history
     pub url: String,
-    /// How the messages are sent
-    #[arg(long, value_enum, default_value = "json")]
-    pub format: NotifyFormat,
+    /// How the messages are sent [default: json]
+    #[arg(long, value_enum)]
+    pub format: Option<NotifyFormat>,
     /// How long a condition must last: 30s, 10m, 1h [default: 2m]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub after: Option<Duration>,

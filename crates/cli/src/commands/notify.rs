@@ -27,8 +27,9 @@ pub async fn run(command: Notify, settings: &Settings, console: &Console) -> Res
     match command {
         Notify::Add(AddReceiver { url, format, after }) => {
             let format = match format {
-                NotifyFormat::Json => ReceiverFormat::Json,
-                NotifyFormat::Ntfy => ReceiverFormat::Ntfy,
+                None => ReceiverFormat::Unspecified,
+                Some(NotifyFormat::Json) => ReceiverFormat::Json,
+                Some(NotifyFormat::Ntfy) => ReceiverFormat::Ntfy,
             };
             let after_s = after.map(|time| time.as_millis().div_ceil(1_000) as u64);
             add(&operand(url, console).await?, format, after_s, settings, console).await
@@ -89,7 +90,7 @@ fn row(receiver: &Receiver) -> [String; 7] {
         }
         (None, Some(ms)) => format!("last delivery {}", timestamp(ms)),
         (None, None) if receiver.after_s.is_some() => "no alert yet".into(),
-        (None, None) => "no failure".into(),
+        (None, None) => "no failed heartbeat".into(),
     };
     [
         receiver.id.to_string(),

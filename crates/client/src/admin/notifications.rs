@@ -16,7 +16,7 @@ const RECEIVER_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl Client {
     /// Adds a receiver, or changes the one that has this URL. `after_s`: how long a condition lasts before the
-    /// receiver is notified; `None` for 2 minutes.
+    /// receiver is notified; `None` for 2 minutes. A receiver that exists keeps what is unspecified.
     pub async fn add_receiver(
         &self,
         url: &str,

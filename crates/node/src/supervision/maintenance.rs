@@ -34,7 +34,7 @@ pub async fn watch_disk(
             disk.2.check()?;
             state.check()?;
             let report = disk.0.read()?;
-            keep_reserve(&disk.1, report.state);
+            keep_reserve(&disk.1, &report);
             let reclaimed = if state.has_reclaimable_space(&report) { swept.min(compacted) } else { swept };
             Ok::<_, storage::Error>((report, reclaimed))
         });
@@ -144,13 +144,36 @@ pub async fn remember_addresses(node: Arc<Node>, mut memory: Memory) {
 }
 
 /// Releases the reserve below the floor mark, and sets it aside again once there is enough space.
-fn keep_reserve(reserve: &Reserve, state: SpaceState) {
-    let done = match state {
-        SpaceState::Enough => reserve.restore(),
-        SpaceState::Low => Ok(()),
+fn keep_reserve(reserve: &Reserve, report: &storage::SpaceReport) {
+    // With a small low mark, taking it back could cross the floor and release it again, every second.
+    let fits = report.free_bytes >= report.floor_bytes.saturating_add(reserve.bytes());
+    let done = match report.state {
+        SpaceState::Enough if fits => reserve.restore(),
+        SpaceState::Enough | SpaceState::Low => Ok(()),
         SpaceState::Floor => reserve.release(),
     };
     if let Err(error) = done {
         log::warn!(error:%; "the disk reserve could not be changed");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reserve_is_not_restored_below_the_floor() {
+        let dir = tempfile::tempdir().unwrap();
+        let reserve = Reserve::new(&dir.path().join("reserve")).unwrap();
+        let is_held_with = |free_bytes| {
+            let (used_bytes, low_mark_bytes, floor_bytes, state) = (0, 4_000, 1_000, SpaceState::Enough);
+            keep_reserve(
+                &reserve,
+                &storage::SpaceReport { free_bytes, used_bytes, low_mark_bytes, floor_bytes, state },
+            );
+            reserve.is_held()
+        };
+        assert!(!is_held_with(reserve.bytes()));
+        assert!(is_held_with(reserve.bytes() + 1_000));
     }
 }

@@ -32,7 +32,8 @@ pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Res
     let name = clean(&args.name);
     let again =
         format!("for a new password, run `rusty-kv key revoke {name}` and add it again; its pictures stay");
-    let Some(added) = connect(settings).await?.add_camera(&args.name, silent_after_s).await? else {
+    let client = connect(settings).await?;
+    let Some(added) = client.add_camera(&args.name, silent_after_s).await? else {
         let text = format!("the camera {name} exists already, and is unchanged\n  {again}");
         return Ok(console.no("condition_false", &text));
     };
@@ -50,6 +51,10 @@ pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Res
         ..error
     })?;
     console.message(&setup.notes());
+    let survey = client.survey(Duration::from_millis(SURVEY_MS)).await;
+    if let Some(warning) = crate::shared_endpoint::unheld(&client::view::ClusterView::of(&survey)) {
+        console.warn(&warning);
+    }
     Ok(Exit::Done)
 }
 

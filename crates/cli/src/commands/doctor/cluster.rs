@@ -19,8 +19,8 @@ use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::
 
 /// Longest wait for what the nodes say of their clocks.
 const CLOCKS_MS: u64 = 2_000;
-/// Longest wait for the list of cameras.
-const CAMERAS_MS: u64 = 2_000;
+/// Longest wait for the list of cameras, or of receivers.
+const LIST_MS: u64 = 2_000;
 
 pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> Cluster {
     let was_named = settings.peers.is_some();
@@ -54,13 +54,15 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
                 Some(alerts::fetch(client.as_ref(), &survey, &settings).await)
             };
             let cameras = async { Some(has_cameras(client.as_ref()?, &survey, left(deadline)).await) };
-            let (clocks, alerts, cameras) = tokio::join!(clocks, alerts, cameras);
+            let failing = async { failing_receivers(client.as_ref()?, &survey, left(deadline)).await };
+            let (clocks, alerts, cameras, failing) = tokio::join!(clocks, alerts, cameras, failing);
             Cluster {
                 survey: Ok(survey),
                 caveat,
                 login,
                 was_named,
                 has_cameras: cameras.unwrap_or_default(),
+                failing_receivers: failing.unwrap_or_default(),
                 unsynchronized: clocks.unwrap_or_default(),
                 alerts,
             }
@@ -71,6 +73,7 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
             login,
             was_named,
             has_cameras: false,
+            failing_receivers: Vec::new(),
             unsynchronized: Vec::new(),
             alerts: None,
         },
@@ -80,9 +83,18 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
 async fn has_cameras(client: &Client, survey: &Survey, time: Duration) -> bool {
     // Without a leader, nobody answers.
     survey.answers.iter().any(|(_, status)| status.leader_id != 0)
-        && timeout(time.min(Duration::from_millis(CAMERAS_MS)), client.list_cameras())
+        && timeout(time.min(Duration::from_millis(LIST_MS)), client.list_cameras())
             .await
             .is_ok_and(|listed| listed.is_ok_and(|listed| !listed.cameras.is_empty()))
+}
+
+async fn failing_receivers(client: &Client, survey: &Survey, time: Duration) -> Option<Vec<(u64, String)>> {
+    // Older nodes do not report their health, and have no receivers.
+    survey.answers.iter().find(|(_, status)| status.leader_id != 0 && status.health.is_some())?;
+    let listed =
+        timeout(time.min(Duration::from_millis(LIST_MS)), client.list_receivers()).await.ok()?.ok()?;
+    let failing = listed.into_iter().filter(|receiver| !receiver.last_error.is_empty());
+    Some(failing.map(|receiver| (receiver.id, receiver.last_error)).collect())
 }
 
 /// The nodes that do not call their clocks synchronized.

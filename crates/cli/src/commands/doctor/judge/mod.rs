@@ -9,6 +9,7 @@ mod alerts;
 mod cluster;
 mod machine;
 mod node;
+mod receivers;
 #[cfg(test)]
 mod samples;
 mod shared;
@@ -17,8 +18,14 @@ use crate::commands::doctor::{facts::Facts, finding::Finding};
 
 /// The findings in the order in which they are reported: first the machine, on which the rest depends.
 pub fn judge(facts: &Facts) -> Vec<Finding> {
-    let mut findings =
-        [machine::judge(facts), node::judge(facts), cluster::judge(facts), shared::judge(facts)].concat();
+    let mut findings = [
+        machine::judge(facts),
+        node::judge(facts),
+        cluster::judge(facts),
+        shared::judge(facts),
+        receivers::judge(facts),
+    ]
+    .concat();
     alerts::add(facts, &mut findings);
     findings
 }

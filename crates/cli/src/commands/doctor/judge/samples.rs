@@ -70,6 +70,7 @@ pub fn board(machine: Machine) -> Facts {
         login: None,
         was_named: false,
         has_cameras: false,
+        failing_receivers: Vec::new(),
         unsynchronized: Vec::new(),
         alerts: Some(Ok(Some(Default::default()))),
     };

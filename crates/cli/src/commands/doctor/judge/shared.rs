@@ -77,7 +77,8 @@ fn holders(shared: &Shared) -> Option<Finding> {
         [] => Some(Finding::attention(
             CHECK,
             format!("no board that answers holds the shared address {address}"),
-            "Cameras that use it store nothing. Its service may be off, or another device may have the address.",
+            "Cameras that use it store nothing. Its service may be off, the address may be outside the boards' \
+             subnet, or another device may have it.",
             "on every board: sudo systemctl enable --now rusty-kv-address; journalctl -u rusty-kv-address",
         )),
         several => Some(Finding::attention(

@@ -1,0 +1,29 @@
+//! The receivers of notifications. One that fails cannot report that itself.
+
+use crate::commands::doctor::{facts::Facts, finding::Finding};
+
+pub fn judge(facts: &Facts) -> Vec<Finding> {
+    let finding = |(id, error): &(u64, String)| {
+        Finding::attention(
+            "notify",
+            format!("deliveries to receiver {id} fail: {error}"),
+            "You are not told of alerts there.",
+            format!("rusty-kv notify list; rusty-kv notify test {id}"),
+        )
+    };
+    facts.cluster.failing_receivers.iter().map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{judge, samples};
+
+    #[test]
+    fn failing_receiver_is_reported() {
+        let mut facts = samples::board(samples::pi4());
+        let reported = |facts: &_| judge(facts).iter().filter(|finding| finding.check == "notify").count();
+        assert_eq!(reported(&facts), 0);
+        facts.cluster.failing_receivers.push((2, "HTTP status 404".into()));
+        assert_eq!(reported(&facts), 1);
+    }
+}
