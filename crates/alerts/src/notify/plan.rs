@@ -25,8 +25,10 @@ const HOLD_MAX: Duration = Duration::from_secs(60);
 /// An alert that returns within ten times `after`, within these bounds, is flapping.
 const FLAP_WINDOW_MIN: Duration = Duration::from_secs(20);
 const FLAP_WINDOW_MAX: Duration = Duration::from_secs(3_600);
-/// Nothing is announced for 2.5 times `after`, and at most this long, while boards and cameras boot.
+/// What has been wrong since the boards booted is not announced for 2.5 times `after`, and at most this long.
 const BOOT_GRACE_MAX: Duration = Duration::from_secs(300);
+/// An alert that begins this soon after the boot counts as wrong since then.
+const BOOT_MARGIN: Duration = Duration::from_secs(10);
 /// Of a longer time between two observations, only this much counts towards `after`.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
@@ -86,11 +88,13 @@ impl Planner {
             }
         }
 
-        if now.uptime < (after.saturating_mul(5) / 2).min(BOOT_GRACE_MAX) {
-            return;
-        }
+        let is_booting = now.uptime < (after.saturating_mul(5) / 2).min(BOOT_GRACE_MAX);
         for Finding { alert, subject, message, .. } in now.findings {
             let episode = &self.episodes[&(alert.clone(), subject.clone())];
+            let age = Duration::from_millis(now.wall_ms.saturating_sub(episode.since_ms));
+            if is_booting && age + BOOT_MARGIN >= now.uptime {
+                continue;
+            }
             let is_new =
                 progress.announced.iter().all(|known| (&known.alert, &known.subject) != (alert, subject));
             if is_new && episode.lasted >= after && progress.announced.len() < ANNOUNCED_MAX {

@@ -177,6 +177,16 @@ fn slow_boot_is_no_outage() {
 }
 
 #[test]
+fn failure_soon_after_the_boot_is_reported_on_time() {
+    let mut world = World::new();
+    world.up_since_s = world.now_s;
+    world.run(30);
+    world.set("pi", true);
+    world.run(130);
+    assert_eq!(world.states(), [true]);
+}
+
+#[test]
 fn retries_write_nothing_and_rejected_messages_do_not_block() {
     for (failure, seconds, dropped) in [
         (Failure::Timeout, 24 * HOUR_S, 0),

@@ -61,7 +61,7 @@ impl Listener {
             });
         }
         Some(format!(
-            "{protocol} is off on {node}. To turn it on, run this there, or start the node with `--{setting} {any}:{port}`:\n  \
+            "{protocol} is off on {node}. To turn it on, run this on every board, or start the nodes with `--{setting} {any}:{port}`:\n  \
              printf '[network]\\n{setting} = \"{any}:{port}\"\\n' | sudo tee /etc/rusty-kv/conf.d/{setting}.toml\n  \
              sudo systemctl restart rusty-kv"
         ))
