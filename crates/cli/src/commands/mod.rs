@@ -34,5 +34,6 @@ pub mod sync;
 pub mod token;
 pub mod txn;
 pub mod upload;
+mod upload_hint;
 pub mod wait;
 pub mod watch;

@@ -22,7 +22,7 @@ use crate::{
         text::{counted, span},
     },
 };
-use client::{Condition, Error, Meta, Ready, Source, Transacted, Value, Written, standard};
+use client::{Client, Condition, Error, Meta, Ready, Source, Transacted, Value, Written, standard};
 
 const STDIN: &str = "/dev/stdin";
 
@@ -38,7 +38,7 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
     let (key, condition) = (&args.key.0, args.condition.condition());
     let exit = match args.ttl {
         Some(ttl) => store_for(key, source, condition, ttl, settings, console).await,
-        None => store(key, source, false, condition, settings, console).await,
+        None => store(key, source, false, condition, &connect(settings).await?, console).await,
     }?;
     if let Some(warning) = warning.filter(|_| exit == Exit::Done) {
         console.warn(&warning);
@@ -52,10 +52,9 @@ pub async fn store(
     source: Source,
     keeps_mtime: bool,
     condition: Option<Condition>,
-    settings: &Settings,
+    client: &Client,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let client = connect(settings).await?;
     let bar = Bar::new(console);
     let progress = &mut |done, total| bar.moved(done, total);
     let written = match source {

@@ -9,6 +9,7 @@ use crate::{
     commands::{
         capture,
         set::{stdin, store},
+        upload_hint,
     },
     connect::connect,
     exit::Exit,
@@ -45,9 +46,12 @@ pub async fn upload(args: Upload, settings: &Settings, console: &Console) -> Res
     let path = &paths[1];
     wildcard::check(&key.0, path)?;
     let source = if file.0 == b"-" { stdin()? } else { one(&paths[0], path)? };
-    let exit = store(&key.0, source, file.0 != b"-", args.condition.condition(), settings, console).await?;
+    let client = connect(settings).await?;
+    let exit = store(&key.0, source, file.0 != b"-", args.condition.condition(), &client, console).await?;
     if exit == Exit::Done && key.0.ends_with(b"/") {
         console.message(&no_folder(&paths[0], path));
+    } else if exit == Exit::Done && upload_hint::is_media(path) {
+        upload_hint::if_invisible(&client, &key.0, console).await;
     }
     Ok(exit)
 }
@@ -122,5 +126,9 @@ async fn many(
     };
     let ended = unless_interrupted(to.send(files, &mut report)).await?;
     bar.clear();
-    conclude(ended, report, &Action::Stored(&prefix), console)
+    let exit = conclude(ended, report, &Action::Stored(&prefix), console)?;
+    if exit == Exit::Done && Walk::through(paths).is_ok_and(upload_hint::has_media) {
+        upload_hint::if_invisible(&client, &prefix, console).await;
+    }
+    Ok(exit)
 }
