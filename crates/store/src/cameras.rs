@@ -128,9 +128,18 @@ impl View<'_> {
         Ok(Some(AddedCamera { camera, key, bucket, is_bucket_new, is_adopted }))
     }
 
-    fn camera_statuses(self) -> Result<Vec<CameraStatus>> {
+    /// The names and folders of the cameras whose folders the principal may read.
+    pub fn camera_folders(self) -> Result<Vec<(String, String)>> {
+        Ok(self.readable_cameras()?.iter().map(|camera| (camera.name.clone(), camera.folder())).collect())
+    }
+
+    fn readable_cameras(self) -> Result<Vec<Camera>> {
         let mut cameras = state::cameras(self.state)?;
         cameras.retain(|camera| self.principal.may(Access::Read, camera.folder().as_bytes()));
+        Ok(cameras)
+    }
+
+    fn camera_statuses(self) -> Result<Vec<CameraStatus>> {
         let status = |mut camera: Camera| {
             let has_key = state::access_key(self.state, &camera.key_id)?.is_some();
             if self.principal.check_admin().is_err() {
@@ -139,7 +148,7 @@ impl View<'_> {
             let summary = summary(self, camera.folder().as_bytes(), now())?;
             Ok(CameraStatus { camera, has_key, summary })
         };
-        cameras.into_iter().map(status).collect()
+        self.readable_cameras()?.into_iter().map(status).collect()
     }
 }
 

@@ -34,11 +34,16 @@ pub fn is_same_value(one: &Head, other: &Head) -> bool {
     hash(one) == hash(other)
 }
 
-fn hash(head: &Head) -> [u8; 32] {
+pub(crate) fn hash(head: &Head) -> [u8; 32] {
     match &head.value {
-        HeadValue::Whole(Value::Inline(bytes)) => blake3::hash(bytes).into(),
-        HeadValue::Whole(Value::Blob { hash, .. } | Value::Parts { hash, .. }) | HeadValue::Hash(hash) => {
-            *hash
-        }
+        HeadValue::Whole(value) => hash_of_value(value),
+        HeadValue::Hash(hash) => *hash,
+    }
+}
+
+pub(crate) fn hash_of_value(value: &Value) -> [u8; 32] {
+    match value {
+        Value::Inline(bytes) => blake3::hash(bytes).into(),
+        Value::Blob { hash, .. } | Value::Parts { hash, .. } => *hash,
     }
 }

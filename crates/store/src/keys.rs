@@ -25,6 +25,12 @@ pub fn common_prefix<'a>(key: &'a [u8], prefix: &[u8], delimiter: &[u8]) -> Opti
     Some(&key[..prefix.len() + at + delimiter.len()])
 }
 
+/// A key without the extension of its last part, and that extension with its dot.
+pub fn split_extension(key: &str) -> (&str, &str) {
+    let name = key.rfind('/').map_or(0, |slash| slash + 1);
+    key.split_at(key[name..].rfind('.').filter(|dot| *dot > 0).map_or(key.len(), |dot| name + dot))
+}
+
 /// The name of the bucket that a key would belong to.
 pub(crate) fn bucket_of(key: &[u8]) -> String {
     String::from_utf8_lossy(key.split(|byte| *byte == b'/').next().unwrap_or_default()).into_owned()

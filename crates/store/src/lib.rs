@@ -13,6 +13,7 @@
 //! Several lookups after one barrier go through a [`View`]. The replicated state itself never leaves this crate.
 
 mod access_keys;
+mod albums;
 pub mod batch;
 mod buckets;
 mod cameras;
@@ -39,6 +40,7 @@ mod view;
 mod write;
 
 pub use access_keys::Keyring;
+pub use albums::{ADDED_NAME_MAX_BYTES, Added};
 pub use cameras::{AddedCamera, CameraName, CameraStatus, NewCamera};
 pub use comparison::{Comparison, is_same_value};
 pub use cors::{InvalidCors, check_cors};

@@ -50,7 +50,7 @@ impl Server {
         password: Option<(String, String)>,
         request: Request<RequestBody>,
     ) -> Result<Response<Body>, PageError> {
-        let (request, _) = request.into_parts();
+        let (request, body) = request.into_parts();
         let (headers, reads) = (&request.headers, request.method == Method::GET);
         if !reads && is_from_foreign_page(headers) {
             return Err(foreign());
@@ -86,7 +86,7 @@ impl Server {
             let onwards = pass.map(|pass| pass.onwards(&key, now_s));
             return self.page.state(self.store.node(), key, onwards.as_ref()).await;
         }
-        self.page.call(&keyring.handle(key), &request).await
+        self.page.call(&keyring.handle(key), &request, body).await
     }
 
     /// Begins a session for whoever sends the id and the secret of an access key, or the pass of a link.

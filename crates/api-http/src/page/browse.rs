@@ -4,7 +4,7 @@ use hyper::Response;
 use s3s::Body;
 use serde::Serialize;
 use store::{
-    Error, Handle, KEPT, View,
+    Access, Error, Handle, KEPT, View,
     folders::{
         self, Browser, Camera, Day, Entry, File, Folder, Kind, Page, Sorting, Span, Stamp, Time, ZonedTime,
         camera_of, parent, sorting,
@@ -21,6 +21,8 @@ use super::{
 
 /// Entries of one answer.
 const ENTRIES: usize = 60;
+/// The most that a call for a day may ask for instead. A time lapse needs all files of its day.
+const DAY_ENTRIES_MAX: usize = 500;
 const CAMERAS: usize = 50;
 const DAYS: usize = 30;
 /// A folder with no more pictures than this is shown in full, without a page for each day.
@@ -38,7 +40,24 @@ struct Cameras {
     next: Option<String>,
 }
 
-/// The cameras in a folder, or in all buckets but that of kept pictures.
+/// What the start page needs besides the folders.
+#[derive(Serialize)]
+struct Start {
+    #[serde(flatten)]
+    found: Cameras,
+    /// The cameras of `camera add`, also those without a picture.
+    registered: Vec<Registered>,
+    /// The folders of the buckets whose rules delete files, for viewers who may upload.
+    deleting: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Registered {
+    name: String,
+    folder: String,
+}
+
+/// The folders with pictures in a folder, or in all buckets but that of kept pictures.
 pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
     let mut from = params.position("from")?.unwrap_or_default();
     let folder = params.text("in")?;
@@ -65,7 +84,15 @@ pub async fn cameras(store: &Handle, params: &Params<'_>) -> Result<Response<Bod
         }
         Ok(Cameras { cameras, has_buckets: !buckets.is_empty(), next: None })
     });
-    Ok(json(&found.await?))
+    let found = found.await?;
+    let may_upload = store.principal().check_any(Access::Add).is_ok();
+    let start = store.view(move |view| {
+        let registered = view.camera_folders()?.into_iter().map(|(name, folder)| Registered { name, folder });
+        let deleting = view.buckets()?.into_iter().filter(|bucket| may_upload && bucket.rules.deletes());
+        let deleting = deleting.map(|bucket| bucket.name + "/").collect();
+        Ok(Start { found, registered: registered.collect(), deleting })
+    });
+    Ok(json(&start.await?))
 }
 
 #[derive(Default, Serialize)]
@@ -141,15 +168,16 @@ pub async fn day(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, 
     let datetime = |name| ZonedTime::read(&params.text(name)?).ok_or_else(PageError::wrong);
     let (since, until, form) = (datetime("since")?, datetime("until")?, params.text("form")?);
     let before = params.position("from")?;
+    let most = params.text("most")?.parse().map_or(ENTRIES, |most: usize| most.clamp(1, DAY_ENTRIES_MAX));
     let found = browse(store, since.utc_offset_s(), move |browser| {
         let folder = Folder::open(browser.view, name.as_bytes())?.of_camera(browser.view)?;
         if let Sorting::ByTime { timeline, .. } = sorting(browser, &folder)? {
-            return Ok(timeline.span([&since, &until], before.as_deref(), ENTRIES).into());
+            return Ok(timeline.span([&since, &until], before.as_deref(), most).into());
         }
         let span = folders::span(browser, &folder, &form, [&since, &until])?;
         let Some([from, end]) = span else { return Ok(Entries::default()) };
         let limit = before.as_ref().map_or(&end, |before| before.min(&end));
-        let mut found = Entries::from(folders::backwards(browser, &folder, &from, limit, ENTRIES)?);
+        let mut found = Entries::from(folders::backwards(browser, &folder, &from, limit, most)?);
         if before.is_none() {
             [found.before, found.after] = folders::beside(browser, &folder, &since, [&from, &end])?;
         }

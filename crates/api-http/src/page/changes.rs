@@ -6,7 +6,8 @@
 use serde::Serialize;
 use store::{
     About, Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Record, Value, dates,
-    keys::OBJECT_KEY_MAX_BYTES, now, visible,
+    keys::{OBJECT_KEY_MAX_BYTES, split_extension},
+    now, visible,
 };
 
 use super::error::{PageError, Why};
@@ -99,9 +100,7 @@ fn is_same(a: &Value, b: &Value) -> bool {
 
 /// The names under which a file can be kept, the best first: `kept/cams/1.jpg`, `kept/cams/1-2.jpg`.
 fn names(key: &str) -> Vec<String> {
-    let name = key.rfind('/').map_or(0, |slash| slash + 1);
-    let extension = key[name..].rfind('.').filter(|dot| *dot > 0).map_or(key.len(), |dot| name + dot);
-    let (stem, extension) = key.split_at(extension);
+    let (stem, extension) = split_extension(key);
     let numbered = (2..=SAME_NAME_MAX).map(|number| format!("{KEPT}{stem}-{number}{extension}"));
     std::iter::once(format!("{KEPT}{key}")).chain(numbered).collect()
 }

@@ -1,7 +1,7 @@
 //! The web page: what browsers show for `http://pi1.local:50080/`.
 //!
 //! - `shell`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
-//! - `browse`: calls that show folders and files; `changes`: calls that change something;
+//! - `browse`: calls that show folders and files; `changes`: delete and keep; `uploads`: new files;
 //! - `thumbnails`: small pictures; `cluster`: the state of the cluster, and its alerts;
 //! - `params`, `json`, `error`: the form of calls and responses.
 //!
@@ -15,6 +15,7 @@ mod json;
 mod params;
 mod shell;
 mod thumbnails;
+mod uploads;
 
 use std::{
     sync::Arc,
@@ -30,7 +31,7 @@ use store::{Access, AccessKey, Handle, KEPT, Principal};
 use tokio::{sync::Semaphore, time::timeout};
 
 use self::{cluster::Cluster, error::busy, params::Params};
-use crate::thumbnails::Thumbnails;
+use crate::{body::RequestBody, thumbnails::Thumbnails};
 
 pub use error::{PageError, Why};
 pub use json::{for_own_page, json};
@@ -67,6 +68,7 @@ struct Viewer {
     prefix: String,
     may_delete: bool,
     may_keep: bool,
+    may_upload: bool,
 }
 
 impl Page {
@@ -96,12 +98,18 @@ impl Page {
             prefix: String::from_utf8_lossy(&key.prefix).into_owned(),
             may_delete: principal.check_any(Access::Change).is_ok(),
             may_keep: principal.may(Access::Add, KEPT.as_bytes()),
+            may_upload: principal.check_any(Access::Add).is_ok(),
         };
         Ok(json(&State { cluster, viewer, pass: pass.map(Pass::text) }))
     }
 
     /// Answers everything that needs a quorum and an access key.
-    pub async fn call(&self, store: &Handle, request: &Parts) -> Result<Response<Body>, PageError> {
+    pub async fn call(
+        &self,
+        store: &Handle,
+        request: &Parts,
+        body: RequestBody,
+    ) -> Result<Response<Body>, PageError> {
         let params = Params::of(&request.uri);
         match (&request.method, request.uri.path()) {
             (&Method::GET, "/-/thumbnail") => {
@@ -122,6 +130,13 @@ impl Page {
             (&Method::POST, "/-/delete") => {
                 changes::delete(store, params.key()?, params.number("revision")?).await?;
                 Ok(json(&()))
+            }
+            (&Method::POST, "/-/prepare-upload") => {
+                uploads::prepare(store, &params).await?;
+                Ok(json(&()))
+            }
+            (&Method::POST, "/-/upload") => {
+                Ok(json(&uploads::upload(store, &params, &request.headers, body).await?))
             }
             (&Method::POST, "/-/keep") => Ok(json(&changes::keep(store, &params.text("key")?).await?)),
             _ => Err(PageError::wrong()),

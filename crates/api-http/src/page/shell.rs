@@ -18,7 +18,7 @@ const HTML: &str = include_str!("files/index.html");
 /// Stands in the page where the number of an answer belongs.
 const NUMBER: &str = "{number}";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-const FILES: [(&str, &str, &str); 13] = [
+const FILES: &[(&str, &str, &str)] = &[
     ("page.css", "text/css; charset=utf-8", include_str!("files/page.css")),
     ("icon.svg", "image/svg+xml", include_str!("files/icon.svg")),
     ("calls.js", SCRIPT, include_str!("files/calls.js")),
@@ -27,11 +27,14 @@ const FILES: [(&str, &str, &str); 13] = [
     ("dom.js", SCRIPT, include_str!("files/dom.js")),
     ("folder.js", SCRIPT, include_str!("files/folder.js")),
     ("items.js", SCRIPT, include_str!("files/items.js")),
+    ("lapse.js", SCRIPT, include_str!("files/lapse.js")),
     ("login.js", SCRIPT, include_str!("files/login.js")),
     ("main.js", SCRIPT, include_str!("files/main.js")),
     ("picture.js", SCRIPT, include_str!("files/picture.js")),
+    ("queue.js", SCRIPT, include_str!("files/queue.js")),
     ("start.js", SCRIPT, include_str!("files/start.js")),
     ("times.js", SCRIPT, include_str!("files/times.js")),
+    ("upload.js", SCRIPT, include_str!("files/upload.js")),
 ];
 
 /// The page itself for a browser that asks for `/`, its files, and the redirect to the page from the URL of a
@@ -173,7 +176,7 @@ mod tests {
     #[test]
     fn the_files_are_small_and_ask_nobody_else() {
         let files = FILES.iter().map(|(_, _, text)| *text).chain([HTML]);
-        assert!(files.clone().map(str::len).sum::<usize>() < 60_000);
+        assert!(files.clone().map(str::len).sum::<usize>() < 100_000);
         for text in files {
             assert!(!text.contains("innerHTML") && !text.contains("eval("));
             for (at, _) in text.match_indices("://") {

@@ -1,4 +1,4 @@
-//! All folders that directly hold pictures, each with its newest one.
+//! All folders that directly hold pictures or videos, each with its newest one.
 //!
 //! Files between two folders are passed by what their names have in common. So a folder is missed if it lies
 //! among many files and its name begins as theirs do. A listing of the folder above shows it.
@@ -8,13 +8,17 @@ use std::collections::BTreeSet;
 use replica::state::Head;
 use serde::Serialize;
 
-use super::{Browser, File, Folder, Kind, SCAN_BYTES, camera_of, newest::cover, parent};
+use super::{
+    Browser, File, Folder, Kind, SCAN_BYTES, camera_of,
+    newest::{cover, last_by_name},
+    parent,
+};
 use crate::{
     error::Result,
     keys::{prefix_end, successor},
 };
 
-/// Files of a folder that are read one after the other. If none of them is a picture, the folder is taken to
+/// Files of a folder that are read one after the other. If none of them is a picture or a video, the folder is taken to
 /// have none.
 const RUN_FILES: usize = 32;
 /// Of files that only their bytes can identify, the first ones stand for all that follow.
@@ -24,7 +28,7 @@ const SNIFFED_MAX: usize = 2;
 pub struct Camera {
     /// With the slash at its end.
     pub folder: String,
-    /// Or one shortly before, if the newest cannot be shown.
+    /// Or one shortly before, if the newest cannot be shown. In a folder without pictures, the last video by name.
     pub newest: File,
 }
 
@@ -67,7 +71,7 @@ pub fn cameras(
             let (own, after) =
                 rest.split_at(rest.iter().take_while(|(key, _)| parent(key) == folder).count());
             rest = after;
-            if !seen.contains(camera) && has_picture(browser, own) {
+            if !seen.contains(camera) && has_media(browser, own) {
                 if found.cameras.len() == most {
                     found.next = Some(first.clone());
                     return Ok(found);
@@ -107,13 +111,21 @@ pub fn cameras(
 /// The camera with its newest picture.
 fn look(browser: &Browser<'_>, readable: &[u8], camera: &[u8], is_deep: bool) -> Result<Option<Camera>> {
     let folder = Folder { is_deep, ..Folder::new(camera, readable.max(camera)) };
-    let newest = cover(browser, &folder)?;
+    let newest = match cover(browser, &folder)? {
+        None => last_by_name(browser, &folder, is_video)?,
+        picture => picture,
+    };
     Ok(newest.zip(String::from_utf8(camera.to_vec()).ok()).map(|(newest, folder)| Camera { folder, newest }))
 }
 
-fn has_picture(browser: &Browser<'_>, files: &[(Vec<u8>, Head)]) -> bool {
+fn has_media(browser: &Browser<'_>, files: &[(Vec<u8>, Head)]) -> bool {
     let mut files = files.iter().filter_map(|(key, head)| File::of(browser, key, head));
-    browser.with_sniff_limit(SNIFFED_MAX, || files.any(|file| file.kind == Kind::Picture))
+    browser.with_sniff_limit(SNIFFED_MAX, || files.any(|file| file.kind == Kind::Picture || is_video(&file)))
+}
+
+/// Most folders with `.ts` files hold source code.
+fn is_video(file: &File) -> bool {
+    file.kind == Kind::Video && !file.key.ends_with(".ts")
 }
 
 #[cfg(test)]
@@ -169,6 +181,13 @@ mod tests {
         let (found, steps) = found(&keys, 50);
         assert_eq!(found, [pair("cams/back/", "2026/12/31/2.jpg"), pair("cams/side/", "1.jpg")]);
         assert!(steps < 10, "{steps}");
+    }
+
+    #[test]
+    fn folder_of_videos_is_found() {
+        let keys = ["both/1.mp4", "both/2.jpg", "both/3.mp4", "clips/1.mov", "clips/2.mov", "code/main.ts"];
+        let (found, _) = found(&keys.map(|key| format!("cams/{key}")), 50);
+        assert_eq!(found, [pair("cams/both/", "2.jpg"), pair("cams/clips/", "2.mov")]);
     }
 
     #[test]

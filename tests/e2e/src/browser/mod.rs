@@ -129,6 +129,15 @@ impl Browser {
         }
     }
 
+    /// Picks these files in a file field, which may be hidden.
+    pub async fn choose(&self, field: &str, files: &[PathBuf]) {
+        let found = self.run("return document.querySelector(arguments[0])", &[json!(field)]).await;
+        let element = text(found[ELEMENT].clone());
+        let paths: Vec<_> = files.iter().map(|path| path.to_string_lossy()).collect();
+        let typed = json!({ "text": paths.join("\n") });
+        self.driver.ask("POST", &format!("element/{element}/value"), typed).await;
+    }
+
     /// Presses one key after the other, wherever the focus is.
     pub async fn press(&self, keys: &str) {
         let stroke = |key: char| ["keyDown", "keyUp"].map(|kind| json!({ "type": kind, "value": key }));

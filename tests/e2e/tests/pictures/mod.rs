@@ -11,6 +11,7 @@ mod ftp_protocol;
 mod full_disks;
 mod origins;
 mod page;
+mod page_albums;
 mod page_https;
 mod page_session;
 mod png;

@@ -70,7 +70,7 @@ export async function read(path, query) {
   }
 }
 
-const pause = (ms) =>
+export const pause = (ms) =>
   new Promise((resolve) => {
     setTimeout(resolve, ms);
   });

@@ -4,7 +4,7 @@ import { read } from './calls.js';
 import { el, endless, lastPart, name, toFolder } from './dom.js';
 import { folder as byName } from './folder.js';
 import { icon, item, taken, thumbnail } from './items.js';
-import { ahead, clock, dayOf, fullDay, midnight, month, weekday, withOffset } from './times.js';
+import { ahead, clock, dayAfter, dayOf, fullDay, midnight, month, weekday, withOffset } from './times.js';
 
 const TOO_LARGE = 'This folder is too large to sort all its pictures by time.';
 const OTHERS = ' Those without a date in their names are under “All files by name”.';
@@ -99,10 +99,8 @@ export function day(view, folder, asked) {
   const form = asked.get('form') ?? undefined;
   const since = midnight(day);
   if (Number.isNaN(since.getTime())) return days(view, folder);
-  const nextDay = new Date(since);
-  nextDay.setDate(nextDay.getDate() + 1);
   const time = asked.get('until');
-  const until = time ? new Date(`${day}T${time}:59`) : nextDay;
+  const until = time ? new Date(`${day}T${time}:59`) : dayAfter(since);
   const query = { in: folder, form, since: withOffset(since), until: withOffset(until) };
 
   const beside = el('nav', { class: 'beside', 'aria-label': 'Other days' });
@@ -124,7 +122,10 @@ export function day(view, folder, asked) {
     const found = await read('/-/day', { ...query, from });
     if (from === undefined) {
       const isLong = found.next !== null;
+      const canPlay = isLong || found.entries.filter((file) => file.kind === 'picture').length > 1;
+      const lapse = toFolder(folder, { day, form, lapse: 'play' });
       beside.append(
+        canPlay ? el('a', { href: lapse, class: 'button' }, icon('play'), 'Time lapse') : '',
         ...[to(found.before, 'Day before', 'prev'), to(found.after, 'Day after', 'next')].filter(Boolean),
         isLong || time ? jump() : '',
       );

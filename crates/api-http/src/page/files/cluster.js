@@ -34,6 +34,7 @@ export function watch() {
     call('GET', '/-/state', {}, { timeout: TIMEOUT_MS }).then(
       (state) => {
         cluster = state;
+        events.dispatchEvent(new Event('state'));
         show();
       },
       () => {},

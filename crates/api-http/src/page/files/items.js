@@ -41,8 +41,16 @@ export function thumbnail(file, alt = KINDS[file.kind], onBroken = () => {}) {
       }, AGAIN_MS);
     }
   });
+  image.addEventListener('load', () => fit(box.closest('ul:not(.albums)'), image));
   box.append(image);
   return box;
+}
+
+// No picture is cropped, because cameras print the date in a corner. So that there are no bars either, the tiles of a
+// list take the shape of the first picture that arrives, if that is a wide one.
+function fit(list, { naturalWidth, naturalHeight }) {
+  const ratio = Math.min(Math.max(naturalWidth / naturalHeight, 4 / 3), 16 / 9);
+  if (list && !list.style.getPropertyValue('--ratio')) list.style.setProperty('--ratio', ratio);
 }
 
 // What stands below a picture of a day. People have chosen the names that have no timestamp.

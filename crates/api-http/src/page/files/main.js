@@ -1,9 +1,10 @@
 // Shows the view that the URL names:
-//   /                                       the cameras
+//   /                                       the cameras and albums
 //   /?folder=kept/                          what people keep
 //   /?folder=cams/front/                    the days of a camera, or a folder
 //   /?folder=cams/front/&day=2026-12-20     the pictures of a day; of a large folder, those with names of one
 //                                           form, such as &form=IMG_20000101_000000
+//   /?folder=...&day=...&lapse=play         the same as a time lapse; or &lapse=paused
 //   /?file=cams/front/1.jpg                 one file
 // Views that were left are kept for a while, so that going back shows them as they were.
 
@@ -12,9 +13,12 @@ import { days, day } from './camera.js';
 import * as cluster from './cluster.js';
 import { el } from './dom.js';
 import { folder } from './folder.js';
+import { lapse } from './lapse.js';
 import { byLink, login } from './login.js';
 import { file } from './picture.js';
-import { start } from './start.js';
+import { kept, start } from './start.js';
+import { midnight } from './times.js';
+import './upload.js';
 
 const KEPT_VIEWS = 10;
 const REFRESH_MS = 15_000;
@@ -47,6 +51,7 @@ function show({ isBack = false, isFirst = false } = {}) {
 
 // Pictures that are still on their way would keep others waiting.
 function leave(view) {
+  view.leave?.();
   view.scroll = scrollY;
   view.focus = view.root.contains(document.activeElement) ? document.activeElement : null;
   view.stopped = [...view.root.querySelectorAll('img[src]')].filter((image) => !image.complete);
@@ -68,7 +73,8 @@ function open() {
   const name = asked.get('folder');
   if (key !== null) file(view, key, { go, forget });
   else if (name === null) start(view);
-  else if (name === 'kept/' && !asked.has('order')) start(view, 'Kept', name);
+  else if (name === 'kept/' && !asked.has('order')) kept(view);
+  else if (asked.has('lapse') && midnight(asked.get('day')).getTime()) lapse(view, name, asked, { go });
   else if (asked.has('day')) day(view, name, asked);
   else if (asked.has('order') || !name) folder(view, name, asked.get('order'));
   else days(view, name);
@@ -107,8 +113,8 @@ document.addEventListener('click', (event) => {
 });
 
 addEventListener('keydown', (event) => {
-  const isTyping =
-    event.target.closest?.('input, video, dialog') || event.altKey || event.ctrlKey || event.metaKey;
+  const own = `input:not([type=range]), select, video, dialog${event.key === ' ' ? ', button' : ''}`;
+  const isTyping = event.target.closest?.(own) || event.altKey || event.ctrlKey || event.metaKey;
   const act = isTyping ? null : current.keys?.[event.key];
   if (!act) return;
   event.preventDefault();
@@ -131,6 +137,18 @@ events.addEventListener('login', () => {
   document.body.classList.remove('logged-out');
   content.querySelector('.login')?.remove();
   content.querySelector('h1')?.focus();
+});
+
+// Lists of files are read only once, so those that are out of date are opened again.
+events.addEventListener('uploaded', ({ detail: albums }) => {
+  const isStale = ({ address }) => {
+    const asked = new URLSearchParams(address);
+    const name = asked.get('folder');
+    return name !== null && !asked.has('lapse') && [...albums].some((album) => album.startsWith(name));
+  };
+  for (const [id, view] of views) if (isStale(view)) views.delete(id);
+  if (isStale(current)) show();
+  else current.refresh?.();
 });
 
 document.getElementById('leave').addEventListener('click', async () => {

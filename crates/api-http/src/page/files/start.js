@@ -1,8 +1,10 @@
-// The cameras, each with its newest picture. Kept pictures are shown in the same way.
+// The cameras, and below them the other folders as albums, each with its newest picture. Kept pictures are shown in
+// the same way.
 
-import { read } from './calls.js';
+import { events, read } from './calls.js';
+import { cluster } from './cluster.js';
 import { el, name, problem, toFile, toFolder } from './dom.js';
-import { thumbnail } from './items.js';
+import { icon, thumbnail } from './items.js';
 import { age, ahead, full } from './times.js';
 
 // Looking through very many folders takes several calls.
@@ -10,49 +12,117 @@ const CALLS_MAX = 10;
 // How many earlier files are tried if the newest picture turns out to be damaged.
 const EARLIER_MAX = 8;
 
-// `within`: only the cameras in this folder, whose name is left out.
-export function start(view, title = 'Cameras', within = undefined) {
-  const list = el('ul', { class: 'cameras', role: 'list', 'aria-label': title });
-  const note = el('div', {}, el('p', { class: 'waiting' }, 'Looking for pictures'));
-  view.root.append(el('h1', { tabindex: '-1' }, title), list, note);
-  view.entitle(title);
-  const tiles = new Map();
+// The result of the last survey of all buckets.
+export let known = { cameras: [], albums: [], deleting: [] };
 
-  const look = async () => {
-    const cameras = new Map();
-    let found = {};
-    for (let calls = 0; calls < CALLS_MAX && found.next !== null; calls++) {
-      found = await read('/-/cameras', { in: within, from: found.next, ahead: ahead() });
-      for (const camera of found.cameras) cameras.set(camera.folder, camera.newest);
-    }
-    for (const [folder, tile] of tiles)
-      if (!cameras.has(folder)) {
-        tile.remove();
-        tiles.delete(folder);
-      }
-    for (const [folder, newest] of cameras) {
-      if (!tiles.has(folder)) tiles.set(folder, tileOf(folder, within));
-      tiles.get(folder).update(newest);
-    }
-    const sorted = [...cameras.keys()].map((folder) => tiles.get(folder).root);
-    if (sorted.some((tile, at) => list.children[at] !== tile)) list.replaceChildren(...sorted);
-    note.replaceChildren(...(cameras.size ? [] : within ? nothingKept() : nothingYet(found.has_buckets)));
+// Finds the folders with pictures. `within`: only those in this folder, which are all albums.
+export async function survey(within) {
+  const folders = new Map();
+  let found = {};
+  for (let calls = 0; calls < CALLS_MAX && found.next !== null; calls++) {
+    found = await read('/-/cameras', { in: within, from: found.next, ahead: ahead() });
+    for (const { folder, newest } of found.cameras)
+      folders.set(folder, { folder, newest, title: folder.slice(within?.length).slice(0, -1) || folder });
+  }
+  const all = [...folders.values()];
+  if (within) return { albums: all };
+  // A board with an older version sends neither.
+  const { registered = [], deleting = [] } = found;
+  const inside = (folder) => all.filter((other) => other.folder.startsWith(folder));
+  // Cameras that were set up with an access key alone are known by their bucket.
+  const cameras = registered.length ? registered.map((camera) => cameraOf(camera, inside(camera.folder))) : inside('cams/');
+  const albums = all.filter(({ folder }) => !cameras.some((camera) => folder.startsWith(camera.folder)));
+  known = { cameras, albums, deleting };
+  return known;
+}
+
+// Some cameras make folders of their own.
+function cameraOf({ name: title, folder }, own) {
+  const [newest] = own.map((other) => other.newest).sort((a, b) => new Date(b.time) - new Date(a.time));
+  return { folder, newest, title, camera: title, home: own.length === 1 ? own[0].folder : folder };
+}
+
+export function start(view) {
+  const title = el('h1', { tabindex: '-1' }, 'Cameras');
+  const second = el('h2', { hidden: true }, 'Albums');
+  const [cameraList, albumList] = [tiles('Cameras'), tiles('Albums', true)];
+  const missing = el('details', { class: 'note' }, el('summary', {}, 'Is a folder missing?'), needsBucket());
+  const nothingYet = el(
+    'div',
+    {},
+    el('h2', {}, 'There are no pictures to show yet'),
+    needsBucket(),
+    el('p', {}, 'To set up a camera, type on a board:'),
+    command('sudo rusty-kv camera add NAME'),
+  );
+  view.root.append(title, cameraList.root, second, albumList.root);
+  view.entitle('Cameras');
+  refreshed(view, undefined, ({ cameras, albums }) => {
+    cameraList.update(cameras);
+    albumList.update(albums);
+    markSilent();
+    title.textContent = albums.length && !cameras.length ? 'Albums' : 'Cameras';
+    view.entitle(title.textContent);
+    second.hidden = !albums.length || !cameras.length;
+    return cameras.length || albums.length ? missing : nothingYet;
+  });
+}
+
+export function kept(view) {
+  const list = tiles('Kept');
+  view.root.append(el('h1', { tabindex: '-1' }, 'Kept'), list.root);
+  view.entitle('Kept');
+  refreshed(view, 'kept/', ({ albums }) => {
+    list.update(albums);
+    return albums.length ? '' : nothingKept();
+  });
+}
+
+// `show` gets each survey, and returns what stands below the tiles.
+function refreshed(view, within, show) {
+  const note = el('div', {}, el('p', { class: 'waiting' }, 'Looking for pictures'));
+  view.root.append(note);
+  view.refresh = async () => {
+    const below = await survey(within).then(show, problem);
+    if (note.firstChild !== below) note.replaceChildren(below);
   };
-  view.refresh = () => look().catch((refused) => note.replaceChildren(problem(refused)));
   view.refresh();
 }
 
-function tileOf(folder, within = '') {
+// A list that keeps its tiles, so that nothing flickers.
+function tiles(label, isAlbum = false) {
+  const kind = isAlbum ? 'cameras albums' : 'cameras';
+  const root = el('ul', { class: kind, role: 'list', 'aria-label': label, hidden: true });
+  let shown = new Map();
+  const update = (entries) => {
+    const id = ({ folder, title }) => `${folder}\n${title}`;
+    shown = new Map(entries.map((entry) => [id(entry), shown.get(id(entry)) ?? tileOf(entry, isAlbum)]));
+    for (const entry of entries) shown.get(id(entry)).update(entry);
+    const sorted = [...shown.values()].map((tile) => tile.root);
+    const isSame = sorted.length === root.children.length && sorted.every((tile, at) => root.children[at] === tile);
+    if (!isSame) root.replaceChildren(...sorted);
+    root.hidden = !sorted.length;
+  };
+  return { root, update };
+}
+
+// The node judges which cameras are silent.
+function markSilent() {
+  const alerts = (cluster?.alerts ?? []).filter(({ alert }) => alert === 'camera-silent');
+  for (const tile of document.querySelectorAll('[data-camera]')) {
+    const isSilent = alerts.some(({ subject }) => subject === tile.dataset.camera);
+    tile.classList.toggle('silent', isSilent);
+    tile.querySelector('.mark').hidden = !isSilent;
+  }
+}
+events.addEventListener('state', markSilent);
+
+function tileOf({ title, camera }, isAlbum) {
   const when = el('time');
   const picture = el('a', { class: 'newest' });
-  const title = folder.slice(within.length).replace(/\/$/, '') || folder;
-  const root = el(
-    'li',
-    {},
-    picture,
-    el('h2', {}, el('a', { href: toFolder(folder) }, name(title))),
-    el('p', {}, when),
-  );
+  const link = el('a', {}, name(title));
+  const mark = el('strong', { class: 'mark', hidden: true }, 'Silent');
+  const root = el('li', { 'data-camera': camera }, picture, el('h2', {}, link), el('p', {}, mark, when));
   let shown = null;
   const show = (file, tries) => {
     const newest = shown;
@@ -67,58 +137,47 @@ function tileOf(folder, within = '') {
     const next = thumbnail(file, `Newest picture of ${title}`, tryEarlier);
     const image = next.querySelector('img');
     const change = () => {
-      picture.href = toFile(file.key);
+      picture.href = isAlbum ? link.href : toFile(file.key);
       picture.replaceChildren(next);
     };
     // The old picture stays until the new one is there.
-    if (!picture.firstChild || !image) return change();
+    if (!picture.querySelector('img') || !image) return change();
     image.loading = 'eager';
     image.addEventListener('load', change, { once: true });
     image.addEventListener('error', change, { once: true });
   };
   return {
     root,
-    remove: () => root.remove(),
-    update(file) {
-      const date = file.time && new Date(file.time);
-      when.textContent = date ? age(date) : 'time unknown';
+    update({ folder, home = folder, newest: file }) {
+      link.href = toFolder(home);
+      const date = file?.time && new Date(file.time);
+      when.textContent = date ? age(date) : file ? 'time unknown' : 'No picture yet';
       if (date) {
         when.dateTime = date.toISOString();
         when.title = full(date);
       }
-      if (shown === file.revision) return;
-      shown = file.revision;
-      show(file, EARLIER_MAX);
+      if (shown === file?.revision) return;
+      shown = file?.revision;
+      if (file) return show(file, EARLIER_MAX);
+      picture.removeAttribute('href');
+      picture.replaceChildren(el('span', { class: 'thumbnail' }, icon('camera')));
     },
   };
 }
 
-const nothingKept = () => [
+const nothingKept = () =>
+  el('p', {}, 'Nothing is kept yet. ', el('strong', {}, 'Keep'), ' below a picture makes a copy here, which no rule deletes.');
+
+const command = (text) => el('pre', {}, el('code', {}, text));
+
+// An access key learns nothing about keys outside buckets, so the page cannot name the folder.
+const needsBucket = () => [
   el(
     'p',
     {},
-    'Nothing is kept yet. ',
-    el('strong', {}, 'Keep'),
-    ' below a picture makes a copy here, which no rule deletes.',
+    'Files from ',
+    el('code', {}, 'rusty-kv upload'),
+    ' appear here once their top-level folder is a bucket. For files in holiday/, type on a board:',
   ),
+  command('sudo rusty-kv bucket create holiday'),
 ];
-
-function nothingYet(hasBuckets) {
-  const line = (text) => el('pre', {}, el('code', {}, text));
-  return [
-    el('h2', {}, 'There are no pictures yet'),
-    el(
-      'p',
-      {},
-      'Every folder with pictures is shown here as a camera. To store the first one, type on a board:',
-    ),
-    ...(hasBuckets ? [] : [line('sudo rusty-kv bucket create cams')]),
-    line('sudo rusty-kv upload cams/front/first.jpg PICTURE.jpg'),
-    el(
-      'p',
-      {},
-      'A camera of your own needs an access key, which also prints the line to type there: ',
-      el('code', {}, 'sudo rusty-kv key new front-door --role add --prefix cams/front/'),
-    ),
-  ];
-}

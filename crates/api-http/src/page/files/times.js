@@ -15,6 +15,7 @@ const two = (number) => String(number).padStart(2, '0');
 // `2026-12-20`, by the clock on the wall.
 export const dayOf = (date) => `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
 export const midnight = (day) => new Date(`${day}T00:00:00`);
+export const dayAfter = (date) => new Date(date.getFullYear(), date.getMonth(), date.getDate() + 1);
 export const clock = (date) => format(date, { hour: '2-digit', minute: '2-digit' });
 export const clockWithSeconds = (date) => format(date, { timeStyle: 'medium' });
 export const weekday = (date) => format(date, { weekday: 'short', day: 'numeric', month: 'short' });

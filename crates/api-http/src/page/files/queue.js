@@ -1,0 +1,136 @@
+// Sends files, a few at a time, and shows their progress above whatever view is open. The node replaces nothing and
+// stores no file twice, so any upload can be repeated.
+
+import { call, events, pause, Refused } from './calls.js';
+import { address, announce, el, lastPart, name, parent, sentence, size, toFolder } from './dom.js';
+
+// Browsers open six connections to a host, and the page needs some.
+const PARALLEL_MAX = 3;
+const TRIES_MAX = 3;
+const RETRY_MS = 1_000;
+const TRANSIENT = ['silent', 'away', 'busy', 'unknown'];
+// Without progress. The node may need half a minute to find a new leader.
+const STALL_MS = 60_000;
+
+const panel = document.getElementById('uploads');
+const [summary, bar, list] = ['h2', 'progress', 'ul'].map((kind) => panel.querySelector(kind));
+const [retry, cancel, close] = panel.querySelectorAll('button');
+// `state` is waiting, sending, stored or failed.
+let jobs = [];
+
+const having = (...states) => jobs.filter((job) => states.includes(job.state));
+const isBusy = () => having('waiting', 'sending').length > 0;
+
+export function enqueue(files, album) {
+  // Failed files stay until they are retried or dismissed.
+  if (!isBusy()) jobs = having('failed');
+  for (const file of files) {
+    const status = el('span');
+    const row = el('li', {}, name(file.name), status);
+    jobs.push({ file, key: album + file.name, row, status });
+    set(jobs.at(-1), 'waiting', 'Waiting');
+  }
+  list.replaceChildren(...jobs.map((job) => job.row));
+  panel.querySelector('.album').replaceChildren('Album ', el('a', { href: toFolder(album) }, name(album.slice(0, -1))));
+  panel.hidden = false;
+  panel.scrollIntoView({ block: 'nearest' });
+  next();
+}
+
+function set(job, state, text, sent = 0) {
+  Object.assign(job, { state, sent });
+  job.row.dataset.state = state;
+  job.status.replaceChildren(name(text));
+}
+
+function next() {
+  for (const job of having('waiting').slice(0, PARALLEL_MAX - having('sending').length)) run(job);
+  show();
+  if (isBusy()) return;
+  announce(summary.textContent);
+  const albums = new Set(having('stored').map((job) => parent(job.key)));
+  if (albums.size) events.dispatchEvent(new CustomEvent('uploaded', { detail: albums }));
+}
+
+async function run(job) {
+  job.stop = new AbortController();
+  set(job, 'sending', '0 %');
+  for (let tries = 1; job.state === 'sending'; tries++) {
+    try {
+      await call('POST', '/-/prepare-upload', { key: job.key, size: job.file.size });
+      const { key, is_new: isNew } = await send(job);
+      const text = key === job.key ? 'Stored' : `Stored as ${lastPart(key)}`;
+      set(job, 'stored', isNew ? text : 'It was there already', job.file.size);
+    } catch (refused) {
+      if (job.stop.signal.aborted) set(job, 'failed', 'Cancelled.');
+      else if (TRANSIENT.includes(refused.why) && tries < TRIES_MAX) await pause(RETRY_MS * tries);
+      else set(job, 'failed', sentence(refused.message));
+    }
+  }
+  next();
+}
+
+// `fetch` reports no progress.
+function send(job) {
+  const { file, key, stop } = job;
+  return new Promise((resolve, reject) => {
+    stop.signal.throwIfAborted();
+    const request = new XMLHttpRequest();
+    let timer;
+    const watch = () => {
+      clearTimeout(timer);
+      timer = setTimeout(() => request.abort(), STALL_MS);
+    };
+    stop.signal.onabort = () => request.abort();
+    request.upload.onprogress = ({ loaded }) => {
+      watch();
+      set(job, 'sending', `${Math.floor((100 * loaded) / (file.size || 1))} %`, loaded);
+      show();
+    };
+    request.onloadend = () => {
+      clearTimeout(timer);
+      const line = 'the connection was lost, or the file cannot be read';
+      if (request.status === 200 && request.response) resolve(request.response);
+      else if (request.status === 413) reject(new Refused({ line: 'a proxy refuses files of this size' }));
+      else reject(new Refused(request.response ?? { why: 'silent', line }));
+    };
+    request.open('POST', address('/-/upload', { key, mtime_ms: file.lastModified }));
+    request.responseType = 'json';
+    request.send(file);
+    watch();
+  });
+}
+
+function show() {
+  const [stored, failed, busy] = [having('stored').length, having('failed').length, isBusy()];
+  const expected = having('waiting', 'sending', 'stored');
+  bar.max = expected.reduce((sum, job) => sum + job.file.size, 0) || 1;
+  bar.value = expected.reduce((sum, job) => sum + job.sent, 0);
+  const parts = [
+    `${stored} of ${jobs.length} ${jobs.length === 1 ? 'file' : 'files'} stored`,
+    failed && `${failed} failed`,
+    busy && `${size(bar.max - bar.value)} to go`,
+  ];
+  summary.textContent = parts.filter(Boolean).join(' · ');
+  bar.hidden = cancel.hidden = !busy;
+  close.hidden = busy;
+  retry.hidden = !failed;
+}
+
+retry.addEventListener('click', () => {
+  for (const job of having('failed')) set(job, 'waiting', 'Waiting');
+  next();
+});
+cancel.addEventListener('click', () => {
+  for (const job of having('waiting')) set(job, 'failed', 'Cancelled.');
+  for (const job of having('sending')) job.stop.abort();
+  show();
+});
+close.addEventListener('click', () => {
+  jobs = [];
+  list.replaceChildren();
+  panel.hidden = true;
+});
+addEventListener('beforeunload', (event) => {
+  if (isBusy()) event.preventDefault();
+});

@@ -1,0 +1,91 @@
+//! Uploads from the page. Each file takes two calls, and both can be repeated:
+//! - `/-/prepare-upload?key=KEY&size=BYTES` reports why it would be refused. A browser that is still sending a large
+//!   body does not read the response;
+//! - `/-/upload?key=KEY&mtime_ms=N` has the file as its body, and returns the key that it got. It replaces nothing.
+
+use hyper::{HeaderMap, body::Body as _, header::CONTENT_TYPE};
+use serde::Serialize;
+use store::{ADDED_NAME_MAX_BYTES, About, Added, Error, Handle, Key, dates::with_mtime, now};
+
+use super::{
+    error::{PageError, Why},
+    params::Params,
+};
+use crate::{body::RequestBody, errors::to_s3};
+
+const TYPE_MAX_BYTES: usize = 100;
+
+#[derive(Serialize)]
+pub struct Stored {
+    key: String,
+    is_new: bool,
+}
+
+pub async fn prepare(store: &Handle, params: &Params<'_>) -> Result<(), PageError> {
+    store.prepare_add(&checked(&params.text("key")?)?, params.number("size")?).await.map_err(refused)
+}
+
+pub async fn upload(
+    store: &Handle,
+    params: &Params<'_>,
+    headers: &HeaderMap,
+    mut body: RequestBody,
+) -> Result<Stored, PageError> {
+    let name = params.text("key")?;
+    let key = checked(&name)?;
+    let mtime_ns = params.text("mtime_ms")?.parse::<i64>().ok().and_then(|ms| ms.checked_mul(1_000_000));
+    store.existing(&key).await.map_err(refused)?;
+    let mut upload = store.upload(&key, body.size_hint().exact()).await?;
+    while let Some(bytes) = body.next().await {
+        upload.write(bytes.map_err(|_| broken_off())?).await?;
+    }
+    // Phones hand out empty files for photographs that they have moved to a cloud.
+    if upload.size() == 0 {
+        return Err(PageError::new(Why::Wrong, "the file is empty; nothing was stored"));
+    }
+    let mut uploaded = upload.finish(None).await?;
+    let mut about = with_mtime(About::written(now()), mtime_ns);
+    about.set_header("content-type", media_type(headers));
+    let Added { key, is_new } = store.add(&name, &mut uploaded, about).await.map_err(refused)?;
+    Ok(Stored { key, is_new })
+}
+
+/// The key of a file in a bucket, if a URL can name it.
+fn checked(name: &str) -> Result<Key, PageError> {
+    let is_path = name.contains('/') && name.split('/').all(|part| !matches!(part, "" | "." | ".."));
+    if !is_path {
+        return Err(PageError::new(Why::Wrong, "an album or a file cannot have this name"));
+    }
+    let key = Key::new(name).ok().filter(|_| name.len() <= ADDED_NAME_MAX_BYTES);
+    key.ok_or_else(|| PageError::new(Why::Wrong, "the name of the album or of the file is too long"))
+}
+
+/// The type that the browser gave, if it is that of a picture or a video.
+fn media_type(headers: &HeaderMap) -> Option<String> {
+    let given = headers.get(CONTENT_TYPE)?.to_str().ok()?;
+    let is_media = given.starts_with("image/") || given.starts_with("video/");
+    (is_media && given.len() <= TYPE_MAX_BYTES).then(|| given.to_owned())
+}
+
+/// Keeps the command that creates a missing bucket.
+fn refused(error: Error) -> PageError {
+    to_s3(error).into()
+}
+
+fn broken_off() -> PageError {
+    PageError::new(Why::Busy, "the file is incomplete, or came too slowly; nothing was stored")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_reachable_names_are_accepted() {
+        assert!(checked("photos/Rome & <b>/.image.jpg").is_ok());
+        let long = format!("photos/{}", "a".repeat(ADDED_NAME_MAX_BYTES));
+        for name in ["", "a.jpg", "photos/", "/a.jpg", "photos//a.jpg", "photos/../a.jpg", &long] {
+            assert!(checked(name).is_err(), "{name}");
+        }
+    }
+}
