@@ -260,7 +260,7 @@ fn boards_of_one_name_have_distinct_alerts() {
         status.members.iter_mut().for_each(|member| member.name = "pi".into());
         status.database_damaged = status.node_id != 1;
     }
-    assert_eq!(facts.alerts(), ["disk-damaged pi".into(), format!("disk-damaged pi ({})", NodeId(3))]);
+    assert_eq!(facts.alerts(), [2, 3].map(|id| format!("disk-damaged pi ({})", NodeId(id))));
     facts.recorded = judge(&facts).alerts;
     facts.of(2).database_damaged = false;
     assert_eq!(judge(&facts).alerts, facts.recorded[1..]);
