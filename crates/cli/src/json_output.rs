@@ -6,19 +6,23 @@
 //! 16 digits for a node id, 32 for a cluster id, 64 for a hash. A field whose value is not known is absent.
 //!
 //! The objects are in one file for each subject: `keys`, `objects` (buckets and access keys), `cameras`,
-//! `cluster`, `alerts` and `maintenance`.
+//! `cluster`, `disks`, `alerts` and `maintenance`.
 //!
 //! | command | stdout |
 //! |---|---|
 //! | `set`, `upload` | one [`Write`], whose other fields may be absent after `set --ttl`; `upload` with `--to` one [`File`] per file that is stored, or was there |
-//! | `get` | one object: [`Entry`] and `value` or `value_b64`; a value above 64 KiB always as `value_b64` |
+//! | `get` | one object: [`Entry`] and `value` or `value_b64`; a value above 64 KiB always as `value_b64`; with `--prefix` one per key |
 //! | `download` | one object: [`Entry`] and `file` (to stdout, `-`, only the bytes are written, in either format); of a prefix one [`File`] per key |
 //! | `sync` | one [`File`] per file, and one [`Write`] with the result `deleted` per key that is deleted |
 //! | `capture` | one [`Write`] per picture, when it is stored |
 //! | `copy`, `move` | one [`Write`] per new key |
-//! | `delete` | one [`Write`] per key; with `--prefix` one `{"prefix" or "prefix_b64", "deleted", "kept"}` |
+//! | `delete` | one [`Write`] per key; with `--prefix`, and with `-r` per folder, one `{"prefix" or "prefix_b64", "deleted", "kept"}` |
 //! | `txn` | one `{"result": "done", "revision"}`, or `{"result": "condition_false", "line", "key" or "key_b64"}` with the first condition that does not hold |
-//! | `list` | one [`Listed`] per line |
+//! | `list` | one [`Listed`] per line; with `--depth` also one `{"prefix" or "prefix_b64"}` per folder |
+//! | `stat` | one [`Listed`] per key, with `hash` also for a small value |
+//! | `du` | one `{"prefix" or "prefix_b64", "keys", "bytes"}` per folder, and then one for the prefix itself |
+//! | `df` | one [`Disk`] per member |
+//! | `version` | one `{"version"}` |
 //! | `watch` | one [`KeyChange`] per change; with `--from 0` also one `{"type": "current", "revision"}` when all keys have been printed; the changes after that revision follow |
 //! | `backup` | one [`Backup`]; with `--verify` one [`VerifiedBackup`]; with `--list` one [`ListedBackup`] per line |
 //! | `restore` | one [`Restored`], at its end |
@@ -71,6 +75,7 @@
 mod alerts;
 mod cameras;
 mod cluster;
+mod disks;
 mod keys;
 mod maintenance;
 mod notifications;
@@ -85,6 +90,7 @@ pub use self::{
     alerts::{Alert, Alerts, severity},
     cameras::{Camera, NewCamera},
     cluster::{Change, Compacted, Lost, Member, Members, Node, Pending, SelfReport, Status, node_id, role},
+    disks::Disk,
     keys::{
         Entry, File, KeyChange, Listed, MetaFields, Write, current, entry, file, key_change, listed, too_old,
         write,

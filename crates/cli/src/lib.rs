@@ -8,6 +8,7 @@
 //! - `commands`: one file per command; `operands`: which key, node or token an argument refers to;
 //! - `backup`: backup directories; `files`: bulk transfers between folders and the cluster;
 //! - `bucket_rules`: what new rules would delete; `membership`: the progress of a membership change;
+//! - `folders`: keys seen as a tree of folders;
 //! - `alerts`: the list that `alerts`, `status` and `doctor` show;
 //! - `lost`: blobs without an intact copy; `encoding`: text files as editors save them;
 //! - `terminal`: all output and prompts; `json_output`: the schema of `-o json`.
@@ -21,6 +22,7 @@ mod connect;
 mod encoding;
 mod exit;
 mod files;
+mod folders;
 mod interrupt;
 pub mod json_output;
 mod local_node;
@@ -64,9 +66,14 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
         Ok(args) => args,
         Err(exit) => return exit.code(),
     };
+    if let Verb::Doctor(args::Doctor { socket: Some(path) }) = &args.verb {
+        socket::name(path.clone());
+    }
     let settings = match Settings::resolve(&args.global) {
         Ok(settings) => settings,
-        Err(error) => return Console::new(args.global.output.unwrap_or_default(), false).fail(&error).code(),
+        Err(error) => {
+            return Console::new(args.global.format().unwrap_or_default(), false).fail(&error).code();
+        }
     };
     let console = Console::new(settings.output, settings.quiet);
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
@@ -131,6 +138,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Move(args) => copy::copy(args, copy::Action::Move, settings, console).await,
         Verb::Delete(args) => delete::delete(args, settings, console).await,
         Verb::List(args) => list::list(args, settings, console).await,
+        Verb::Inspect(command) => commands::inspect::run(command, settings, console).await,
         Verb::Watch(args) => watch::watch(args, settings, console).await,
         Verb::Txn(args) => txn::txn(args, settings, console).await,
         Verb::Lock(args) => lock::lock(args, settings, console).await,
@@ -153,7 +161,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Status(args) => status::status(args, settings, console).await,
         Verb::Alerts => commands::alerts::alerts(settings, console).await,
         Verb::Discover => discover::discover(settings, console).await,
-        Verb::Doctor => doctor::doctor(settings, console).await,
+        Verb::Doctor(_) => doctor::doctor(settings, console).await,
         Verb::Wait(args) => wait::wait(args, settings, console).await,
         Verb::Member(Member::List) => member_list::list(settings, console).await,
         Verb::Member(Member::Add(args)) => member::add(args, settings, console).await,

@@ -70,7 +70,7 @@ impl Settings {
             login: None,
             remember: true,
             timeout: global.timeout.or(timeout),
-            output: global.output.or(output).unwrap_or_default(),
+            output: global.format().or(output).unwrap_or_default(),
             quiet: global.quiet || file.quiet.unwrap_or(false),
         })
     }
@@ -143,6 +143,7 @@ mod tests {
             cluster: None,
             timeout: timeout.map(Duration::from_secs),
             output: None,
+            json: false,
             quiet: false,
         }
     }

@@ -9,6 +9,7 @@ mod capture;
 mod common;
 mod files;
 mod folders;
+mod habits;
 mod hints;
 mod logins;
 mod members;

@@ -1,7 +1,5 @@
 //! Names of keys, from the output of `list` back to other commands, and names of files that match a wildcard.
 
-use std::process::Stdio;
-
 use crate::common::fake::Fake;
 use crate::common::{User, expect};
 
@@ -62,14 +60,7 @@ fn a_terminal_gets_a_heading_and_nothing_that_harms_it() {
     for name in NAMES {
         node.insert(name, b"v");
     }
-    let on_terminal = |line: &str| {
-        let client = env!("CARGO_BIN_EXE_rusty-kv");
-        let line = format!("{client} --addr {} {line}", node.addr);
-        let mut command = std::process::Command::new("script");
-        command.args(["-qec", &line, "/dev/null"]).env("HOME", &user.home).stdin(Stdio::null());
-        String::from_utf8(expect(command.output().unwrap(), 0).0).unwrap()
-    };
-    let shown = on_terminal("list --long");
+    let shown = user.terminal(&node.addr, "list --long", "", 0);
     let heading: Vec<&str> = shown.lines().next().unwrap().split_whitespace().collect();
     assert_eq!(heading, ["SIZE", "REVISION", "CREATED", "TIME", "KEY"]);
     assert!(shown.lines().skip(1).all(|line| line.contains(" 2026-12-31T23:59:59Z ")), "{shown}");

@@ -92,6 +92,9 @@ pub struct Copy {
     /// The new key; with a trailing slash, a prefix for the old name
     #[arg(value_parser = bytes())]
     pub to: Bytes,
+    /// FROM may be a folder without a trailing slash; if TO has one, the folder keeps its name below TO
+    #[arg(short, long, short_alias = 'R')]
+    pub recursive: bool,
     /// Proceed even if a full bucket with delete-oldest then deletes some of these keys, or newer ones
     #[arg(long)]
     pub evict_newer: bool,

@@ -32,7 +32,7 @@ pub struct BucketName {
 pub struct SetBucket {
     /// 3 to 63 characters: a-z, 0-9, `.` and `-`
     pub name: String,
-    /// Delete objects that were last written longer ago than this: 30d, 12h; or `forever`
+    /// Delete objects that were last written longer ago than this: 1y, 4w, 30d, 12h; or `forever`
     #[arg(long, value_name = "TIME", value_parser = parse_keep)]
     pub keep: Option<Limit>,
     /// Largest total size of the objects: 20GiB, 500MB; or `none`

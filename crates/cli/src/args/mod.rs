@@ -4,10 +4,13 @@ mod backup;
 mod camera;
 mod capture;
 mod files;
+mod habits;
 mod http;
+mod inspect;
 mod keys;
 mod notify;
 mod units;
+mod values;
 
 use std::ffi::OsString;
 use std::io::{Write as _, stdout};
@@ -28,9 +31,11 @@ pub use capture::Capture;
 use client::{Condition, Error, standard};
 pub use files::{Copy, Download, Sync, Upload};
 pub use http::{Bucket, BucketName, Key, KeyRole, Limit, NewKey, Page, RevokeKey, SetBucket, WhenFull};
+pub use inspect::{Df, Doctor, Du, Inspect, Stat};
 pub use keys::{Lock, Txn, Watch};
 pub use notify::{AddReceiver, Notify, NotifyFormat};
 pub use units::{parse_age, parse_duration};
+pub use values::{Ages, Delete, Get, List};
 
 const AFTER_HELP: &str = "\
 Exit codes:
@@ -85,6 +90,9 @@ pub struct Global {
     /// The output format [default: text]
     #[arg(short, long, global = true, value_name = "FORMAT")]
     pub output: Option<Format>,
+    /// The same as --output json
+    #[arg(long, global = true, conflicts_with = "output")]
+    pub json: bool,
     /// Print no messages and no progress bar; errors are still printed
     #[arg(short, long, global = true)]
     pub quiet: bool,
@@ -99,7 +107,7 @@ pub enum Verb {
     #[command(visible_alias = "cat")]
     Get(Get),
     /// Remove keys
-    #[command(visible_alias = "rm")]
+    #[command(visible_alias = "rm", aliases = ["del", "remove"])]
     Delete(Delete),
     /// List keys in byte order; control characters are shown as \xNN
     #[command(visible_alias = "ls")]
@@ -157,7 +165,7 @@ pub enum Verb {
     /// Show every node that mDNS sees
     Discover,
     /// Diagnose this machine, its node and the cluster, and suggest fixes
-    Doctor,
+    Doctor(Doctor),
     /// Wait until the cluster serves requests
     Wait(Wait),
     /// Show and change the members of the cluster
@@ -184,6 +192,8 @@ pub enum Verb {
     /// Find out whether acknowledged writes get lost when you unplug boards
     #[command(subcommand)]
     Powertest(Powertest),
+    #[command(flatten)]
+    Inspect(Inspect),
 }
 
 #[derive(Subcommand)]
@@ -481,77 +491,6 @@ pub struct Set {
 }
 
 #[derive(clap::Args)]
-#[command(override_usage = "rusty-kv get [OPTIONS] <KEY>")]
-pub struct Get {
-    /// The key to read
-    #[arg(value_parser = bytes())]
-    pub key: Bytes,
-    /// Write binary values even to a terminal
-    #[arg(long)]
-    pub force: bool,
-}
-
-#[derive(clap::Args)]
-#[command(
-    override_usage = "rusty-kv delete [OPTIONS] <KEY>...\n       rusty-kv delete [OPTIONS] --prefix <PREFIX>",
-    mut_arg("if_absent", |arg| arg.help("Never deletes anything; accepted for compatibility"))
-)]
-pub struct Delete {
-    /// The keys to remove
-    #[arg(value_parser = bytes(), required_unless_present = "prefix", value_name = "KEY")]
-    pub keys: Vec<Bytes>,
-    /// Remove all keys that begin with this, after showing their number and asking for confirmation
-    #[arg(long, value_parser = bytes(), conflicts_with = "keys")]
-    pub prefix: Option<Bytes>,
-    /// Do not ask for confirmation
-    #[arg(short, long)]
-    pub yes: bool,
-    /// Allow an empty prefix, which means every key
-    #[arg(long, conflicts_with = "keys")]
-    pub all: bool,
-    #[command(flatten)]
-    pub ages: Ages,
-    /// With an age: also delete keys whose time comes from a clock that was not synchronized
-    #[arg(long)]
-    pub trust_clock: bool,
-    #[command(flatten)]
-    pub condition: When,
-}
-
-#[derive(clap::Args)]
-#[command(override_usage = "rusty-kv list [OPTIONS] [PREFIX]")]
-pub struct List {
-    /// Only keys that begin with this
-    #[arg(value_parser = bytes())]
-    pub prefix: Option<Bytes>,
-    /// List at most this many keys
-    #[arg(long, value_name = "N", allow_negative_numbers = true)]
-    pub limit: Option<u64>,
-    /// Start after this key
-    #[arg(long, value_name = "KEY", value_parser = bytes())]
-    pub after: Option<Bytes>,
-    /// Show size, modify revision and create revision before each key; on a terminal also the time of the
-    /// last write, in UTC
-    #[arg(short, long, conflicts_with = "null")]
-    pub long: bool,
-    /// Write raw keys, each followed by a zero byte
-    #[arg(short = '0', long)]
-    pub null: bool,
-    #[command(flatten)]
-    pub ages: Ages,
-}
-
-#[derive(clap::Args)]
-pub struct Ages {
-    /// Only keys that were last written longer ago than this: 30d, 12h, 10m
-    #[arg(long, value_name = "TIME", value_parser = parse_age)]
-    pub older_than: Option<Duration>,
-    /// Only keys that were last written within this time
-    #[arg(long, value_name = "TIME", value_parser = parse_age)]
-    pub newer_than: Option<Duration>,
-}
-
-#[derive(clap::Args)]
 pub struct Status {
     /// Exit with 0 if healthy, 10 if degraded, 11 if unavailable
     #[arg(long)]
@@ -584,6 +523,12 @@ pub struct When {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bytes(pub Vec<u8>);
 
+impl Global {
+    pub fn format(&self) -> Option<Format> {
+        self.json.then_some(Format::Json).or(self.output)
+    }
+}
+
 impl When {
     pub fn condition(&self) -> Option<Condition> {
         match (self.if_absent, self.if_revision) {
@@ -595,7 +540,7 @@ impl When {
 
 /// Parses a command line. Returns `Err` once everything is printed: help, version, or what is wrong.
 pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
-    Args::try_parse_from(argv).map_err(|error| {
+    habits::parse(command(), &argv.into_iter().collect::<Vec<_>>()).map_err(|error| {
         if error.use_stderr() {
             let _stderr_closed = error.print();
             return Exit::Usage;
@@ -609,7 +554,7 @@ pub fn parse(argv: impl IntoIterator<Item = OsString>) -> Result<Args, Exit> {
 
 /// The whole grammar, which is also used for manual pages and completions.
 pub fn command() -> clap::Command {
-    Args::command()
+    habits::with_synonyms(Args::command())
 }
 
 fn bytes() -> impl TypedValueParser<Value = Bytes> {
@@ -639,6 +584,8 @@ mod tests {
             (&["k", "-5"][..], "-5"),
             (&["k", ""], ""),
             (&["k", "-x y"], "-x y"),
+            (&["k", "--json"], "--json"),
+            (&["k", "v", "--json"], "v"),
             (&["k", "--", "--quiet"], "--quiet"),
             (&["-q", "k", "-5", "--if-absent"], "-5"),
             (&["k", "-5", "-o", "json"], "-5"),

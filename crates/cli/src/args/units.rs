@@ -12,7 +12,7 @@ const AGE_MAX_MS: u64 = 36_525 * DAY_MS;
 const TIMEOUT_EXAMPLES: &str = "500ms, 10s, 2m or 1h";
 const AGE_EXAMPLES: &str = "30d, 12h or 10m";
 
-/// How long to wait: `10s`, `500ms`, `2m`, `1h`, `1d`; a bare number is seconds.
+/// How long to wait: `10s`, `500ms`, `2m`, `1h`, `1d`, `1w`; a bare number is seconds.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     match parse_ms(text, TIMEOUT_EXAMPLES)? {
         ms if ms > TIMEOUT_MAX_MS => Err("it must be at most a week".into()),
@@ -36,16 +36,21 @@ fn parse_ms(text: &str, examples: &str) -> Result<u64, String> {
     let (number, unit) = split(text);
     let ms_each = match unit {
         "ms" => 1,
-        "s" | "" => SECOND_MS,
-        "m" => 60 * SECOND_MS,
-        "h" => 3_600 * SECOND_MS,
-        "d" => DAY_MS,
+        "s" | "" | "sec" | "second" | "seconds" => SECOND_MS,
+        "m" | "min" | "minute" | "minutes" => 60 * SECOND_MS,
+        "h" | "hour" | "hours" => 3_600 * SECOND_MS,
+        "d" | "day" | "days" => DAY_MS,
+        "w" | "week" | "weeks" => 7 * DAY_MS,
+        "y" | "year" | "years" => 365 * DAY_MS,
+        "M" | "mo" | "month" | "months" => {
+            return Err("months differ in length; use days, such as 31d".into());
+        }
         _ if number.is_empty() => return Err(format!("use for example {examples}")),
         _ if unit.starts_with('-') => return Err(format!("give a length of time, not a date: {examples}")),
         _ => return Err(format!("`{unit}` is not a unit; use for example {examples}")),
     };
     let number: u32 = number.parse().map_err(|_| format!("use for example {examples}"))?;
-    match u64::from(number) * ms_each {
+    match u64::from(number).saturating_mul(ms_each) {
         0 => Err("it must be greater than zero".into()),
         ms => Ok(ms),
     }
@@ -98,6 +103,17 @@ mod tests {
         assert_eq!(parse_age("30d"), Ok(Duration::from_secs(30 * 86_400)));
         assert!(parse_age("40000d").is_err());
         assert!(parse_age("always").unwrap_err().ends_with("30d, 12h or 10m"), "all of these are accepted");
+    }
+
+    #[test]
+    fn weeks_and_years() {
+        for (text, days) in [("4w", 28), ("1y", 365), ("2weeks", 14), ("100y", 36_500)] {
+            assert_eq!(parse_age(text), Ok(Duration::from_secs(days * 86_400)), "{text}");
+        }
+        assert_eq!(parse_duration("1w"), parse_duration("7d"));
+        for bad in ["101y", "4294967295y", "6M", "6mo", "y"] {
+            assert!(parse_age(bad).is_err(), "{bad}");
+        }
     }
 
     #[test]

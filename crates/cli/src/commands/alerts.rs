@@ -30,7 +30,7 @@ pub async fn alerts(settings: &Settings, console: &Console) -> Result<Exit, Erro
     let listed = fetch(client.as_ref(), &survey, settings).await?.ok_or_else(too_old)?;
     let printed = match console.is_json() {
         true => console.object(&json_output::Alerts::from(&listed)),
-        false => console.data(report(&listed).as_bytes()),
+        false => console.text(&report(&listed)),
     };
     if listed.alerts.is_empty() {
         console.message("no alerts");

@@ -5,19 +5,22 @@ use std::io::IsTerminal as _;
 
 use proto::v1::{self, BucketRules, WhenFull as Full};
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::{
     args::{BucketName, Limit, SetBucket, WhenFull},
     bucket_rules::{Loss, can_delete, loss_by, rules_of},
     connect::connect,
     exit::Exit,
+    folders::Total,
     json_output,
     settings::Settings,
     terminal::{
         ask::ask,
         console::Console,
         quote::quote,
-        text::{clean, counted, size, span, table},
+        spinner::Spinner,
+        text::{clean, counted, precise_size, size, span, table},
     },
 };
 use client::{Client, Error, Kind};
@@ -186,8 +189,15 @@ impl SetBucket {
 }
 
 pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let buckets = connect(settings).await?.list_buckets().await?;
+    let client = connect(settings).await?;
+    let mut buckets = client.list_buckets().await?;
     if console.is_for_humans() && !buckets.is_empty() {
+        let spinner = Spinner::new(console);
+        for bucket in buckets.iter_mut().filter(|bucket| bucket.usage.is_none()) {
+            spinner.say(&format!("counting the objects of {}", clean(&bucket.name)));
+            bucket.usage = count(&client, &bucket.name).await?;
+        }
+        drop(spinner);
         let head = ["NAME", "KEEP", "MAX", "WHEN FULL", "OBJECTS", "SIZE"];
         console.data(table(head, buckets.iter().map(row).collect()).as_bytes())?;
         return Ok(Exit::Done);
@@ -204,6 +214,23 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
     Ok(Exit::Done)
 }
 
+/// The cluster counts only the objects of buckets with rules. This lists those of another one, for at most the
+/// client's timeout. `None` if this user may not read all of them.
+async fn count(client: &Client, name: &str) -> Result<Option<v1::BucketUsage>, Error> {
+    let deadline = Instant::now() + client.options.timeout;
+    let mut listing = client.list(format!("{name}/").as_bytes(), b"", None);
+    let (mut total, mut counting) = (Total::default(), true);
+    while counting && Instant::now() < deadline {
+        match listing.next_page().await {
+            Ok(Some(page)) => page.iter().for_each(|item| total.count(item)),
+            Ok(None) => counting = false,
+            Err(error) if error.kind == Kind::Rejected => return Ok(None),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(Some(v1::BucketUsage { objects: total.keys, bytes: total.bytes, counting, ..Default::default() }))
+}
+
 fn row(bucket: &v1::Bucket) -> [String; 6] {
     let rules = bucket.rules.unwrap_or_default();
     let limit = |limit: u64, none: &str, show: fn(u64) -> String| match limit {
@@ -217,11 +244,10 @@ fn row(bucket: &v1::Bucket) -> [String; 6] {
     };
     let (objects, bytes) = match bucket.usage {
         Some(usage) if usage.counting => {
-            (format!("{}...", usage.objects), format!("{}...", size(usage.bytes)))
+            (format!("{}...", usage.objects), format!("{}...", precise_size(usage.bytes)))
         }
-        Some(usage) => (usage.objects.to_string(), size(usage.bytes)),
-        // The cluster counts only the objects of buckets with rules. For others, all keys would have to be read.
-        None => ("not counted".into(), "-".into()),
+        Some(usage) => (usage.objects.to_string(), precise_size(usage.bytes)),
+        None => ("-".into(), "-".into()),
     };
     [
         clean(&bucket.name),

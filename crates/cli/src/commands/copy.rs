@@ -14,6 +14,7 @@ use crate::{
         names::{as_folder, last_part},
         with_transfer_timeout,
     },
+    folders::folder_named,
     json_output,
     operands::{escaped_key::meant, local_path, missing::is_folder},
     settings::Settings,
@@ -54,6 +55,13 @@ pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Con
             .await;
     }
     let client = with_transfer_timeout(connect(settings).await?);
+    if args.recursive
+        && let Some(folder) = folder_named(&client, &from).await?
+    {
+        let to = if to.ends_with(b"/") { [&to[..], last_part(&from)].concat() } else { to };
+        return many(&folder, &as_folder(to), action, args.evict_newer, settings, console).await;
+    }
+    let upload_hint = local_path::upload_hint(&from, &to).filter(|_| args.recursive);
     let from = meant(&client, from).await?;
     let to = if to.ends_with(b"/") { [&to[..], last_part(&from)].concat() } else { to };
     if from == to {
@@ -62,7 +70,7 @@ pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Con
     let Some(meta) = one(&client, &from, &to, None, action).await? else {
         let hint = match is_folder(&client, &from, console).await {
             true => format!("; {}/ means the keys below it", quote(&escape(&from))),
-            false => String::new(),
+            false => upload_hint.unwrap_or_default(),
         };
         return Ok(console.no("absent", &format!("there is no key {}{hint}", escape(&from))));
     };

@@ -3,6 +3,8 @@
 //! With a prefix it first counts the keys and asks. Only the counted keys are deleted: a key written after
 //! the count has a higher revision and is kept. Keys can also be selected by their age; then it is no error
 //! if there are none, because such a command runs again and again.
+//!
+//! With `-r`, a name stands for the prefix `NAME/`, never for `NAME`, which would also match `NAME2/`.
 
 use std::io::IsTerminal;
 
@@ -15,6 +17,7 @@ use crate::{
     connect::connect,
     exit::Exit,
     files::names::as_folder,
+    folders::folder_named,
     json_output,
     operands::{age::Selection, escaped_key::meant_alone, missing::is_folder},
     settings::Settings,
@@ -26,6 +29,12 @@ use client::{Client, Condition, Deleted, Error, Kind};
 const IN_FLIGHT: usize = 16;
 
 pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let force = args.force;
+    let exit = delete_named(args, settings, console).await?;
+    Ok(if force && exit == Exit::No { Exit::Done } else { exit })
+}
+
+async fn delete_named(args: Delete, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let condition = args.condition.condition();
     if condition.is_some() && (args.prefix.is_some() || args.keys.len() != 1) {
         return Err(usage("a condition requires exactly one key", "delete the keys one by one"));
@@ -33,6 +42,9 @@ pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Res
     let selection = if args.trust_clock { Selection::of(&args.ages) } else { Selection::certain(&args.ages) };
     if args.trust_clock && !selection.is_needed() {
         return Err(usage("--trust-clock requires an age", "add --older-than TIME or --newer-than TIME"));
+    }
+    if args.recursive {
+        return delete_folders(&args, selection, settings, console).await;
     }
     if selection.is_needed() && args.prefix.is_none() {
         return Err(usage("selecting by age requires a prefix", "add --prefix PREFIX"));
@@ -56,10 +68,45 @@ pub async fn delete(args: Delete, settings: &Settings, console: &Console) -> Res
     if prefix.0.is_empty() && !args.all {
         return Err(usage("an empty prefix matches every key", "add --all to confirm"));
     }
-    if !args.yes && !std::io::stdin().is_terminal() {
+    check_confirmable(args.yes)?;
+    delete_selected(&connect(settings).await?, &prefix.0, selection, args.yes, console).await
+}
+
+fn check_confirmable(yes: bool) -> Result<(), Error> {
+    if !yes && !std::io::stdin().is_terminal() {
         return Err(usage("there is no terminal to confirm on", "add --yes to delete without being asked"));
     }
-    delete_selected(&connect(settings).await?, &prefix.0, selection, args.yes, console).await
+    Ok(())
+}
+
+/// `-r`. As for the system's `rm`, a name that is no folder may be a single key.
+async fn delete_folders(
+    args: &Delete,
+    selection: Selection,
+    settings: &Settings,
+    console: &Console,
+) -> Result<Exit, Error> {
+    if args.keys.iter().any(|name| name.0.is_empty()) {
+        return Err(usage("a name is empty", "to delete every key: rusty-kv delete --prefix '' --all"));
+    }
+    check_confirmable(args.yes)?;
+    let client = connect(settings).await?;
+    let mut exit = Exit::Done;
+    for name in args.keys.iter().map(|name| &name.0) {
+        let is_folder =
+            name.ends_with(b"/") || selection.is_needed() || folder_named(&client, name).await?.is_some();
+        let done = match is_folder {
+            true => {
+                delete_selected(&client, &as_folder(name.clone()), selection.clone(), args.yes, console)
+                    .await?
+            }
+            false => delete_key(&client, &meant_alone(&client, name.clone()).await?, None, console).await?,
+        };
+        if done != Exit::Done {
+            exit = done;
+        }
+    }
+    Ok(exit)
 }
 
 async fn delete_key(

@@ -1,4 +1,4 @@
-//! `get`: writes a value to stdout.
+//! `get`: writes a value to stdout, or with `--prefix` many keys and their values.
 
 use std::io::{IsTerminal, Write};
 use std::pin::Pin;
@@ -16,17 +16,72 @@ use crate::{
     json_output, lost,
     operands::escaped_key::meant,
     settings::Settings,
-    terminal::{bar::Bar, console::Console, escape::escape, text::counted},
+    terminal::{
+        bar::Bar,
+        console::Console,
+        escape::{escape, escape_line},
+        text::precise_size,
+    },
 };
 use client::{Client, Error, Kind, Meta, Sink, Value, standard};
 
 pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
+    if args.prefix {
+        return get_prefix(&client, &args, console).await;
+    }
     let key = &meant(&client, args.key.0).await?;
     if console.is_json() {
         return get_json(&client, key, console).await;
     }
     show(&client, key, args.force, console).await
+}
+
+/// Each key on a line, and its value on the next, as `etcdctl get --prefix` prints them.
+async fn get_prefix(client: &Client, args: &Get, console: &Console) -> Result<Exit, Error> {
+    let mut listing = client.list(&args.key.0, b"", None);
+    let mut is_empty = true;
+    while let Some(page) = listing.next_page().await? {
+        for item in page {
+            if !console.is_read() {
+                return Ok(Exit::Done);
+            }
+            // A key that was deleted since the listing is left out.
+            if let Some(value) = client.get(&item.key).await? {
+                write_pair(client, &item.key, value, args.force, console).await?;
+                is_empty = false;
+            }
+        }
+    }
+    if is_empty {
+        return Ok(console.no("absent", &format!("no key begins with \"{}\"", escape(&args.key.0))));
+    }
+    Ok(Exit::Done)
+}
+
+async fn write_pair(
+    client: &Client,
+    key: &[u8],
+    value: Value,
+    force: bool,
+    console: &Console,
+) -> Result<(), Error> {
+    if console.is_json() {
+        return write_json(client, key, value, console).await.map(drop);
+    }
+    let name = if console.is_for_humans() { escape(key) } else { escape_line(key) };
+    console.data(format!("{name}\n").as_bytes())?;
+    let is_raw = force || !console.is_for_humans();
+    match value {
+        Value::Inline(_, value) if is_raw || is_text(&value) => console.data(&value)?,
+        Value::Large(_) if is_raw => {
+            stream(client, key, console).await?;
+        }
+        Value::Inline(meta, _) | Value::Large(meta) => {
+            console.data(format!("({}, not shown)", precise_size(meta.size)).as_bytes())?;
+        }
+    }
+    console.data(b"\n")
 }
 
 /// Writes only text to a terminal, unless forced; anything to a file or a pipe.
@@ -77,7 +132,13 @@ pub async fn fetch(
 async fn get_json(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
     match client.get(key).await? {
         None => Ok(absent(key, console)),
-        Some(Value::Inline(meta, value)) => {
+        Some(value) => write_json(client, key, value, console).await,
+    }
+}
+
+async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console) -> Result<Exit, Error> {
+    match value {
+        Value::Inline(meta, value) => {
             let mut object =
                 serde_json::to_value(json_output::entry(key, &meta)).expect("our own types are JSON");
             object
@@ -86,7 +147,7 @@ async fn get_json(client: &Client, key: &[u8], console: &Console) -> Result<Exit
                 .extend(json_output::bytes("value", &value));
             console.object(&object).map(|()| Exit::Done)
         }
-        Some(Value::Large(_)) => {
+        Value::Large(_) => {
             // The value comes first, because its revision is certain only when the value has arrived
             // completely.
             console.data(b"{\"value_b64\":\"")?;
@@ -136,7 +197,7 @@ pub fn absent(key: &[u8], console: &Console) -> Exit {
 }
 
 fn binary(key: &[u8], size: u64) -> Error {
-    let message = format!("{} is binary ({}), and stdout is a terminal", escape(key), counted(size, "byte"));
+    let message = format!("{} is binary ({}), and stdout is a terminal", escape(key), precise_size(size));
     Error::new(
         Kind::Usage,
         message,

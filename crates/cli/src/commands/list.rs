@@ -7,6 +7,7 @@ use crate::{
     args::List,
     connect::connect,
     exit::Exit,
+    folders::{Entry, Levels, folder_named},
     json_output,
     operands::{age::Selection, escaped_key::meant},
     settings::Settings,
@@ -14,10 +15,10 @@ use crate::{
         console::Console,
         escape::{escape, escape_line},
         quote::quote,
-        text::timestamp,
+        text::{precise_size, timestamp},
     },
 };
-use client::{Error, Item, WallTime};
+use client::{Client, Error, Item, WallTime};
 
 /// The columns of `--long` on a terminal. In a pipe there is no heading and no time, because programs count
 /// the columns.
@@ -30,6 +31,10 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
         Some(after) => meant(&client, after.0.clone()).await?,
         None => Vec::new(),
     };
+    if let Some(depth) = args.depth {
+        let prefix = folder_named(&client, &prefix).await?.unwrap_or(prefix);
+        return list_levels(&client, &prefix, depth.get(), &after, &args, console).await;
+    }
     let mut selection = Selection::of(&args.ages);
     let mut left = args.limit.unwrap_or(u64::MAX);
     // A limit counts the keys that are shown, so the node cannot know where to stop if some are left out.
@@ -66,6 +71,55 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
     Ok(Exit::Done)
 }
 
+async fn list_levels(
+    client: &Client,
+    prefix: &[u8],
+    depth: usize,
+    after: &[u8],
+    args: &List,
+    console: &Console,
+) -> Result<Exit, Error> {
+    let mut levels = Levels::new(client, prefix, depth, after);
+    let (mut shown, limit) = (0, args.limit.unwrap_or(u64::MAX));
+    while shown < limit
+        && console.is_read()
+        && let Some(page) = levels.next_page().await?
+    {
+        let mut lines = Vec::new();
+        for entry in page.iter().take(usize::try_from(limit - shown).unwrap_or(usize::MAX)) {
+            if shown == 0 && args.long && console.is_for_humans() {
+                lines.extend_from_slice(HEADING.as_bytes());
+            }
+            match entry {
+                Entry::Key(item) => write(item, args, console, &mut lines),
+                Entry::Folder(folder) => lines.extend(folder_line(folder, args, console)),
+            }
+            shown += 1;
+        }
+        console.data(&lines)?;
+    }
+    if shown == 0 && limit > 0 {
+        console.message(&nothing(prefix, !after.is_empty()));
+    }
+    Ok(Exit::Done)
+}
+
+fn folder_line(folder: &[u8], args: &List, console: &Console) -> Vec<u8> {
+    if console.is_json() {
+        return format!("{}\n", serde_json::Value::Object(json_output::bytes("prefix", folder))).into();
+    }
+    if args.null {
+        return [folder, b"\0"].concat();
+    }
+    let line = match (args.long, console.is_for_humans()) {
+        (true, true) => row("-", "-", "-", &format!("{:<21} {}", "-", escape(folder))),
+        (true, false) => row("-", "-", "-", &escape_line(folder)),
+        (false, true) => format!("{}\n", escape(folder)),
+        (false, false) => format!("{}\n", escape_line(folder)),
+    };
+    line.into()
+}
+
 fn write(item: &Item, args: &List, console: &Console, lines: &mut Vec<u8>) {
     let infallible = "memory takes every byte";
     if console.is_json() {
@@ -84,8 +138,9 @@ fn write(item: &Item, args: &List, console: &Console, lines: &mut Vec<u8>) {
         true => format!("{:<21} ", time(item.written)),
         false => String::new(),
     };
+    let size = if console.is_for_humans() { precise_size(meta.size) } else { meta.size.to_string() };
     let line = match args.long {
-        true => row(meta.size, meta.modify_revision, meta.create_revision, &format!("{time}{key}")),
+        true => row(size, meta.modify_revision, meta.create_revision, &format!("{time}{key}")),
         false => format!("{key}\n"),
     };
     lines.write_all(line.as_bytes()).expect(infallible);
@@ -96,7 +151,7 @@ fn row(size: impl Display, modified: impl Display, created: impl Display, key: &
 }
 
 /// With a question mark if the clock was not synchronized.
-fn time(written: Option<WallTime>) -> String {
+pub fn time(written: Option<WallTime>) -> String {
     let mark = |written: WallTime| if written.is_certain { "" } else { "?" };
     written.map_or("-".into(), |written| format!("{}{}", timestamp(written.ms), mark(written)))
 }

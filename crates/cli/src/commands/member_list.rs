@@ -14,7 +14,7 @@ use crate::{
     survey::{LOOK_MS, everybody},
     terminal::{
         console::Console,
-        text::{age, clean, name_or_id, table, timestamp},
+        text::{age, clean, name_or_id, natural_order, table, timestamp},
     },
 };
 use client::{
@@ -25,7 +25,10 @@ use client::{
 pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let survey = everybody(&client, settings.timeout.unwrap_or(Duration::from_millis(LOOK_MS))).await?;
-    let view = ClusterView::of(&survey);
+    let mut view = ClusterView::of(&survey);
+    if console.is_for_humans() {
+        view.members.sort_by_key(|member| natural_order(&member.name));
+    }
     let listed = alerts::beside(Some(&client), &survey, settings).await;
     if console.is_json() {
         console

@@ -15,6 +15,7 @@ pub mod discover;
 pub mod doctor;
 pub mod download;
 pub mod get;
+pub mod inspect;
 pub mod key;
 pub mod leader;
 pub mod list;

@@ -15,12 +15,7 @@ use crate::{
     json_output,
     operands::local_path,
     settings::Settings,
-    terminal::{
-        bar::Bar,
-        console::Console,
-        escape::escape,
-        text::{counted, span},
-    },
+    terminal::{bar::Bar, console::Console, escape::escape, text::span},
 };
 use client::{Client, Condition, Error, Meta, Ready, Source, Transacted, Value, Written, standard};
 
@@ -74,7 +69,7 @@ pub async fn store(
             console.message(&format!(
                 "stored {}: {}, revision {}",
                 escape(key),
-                counted(meta.size, "byte"),
+                console.size(meta.size),
                 meta.modify_revision
             ));
             printed.map(|()| Exit::Done).map_err(|error| not_printed(key, error))

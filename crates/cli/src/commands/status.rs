@@ -1,5 +1,9 @@
 //! `status`: every member, reachable or not, and one verdict.
+//!
+//! On a terminal the members are sorted by name, and the text fits its width. A pipe gets all columns and
+//! unwrapped lines, in the order of the ids, because scripts read them.
 
+use discovery::DEFAULT_PORT;
 use proto::v1::DiskUsage;
 
 use crate::{
@@ -15,7 +19,8 @@ use crate::{
     terminal::{
         console::Console,
         escape::escape,
-        text::{clean, name_or_id, size, table},
+        fit,
+        text::{age, clean, name_or_id, natural_order, size, table},
     },
 };
 use client::{
@@ -23,6 +28,9 @@ use client::{
     view::{ClusterView, LostView, MemberView, UploadView, Verdict, short_id},
 };
 
+const HEAD: [&str; 9] = ["NAME", "ID", "ADDRESS", "ROLE", "LAG", "FREE", "CONTACT", "VERSION", "HASH@INDEX"];
+/// The columns that a narrow terminal goes without, the least useful first.
+const OPTIONAL: [&str; 5] = ["HASH@INDEX", "ID", "VERSION", "LAG", "ADDRESS"];
 /// Maximum number of keys shown with a lost blob.
 const LOST_KEYS_SHOWN: usize = 3;
 /// What to do about a lost part of an upload if no board is off.
@@ -45,8 +53,12 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
             console.object(&json_output::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })
         }
         false => {
-            let text = report(&view, console.colours()) + &alerts::report(&listed.unwrap_or_default());
-            console.data(text.as_bytes())
+            let width = console.width();
+            if width.is_some() {
+                view.members.sort_by_key(|member| natural_order(&member.name));
+            }
+            let text = report(&view, console.colours(), width) + &alerts::report(&listed.unwrap_or_default());
+            console.text(&text)
         }
     };
     match view.verdict {
@@ -57,7 +69,8 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
     }
 }
 
-fn report(view: &ClusterView, colours: bool) -> String {
+/// `width` is that of the terminal, if there is one.
+fn report(view: &ClusterView, colours: bool, width: Option<usize>) -> String {
     let id = view.id.map(|id| format!(" ({})", id.short())).unwrap_or_default();
     // The exit code of `--check` is about the boards. What is lost has its own words, in the first line.
     let but = match view.lost.len() {
@@ -66,20 +79,25 @@ fn report(view: &ClusterView, colours: bool) -> String {
     };
     let mut text = format!("cluster {}{id}: {}{but}\n", clean(&view.name), verdict(&view.verdict, colours));
     let (Verdict::Degraded { why, .. } | Verdict::Unavailable { why }) = &view.verdict else {
-        return text + &details(view);
+        return text + &details(view, width);
     };
     for why in why {
         text += &format!("  {}\n", clean(why));
     }
-    text + &details(view)
+    text + &details(view, width)
 }
 
-fn details(view: &ClusterView) -> String {
+fn details(view: &ClusterView, width: Option<usize>) -> String {
     let mut text = String::new();
     if !view.members.is_empty() {
-        let head = ["NAME", "ID", "ADDRESS", "ROLE", "LAG", "FREE", "CONTACT", "VERSION", "HASH@INDEX"];
         text += "\n";
-        text += &table(head, view.members.iter().map(|member| row(member, view)).collect());
+        let members = view.members.iter();
+        text += &match width {
+            Some(width) => {
+                fit::table(HEAD, members.map(|member| short_row(member, view)).collect(), &OPTIONAL, width)
+            }
+            None => table(HEAD, members.map(|member| row(member, view)).collect()),
+        };
     }
     text += &shared_endpoint::status_lines(view);
     for node in &view.pending {
@@ -189,6 +207,19 @@ fn row(member: &MemberView, view: &ClusterView) -> [String; 9] {
     ]
 }
 
+/// The row on a terminal: without the default port, and with how long a member has been down.
+fn short_row(member: &MemberView, view: &ClusterView) -> [String; 9] {
+    let [_, id, address, role, lag, free, contact, version, hash] = row(member, view);
+    let address = address.strip_suffix(&format!(":{DEFAULT_PORT}")).unwrap_or(&address).to_owned();
+    let now_ms = view.members.iter().filter_map(|member| Some(member.status.as_ref()?.clock_ms)).max();
+    let contact = view.down_since_ms(member.node_id).map_or(contact, |since_ms| {
+        now_ms
+            .and_then(|now_ms| now_ms.checked_sub(since_ms))
+            .map_or("down".into(), |ms| format!("down {}", age(ms)))
+    });
+    [clean(&member.label), id, address, role, lag, free, contact, version, hash]
+}
+
 #[cfg(test)]
 mod tests {
     use proto::v1::{Member, Role, StatusResponse};
@@ -227,7 +258,7 @@ mod tests {
         let view =
             ClusterView::of(&Survey { answers: vec![("10.0.0.1".parse().unwrap(), status)], silent: vec![] });
         assert_eq!(
-            report(&view, false),
+            report(&view, false, None),
             "\
 cluster home (abababab): degraded (serving; can lose 0 more)
   pi2 does not answer
@@ -239,6 +270,6 @@ pi2   00000002  10.0.0.2:50051  unreachable  2    -         35 ms    -        -
 pi3   00000003  10.0.0.3:50051  unreachable  2    -         never    -        -
 "
         );
-        assert!(report(&view, true).contains("\x1b[33mdegraded"));
+        assert!(report(&view, true, None).contains("\x1b[33mdegraded"));
     }
 }

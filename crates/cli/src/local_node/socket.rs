@@ -2,12 +2,16 @@
 
 use std::env;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use client::{Error, Kind, home};
 
 const OF_THE_SERVICE: [&str; 2] = ["/run/rusty-kv/control.sock", "/var/lib/rusty-kv/control.sock"];
 const DATA_OF_THE_SERVICE: &str = "/var/lib/rusty-kv";
 const OF_THE_USER: &str = "50051/control.sock";
+
+/// The socket that the command line names. It takes precedence over the environment.
+static GIVEN: OnceLock<PathBuf> = OnceLock::new();
 
 /// How to start the node of this board again.
 pub const START: &str = "start it: `sudo systemctl start rusty-kv`";
@@ -31,13 +35,29 @@ pub fn path(named: Option<&Path>) -> Result<PathBuf, Error> {
     })
 }
 
-/// Whether the environment names the node.
+/// Names the node for the rest of this process, as `RUSTY_KV_SOCKET` does.
+pub fn name(socket: PathBuf) {
+    GIVEN.get_or_init(|| socket);
+}
+
+/// The named socket, unless it is that of the service.
+pub fn of_another_node() -> Option<PathBuf> {
+    named().filter(|named| !OF_THE_SERVICE.iter().any(|own| is_same_path(named, Path::new(own))))
+}
+
+/// Also if one leads there through links, or is relative.
+pub fn is_same_path(a: &Path, b: &Path) -> bool {
+    a == b || matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
+}
+
+/// Whether the user has named the node.
 pub fn is_named() -> bool {
     named().is_some()
 }
 
 fn named() -> Option<PathBuf> {
-    env::var_os("RUSTY_KV_SOCKET").filter(|path| !path.is_empty()).map(PathBuf::from)
+    let in_environment = || env::var_os("RUSTY_KV_SOCKET").filter(|path| !path.is_empty()).map(PathBuf::from);
+    GIVEN.get().cloned().or_else(in_environment)
 }
 
 /// Whether this is root on a board whose node does not run. Other users cannot see the socket, so they cannot

@@ -10,6 +10,7 @@ use client::{Item, WallTime};
 
 use crate::{args::Ages, terminal::text::counted};
 
+#[derive(Clone)]
 pub struct Selection {
     older_than: Option<Duration>,
     newer_than: Option<Duration>,

@@ -59,6 +59,12 @@ pub fn check_copy(verb: &str, from: &[u8], to: &[u8]) -> Result<(), Error> {
     Err(Error::new(Kind::Usage, message, next))
 }
 
+/// The end of the message for a source that is no key, if it is a folder on this machine.
+pub fn upload_hint(from: &[u8], to: &[u8]) -> Option<String> {
+    let line = || wildcard::many(&[path(from)], &String::from_utf8_lossy(to));
+    path(from).is_dir().then(|| format!("\n  to store the folder on this machine: {}", line()))
+}
+
 /// The prefix that `word` stands for: one that looks like a path is written with [`DOT`].
 pub fn prefix(word: Vec<u8>) -> Vec<u8> {
     unescape(&word).filter(|prefix| word.starts_with(DOT.as_bytes()) && is_relative(prefix)).unwrap_or(word)

@@ -8,8 +8,18 @@ use proto::v1::Reason;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::{exit::Exit, terminal::escape::is_bidi_control};
+use crate::{
+    exit::Exit,
+    terminal::{
+        escape::is_bidi_control,
+        fit::wrap,
+        text::{counted, precise_size},
+    },
+};
 use client::{Error, Kind, standard};
+
+/// For a terminal that does not report its width, such as a serial console.
+const DEFAULT_COLUMNS: usize = 80;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
@@ -43,6 +53,14 @@ impl Console {
                 Ok(())
             }
             written => written.map_err(|error| Error::file("cannot write to stdout", error)),
+        }
+    }
+
+    /// Writes sentences as data, wrapped on a terminal.
+    pub fn text(&self, text: &str) -> Result<(), Error> {
+        match self.width() {
+            Some(width) => self.data(wrap(text, width).as_bytes()),
+            None => self.data(text.as_bytes()),
         }
     }
 
@@ -123,6 +141,17 @@ impl Console {
     /// Whether a user reads stdout, and not a program.
     pub fn is_for_humans(&self) -> bool {
         !self.is_json() && stdout().is_terminal()
+    }
+
+    /// The columns of the terminal, if a user reads stdout.
+    pub fn width(&self) -> Option<usize> {
+        let reported = rustix::termios::tcgetwinsize(stdout()).map_or(0, |size| usize::from(size.ws_col));
+        self.is_for_humans().then_some(if reported == 0 { DEFAULT_COLUMNS } else { reported })
+    }
+
+    /// A size in a message: with a unit on a terminal, and exact in a log.
+    pub fn size(&self, bytes: u64) -> String {
+        if bytes >= 1024 && stderr().is_terminal() { precise_size(bytes) } else { counted(bytes, "byte") }
     }
 
     /// Whether stdout may be coloured.

@@ -5,6 +5,7 @@ pub mod bar;
 pub mod console;
 pub mod escape;
 pub mod files_bar;
+pub mod fit;
 pub mod quote;
 pub mod slow;
 pub mod spinner;

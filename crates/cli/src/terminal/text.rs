@@ -9,15 +9,25 @@ use super::escape::escape;
 
 /// Left-aligned columns, as wide as they need to be.
 pub fn table<const N: usize>(head: [&str; N], rows: Vec<[String; N]>) -> String {
-    let lines: Vec<[String; N]> = std::iter::once(head.map(String::from)).chain(rows).collect();
+    columns(&std::iter::once(head.map(String::from)).chain(rows).map(Vec::from).collect::<Vec<_>>())
+}
+
+/// The same for lines of equal length, of which the first is the heading.
+pub fn columns(lines: &[Vec<String>]) -> String {
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths: [usize; N] = std::array::from_fn(width);
-    let line = |line: &[String; N]| {
+    let widths: Vec<usize> = (0..lines.first().map_or(0, Vec::len)).map(width).collect();
+    let line = |line: &Vec<String>| {
         let cells: Vec<String> =
-            line.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+            line.iter().zip(&widths).map(|(cell, &width)| format!("{cell:width$}")).collect();
         format!("{}\n", cells.join("  ").trim_end())
     };
     lines.iter().map(line).collect()
+}
+
+/// Sorts names as people count: `pi2` comes before `pi10`.
+pub fn natural_order(name: &str) -> (String, Option<u64>) {
+    let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());
+    (stem.to_lowercase(), name[stem.len()..].parse().ok())
 }
 
 /// The name to show for a node that may have no name yet.
@@ -44,6 +54,22 @@ pub fn size(bytes: u64) -> String {
         size /= STEP;
     }
     format!("{size:.1} GiB")
+}
+
+/// With one decimal, for comparing files and folders. [`size`] is coarser, and scripts may rely on its form.
+pub fn precise_size(bytes: u64) -> String {
+    const STEP: f64 = 1024.0;
+    if bytes < 1024 {
+        return format!("{bytes} B");
+    }
+    let mut size = bytes as f64 / STEP;
+    for unit in ["KiB", "MiB", "GiB"] {
+        if size < STEP - 0.05 {
+            return format!("{size:.1} {unit}");
+        }
+        size /= STEP;
+    }
+    format!("{size:.1} TiB")
 }
 
 /// How fast bytes moved: `12.3 MB/s`.
@@ -90,6 +116,12 @@ mod tests {
         {
             assert_eq!(age(ms), text);
         }
+    }
+
+    #[test]
+    fn precise_sizes_have_one_decimal() {
+        let sizes = [1023, 1536, (1 << 20) - 1, 3 << 39].map(precise_size);
+        assert_eq!(sizes, ["1023 B", "1.5 KiB", "1.0 MiB", "1.5 TiB"]);
     }
 
     #[test]

@@ -44,6 +44,21 @@ impl User {
         command.output().unwrap()
     }
 
+    /// Runs `rusty-kv` with these words on a pseudo-terminal of 80 columns, at which the user types `typed`.
+    /// Checks the exit code, and returns what the terminal shows.
+    #[track_caller]
+    pub fn terminal(&self, addr: &str, words: &str, typed: &str, code: i32) -> String {
+        let line = format!("stty cols 80; '{}' --addr {addr} {words}", env!("CARGO_BIN_EXE_rusty-kv"));
+        let mut command = Command::new("script");
+        command.args(["-qec", &line, "/dev/null"]).env("HOME", &self.home).env("TERM", "dumb");
+        let mut child = self.spawn(command.current_dir(&self.home).stdin(Stdio::piped()));
+        child.stdin.take().unwrap().write_all(typed.as_bytes()).unwrap();
+        let output = child.wait_with_output().unwrap();
+        let shown = String::from_utf8(output.stdout).unwrap().replace('\r', "");
+        assert_eq!(output.status.code(), Some(code), "{shown}");
+        shown
+    }
+
     pub fn run(&self, args: &[&str]) -> Output {
         self.command(args).output().unwrap()
     }

@@ -122,7 +122,7 @@ pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Consol
             None => number += 1,
         }
     };
-    console.message(&format!("stored {}: {}", escape(&key), counted(meta.size, "byte")));
+    console.message(&format!("stored {}: {}", escape(&key), console.size(meta.size)));
     if console.is_json() {
         console.object(&json_output::file(&key, Path::new("-"), "done"))?;
     }

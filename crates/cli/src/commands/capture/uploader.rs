@@ -190,7 +190,7 @@ impl<'a> Uploader<'a> {
             Some(_) => "; its time is uncertain, because no clock was synchronized before the last reboot",
             None => "",
         };
-        self.console.message(&format!("stored {}: {}{doubt}", escape(&key), counted(meta.size, "byte")));
+        self.console.message(&format!("stored {}: {}{doubt}", escape(&key), self.console.size(meta.size)));
         self.queue.with(move |spool| spool.remove(id)).await.map_err(failed)
     }
 }

@@ -11,7 +11,7 @@ use tokio::{
 use crate::{
     alerts,
     commands::doctor::facts::{Cluster, LocalNode},
-    local_node::own_node,
+    local_node::{own_node, socket},
     settings::Settings,
     survey::{Surveyed, left, survey_all_or_local, to_own_cluster},
 };
@@ -19,12 +19,13 @@ use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::
 
 /// Longest wait for what the nodes say of their clocks.
 const CLOCKS_MS: u64 = 2_000;
-/// Longest wait for the list of cameras, or of receivers.
+/// Longest wait for the list of cameras or of receivers, or for the first key.
 const LIST_MS: u64 = 2_000;
 
 pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> Cluster {
     let was_named = settings.peers.is_some();
     let logins = Logins::of_user()
+        .filter(|_| !is_node_named(settings))
         .and_then(|logins| logins.matching(settings.cluster.as_deref()).ok())
         .unwrap_or_default();
     let logins: Vec<String> =
@@ -55,7 +56,9 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
             };
             let cameras = async { Some(has_cameras(client.as_ref()?, &survey, left(deadline)).await) };
             let failing = async { failing_receivers(client.as_ref()?, &survey, left(deadline)).await };
-            let (clocks, alerts, cameras, failing) = tokio::join!(clocks, alerts, cameras, failing);
+            let data = async { Some(has_data(client.as_ref()?, &survey, left(deadline)).await) };
+            let (clocks, alerts, cameras, failing, data) =
+                tokio::join!(clocks, alerts, cameras, failing, data);
             Cluster {
                 survey: Ok(survey),
                 caveat,
@@ -63,6 +66,7 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
                 was_named,
                 has_cameras: cameras.unwrap_or_default(),
                 failing_receivers: failing.unwrap_or_default(),
+                has_data: data.unwrap_or_default(),
                 unsynchronized: clocks.unwrap_or_default(),
                 alerts,
             }
@@ -74,6 +78,7 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
             was_named,
             has_cameras: false,
             failing_receivers: Vec::new(),
+            has_data: false,
             unsynchronized: Vec::new(),
             alerts: None,
         },
@@ -95,6 +100,20 @@ async fn failing_receivers(client: &Client, survey: &Survey, time: Duration) -> 
         timeout(time.min(Duration::from_millis(LIST_MS)), client.list_receivers()).await.ok()?.ok()?;
     let failing = listed.into_iter().filter(|receiver| !receiver.last_error.is_empty());
     Some(failing.map(|receiver| (receiver.id, receiver.last_error)).collect())
+}
+
+async fn has_data(client: &Client, survey: &Survey, time: Duration) -> bool {
+    let mut first = client.list(b"", b"", Some(1));
+    survey.answers.iter().any(|(_, status)| status.leader_id != 0)
+        && matches!(
+            timeout(time.min(Duration::from_millis(LIST_MS)), first.next_page()).await,
+            Ok(Ok(Some(_)))
+        )
+}
+
+/// Whether the socket alone selects the cluster, so that the user's logins do not count.
+fn is_node_named(settings: &Settings) -> bool {
+    socket::is_named() && settings.peers.is_none() && settings.cluster.is_none()
 }
 
 /// The nodes that do not call their clocks synchronized.
@@ -132,7 +151,8 @@ async fn is_synchronized(peer: Peer, options: Options) -> Option<bool> {
 /// of a stopped node holds the last addresses of the other nodes, and the node's credentials.
 fn by_node(settings: &Settings, node: &LocalNode) -> Option<Settings> {
     if let Some(Ok(own)) = &node.status_reply {
-        return Some(to_own_cluster(settings, own));
+        // Selecting the cluster by its name could select a login to another cluster of that name.
+        return (!own.closed || !is_node_named(settings)).then(|| to_own_cluster(settings, own));
     }
     let config = node.config.as_ref()?.as_ref().ok().filter(|_| settings.peers.is_none())?;
     let (others, login) = own_node::remembered(&config.data_dir, &config.cluster_name);

@@ -170,6 +170,8 @@ pub struct Cluster {
     pub has_cameras: bool,
     /// The id and the error of each receiver of notifications that fails. Only administrators learn of them.
     pub failing_receivers: Vec<(u64, String)>,
+    /// Whether it has any key; also `false` if that is unknown.
+    pub has_data: bool,
     /// The nodes that do not call their clocks synchronized.
     pub unsynchronized: Vec<u64>,
     /// `None` if no member of a cluster answers.

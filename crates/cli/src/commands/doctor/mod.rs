@@ -78,7 +78,7 @@ async fn look(settings: &Settings, time: Duration) -> Facts {
         };
         let (disk, cluster) = tokio::join!(disk, cluster::look(settings, node.as_ref(), left(deadline)));
         if let Some(node) = &mut node {
-            node.disk = disk;
+            node.disk = disk.or(node.disk.take());
         }
         if let (Some(node), Some(search)) = (&mut node, large_files) {
             node.large_files =

@@ -3,18 +3,22 @@
 //!
 //! There is a node if systemd knows the service, a node answers at a socket, or `RUSTY_KV_SOCKET` is set. A
 //! socket file alone may be years old.
+//!
+//! A named socket may belong to another node than the service's. Then the service is not examined, and this
+//! machine's configuration counts only if it is that node's.
 
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use tokio::task::spawn_blocking;
+use proto::v1::StatusResponse;
+use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
     commands::{
         doctor::{
             disk,
-            facts::{Config, EXIT_CONFIG, LocalNode, NoSyncs, Service, Syncs},
+            facts::{Config, EXIT_CONFIG, Hidden, LocalNode, NoSyncs, Service, Syncs},
             program::{answer, ask},
         },
         recover::program,
@@ -26,6 +30,8 @@ use client::admission;
 const UNIT: &str = "rusty-kv.service";
 /// systemd has this unit if /etc/fstab mounts a disk at /var/lib/rusty-kv.
 const DISK_UNIT: &str = r"var-lib-rusty\x2dkv.mount";
+/// Every data directory that a node has opened has this file.
+const LOCK_FILE: &str = "LOCK";
 const ANSWER_MS: u64 = 3_000;
 /// The state of a listening socket in the kernel's tables.
 const LISTENS: &str = "0A";
@@ -37,13 +43,34 @@ pub async fn look() -> Option<LocalNode> {
         let socket = socket::present()?;
         Some(admission::local_status(&socket, Duration::from_millis(ANSWER_MS)).await)
     };
-    let (status_reply, service) = tokio::join!(status_reply, spawn_blocking(service));
+    let other = socket::of_another_node();
+    let is_service = other.is_none();
+    let (status_reply, service) =
+        tokio::join!(status_reply, spawn_blocking(move || is_service.then(service).flatten()));
     let service = service.expect("asking systemd does not panic");
     let is_here = service.is_some() || socket::is_named() || matches!(status_reply, Some(Ok(_)));
     if !is_here {
         return None;
     }
     let config = spawn_blocking(config).await.expect("asking rusty-kvd does not panic");
+    let config = match other {
+        Some(socket) => {
+            let status = status_reply.clone().and_then(Result::ok);
+            // The directory may be on a disk that hangs.
+            let looking = spawn_blocking(move || config_of(&socket, status.as_ref(), config));
+            timeout(Duration::from_millis(ANSWER_MS), looking)
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .flatten()
+                .map(Ok)
+        }
+        None => config,
+    };
+    let disk = (!is_service && config.is_none()).then(|| {
+        let why = "the data directory of the node with this socket was not found".into();
+        Err(NoSyncs::Hidden(Hidden { why, next: String::new() }))
+    });
     let port = match (&status_reply, &config) {
         (Some(Ok(status)), _) => u16::try_from(status.port).ok(),
         (_, Some(Ok(config))) => Some(config.port),
@@ -54,8 +81,35 @@ pub async fn look() -> Option<LocalNode> {
         status_reply,
         config,
         port_taken: port.and_then(port_taken),
-        disk: None,
+        disk,
         large_files: Vec::new(),
+    })
+}
+
+/// What is known of the configuration of the node at `socket`. `configured` is that of this machine.
+fn config_of(
+    socket: &Path,
+    status: Option<&StatusResponse>,
+    configured: Option<Result<Config, String>>,
+) -> Option<Config> {
+    let configured = configured.and_then(Result::ok);
+    let port = status.and_then(|status| u16::try_from(status.port).ok());
+    let socket = std::path::absolute(socket).ok()?;
+    // The socket is in the data directory, unless systemd gave the node a runtime directory.
+    let Some(dir) = socket.parent().filter(|dir| dir.join(LOCK_FILE).exists()) else {
+        return configured.filter(|config| Some(config.port) == port);
+    };
+    configured.filter(|config| socket::is_same_path(&config.data_dir, dir)).or_else(|| {
+        Some(Config {
+            data_dir: dir.into(),
+            // No program listens at port 0, so an unknown port is never reported as taken.
+            port: port.unwrap_or(0),
+            cluster_name: status.map(|status| status.cluster_name.clone()).unwrap_or_default(),
+            // The defaults.
+            mdns: true,
+            mdns_when_closed: true,
+            ..Config::default()
+        })
     })
 }
 
@@ -140,6 +194,22 @@ mod tests {
         let is_missing = |load, active| is_missing(&format!("LoadState={load}\nActiveState={active}\n"));
         assert!(is_missing("loaded", "inactive") && is_missing("loaded", "failed"));
         assert!(!is_missing("loaded", "active") && !is_missing("not-found", "inactive"));
+    }
+
+    #[test]
+    fn another_node_is_not_judged_by_this_machines_configuration() {
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("control.sock");
+        let machine = Config { data_dir: "/var/lib/rusty-kv".into(), port: 50051, ..Config::default() };
+        let found = |port, configured: &Config| {
+            let status = StatusResponse { port, ..StatusResponse::default() };
+            config_of(&socket, Some(&status), Some(Ok(configured.clone())))
+        };
+        assert_eq!((found(50051, &machine), found(50052, &machine)), (Some(machine.clone()), None));
+        std::fs::write(dir.path().join(LOCK_FILE), "").unwrap();
+        assert_eq!(found(50051, &machine).unwrap().data_dir, dir.path());
+        let own = Config { data_dir: dir.path().into(), ..machine };
+        assert_eq!(found(50051, &own), Some(own));
     }
 
     #[test]

@@ -21,7 +21,8 @@ pub fn write(findings: &[Finding], console: &Console) -> Result<(), Error> {
     if console.is_json() {
         return console.object(&json_output::Examination { checks: shown.into_iter().map(check).collect() });
     }
-    let text: String = shown.into_iter().map(|finding| entry(finding, console.colours())).collect();
+    let text: String =
+        shown.into_iter().map(|finding| entry(finding, console.is_for_humans(), console.colours())).collect();
     console.data(text.as_bytes())?;
     console.message(&sum(findings));
     Ok(())
@@ -39,8 +40,12 @@ fn check(finding: &Finding) -> json_output::Check {
     }
 }
 
-fn entry(finding: &Finding, colours: bool) -> String {
-    let (name, colour) = (finding.state.name(), colour(finding.state));
+fn entry(finding: &Finding, is_terminal: bool, colours: bool) -> String {
+    let (name, colour) = match finding.state {
+        // Scripts see only the four states. A user would not read on after a green "ok".
+        State::Ok if is_terminal && !finding.next.is_empty() => ("note", colour(State::Unknown)),
+        state => (state.name(), colour(state)),
+    };
     let state = if colours {
         format!("\x1b[{colour}m{name:STATE_WIDTH$}\x1b[0m")
     } else {
@@ -103,7 +108,7 @@ mod tests {
             Finding::ok("clock", "set by the network"),
             Finding::attention("wi-fi", "wlan0 saves power", advice, "sudo iw dev wlan0 set power_save off"),
         ];
-        let text: String = findings.iter().map(|finding| entry(finding, false)).collect();
+        let text: String = findings.iter().map(|finding| entry(finding, false, false)).collect();
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "ok         clock          set by the network");
         assert_eq!(lines[1], "attention  wi-fi          wlan0 saves power");
@@ -114,12 +119,12 @@ mod tests {
             "{text}"
         );
         assert_eq!(lines[4..], ["           next: sudo iw dev wlan0 set power_save off"]);
-        assert!(entry(&findings[1], true).starts_with("\x1b[33mattention\x1b[0m  wi-fi"));
+        assert!(entry(&findings[1], true, true).starts_with("\x1b[33mattention\x1b[0m  wi-fi"));
     }
 
     #[test]
     fn names_from_the_network_move_no_cursor() {
-        assert!(entry(&Finding::ok("node", "\x1b[2Jpi1"), false).contains("\\x1b[2Jpi1"));
+        assert!(entry(&Finding::ok("node", "\x1b[2Jpi1"), false, false).contains("\\x1b[2Jpi1"));
     }
 
     #[test]

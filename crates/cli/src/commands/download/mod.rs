@@ -27,7 +27,7 @@ use crate::{
     json_output,
     operands::escaped_key::meant,
     settings::Settings,
-    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, text::counted},
+    terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote},
 };
 use client::{Client, Error, Kind, Sink};
 use hints::Asked;
@@ -92,7 +92,7 @@ async fn one(client: &Client, key: &[u8], file: Option<PathBuf>, console: &Conso
         "{} is in {}: {}, verified",
         escape(key),
         file.display(),
-        counted(meta.size, "byte")
+        console.size(meta.size)
     ));
     Ok(Exit::Done)
 }

@@ -118,10 +118,16 @@ fn full_disk(member: &MemberView) -> Option<Finding> {
     Some(Finding::attention("free space", found, advice, next).about(member.node_id))
 }
 
-/// Nothing for a cluster that never had a backup: it may have copies elsewhere.
+/// A cluster that never had a backup gets only a note: it may have copies elsewhere.
 fn backup(facts: &Facts, survey: &Survey) -> Option<Finding> {
     const CHECK: &str = "backup";
-    let age_s = survey.answers.iter().filter_map(|(_, status)| status.backup_age_s).min()?;
+    let Some(age_s) = survey.answers.iter().filter_map(|(_, status)| status.backup_age_s).min() else {
+        return facts.cluster.has_data.then(|| Finding {
+            advice: "Replication does not protect against deletion, theft or fire.".into(),
+            next: "rusty-kv backup DIR".into(),
+            ..Finding::ok(CHECK, "the cluster has data, and no backup is recorded")
+        });
+    };
     let found = format!("the last one is {} old", age(age_s.saturating_mul(1_000)));
     Some(match facts.cluster.listed().is_none() && age_s > BACKUP_OLD_S {
         false => Finding::ok(CHECK, found),
@@ -313,6 +319,12 @@ mod tests {
 
     fn deaf(facts: &mut Facts) {
         facts.heard = Err(Error::new(Kind::NotExecuted, "no node was seen by mDNS", ""));
+    }
+
+    #[test]
+    fn data_without_a_backup_is_mentioned() {
+        let none = one("backup", |facts| facts.cluster.has_data = true);
+        assert_eq!((none.state, none.next.as_str()), (State::Ok, "rusty-kv backup DIR"));
     }
 
     #[test]

@@ -1,0 +1,111 @@
+//! Words that people type because other programs take them. A synonym works; an option that has no meaning here
+//! gets a tip with the command to type.
+
+use std::ffi::OsString;
+
+use clap::{
+    Command, FromArgMatches as _,
+    error::{ContextKind, ContextValue},
+};
+
+use super::Args;
+
+/// Under a noun such as `bucket`, any word of a row names the subcommand that is in this row.
+const SYNONYMS: [&[&str]; 3] =
+    [&["list", "ls", "show"], &["remove", "rm", "delete", "del", "revoke"], &["add", "new", "create"]];
+/// The synonyms that the help and the completions show.
+const VISIBLE: [&str; 3] = ["list", "ls", "rm"];
+/// `cluster add` sounds like adding a board, and must not create a cluster.
+const WITHOUT_SYNONYMS: &str = "cluster";
+
+const RECURSIVE: &[&str] = &["-r", "-R", "--recursive"];
+/// The command, the options that it rejects, and what to type instead.
+const TIPS: [(&str, &[&str], &str); 10] = [
+    ("list", RECURSIVE, "all levels are listed anyway: rusty-kv list PREFIX"),
+    ("list", &["--prefix"], "the argument is a prefix: rusty-kv list PREFIX"),
+    ("watch", &["--prefix"], "the argument is a prefix: rusty-kv watch PREFIX"),
+    ("delete", &["--prefix"], "the prefix follows the option: rusty-kv delete --prefix PREFIX"),
+    ("get", RECURSIVE, "to fetch a folder: rusty-kv download PREFIX/ DIR"),
+    (
+        "download",
+        &["-r", "-R", "--recursive", "--prefix"],
+        "to fetch a folder: rusty-kv download PREFIX/ DIR",
+    ),
+    ("set", RECURSIVE, "to store a folder: rusty-kv upload DIR --to PREFIX/"),
+    ("upload", RECURSIVE, "to store a folder: rusty-kv upload DIR --to PREFIX/"),
+    ("sync", &["-r", "-R", "--recursive", "-a"], "all levels are synced anyway: rusty-kv sync DIR PREFIX/"),
+    (
+        "backup",
+        &["--keep"],
+        "this is a number of backups, not a time; for 4 weeks of nightly ones: --keep 28",
+    ),
+];
+
+pub fn with_synonyms(root: Command) -> Command {
+    root.mut_subcommands(|noun| {
+        if noun.get_name() == WITHOUT_SYNONYMS {
+            return noun;
+        }
+        let taken: Vec<String> = noun
+            .get_subcommands()
+            .flat_map(|verb| verb.get_all_aliases().chain([verb.get_name()]))
+            .map(String::from)
+            .collect();
+        noun.mut_subcommands(|verb| {
+            let row = SYNONYMS.into_iter().find(|row| row.contains(&verb.get_name())).unwrap_or_default();
+            let free = row.iter().filter(|word| !taken.iter().any(|name| name == *word));
+            free.fold(verb, |verb, word| match VISIBLE.contains(word) {
+                true => verb.visible_alias(*word),
+                false => verb.alias(*word),
+            })
+        })
+    })
+}
+
+pub fn parse(grammar: Command, argv: &[OsString]) -> Result<Args, clap::Error> {
+    let matches = grammar.clone().try_get_matches_from(argv).or_else(|error| {
+        // `set KEY --json` stored this text before there was such an option, and still does.
+        let without_json = grammar.clone().mut_arg("json", |json| json.long("output-json"));
+        without_json.try_get_matches_from(argv).map_err(|_| with_tip(error, grammar, argv))
+    })?;
+    Args::from_arg_matches(&matches)
+}
+
+fn with_tip(mut error: clap::Error, grammar: Command, argv: &[OsString]) -> clap::Error {
+    let Some(ContextValue::String(invalid)) = error.get(ContextKind::InvalidArg) else { return error };
+    // A known option is followed by the name of its value.
+    let option = invalid.split(' ').next().unwrap_or_default();
+    let matches = grammar.ignore_errors(true).try_get_matches_from(argv).unwrap_or_default();
+    let is_conflict = error.kind() == clap::error::ErrorKind::ArgumentConflict;
+    let tip = TIPS.iter().find(|(verb, options, _)| {
+        !is_conflict && matches.subcommand_name() == Some(*verb) && options.contains(&option)
+    });
+    if let Some((_, _, tip)) = tip {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*tip).into()]));
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::args::command;
+
+    #[test]
+    fn synonyms_name_the_same_subcommand() {
+        let grammar = command();
+        let found = |noun, verb| Some(grammar.find_subcommand(noun)?.find_subcommand(verb)?.get_name());
+        for (noun, list, remove, add) in [
+            ("bucket", "list", "delete", "create"),
+            ("camera", "list", "remove", "add"),
+            ("key", "list", "revoke", "new"),
+            ("member", "list", "remove", "add"),
+            ("notify", "list", "remove", "add"),
+            ("token", "show", "revoke", "new"),
+        ] {
+            assert_eq!(["ls", "list"].map(|verb| found(noun, verb)), [Some(list); 2]);
+            assert_eq!(["rm", "remove", "delete"].map(|verb| found(noun, verb)), [Some(remove); 3]);
+            assert_eq!(["add", "new", "create"].map(|verb| found(noun, verb)), [Some(add); 3]);
+        }
+        assert_eq!(found("cluster", "add"), None);
+    }
+}

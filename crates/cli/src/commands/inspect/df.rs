@@ -1,0 +1,78 @@
+//! `df`: the disk of each member. It needs no quorum.
+
+use client::{
+    Error,
+    view::{ClusterView, DAY_S, MemberView},
+};
+
+use crate::{
+    args::Df,
+    json_output::{self, Disk},
+    settings::Settings,
+    survey::{Caveat, Surveyed, survey_all_or_local},
+    terminal::{
+        console::Console,
+        text::{age, clean, natural_order, precise_size, table},
+    },
+};
+
+pub async fn df(args: Df, settings: &Settings, console: &Console) -> Result<(), Error> {
+    let Surveyed { survey, caveat, .. } = survey_all_or_local(settings).await?;
+    let mut view = ClusterView::of(&survey);
+    match caveat {
+        Some(Caveat::Several(error)) => return Err(error),
+        Some(caveat) => console.message(&caveat.describe(&view)),
+        None => {}
+    }
+    if view.members.is_empty() {
+        return Err(client::explain::no_leader(&survey, std::time::Duration::ZERO));
+    }
+    view.members.sort_by_key(|member| natural_order(&member.name));
+    if console.is_json() {
+        return view.members.iter().try_for_each(|member| console.object(&disk(member)));
+    }
+    let has_units = args.units.human_readable || console.is_for_humans();
+    let rows = view.members.iter().map(|member| row(member, has_units));
+    if !console.is_for_humans() {
+        return console.data(rows.map(|row| row.join("\t") + "\n").collect::<String>().as_bytes());
+    }
+    let text = table(["NAME", "SIZE", "USED", "FREE", "USE%", "AVAILABLE", "FULL IN"], rows.collect());
+    console.data(text.as_bytes())?;
+    console.message("every board holds all data, so the disks do not add up");
+    Ok(())
+}
+
+fn disk(member: &MemberView) -> Disk {
+    let status = member.status.as_ref();
+    Disk {
+        name: member.name.clone(),
+        node_id: json_output::node_id(member.node_id),
+        size_bytes: status.and_then(|status| status.health).map(|health| health.disk_bytes),
+        free_bytes: status.map(|status| status.free_bytes),
+        available_bytes: status.map(|status| status.free_bytes.saturating_sub(status.low_mark_bytes)),
+        full_in_s: status.and_then(|status| status.full_in_s),
+    }
+}
+
+fn row(member: &MemberView, has_units: bool) -> [String; 7] {
+    let disk = disk(member);
+    let size = |bytes: u64| if has_units { precise_size(bytes) } else { bytes.to_string() };
+    let time = |seconds: u64| match seconds / DAY_S {
+        _ if !has_units => seconds.to_string(),
+        0..2 => age(seconds * 1_000),
+        days => format!("{days} days"),
+    };
+    let used = disk.size_bytes.zip(disk.free_bytes).map(|(size, free)| size.saturating_sub(free));
+    let percent =
+        used.zip(disk.size_bytes).and_then(|(used, size)| used.saturating_mul(100).checked_div(size));
+    [
+        Some(clean(&member.label)),
+        disk.size_bytes.map(size),
+        used.map(size),
+        disk.free_bytes.map(size),
+        percent.map(|percent| format!("{percent}%")),
+        disk.available_bytes.map(size),
+        disk.full_in_s.map(time),
+    ]
+    .map(|cell| cell.unwrap_or_else(|| "-".into()))
+}

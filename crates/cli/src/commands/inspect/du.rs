@@ -1,0 +1,91 @@
+//! `du`: the size of folders, each after its subfolders, and then the total.
+//!
+//! It lists all keys below the prefix once. The keys of a folder are adjacent, so only the folders of the current
+//! key are in memory.
+
+use client::{Client, Error};
+
+use crate::{
+    args::Du,
+    connect::connect,
+    exit::Exit,
+    folders::{Total, folder_named, folders_of},
+    json_output,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        escape::{escape, escape_line},
+        text::precise_size,
+    },
+};
+
+pub async fn du(args: Du, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let depth = if args.summarize { 0 } else { args.depth };
+    let mut prefixes: Vec<Vec<u8>> = args.prefixes.into_iter().map(|prefix| prefix.0).collect();
+    if prefixes.is_empty() {
+        prefixes.push(Vec::new());
+    }
+    let mut rows = Rows { console, has_units: args.units.human_readable, has_heading: false };
+    let mut exit = Exit::Done;
+    for prefix in prefixes {
+        let prefix = folder_named(&client, &prefix).await?.unwrap_or(prefix);
+        let total = measure(&client, &prefix, depth, &mut rows).await?;
+        if total.keys == 0 && !prefix.is_empty() && console.is_read() {
+            exit = console.no("absent", &format!("no key begins with \"{}\"", escape(&prefix)));
+        } else {
+            rows.write(&prefix, total)?;
+        }
+    }
+    Ok(exit)
+}
+
+/// Writes the folders below the prefix, and returns the total.
+async fn measure(client: &Client, prefix: &[u8], depth: usize, rows: &mut Rows<'_>) -> Result<Total, Error> {
+    let mut listing = client.list(prefix, b"", None);
+    let mut total = Total::default();
+    // The folders of the last key, the outermost first.
+    let mut open: Vec<(Vec<u8>, Total)> = Vec::new();
+    while rows.console.is_read()
+        && let Some(page) = listing.next_page().await?
+    {
+        for item in &page {
+            while let Some((folder, total)) = open.pop_if(|(folder, _)| !item.key.starts_with(folder)) {
+                rows.write(&folder, total)?;
+            }
+            let entered = folders_of(&item.key, prefix).take(depth).skip(open.len());
+            open.extend(entered.map(|folder| (folder.to_vec(), Total::default())));
+            open.iter_mut().for_each(|(_, total)| total.count(item));
+            total.count(item);
+        }
+    }
+    for (folder, total) in open.into_iter().rev() {
+        rows.write(&folder, total)?;
+    }
+    Ok(total)
+}
+
+struct Rows<'a> {
+    console: &'a Console,
+    /// Even in a pipe.
+    has_units: bool,
+    has_heading: bool,
+}
+
+impl Rows<'_> {
+    fn write(&mut self, prefix: &[u8], Total { keys, bytes }: Total) -> Result<(), Error> {
+        if self.console.is_json() {
+            let mut object = json_output::bytes("prefix", prefix);
+            object.extend([("keys".into(), keys.into()), ("bytes".into(), bytes.into())]);
+            return self.console.object(&object);
+        }
+        if !self.console.is_for_humans() {
+            let size = if self.has_units { precise_size(bytes) } else { bytes.to_string() };
+            return self.console.data(format!("{size}\t{keys}\t{}\n", escape_line(prefix)).as_bytes());
+        }
+        let heading = if self.has_heading { "" } else { "      SIZE      KEYS  PREFIX\n" };
+        self.has_heading = true;
+        let name = if prefix.is_empty() { "(all keys)".into() } else { escape(prefix) };
+        self.console.data(format!("{heading}{:>10} {keys:>9}  {name}\n", precise_size(bytes)).as_bytes())
+    }
+}

@@ -1,0 +1,81 @@
+//! Keys seen as a tree: a folder is a prefix that ends in a slash and has keys.
+
+use client::{Client, Error, Item};
+
+use crate::files::names::as_folder;
+
+/// Keys per request of a listing by levels. No more than this are read of a folder that is shown as one line.
+const BATCH_KEYS: u64 = 200;
+
+/// `name/` if there are keys below it. Never the empty prefix, which would mean every key.
+pub async fn folder_named(client: &Client, name: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+    if name.is_empty() {
+        return Ok(None);
+    }
+    let folder = as_folder(name.to_vec());
+    Ok(client.list(&folder, b"", Some(1)).next_page().await?.map(|_| folder))
+}
+
+/// The folders that contain `key`, from the first one that is longer than `prefix` downwards.
+pub fn folders_of<'a>(key: &'a [u8], prefix: &[u8]) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+    (prefix.len()..key.len()).filter(move |at| key[*at] == b'/').map(move |slash| &key[..=slash])
+}
+
+/// A number of keys, and the size of their values.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Total {
+    pub keys: u64,
+    pub bytes: u64,
+}
+
+impl Total {
+    pub fn count(&mut self, item: &Item) {
+        self.keys += 1;
+        self.bytes = self.bytes.saturating_add(item.meta.size);
+    }
+}
+
+pub enum Entry {
+    Key(Item),
+    Folder(Vec<u8>),
+}
+
+/// A listing in byte order, in which each folder at a given depth is one entry. It skips over such folders.
+pub struct Levels<'a> {
+    client: &'a Client,
+    prefix: &'a [u8],
+    depth: usize,
+    /// Folders up to this one are not returned again.
+    last: Vec<u8>,
+    /// Where the next request starts.
+    after: Vec<u8>,
+}
+
+impl<'a> Levels<'a> {
+    /// `depth` is at least 1. `after` is a key or a folder, or empty.
+    pub fn new(client: &'a Client, prefix: &'a [u8], depth: usize, after: &[u8]) -> Levels<'a> {
+        Levels { client, prefix, depth, last: after.to_vec(), after: after.to_vec() }
+    }
+
+    /// The next entries, which may be none; `None` at the end.
+    pub async fn next_page(&mut self) -> Result<Option<Vec<Entry>>, Error> {
+        let mut listing = self.client.list(self.prefix, &self.after, Some(BATCH_KEYS));
+        let Some(page) = listing.next_page().await? else { return Ok(None) };
+        let mut entries = Vec::new();
+        for item in page {
+            self.after = item.key.to_vec();
+            let folder = folders_of(&item.key, self.prefix).nth(self.depth - 1).map(<[u8]>::to_vec);
+            let Some(folder) = folder else {
+                entries.push(Entry::Key(item));
+                continue;
+            };
+            // Only keys that go on with this byte, which is not UTF-8, can come later in the folder.
+            self.after = [&folder[..], b"\xff"].concat().max(item.key.to_vec());
+            if folder > self.last {
+                self.last.clone_from(&folder);
+                entries.push(Entry::Folder(folder));
+            }
+        }
+        Ok(Some(entries))
+    }
+}

@@ -1,0 +1,89 @@
+//! Fits text and tables into the width of a terminal. Pure.
+
+use super::text::columns;
+
+/// How much further than its first line the rest of a wrapped line is indented, if that is not indented.
+const HANGING_INDENT: usize = 4;
+
+/// Wraps the lines that are too long. A word or a `command` is never broken, so that it can be copied.
+pub fn wrap(text: &str, width: usize) -> String {
+    text.lines().map(|line| wrap_line(line, width) + "\n").collect()
+}
+
+fn wrap_line(line: &str, width: usize) -> String {
+    if visible_width(line) <= width {
+        return line.into();
+    }
+    let indent = line.len() - line.trim_start_matches(' ').len();
+    let hanging = if indent == 0 { HANGING_INDENT } else { indent };
+    let mut is_command = false;
+    let words = line.split(|c| {
+        is_command ^= c == '`';
+        c == ' ' && !is_command
+    });
+    let (mut text, mut column) = (" ".repeat(indent), indent);
+    for (number, word) in words.filter(|word| !word.is_empty()).enumerate() {
+        if number > 0 && column + 1 + visible_width(word) > width {
+            text += &format!("\n{:hanging$}", "");
+            column = hanging;
+        } else if number > 0 {
+            text.push(' ');
+            column += 1;
+        }
+        text += word;
+        column += visible_width(word);
+    }
+    text
+}
+
+/// Without the escape sequences of colours.
+fn visible_width(text: &str) -> usize {
+    let mut parts = text.split('\x1b');
+    let first = parts.next().unwrap_or_default().chars().count();
+    first + parts.map(|part| part.chars().skip_while(|c| *c != 'm').skip(1).count()).sum::<usize>()
+}
+
+/// A table without as many of the `optional` columns, in this order, as have to go for it to fit.
+pub fn table<const N: usize>(
+    head: [&str; N],
+    rows: Vec<[String; N]>,
+    optional: &[&str],
+    width: usize,
+) -> String {
+    let mut lines: Vec<Vec<String>> =
+        std::iter::once(head.map(String::from)).chain(rows).map(Vec::from).collect();
+    for name in optional {
+        if columns(&lines).lines().all(|line| visible_width(line) <= width) {
+            break;
+        }
+        let column = lines[0].iter().position(|heading| heading == name).expect("the table has this column");
+        for line in &mut lines {
+            line.remove(column);
+        }
+    }
+    columns(&lines)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_lines_break_between_words() {
+        for (text, wrapped) in [
+            ("a  table  row\n\n", "a  table  row\n\n"),
+            ("one two three four five six", "one two three four\n    five six\n"),
+            ("  then run `rusty-kv doctor`, now", "  then run\n  `rusty-kv doctor`,\n  now\n"),
+            ("is \x1b[32mhealthy and well\x1b[0m", "is \x1b[32mhealthy and well\x1b[0m\n"),
+        ] {
+            assert_eq!(wrap(text, 20), wrapped);
+        }
+    }
+
+    #[test]
+    fn optional_columns_go_in_order() {
+        let fitted =
+            |width| table(["A", "B", "C"], vec![["a", "b", "c"].map(String::from)], &["B", "C"], width);
+        assert_eq!([7, 6, 3].map(fitted), ["A  B  C\na  b  c\n", "A  C\na  c\n", "A\na\n"]);
+    }
+}
