@@ -1,4 +1,4 @@
-//! S3 clients for the stages `http` and `pictures`, and for the stage `keys` a
+//! S3 clients and nginx for the stages `http` and `pictures`, and for the stage `keys` a
 //! Python with the libraries that the examples of the manual need. None of them is installed.
 
 use std::path::PathBuf;
@@ -9,7 +9,8 @@ use crate::unpacked::Unpacked;
 use crate::workspace;
 
 /// Boards run the versions of Debian.
-const FROM_DEBIAN: [Unpacked; 2] = [
+const FROM_DEBIAN: [Unpacked; 3] = [
+    Unpacked { dir: "nginx", packages: &["nginx"], program: "usr/sbin/nginx" },
     Unpacked { dir: "restic", packages: &["restic"], program: "usr/bin/restic" },
     Unpacked { dir: "rclone", packages: &["rclone"], program: "usr/bin/rclone" },
 ];

@@ -30,12 +30,17 @@ pub fn installed(name: &str) -> Option<PathBuf> {
 }
 
 /// An S3 client: `restic`, `rclone`, `aws`, `s3cmd`, or the `python` that has boto3 and gRPC, as fetched by
-/// the stage, or the installed `curl`. `None` if it is missing.
+/// the stage; its `nginx`; or the installed `curl`. `None` if it is missing.
 pub fn http_client(name: &str) -> Option<PathBuf> {
     if name == "curl" {
         return installed(name);
     }
-    let dirs = ["restic/unpacked/usr/bin", "rclone/unpacked/usr/bin", "http-clients/venv/bin"];
+    let dirs = [
+        "nginx/unpacked/usr/sbin",
+        "restic/unpacked/usr/bin",
+        "rclone/unpacked/usr/bin",
+        "http-clients/venv/bin",
+    ];
     dirs.map(|dir| target_dir().join(dir).join(name)).into_iter().find(|program| program.is_file())
 }
 

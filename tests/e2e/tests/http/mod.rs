@@ -19,6 +19,7 @@ mod key_examples;
 mod memory;
 mod rclone;
 mod restic;
+mod reverse_proxy;
 mod roles;
 mod smoke;
 mod tls_clients;
