@@ -157,6 +157,7 @@ pub const PICTURES: &[Package] = &[
 
 /// Needed by tests that set up boards with Ansible.
 pub const ANSIBLE: &[Package] = &[
+    E2FSPROGS,
     ENGINE,
     MMDEBSTRAP,
     Package {

@@ -363,7 +363,7 @@ fn ansible(profile: Profile) -> Vec<Step> {
         step("ansible-lint", "ansible-lint --strict --offline", Kind::Check),
         build(profile),
         pack(profile),
-        e2e_tests(profile, &["ansible::", "ansible_boards::"]),
+        e2e_tests(profile, &["ansible::", "ansible_boards::", "ansible_disks::"]),
     ]
 }
 

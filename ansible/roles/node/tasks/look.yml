@@ -12,6 +12,23 @@
     config_file: "{{ node_config_file }}"
   register: node_seen
 
+# The member would start there as a new, empty node.
+- name: Refuse a data directory without the member's data
+  when: node_config.node.data_dir is defined and not node_seen.blank
+  block:
+    - name: Look for the data
+      ansible.builtin.stat:
+        path: "{{ node_config.node.data_dir }}/anchor"
+      register: node_anchor
+
+    - name: Make sure that it is there
+      ansible.builtin.assert:
+        that: node_anchor.stat.exists
+        quiet: true
+        fail_msg: >-
+          {{ node_config.node.data_dir }} on {{ inventory_hostname }} holds no data, and setting data_dir moves none. Remove that setting; the playbook
+          move_data moves the data to another disk.
+
 - name: Refuse another name for a cluster that has one
   ansible.builtin.assert:
     that: node_seen.blank or node_seen.cluster_name in ['', node_cluster_name]

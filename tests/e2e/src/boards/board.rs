@@ -39,9 +39,10 @@ impl<'a> Board<'a> {
         let given = format!("--volume={}:{GIVEN}:ro", testbed.given().display());
         let (label, network) = (format!("--label={}", testbed.name), format!("--network={}", testbed.name));
         let named = ["run", "--detach", "--name", &container, "--hostname", name, &label, &network, &given];
+        let disk = testbed.disks.get(name).map(|device| format!("--device={device}:/dev/sda1"));
         testbed
             .engine
-            .ask(&[&named, LIKE_A_MACHINE, &[&testbed.image]].concat())
+            .ask(&[&named, LIKE_A_MACHINE, disk.as_deref().as_slice(), &[&testbed.image]].concat())
             .expect("a container can be started");
         Board { name: name.into(), testbed, container }
     }

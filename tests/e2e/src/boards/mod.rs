@@ -19,11 +19,13 @@ mod engine;
 mod image;
 mod release;
 
-use std::fs;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::binaries::{binary, dist_dir};
+use crate::output::{output_text, run_tool};
 use crate::scratch::Scratch;
 
 pub use board::Board;
@@ -47,6 +49,8 @@ pub struct Testbed {
     /// The name of the network. The names of all containers begin with it.
     name: String,
     image: String,
+    /// Loop devices, by the name of their board.
+    disks: BTreeMap<String, String>,
 }
 
 impl Testbed {
@@ -66,7 +70,7 @@ impl Testbed {
             "docker ps --all --quiet --filter label={name} | xargs --no-run-if-empty \
                                     docker rm --force --volumes"
         ));
-        Ok(Testbed { engine, scratch, name, image })
+        Ok(Testbed { engine, scratch, name, image, disks: BTreeMap::new() })
     }
 
     /// The directory whose contents all boards see.
@@ -98,6 +102,23 @@ impl Testbed {
         make.arg("repo").arg("--packages").arg(packages).arg("--out").arg(repository).arg("--keys").arg(keys);
         let output = make.arg("--url").arg(format!("file://{GIVEN}/apt")).output().expect("it starts");
         assert!(output.status.success(), "no repository: {}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Makes an empty ext4 file system, which the board of this name will have as `/dev/sda1`. Returns the
+    /// reason if this machine does not allow it.
+    pub fn add_disk(&mut self, board: &str, bytes: u64) -> Result<(), String> {
+        let image = self.scratch.path().join(format!("{board}.img"));
+        File::create(&image).and_then(|file| file.set_len(bytes)).map_err(|error| error.to_string())?;
+        run_tool(Command::new("mkfs.ext4").arg("-q").arg(&image))?;
+        let attached = Command::new("losetup").args(["--find", "--show"]).arg(&image).output();
+        let attached = attached.map_err(|error| error.to_string())?;
+        if !attached.status.success() {
+            return Err(output_text(&attached));
+        }
+        let device = String::from_utf8_lossy(&attached.stdout).trim().to_owned();
+        self.engine.defer(&format!("losetup --detach {device}"));
+        self.disks.insert(board.into(), device);
+        Ok(())
     }
 
     /// Starts a board with this host name and a new card.
