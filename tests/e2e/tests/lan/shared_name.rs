@@ -176,15 +176,27 @@ impl Camera<'_> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         ticks.tick().await;
         let path = format!("cams/{}.jpg", self.stored.len());
+        let mut failures = String::new();
         loop {
             ticks.tick().await;
-            assert!(begun.elapsed() < GAP_LIMIT, "the name does not lead to a working board");
-            let Ok(address) = block_in_place(|| self.avahi.resolve(NAME)) else { continue };
-            let mut request = Request::new(&format!("{NAME}:{HTTP_PORT}"), "PUT", &path).body(path.clone());
-            (request.address, request.timeout) = (format!("{address}:{HTTP_PORT}"), UPLOAD_TIMEOUT);
-            if request.signed(&self.key).send().await.is_ok_and(|response| response.status == 200) {
-                return self.stored.push(path);
+            let at = begun.elapsed();
+            assert!(at < GAP_LIMIT, "{NAME} does not lead to a working board:{failures}");
+            match self.upload(&path).await {
+                Ok(()) => return self.stored.push(path),
+                Err(why) => failures += &format!("\nafter {at:.1?}: {why}"),
             }
+        }
+    }
+
+    async fn upload(&self, path: &str) -> Result<(), String> {
+        let address = block_in_place(|| self.avahi.resolve(NAME))
+            .map_err(|answer| format!("not resolved: {}", answer.trim()))?;
+        let mut request = Request::new(&format!("{NAME}:{HTTP_PORT}"), "PUT", path).body(path.to_owned());
+        (request.address, request.timeout) = (format!("{address}:{HTTP_PORT}"), UPLOAD_TIMEOUT);
+        match request.signed(&self.key).send().await {
+            Ok(response) if response.status == 200 => Ok(()),
+            Ok(response) => Err(format!("resolved to {address}, which responded: {response}")),
+            Err(error) => Err(format!("resolved to {address}: {error}")),
         }
     }
 }
