@@ -7,8 +7,8 @@ use node::{Node, caller::Caller, peer_service::RaftService, peers::PEER_MESSAGE_
 use proto::v1::{
     DESCRIPTORS, admin_server::AdminServer, alerts_server::AlertsServer, backup_server::BackupServer,
     cameras_server::CamerasServer, keys_server::KeysServer, kv_server::KvServer, locks_server::LocksServer,
-    notifications_server::NotificationsServer, objects_server::ObjectsServer, page_server::PageServer,
-    raft_server::RaftServer, scrub_server::ScrubServer, trust_server::TrustServer,
+    logins_server::LoginsServer, notifications_server::NotificationsServer, objects_server::ObjectsServer,
+    page_server::PageServer, raft_server::RaftServer, scrub_server::ScrubServer, trust_server::TrustServer,
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, service::interceptor::InterceptedService, transport::Server};
@@ -19,7 +19,7 @@ use crate::{
     listener::{Connection, Gate},
     services::{
         AdminService, AlertsService, BackupService, CamerasService, KeysService, KvService, LocksService,
-        NotificationsService, ObjectsService, PageService, ScrubService, TrustService,
+        LoginsService, NotificationsService, ObjectsService, PageService, ScrubService, TrustService,
     },
 };
 
@@ -31,6 +31,8 @@ const TRANSACTION_MESSAGE_MAX_BYTES: usize = 1_280 << 10;
 const ADMIN_MESSAGE_MAX_BYTES: usize = 64 << 10;
 /// These callers may not have proven anything yet, so their messages must be small.
 const TRUST_MESSAGE_MAX_BYTES: usize = 16 << 10;
+/// All logins of a cluster, each with the longest name and prefix.
+const LOGINS_MESSAGE_MAX_BYTES: usize = 4 << 20;
 /// Total size of a request's header names and values.
 const HEADER_LIST_MAX_BYTES: u32 = 16 << 10;
 /// HTTP/2 frame size in both directions. Large frames make file transfers cheaper.
@@ -84,6 +86,8 @@ pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStre
         ScrubServer::new(ScrubService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
     let trust =
         TrustServer::new(TrustService::new(node.clone())).max_decoding_message_size(TRUST_MESSAGE_MAX_BYTES);
+    let logins = LoginsServer::new(LoginsService::new(node.clone()))
+        .max_decoding_message_size(LOGINS_MESSAGE_MAX_BYTES);
     // These library services do not check their callers themselves. Nodes do not need them.
     let known = |request: Request<()>| {
         Caller::of(&request).may_somewhere(Role::Read)?;
@@ -108,6 +112,7 @@ pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStre
             .add_service(backup)
             .add_service(scrub)
             .add_service(trust)
+            .add_service(logins)
             .add_service(health_service)
             .add_service(reflection_v1)
             .add_service(reflection_v1alpha)
@@ -232,6 +237,7 @@ mod tests {
             "rustykv.v1.Backup",
             "rustykv.v1.Scrub",
             "rustykv.v1.Trust",
+            "rustykv.v1.Logins",
             "rustykv.v1.Raft",
             "grpc.health.v1.Health",
         ] {

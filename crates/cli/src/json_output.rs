@@ -54,8 +54,12 @@
 //! | `cluster create` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id", "token", "token_id"}`; the token, for other boards, is present only with `done` |
 //! | `cluster join` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id"}` |
 //! | `token new` | one `{"token", "id"}` |
-//! | `token show` | one `{"id", "for", "prefix" or "prefix_b64", "left_s", "uses_left"}` per line; `for` is `board`, `read`, `write` or `admin` |
+//! | `token show` | one `{"id", "for", "prefix" or "prefix_b64", "left_s", "uses_left", "name"}` per line; `name` is absent unless one was given; `for` is `board`, `read`, `write` or `admin` |
 //! | `login` | one `{"result": "done", "cluster_name", "cluster_id", "role", "path"}` |
+//! | `login list` | one [`Login`] per line |
+//! | `login revoke` | one `{"result": "done" or "unchanged", "id", "name"}` per login |
+//! | `logout` | one `{"result": "done", "id", "revoked", "path"}`; `revoked` is false if only the file was deleted |
+//! | `whoami` | one `{"kind", "role", "cluster_name", "id", "name"}`; `kind` is `login`, `local` (root on a board) or `open`; `role` is as for `login` |
 //! | `ca show` | one `{"authorities", "shown", "nodes": [{"name", "status"}]}` |
 //! | `ca rotate` | one `{"result": "done" or "unchanged", "authorities", "shown"}` |
 //! | `ca rotate --https` | one `{"result": "done"}` |
@@ -77,6 +81,7 @@ mod cameras;
 mod cluster;
 mod disks;
 mod keys;
+mod logins;
 mod maintenance;
 mod notifications;
 mod objects;
@@ -95,6 +100,7 @@ pub use self::{
         Entry, File, KeyChange, Listed, MetaFields, Write, current, entry, file, key_change, listed, too_old,
         write,
     },
+    logins::{Login, client_role, login_id},
     maintenance::{
         Backup, BackupContents, Check, Examination, ListedBackup, PowertestRun, Recovery, Restored, Scrubbed,
         Survivor, Verified, VerifiedBackup, WrongKey,

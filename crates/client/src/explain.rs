@@ -8,7 +8,7 @@ use proto::v1::{Outcome, Reason};
 
 use crate::error::{Error, Kind};
 use crate::fault::Fault;
-use crate::fault::NodeError;
+use crate::fault::{NodeError, REVOKED};
 use crate::survey::Survey;
 use crate::view::{ClusterView, quorum};
 
@@ -21,8 +21,7 @@ const LOG_IN: &str = "log in with a token: `rusty-kv login TOKEN`; on one of the
 
 const OPEN_CLUSTER: &str = "add --cluster NAME to use an open cluster; to use the cluster of your login, \
                             name one of its nodes with \
-                            --addr. A login that you no longer need is a file in ~/.config/rusty-kv/logins: \
-                            delete it";
+                            --addr. `rusty-kv logout` removes a login that you no longer need";
 
 /// What a request was about, which determines the wording of its error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,6 +151,10 @@ pub fn no_answer(survey: &Survey) -> Error {
 /// The error if nodes of a closed cluster do not admit this user and no other node serves the request. Silent
 /// nodes would not admit the user either.
 pub fn locked_out(failures: &BTreeMap<Peer, NodeError>) -> Option<Error> {
+    // A revocation is final, whatever the other nodes say.
+    if failures.values().any(|failure| matches!(failure, NodeError::LockedOut(text) if text == REVOKED)) {
+        return Some(Error::new(Kind::Rejected, REVOKED, LOG_IN).because(Reason::NotAdmitted));
+    }
     let any = failures.values().any(|failure| matches!(failure, NodeError::LockedOut(_)));
     let alone = failures.values().all(|failure| !matches!(failure, NodeError::Refused(..)));
     (any && alone).then(|| Error::new(Kind::Rejected, list(failures), LOG_IN).because(Reason::Permission))

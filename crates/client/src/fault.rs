@@ -36,6 +36,9 @@ pub enum Effect {
     Possible,
 }
 
+/// The text of [`NodeError::LockedOut`] when a node of the login's own cluster says so.
+pub const REVOKED: &str = "this login was revoked";
+
 /// Why a node cannot be used now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeError {

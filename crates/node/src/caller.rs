@@ -14,7 +14,7 @@ use trust::{Grant, Role};
 
 use crate::{
     Error,
-    error::{forbidden, rejected},
+    error::{forbidden, not_admitted, rejected},
 };
 
 pub const WITHOUT_LOGIN: &str = "this cluster is closed: log in with a token first, `rusty-kv login TOKEN`, \
@@ -46,6 +46,8 @@ pub enum Proven {
         id: u64,
         grant: Grant,
     },
+    /// A login that was revoked before it connected. It is accepted only to get that error.
+    Revoked,
 }
 
 impl Caller {
@@ -80,6 +82,7 @@ impl Caller {
                 name(needed)
             ))),
             Proven::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN)),
+            Proven::Revoked => Err(revoked()),
         }
     }
 
@@ -113,6 +116,10 @@ impl Caller {
             )),
         }
     }
+}
+
+pub fn revoked() -> Error {
+    not_admitted("this login was revoked; log in again with a new token: `rusty-kv login TOKEN`")
 }
 
 pub fn name(role: Role) -> &'static str {

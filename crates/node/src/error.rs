@@ -130,7 +130,7 @@ pub fn forbidden(message: impl Into<String>) -> Error {
     Error::new(Kind::Forbidden, Reason::Permission, message)
 }
 
-/// The token does not admit anybody, or no longer does.
+/// The token or login does not admit anybody, or no longer does.
 pub fn not_admitted(message: impl Into<String>) -> Error {
     Error::new(Kind::Unauthenticated, Reason::NotAdmitted, message)
 }

@@ -6,10 +6,10 @@
 //! 1. **Basics.** [`Error`]; [`events`] for the operator; [`fatal`] errors; [`clock`]; [`convert`] to and from
 //!    protobuf; [`credentials`]; the [`caller`] of a connection; [`net`] listeners; [`stream`]s of responses.
 //! 2. **Components.** The [`engine`] that owns the replica; the [`changes`] that watches read; the
-//!    `address_book`; [`counters`]; and the rest of the [`shared`] data. [`Node`] holds them together.
+//!    `address_book`; [`counters`]; the [`revocations`] of logins; and the rest of the [`shared`] data. [`Node`] holds them together.
 //! 3. **Requests.** [`requests`] to the engine; connections to [`peers`]; [`blobs`] and [`objects`].
 //! 4. **Features.** [`retention`], [`locks`], [`membership`], [`auth`], [`web_access`], [`backup`], [`scrub`],
-//!    `repair` of single values, `recovery` of a damaged state, `snapshots`, the `picture_index`.
+//!    `repair` of single values, `recovery` of a damaged state, `snapshots`, the `picture_index`, last `uses`.
 //! 5. **Operation.** [`status`], [`admin`], [`metrics`], [`supervision`] by systemd, the [`peer_service`], and
 //!    [`startup`].
 
@@ -39,6 +39,7 @@ pub mod peers;
 pub mod planted;
 pub mod requests;
 pub mod retention;
+pub mod revocations;
 pub mod scrub;
 pub mod shared;
 pub mod startup;
@@ -53,6 +54,7 @@ mod picture_index;
 mod recovery;
 mod repair;
 mod snapshots;
+mod uses;
 
 pub use error::Error;
 pub use node::{Member, Node, Parts, VERSION};

@@ -14,11 +14,13 @@ use crate::{
     counters::Counts,
     engine::{Engine, OfferedSnapshot, active_state::ActiveState},
     fatal::Fatal,
+    revocations::Revocations,
     shared::{
         alerts::Alerts, backup_snapshots::BackupSnapshots, board_hint, damage::Damage, disk::Disk,
         feature_level::Features, guesses::Guesses, hardware::Hardware, holdings::Holdings,
         last_backup::LastBackup, locks::Locks, name_status::NameStatus, relay::Relay, removal::Removal,
         scrub::Scrub, timekeeper::Timekeeper, tls::Tls, turns::Turns, unformed::Unformed, uploads::Uploads,
+        uses::Uses,
     },
 };
 
@@ -50,6 +52,8 @@ pub struct Node {
     /// This node's part in a closed cluster.
     pub(crate) tls: Tls,
     pub(crate) guesses: Guesses,
+    pub(crate) revocations: Arc<Revocations>,
+    pub(crate) uses: Uses,
     pub(crate) unformed: Unformed,
     pub(crate) removal: Removal,
     pub(crate) features: Features,
@@ -109,6 +113,8 @@ impl Node {
             counts: Arc::default(),
             tls: parts.tls,
             guesses: Guesses::default(),
+            revocations: Arc::default(),
+            uses: Uses::default(),
             unformed: Unformed::default(),
             removal: Removal::default(),
             features: Features::default(),
@@ -140,6 +146,14 @@ impl Node {
 
     pub fn tls(&self) -> &Tls {
         &self.tls
+    }
+
+    pub fn revocations(&self) -> &Revocations {
+        &self.revocations
+    }
+
+    pub fn uses(&self) -> &Uses {
+        &self.uses
     }
 
     pub fn book(&self) -> &Book {

@@ -317,8 +317,11 @@ impl raft_server::Raft for RaftService {
             collect: answers.collect,
             nodes: answers.nodes.into_iter().map(NodeId).collect(),
         });
-        let outcome = write(&self.node, command, acks).await?.encode().into();
-        Ok(Response::new(wire::ProposeResponse { outcome }))
+        let outcome = match command.operation {
+            Operation::Used { used, .. } => crate::uses::append(&self.node, used).await?,
+            _ => write(&self.node, command, acks).await?,
+        };
+        Ok(Response::new(wire::ProposeResponse { outcome: outcome.encode().into() }))
     }
 
     async fn tell_room(
@@ -403,7 +406,7 @@ fn level_asked_for(operation: &Operation) -> Option<u32> {
     use Operation::*;
     match operation {
         Notify(NotifyChange::Advance { .. }) => None,
-        Notify(_) => Some(7),
+        Notify(_) | Login(_) | Used { .. } => Some(7),
         Restore { .. } | Camera(_) | Bucket(BucketChange::SetCors { .. }) => Some(6),
         Access(AccessChange::ReplaceAuthority { .. }) | Upload(UploadChange::Header { .. }) => Some(6),
         Lock(LockChange::RaiseFence { .. }) => Some(5),

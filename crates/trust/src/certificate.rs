@@ -44,7 +44,7 @@ pub(crate) fn only_uri<'a>(cert: &EndEntityCert<'a>) -> Result<&'a str, Error> {
 }
 
 /// The last second in which the certificate is valid.
-pub(crate) fn expires(der: &[u8]) -> Result<UnixSecs, Error> {
+pub fn expires(der: &[u8]) -> Result<UnixSecs, Error> {
     Error::unless_within("certificate", der.len(), CERTIFICATE_MAX_BYTES)?;
     let (rest, cert) =
         x509_parser::parse_x509_certificate(der).map_err(|why| Error::malformed("certificate", why))?;
@@ -55,7 +55,8 @@ pub(crate) fn expires(der: &[u8]) -> Result<UnixSecs, Error> {
     u64::try_from(end).map(UnixSecs).map_err(|_| Error::malformed("certificate", "it ended before 1970"))
 }
 
-pub(crate) fn issued(der: &[u8]) -> Result<UnixSecs, Error> {
+/// When the certificate was signed.
+pub fn issued(der: &[u8]) -> Result<UnixSecs, Error> {
     read(der, |cert| {
         // DER encodes the serial as a signed number: leading zeros are removed, and one is added if the
         // number would otherwise be negative.

@@ -42,7 +42,7 @@ mod verifier;
 mod web;
 
 pub use authority::{AUTHORITIES_MAX, Authority, CLUSTER_NAME_MAX_BYTES, hash_of};
-pub use certificate::{CERTIFICATE_MAX_BYTES, CLIENT_LIFE_S, NODE_LIFE_S, subject_of};
+pub use certificate::{CERTIFICATE_MAX_BYTES, CLIENT_LIFE_S, NODE_LIFE_S, expires, issued, subject_of};
 pub use client_config::client_config;
 pub use clock::{Clock, UnixSecs};
 pub use credentials::Credentials;

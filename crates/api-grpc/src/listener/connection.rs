@@ -3,7 +3,9 @@
 //! The node closes the connection:
 //! - when the first bytes of HTTP/2 do not arrive within a few seconds: a caller that sends nothing must not hold
 //!   a slot. After that, the server's keepalive detects a dead caller;
-//! - when its caller has shown no certificate and has had enough time to ask for admission;
+//! - when its caller has shown no certificate, or a revoked one, and has had enough time to ask for admission or
+//!   to read the error;
+//! - when its login is revoked, with all its streams, and before another byte is read or written;
 //! - when no stream has been open on it for long, unless the caller is a node: a forgotten connection must not
 //!   take a slot from others. This is a clean close, not an error, so clients simply reconnect;
 //! - when it is unencrypted and the node joins a closed cluster: callers that were accepted without proof have to
@@ -25,7 +27,8 @@ use node::{
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpStream, UnixStream},
-    sync::watch,
+    sync::{oneshot, watch},
+    task::unconstrained,
     time::{Instant, Sleep, sleep, sleep_until},
 };
 use tokio_rustls::server::TlsStream;
@@ -72,6 +75,8 @@ pub struct Connection {
     /// Ends the connection when it turns false: an unencrypted one when the node joins a closed cluster, any
     /// other when an authority is no longer trusted.
     is_allowed: Option<watch::Receiver<bool>>,
+    /// Resolves when the login is revoked.
+    revocation: Option<oneshot::Receiver<()>>,
     _permits: Vec<Permit>,
 }
 
@@ -96,7 +101,8 @@ impl Connection {
 
     fn within(timeouts: Timeouts, wire: Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
         let after = |duration| Box::pin(sleep(duration));
-        let life = matches!(caller.proven, Proven::Unauthenticated { .. }).then(|| after(timeouts.life));
+        let life = matches!(caller.proven, Proven::Unauthenticated { .. } | Proven::Revoked)
+            .then(|| after(timeouts.life));
         let idle = (!matches!(caller.proven, Proven::Node(_))).then(|| (after(timeouts.idle), timeouts.idle));
         let preface = Some((PREFACE_BYTES, after(timeouts.preface)));
         Connection {
@@ -107,6 +113,7 @@ impl Connection {
             idle,
             preface,
             is_allowed: None,
+            revocation: None,
             _permits: permits,
         }
     }
@@ -116,9 +123,19 @@ impl Connection {
         Connection { is_allowed: Some(is_allowed), ..self }
     }
 
+    pub fn until_revoked(self, revocation: Option<oneshot::Receiver<()>>) -> Connection {
+        Connection { revocation, ..self }
+    }
+
     /// Why the connection has to end; `None` if it may continue.
     fn is_over(&mut self, cx: &mut Context<'_>) -> Option<io::ErrorKind> {
         if self.is_allowed.as_ref().is_some_and(|open| !*open.borrow()) {
+            return Some(io::ErrorKind::ConnectionAborted);
+        }
+        if let Some(revocation) = &mut self.revocation
+            // Without the budget of cooperative scheduling, which could hide the revocation from one more write.
+            && (revocation.is_terminated() || Pin::new(&mut unconstrained(revocation)).poll(cx).is_ready())
+        {
             return Some(io::ErrorKind::ConnectionAborted);
         }
         self.life
@@ -331,6 +348,19 @@ mod tests {
         assert_eq!(ended, Ok(0), "an end, no error");
         assert!(after >= SHORT.idle - Duration::from_millis(50), "{after:?}");
         assert_eq!(connection.read(&mut [0; 8]).await.unwrap_or(0), 0, "and it stays one");
+    }
+
+    #[tokio::test]
+    async fn revocation_ends_a_silent_connection() {
+        let (_far, connection) = connected(client()).await;
+        let (sender, revocation) = oneshot::channel::<()>();
+        let mut connection = connection.until_revoked(Some(revocation));
+        let _watch = connection.activity.begin(1).unwrap();
+        connection.write_all(b"x").await.unwrap();
+        let mut byte = [0];
+        let (read, ()) = tokio::join!(biased; connection.read(&mut byte), async { drop(sender) });
+        assert_eq!(read.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
+        assert_eq!(connection.write(b"x").await.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
     }
 
     #[tokio::test]

@@ -3,6 +3,7 @@
 //! - A caller without a certificate may ask to be admitted, and nothing else; the peers' service, whose messages
 //!   may be large, is for nodes. The services check both again; here it is checked before a message is read into
 //!   memory.
+//! - A revoked login gets an error that says so, whatever it asks.
 //! - A stream counts as open on its connection until it has ended.
 //! - The incoming bytes of a client's request are counted, and must not arrive too slowly; see `inflow`.
 //! - A request ends at the deadline that its caller sets.
@@ -15,7 +16,7 @@ use std::{
 };
 
 use node::{
-    caller::{Caller, Proven, WITHOUT_LOGIN},
+    caller::{Caller, Proven, WITHOUT_LOGIN, revoked},
     error::{forbidden, not_executed, rejected, too_late},
 };
 use proto::v1::Reason;
@@ -138,6 +139,7 @@ impl<S> Gated<S> {
 
 fn may_pass(caller: &Caller, path: &str) -> Result<(), Status> {
     match caller.proven {
+        Proven::Revoked => Err(revoked().into()),
         Proven::Unauthenticated { .. } if path == ADMISSION => Ok(()),
         Proven::Unauthenticated { .. } if path.starts_with(PEERS) => Err(only_nodes()),
         Proven::Unauthenticated { .. } => Err(forbidden(WITHOUT_LOGIN).into()),
@@ -219,6 +221,9 @@ mod tests {
             for known in [client(), Proven::Open, Proven::Local, Proven::Node(NodeId(1))] {
                 assert_eq!(asked(&met(known), path, &reached).await, None, "{path}");
             }
+        }
+        for path in services.into_iter().chain([peers, ADMISSION]) {
+            assert_eq!(asked(&met(Proven::Revoked), path, &reached).await, Some(Code::Unauthenticated));
         }
         for proven in [unauthenticated(), client(), Proven::Local] {
             assert!(asked(&met(proven), peers, &reached).await.is_some());

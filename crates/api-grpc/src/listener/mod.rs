@@ -25,9 +25,10 @@ use std::{
 
 use config::Listen;
 use node::{
-    Node,
+    Node, auth,
     caller::{Caller, Proven},
     net::{self, ConnectionLimits, Permit},
+    revocations::Verdict,
     shared::tls::Secured,
 };
 use raft::NodeId;
@@ -268,24 +269,41 @@ async fn authenticate(
         }
         Err(_) => return,
     };
-    let proven = match proven(&secured, session.get_ref().1) {
+    let mut proven = match proven(&secured, session.get_ref().1) {
         Ok(proven) => proven,
         Err(why) => return node.tls().refused(remote.ip(), &why),
     };
     drop(handshake);
+    let mut revocation = None;
+    if let (Proven::Client { id, grant }, Some([leaf, ..])) =
+        (&proven, session.get_ref().1.peer_certificates())
+    {
+        match node.revocations().connect(*id) {
+            Verdict::Allowed(until) => {
+                auth::note_login(&node, *id, grant, leaf, remote.ip());
+                revocation = Some(until);
+            }
+            Verdict::Revoked => {
+                node.tls().refused(remote.ip(), &format!("the revoked login {id:016x}"));
+                proven = Proven::Revoked;
+            }
+            // Root must be able to look at a damaged node.
+            Verdict::Unknown if *id <= auth::LOCAL_ID_MAX => {}
+            Verdict::Unknown => return,
+        }
+    }
     let held = match proven {
         // Nodes are not counted by address.
         Proven::Node(_) => limits.node().map(|permit| vec![permit]),
-        Proven::Unauthenticated { .. } => {
+        Proven::Unauthenticated { .. } | Proven::Revoked => {
             limits.unauthenticated().map(|permit| at.into_iter().chain([permit]).collect())
         }
         _ => limits.client().map(|permit| at.into_iter().chain([permit]).collect()),
     };
     let Some(held) = held else { return };
     let caller = Caller { remote: Some(remote), proven };
-    let _ = accepted
-        .send(Ok(Connection::new(Wire::Tls(Box::new(session)), caller, held).until_closed(standing)))
-        .await;
+    let connection = Connection::new(Wire::Tls(Box::new(session)), caller, held);
+    let _ = accepted.send(Ok(connection.until_closed(standing).until_revoked(revocation))).await;
 }
 
 /// Gives a refused caller time to read the reason. If the node closed the connection at once, with bytes of the

@@ -48,10 +48,7 @@ impl trust_server::Trust for TrustService {
         &self,
         request: Request<wire::RecreateClusterRequest>,
     ) -> Result<Response<wire::CreateClusterResponse>, Status> {
-        Caller::of(&request).is_local()?;
-        let wire::RecreateClusterRequest { voters, authority } = request.into_inner();
-        let earlier = auth::SavedAuthority::parse(authority.unwrap_or_default())?;
-        Ok(Response::new(auth::create(&self.node, voters, Some(earlier)).await?))
+        recreate(&self.node, request).await
     }
 
     async fn save_authority(
@@ -83,7 +80,7 @@ impl trust_server::Trust for TrustService {
         request: Request<wire::NewTokenRequest>,
     ) -> Result<Response<wire::NewTokenResponse>, Status> {
         Caller::of(&request).may(Role::Admin, None)?;
-        Ok(Response::new(auth::new_token(&self.node, request.into_inner()).await?))
+        Ok(Response::new(auth::new_token(&self.node, request.into_inner(), None).await?))
     }
 
     async fn list_tokens(
@@ -109,4 +106,14 @@ impl trust_server::Trust for TrustService {
         Caller::of(&request).may(Role::Admin, None)?;
         Ok(Response::new(auth::rotate(&self.node, request.into_inner().step()).await?))
     }
+}
+
+pub(super) async fn recreate(
+    node: &Arc<Node>,
+    request: Request<wire::RecreateClusterRequest>,
+) -> Result<Response<wire::CreateClusterResponse>, Status> {
+    Caller::of(&request).is_local()?;
+    let wire::RecreateClusterRequest { voters, authority } = request.into_inner();
+    let earlier = auth::SavedAuthority::parse(authority.unwrap_or_default())?;
+    Ok(Response::new(auth::create(node, voters, Some(earlier)).await?))
 }

@@ -8,6 +8,7 @@ mod habits;
 mod http;
 mod inspect;
 mod keys;
+mod login;
 mod notify;
 mod units;
 mod values;
@@ -33,6 +34,7 @@ pub use files::{Copy, Download, Sync, Upload};
 pub use http::{Bucket, BucketName, Key, KeyRole, Limit, NewKey, Page, RevokeKey, SetBucket, WhenFull};
 pub use inspect::{Df, Doctor, Du, Inspect, Stat};
 pub use keys::{Lock, Txn, Watch};
+pub use login::{Login, LoginCommand};
 pub use notify::{AddReceiver, Notify, NotifyFormat};
 pub use units::{parse_age, parse_duration};
 pub use values::{Ages, Delete, Get, List};
@@ -181,8 +183,12 @@ pub enum Verb {
     /// Create a cluster, join one or recover one
     #[command(subcommand)]
     Cluster(Cluster),
-    /// Log this user in to a closed cluster, with a token
+    /// Log this user in to a closed cluster, with a token; list and revoke logins
     Login(Login),
+    /// Revoke this user's login, and delete its file
+    Logout,
+    /// Show which login this user has, and what it permits
+    Whoami,
     /// Create, show and revoke tokens, which admit boards and users to a cluster
     #[command(subcommand)]
     Token(Token),
@@ -240,21 +246,13 @@ pub struct VerifyPowertest {
     pub delete: bool,
 }
 
-#[derive(clap::Args)]
-#[command(override_usage = "rusty-kv login [OPTIONS] <TOKEN>")]
-pub struct Login {
-    /// The token that `rusty-kv token new --client` printed, or - to read it from stdin, to keep it out of
-    /// the process list
-    pub token: String,
-}
-
 #[derive(Subcommand)]
 pub enum Token {
     /// Print a new token, and the command to use it with
     New(NewToken),
     /// List the tokens; their secrets cannot be shown again
     Show,
-    /// Revoke a token, so that it can no longer be used
+    /// Revoke a token, so that it can no longer be used; the logins made with it stay
     Revoke(RevokeToken),
 }
 
@@ -264,6 +262,9 @@ pub struct NewToken {
     /// Make a token for users; otherwise it is for boards
     #[arg(long)]
     pub client: bool,
+    /// The name of the logins that are made with it [default: USER@HOST of who logs in]
+    #[arg(long, requires = "client")]
+    pub name: Option<String>,
     /// What the users may do [default: write]
     #[arg(long, value_enum, default_value_t, requires = "client", hide_default_value = true)]
     pub role: Role,

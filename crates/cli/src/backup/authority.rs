@@ -10,11 +10,13 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use proto::v1::SavedAuthority;
 use serde::{Deserialize, Serialize};
 
-use super::{manifest::FORMAT, store::Store};
+use super::{logins::Login, manifest::FORMAT, store::Store};
 
 use client::{ClusterId, Error, Kind};
 
 pub const FOLDER: &str = "authorities";
+/// Of a file with logins. Programs that would drop their revocations refuse it.
+const FORMAT_LOGINS: u32 = 2;
 
 #[derive(Clone, Serialize, Deserialize)]
 struct OnDisk {
@@ -28,6 +30,9 @@ struct OnDisk {
     /// The same of the authority for https; empty if there was none. Its certificates end with the root.
     https_certificate: String,
     https_key: String,
+    /// Including the revoked ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    logins: Vec<Login>,
     /// BLAKE3 of this object with an empty hash. One wrong digit in the time could end all logins.
     hash: String,
 }
@@ -53,13 +58,14 @@ pub fn write(store: &Store, saved: &SavedAuthority) -> Result<PathBuf, Error> {
         })?
         .cluster_id();
     let disk = OnDisk {
-        format: FORMAT,
+        format: if saved.logins.is_empty() { FORMAT } else { FORMAT_LOGINS },
         cluster: saved.cluster_name.clone(),
         time_s: saved.time_s,
         certificate: STANDARD.encode(&saved.certificate),
         key: STANDARD.encode(&saved.key),
         https_certificate: STANDARD.encode(&saved.https_certificate),
         https_key: STANDARD.encode(&saved.https_key),
+        logins: saved.logins.iter().map(Login::from).collect(),
         hash: String::new(),
     };
     let bytes = serde_json::to_vec_pretty(&disk.with_hash()).expect("our own types are JSON");
@@ -91,7 +97,7 @@ pub fn read(file: &Path) -> Result<SavedAuthority, Error> {
 
 fn decode(bytes: &[u8]) -> Result<SavedAuthority, String> {
     let disk: OnDisk = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    if disk.format != FORMAT {
+    if ![FORMAT, FORMAT_LOGINS].contains(&disk.format) {
         return Err(format!("it has format {}, which requires a newer version", disk.format));
     }
     if disk.clone().with_hash().hash != disk.hash {
@@ -104,6 +110,7 @@ fn decode(bytes: &[u8]) -> Result<SavedAuthority, String> {
         key: bytes(&disk.key)?.into(),
         https_certificate: bytes(&disk.https_certificate)?.into(),
         https_key: bytes(&disk.https_key)?.into(),
+        logins: disk.logins.iter().map(Login::to_wire).collect(),
         cluster_name: disk.cluster,
     })
 }
@@ -122,6 +129,7 @@ mod tests {
             key: STANDARD.encode([2; 9]),
             https_certificate: String::new(),
             https_key: String::new(),
+            logins: Vec::new(),
             hash: String::new(),
         };
         let text = serde_json::to_string_pretty(&disk.with_hash()).unwrap();

@@ -1,12 +1,13 @@
 //! What the other backups in a directory add to the one that is restored: older ones may have keys that it lacks,
-//! and newer ones show which access keys were revoked since, and which cameras and receivers were removed. Backups
+//! and newer ones show which access keys and logins were revoked since, and which cameras and receivers were removed. Backups
 //! that cannot be read are skipped.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use proto::v1::BackupRecord;
 
 use super::{
+    logins::Known,
     manifest::Manifest,
     record::{hash_of, records_of},
     store::{Name, Store},
@@ -82,6 +83,20 @@ pub fn removed_receivers(store: &Store, name: &Name, chosen: &Manifest) -> Resul
         removed.extend(gone.map(|receiver| receiver.id));
     }
     Ok(removed)
+}
+
+/// The logins of the chosen backup and of the newer ones of its cluster. A login that one of them has revoked is revoked.
+pub fn logins(store: &Store, name: &Name, chosen: &Manifest) -> Result<Known, Error> {
+    let (mut logins, mut time) = (BTreeMap::new(), None);
+    for (_, manifest) in relatives(store, chosen, |other| other >= name)? {
+        time.get_or_insert(manifest.time);
+        for login in manifest.logins {
+            if login.revoked_ms.is_some() || !logins.contains_key(&login.id) {
+                logins.insert(login.id, login);
+            }
+        }
+    }
+    Ok(Known { logins: logins.into_values().collect(), time: time.unwrap_or_else(|| chosen.time.clone()) })
 }
 
 /// The wanted backups of the same cluster, the newest first.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     cameras::Camera,
+    logins::Login,
     receivers::Receiver,
     record::{bytes_of, text_of},
 };
@@ -52,6 +53,9 @@ pub struct Manifest {
     /// `None` if the program that made the backup did not know notifications.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub receivers: Option<Vec<Receiver>>,
+    /// Including the revoked ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub logins: Vec<Login>,
     /// Hashes of the files with the keys, in the order of the keys.
     pub files: Vec<String>,
     /// Hashes of blobs whose bytes no node had.
@@ -122,6 +126,7 @@ impl Manifest {
             access_keys: head.access_keys.iter().map(AccessKey::from).collect(),
             cameras: Some(head.cameras.iter().map(Camera::from).collect()),
             receivers: Some(head.receivers.iter().map(Receiver::from).collect()),
+            logins: head.logins.iter().map(Login::from).collect(),
             files: Vec::new(),
             lost: BTreeSet::new(),
             unsaved: BTreeSet::new(),

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `images/ab/ab…` | a value above 64 KiB; the name is its BLAKE3 hash |
 //! | `keys/cd/cd…` | some hundred keys in order, one JSON object a line ([`record`]); the name is the hash of the file |
-//! | `moments/000012-DATE-HASH.json` | a backup ([`manifest`]): buckets, access keys, cameras, receivers, and the hashes of its files in `keys` |
+//! | `moments/000012-DATE-HASH.json` | a backup ([`manifest`]): buckets, access keys, cameras, receivers, logins, and the hashes of its files in `keys` |
 //! | `authorities/ID.json` | only with `--authority`: the private keys of the cluster's authorities ([`authority`]) |
 //! | `retention.json` | how many backups stay, and which ones are protected ([`retention`]) |
 //! | `new/` | blobs being downloaded; what an interrupted backup left there is used by the next one |
@@ -25,6 +25,7 @@ pub mod chunker;
 pub mod disk;
 pub mod fence;
 pub mod history;
+pub mod logins;
 pub mod manifest;
 pub mod mounts;
 mod order;

@@ -14,7 +14,7 @@ use proto::v1::{BackupRecord, Reason, RestoreKeysRequest, RestoreResult, restore
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::{
-    cameras, fence,
+    cameras, fence, logins,
     manifest::{Bucket, Manifest},
     order::{Order, ROUNDS},
     receivers,
@@ -151,6 +151,11 @@ impl Restorer<'_> {
         // In the cluster of the backup, a receiver is missing only if it was removed.
         let is_removed = |saved: &receivers::Receiver| self.is_same_cluster() || removed.contains(&saved.id);
         receivers::restore(self.client, saved, is_removed, self.console).await
+    }
+
+    /// The cluster of the backup knows its logins better than any backup does.
+    pub async fn logins(&self, known: &logins::Known) -> Result<(), Error> {
+        if self.is_same_cluster() { Ok(()) } else { logins::restore(self.client, known, self.console).await }
     }
 
     /// Moves the fences of another cluster beyond all that the cluster of the backup has given out. Returns false

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use dial::Channel;
 use proto::v1;
+use proto::v1::logins_client::LoginsClient;
 use proto::v1::trust_client::TrustClient;
 use serde_json::json;
 use tokio::time::timeout;
@@ -29,16 +30,22 @@ pub async fn create(args: CreateCluster, settings: &Settings, console: &Console)
     let saved_at = saved.as_ref().map(|saved| timestamp(saved.time_s.saturating_mul(1_000)));
     let made = match saved {
         None => {
-            let mut node = own_node(args.socket.as_deref(), settings).await?;
+            let mut node = TrustClient::new(own_node(args.socket.as_deref(), settings).await?);
             let request = v1::CreateClusterRequest { voters: args.voters };
             within(settings, CREATE_TIMEOUT_S, node.create_cluster(request)).await?
         }
         Some(saved) => {
             // Logins look for the cluster by its name.
             let named = Settings { cluster: Some(saved.cluster_name.clone()), ..settings.clone() };
-            let mut node = own_node(args.socket.as_deref(), &named).await?;
+            let node = own_node(args.socket.as_deref(), &named).await?;
+            let has_logins = !saved.logins.is_empty();
             let request = v1::RecreateClusterRequest { voters: args.voters, authority: Some(saved) };
-            within(settings, CREATE_TIMEOUT_S, node.recreate_cluster(request)).await?
+            if has_logins {
+                let mut node = LoginsClient::new(node);
+                within(settings, CREATE_TIMEOUT_S, node.recreate_cluster_with_logins(request)).await?
+            } else {
+                within(settings, CREATE_TIMEOUT_S, TrustClient::new(node).recreate_cluster(request)).await?
+            }
         }
     };
     let id = ClusterId::from_wire(&made.cluster_id).map(|id| id.to_string()).unwrap_or_default();
@@ -69,8 +76,8 @@ pub async fn create(args: CreateCluster, settings: &Settings, console: &Console)
     });
     if let (true, Some(time)) = (made.created, saved_at) {
         console.message(&format!(
-            "the logins of {time} are valid here. If any were locked out since, do that again: `rusty-kv ca \
-             rotate`, its --finish at once. Keep all old boards off: logins could take them for this cluster"
+            "the logins of {time} are valid here. Later revocations are unknown: see `rusty-kv login list`, and \
+             repeat them, and any `ca rotate`. Keep all old boards off: logins could take them for this cluster"
         ));
     }
     Ok(Exit::Done)
@@ -79,7 +86,7 @@ pub async fn create(args: CreateCluster, settings: &Settings, console: &Console)
 pub async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     // A mistyped token is reported before any node is asked.
     let token = given_token::read(&args.token, console).await?.to_string();
-    let mut node = own_node(args.socket.as_deref(), settings).await?;
+    let mut node = TrustClient::new(own_node(args.socket.as_deref(), settings).await?);
     let addresses = settings.peers.iter().flatten().map(ToString::to_string).collect();
     let request = v1::JoinClusterRequest { token, addresses };
     let joined = within(settings, JOIN_TIMEOUT_S, node.join_cluster(request)).await?;
@@ -100,15 +107,15 @@ pub async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> 
 
 /// Connects to the node of this board, if it belongs to the cluster that is meant. A cluster's name is set in
 /// the node's configuration and not here, because other nodes look for it by mDNS.
-async fn own_node(named: Option<&Path>, settings: &Settings) -> Result<TrustClient<Channel>, Error> {
+async fn own_node(named: Option<&Path>, settings: &Settings) -> Result<Channel, Error> {
     let path = socket::path(named)?;
     let Some(wanted) = settings.cluster.as_deref() else {
-        return Ok(TrustClient::new(admission::local(&path).await?));
+        return admission::local(&path).await;
     };
     let own = admission::local_status(&path, settings.options().timeout).await?;
     let (name, id) = (&own.cluster_name, ClusterId::from_wire(&own.cluster_id));
     if matches_cluster(Some(wanted), name, id) {
-        return Ok(TrustClient::new(admission::local(&path).await?));
+        return admission::local(&path).await;
     }
     let next = match id {
         None => format!(

@@ -38,9 +38,10 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
             (history::older(&store, &name, &manifest, &wanted)?, history::revoked(&store, &name, &manifest)?);
         let removed = history::removed_cameras(&store, &name, &manifest)?;
         let removed_receivers = history::removed_receivers(&store, &name, &manifest)?;
-        Ok::<_, Error>((store, name, manifest, older, revoked, removed, removed_receivers))
+        let logins = history::logins(&store, &name, &manifest)?;
+        Ok::<_, Error>((store, name, manifest, older, revoked, removed, removed_receivers, logins))
     });
-    let (store, name, manifest, older, revoked, removed, removed_receivers) =
+    let (store, name, manifest, older, revoked, removed, removed_receivers, logins) =
         chosen.await.expect("reading files does not panic")?;
     let hints: Vec<String> = older.iter().map(|older| hint(older, name.number, &store, &prefix)).collect();
     if !manifest.is_complete() {
@@ -61,6 +62,8 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let (mut report, mut access_keys, mut cameras, mut receivers) = (Report::default(), 0, 0, 0);
     let work = async {
         restorer.buckets(&mut report).await?;
+        // Before the keys, which a revoked login must not read.
+        restorer.logins(&logins).await?;
         // Before the keys: a program that finds its data again may take a lock at once.
         let has_fences = restorer.fences().await?;
         if args.access_keys {

@@ -1,21 +1,22 @@
 //! `token new|show|revoke`: manages the tokens that admit boards and users.
 
-use proto::v1;
+use proto::v1::{self, Reason};
 use serde_json::json;
 use trust::Token;
 
 use crate::{
     args::{NewToken, RevokeToken, Role},
+    commands::login::named,
     connect::connect,
     exit::Exit,
     json_output,
     settings::Settings,
     terminal::{
         console::Console,
-        text::{age, counted},
+        text::{age, clean, counted},
     },
 };
-use client::{Error, Kind};
+use client::{Client, Error, Kind};
 
 pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let role = match (args.client, args.role) {
@@ -30,7 +31,16 @@ pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Resu
         ttl_s: args.ttl.map_or(0, |ttl| ttl.as_secs().max(1)),
         uses: args.uses.unwrap_or(0),
     };
-    let made = connect(settings).await?.new_token(request).await?;
+    let client = connect(settings).await?;
+    let made = match &args.name {
+        None => client.new_token(request).await?,
+        Some(name) => client.new_named_token(request, name).await.map_err(|error| match error.reason {
+            Reason::ProtocolVersion => {
+                Error { next: "leave out --name until all members are upgraded".into(), ..error }
+            }
+            _ => error,
+        })?,
+    };
     let id = id_of(&made.token);
     if console.is_json() {
         console.object(&json!({"token": made.token, "id": id}))?;
@@ -60,12 +70,7 @@ pub fn id_of(token: &str) -> String {
 pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let found = connect(settings).await?.list_tokens().await?;
     for token in found.tokens {
-        let role = match token.role() {
-            v1::ClientRole::Unspecified => "board",
-            v1::ClientRole::Read => "read",
-            v1::ClientRole::Write => "write",
-            v1::ClientRole::Admin => "admin",
-        };
+        let role = json_output::client_role(token.role());
         let id = hex::encode(&token.id);
         if console.is_json() {
             let mut shown = json_output::bytes("prefix", &token.prefix);
@@ -74,6 +79,9 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
                 ("left_s".to_owned(), json!(token.left_s)),
                 ("uses_left".to_owned(), json!(token.uses_left)),
             ]);
+            if !token.name.is_empty() {
+                shown.insert("name".to_owned(), json!(token.name));
+            }
             console.object(&shown)?;
             continue;
         }
@@ -88,7 +96,9 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
         } else {
             format!("  keys from \"{}\"", token.prefix.escape_ascii())
         };
-        console.data(format!("{id}  {role}  {left}  {uses}{prefix}\n").as_bytes())?;
+        let name =
+            if token.name.is_empty() { String::new() } else { format!("  for {}", clean(&token.name)) };
+        console.data(format!("{id}  {role}  {left}  {uses}{prefix}{name}\n").as_bytes())?;
     }
     Ok(Exit::Done)
 }
@@ -96,10 +106,33 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
 pub async fn revoke(args: RevokeToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let bad = || Error::new(Kind::Usage, "a token's id is 16 hex digits", "`rusty-kv token show` lists them");
     let id = u64::from_str_radix(&args.id, 16).ok().filter(|_| args.id.len() == 16).ok_or_else(bad)?;
-    if connect(settings).await?.revoke_token(id).await? {
-        console.message("revoked");
-        return Ok(Exit::Done);
+    let client = connect(settings).await?;
+    let tokens = client.list_tokens().await?.tokens;
+    let is_for_boards = |token: &v1::TokenInfo| token.role() == v1::ClientRole::Unspecified;
+    let is_for_boards = tokens.iter().any(|token| token.id[..] == id.to_be_bytes() && is_for_boards(token));
+    let existed = client.revoke_token(id).await?;
+    console.message(if existed { "revoked" } else { "there is no such token" });
+    if is_for_boards {
+        console.message("boards that have joined with it stay members");
+    } else if let Some(text) = logins_that_stay(&client, id, existed).await {
+        console.message(&text);
     }
-    console.message("there is no such token");
-    Ok(Exit::No)
+    Ok(if existed { Exit::Done } else { Exit::No })
+}
+
+async fn logins_that_stay(client: &Client, token: u64, existed: bool) -> Option<String> {
+    let Ok(logins) = client.list_logins().await else {
+        return existed
+            .then(|| "logins that were made with it stay valid; `rusty-kv login revoke` ends one".into());
+    };
+    let valid = || logins.iter().filter(|login| login.revoked.is_none());
+    let made: Vec<_> = valid().filter(|login| login.token_id[..] == token.to_be_bytes()).collect();
+    let unknown: Vec<_> = valid().filter(|login| login.token_id.is_empty()).collect();
+    let text = match (&made[..], &unknown[..]) {
+        ([], _) if !existed => return None,
+        ([], []) => return Some("no listed login was made with it".into()),
+        ([], _) => format!("these logins may have been made with it, and stay valid: {}", named(&unknown)),
+        _ => format!("these logins were made with it, and stay valid: {}", named(&made)),
+    };
+    Some(format!("{text}; `rusty-kv login revoke NAME` ends one"))
 }

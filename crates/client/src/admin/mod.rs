@@ -1,7 +1,8 @@
-//! Administrative requests: alerts, members, buckets and access keys, cameras, scrubbing, tokens.
+//! Administrative requests: alerts, members, buckets and access keys, cameras, logins, scrubbing, tokens.
 
 pub mod alerts;
 pub mod cameras;
+pub mod logins;
 pub mod members;
 pub mod notifications;
 pub mod objects;

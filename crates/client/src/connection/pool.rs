@@ -26,6 +26,7 @@ use proto::v1::cameras_client::CamerasClient;
 use proto::v1::keys_client::KeysClient;
 use proto::v1::kv_client::KvClient;
 use proto::v1::locks_client::LocksClient;
+use proto::v1::logins_client::LoginsClient;
 use proto::v1::notifications_client::NotificationsClient;
 use proto::v1::objects_client::ObjectsClient;
 use proto::v1::page_client::PageClient;
@@ -43,7 +44,7 @@ use crate::connection::active_login::ActiveLogin;
 use crate::connection::calls::{Calls, Lost};
 use crate::connection::retry::attempt;
 use crate::connection::sessions::Sessions;
-use crate::fault::{Effect, Fault, NodeError};
+use crate::fault::{Effect, Fault, NodeError, REVOKED};
 use crate::login::file::Login;
 
 const CONNECT_TIMEOUT_MS: u64 = 1_000;
@@ -126,6 +127,10 @@ impl Node {
 
     pub fn trust(&self) -> TrustClient<Channel> {
         TrustClient::new(self.channel.clone())
+    }
+
+    pub fn logins(&self) -> LoginsClient<Channel> {
+        LoginsClient::new(self.channel.clone())
     }
 
     pub fn objects(&self) -> ObjectsClient<Channel> {
@@ -452,6 +457,7 @@ fn failure(status: &Status) -> NodeError {
     let fault = Fault::of(status, Effect::None);
     match fault.reason {
         Reason::Removed => NodeError::Foreign(fault.reason, fault.message),
+        Reason::NotAdmitted => NodeError::LockedOut(REVOKED.into()),
         Reason::ProtocolVersion => NodeError::Foreign(
             fault.reason,
             format!("is not a rusty-kv node this version can talk to ({})", fault.message),

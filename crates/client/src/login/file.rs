@@ -139,6 +139,14 @@ impl Login {
         self.tls().map(drop).map_err(|error| error.to_string())
     }
 
+    /// The id by which the cluster lists and revokes it; `None` for the login of a node.
+    pub fn id(&self) -> Option<u64> {
+        match self.credentials.subject().ok()?.who {
+            Who::Client { id, .. } => Some(id),
+            Who::Node(_) => None,
+        }
+    }
+
     /// A key that this user may read, whether or not it exists.
     pub fn readable_key(&self) -> Vec<u8> {
         match self.credentials.subject() {
@@ -267,9 +275,21 @@ impl Logins {
         entries.filter_map(|entry| one(entry.path())).collect()
     }
 
+    /// Deletes the file of a login, without revoking it. Returns the path.
+    pub fn remove(&self, login: &Login) -> Result<PathBuf, Error> {
+        let path = self.path_of(login);
+        fs::remove_file(&path)
+            .map_err(|error| Error::file(format!("cannot delete {}", path.display()), error))?;
+        Ok(path)
+    }
+
+    fn path_of(&self, login: &Login) -> PathBuf {
+        self.dir.join(format!("{}.toml", login.cluster_id))
+    }
+
     /// Stores a login in place of an earlier one for the same cluster. Returns the path.
     pub fn store(&self, login: &Login) -> Result<PathBuf, Error> {
-        let path = self.dir.join(format!("{}.toml", login.cluster_id));
+        let path = self.path_of(login);
         let failed = |error| Error::file(format!("cannot write {}", path.display()), error);
         home::make(&self.dir).map_err(failed)?;
         let text = |bytes: &Vec<u8>| BASE64.encode(bytes);
@@ -305,8 +325,8 @@ fn read(path: &Path, cluster_id: ClusterId) -> Result<Login, Error> {
     let mode = meta.permissions().mode() & 0o777;
     if mode & OTHERS != 0 {
         let next = format!(
-            "if nobody has read it: chmod 600 {shown}. If somebody may have: delete it, log in again, and \
-             lock the old one out: `rusty-kv ca rotate`, its --finish at once"
+            "if nobody has read it: chmod 600 {shown}. If somebody may have: do the same, then `rusty-kv \
+             logout`, which revokes it, and log in again"
         );
         return Err(Error::new(
             Kind::File,

@@ -12,11 +12,11 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use proto::v1::{self as wire, Reason, admit_request::Who as Applicant};
-use replica::state::{self, AuthorityRecord, TokenGrant, TokenRecord, TrustChange, TrustOutcome};
+use replica::state::{self, AuthorityRecord, Login, TokenGrant, TokenRecord, TrustChange, TrustOutcome};
 use tokio::time::Instant;
 use trust::{Authority, CLIENT_LIFE_S, Grant, NODE_LIFE_S, Role, Subject, UnixSecs, Who};
 
-use super::{cluster_time, tokens};
+use super::{cluster_time, logins, tokens};
 use crate::{
     Error, Node,
     address_book::{Address, Origin},
@@ -117,18 +117,28 @@ pub async fn admit(
         (Some(Applicant::Node(applicant)), TokenGrant::Node) => {
             admit_node(node, &mut paid, &token.id, applicant, &request.csr, remote.ip()).await
         }
-        (Some(Applicant::Client(_)), TokenGrant::Client { role, prefix }) => {
+        (
+            Some(Applicant::Client(applicant)),
+            TokenGrant::Client { role, prefix } | TokenGrant::NamedClient { role, prefix, .. },
+        ) => {
             use_token(node, &mut paid, &token.id, &request.csr).await?;
             let signer = signer(node)?;
             let grant = Grant { role: role_of(*role), prefix: prefix.clone() };
-            let subject =
-                Subject { cluster_id: signer.cluster_id, who: Who::Client { id: random_id()?, grant } };
+            let name = match &token.grants {
+                TokenGrant::NamedClient { name, .. } => name,
+                _ => &applicant.name,
+            };
+            let id = client_id(node, &token.id, &request.csr);
+            let login = Login { token: Some(token.id), ..logins::record(node, id, name, &grant) };
+            let subject = Subject { cluster_id: signer.cluster_id, who: Who::Client { id, grant } };
+            // Signed first, so that a malformed request leaves no record. It is sent only once there is one.
             let certificate =
                 signer.sign(&request.csr, &subject, UnixSecs(cluster_time::now(node)), CLIENT_LIFE_S)?;
+            logins::issue(node, login).await?;
             log::info!(address:% = remote.ip(); "a client logged in");
             Ok(response(node, &signer, certificate))
         }
-        (Some(Applicant::Node(_)), TokenGrant::Client { .. }) => Err(not_admitted(
+        (Some(Applicant::Node(_)), _) => Err(not_admitted(
             "this token is for clients: `rusty-kv login TOKEN`; boards need one of `rusty-kv token new`",
         )),
         (Some(Applicant::Client(_)), TokenGrant::Node) => Err(not_admitted(
@@ -211,6 +221,10 @@ pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire
     };
     let subject = Subject { cluster_id: signer.cluster_id, who };
     let leaf = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), life_s)?;
+    if let Proven::Client { id, grant } = &caller.proven {
+        logins::issue(node, logins::unnamed(node, *id, grant, caller.remote.map(|remote| remote.ip())))
+            .await?;
+    }
     Ok(certificate(node, &signer, leaf))
 }
 
@@ -262,6 +276,13 @@ pub fn response(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::AdmitRespo
         addresses,
         formed_id: node.member().map(|member| member.cluster_id.to_vec()).unwrap_or_default().into(),
     }
+}
+
+/// The same for a repeated request, so that a lost response lists no second login. Applicants cannot choose it, and
+/// it is never the id of a local login.
+fn client_id(node: &Node, token: &[u8; 8], csr: &[u8]) -> u64 {
+    let hash = blake3::hash(&[&node.boot.to_be_bytes()[..], &token[..], csr].concat());
+    u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes")) | 1 << 63
 }
 
 pub fn random_id() -> Result<u64, Error> {

@@ -63,7 +63,7 @@ pub async fn create(
             ));
         }
         if let Some(earlier) = &earlier {
-            earlier.restore_https(node).await?;
+            earlier.restore(node).await?;
         }
         return Ok(wire::CreateClusterResponse {
             cluster_id: member.cluster_id.to_vec().into(),
@@ -97,6 +97,7 @@ pub async fn create(
         None => {
             if let Some(earlier) = &earlier {
                 earlier.is_unused(node).await?;
+                earlier.refuse_revoked(node);
             }
             make_credentials(node, voters, earlier.as_ref()).await?
         }
@@ -106,7 +107,7 @@ pub async fn create(
     let _ = formed.wait_for(|formed| *formed).await;
     until_founded(node).await?;
     if let Some(earlier) = &earlier {
-        earlier.restore_https(node).await?;
+        earlier.restore(node).await?;
     }
     let token = tokens::issue(node, replica::state::TokenGrant::Node, FIRST_TOKEN_TTL_S, 0).await?;
     Ok(wire::CreateClusterResponse {

@@ -6,13 +6,14 @@ use proto::v1::{self as wire, Reason};
 use replica::state;
 use trust::{Grant, Role, Subject, UnixSecs, Who};
 
-use super::{admission, cluster_time};
+use super::{
+    admission, cluster_time,
+    logins::{LOCAL_ID_MAX, LOCAL_LIFE_S},
+};
 use crate::{
     Error, Node,
     error::{rejected, unreadable},
 };
-
-const LIFE_S: u64 = 86_400;
 
 pub async fn local_login(node: &Arc<Node>, csr: &[u8]) -> Result<wire::AdmitResponse, Error> {
     if node.is_removed()
@@ -22,10 +23,10 @@ pub async fn local_login(node: &Arc<Node>, csr: &[u8]) -> Result<wire::AdmitResp
     }
     let signer = admission::signer_for_others(node)?;
     let grant = Grant { role: Role::Admin, prefix: Vec::new() };
-    let subject =
-        Subject { cluster_id: signer.cluster_id, who: Who::Client { id: admission::random_id()?, grant } };
+    let id = admission::random_id()? & LOCAL_ID_MAX;
+    let subject = Subject { cluster_id: signer.cluster_id, who: Who::Client { id, grant } };
     // Cluster time may run slow, so the certificate may last longer than a day. That does no harm, because
     // the key is never written to disk.
-    let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), LIFE_S)?;
+    let certificate = signer.sign(csr, &subject, UnixSecs(cluster_time::now(node)), LOCAL_LIFE_S)?;
     Ok(admission::response(node, &signer, certificate))
 }

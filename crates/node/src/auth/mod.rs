@@ -11,6 +11,7 @@ mod cluster_time;
 mod creation;
 mod joining;
 mod local_login;
+mod logins;
 mod renewal;
 mod rotation;
 mod saved_authority;
@@ -21,6 +22,9 @@ pub use cluster_time::keep_time;
 pub use creation::{create, found};
 pub use joining::join;
 pub use local_login::local_login;
+pub use logins::{
+    LOCAL_ID_MAX, list_logins, log_out, note_login, parse_logins, restore_logins, revoke_login, who_am_i,
+};
 pub use renewal::keep_renewed;
 pub use rotation::rotate;
 pub use saved_authority::{SavedAuthority, save_authority};

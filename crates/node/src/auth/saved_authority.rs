@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 use proto::v1::{self as wire, Reason};
 use replica::{
     Operation,
-    state::{self, AccessChange, AuthorityRecord},
+    state::{self, AccessChange, AuthorityRecord, LOGINS_LEVEL, Login},
 };
 use tokio::{
     task::JoinSet,
@@ -21,9 +21,9 @@ use tokio::{
 };
 use trust::{Authority, WebAuthority};
 
-use super::{cluster_time, joining, tokens};
+use super::{cluster_time, joining, logins, tokens};
 use crate::{
-    Error, Node,
+    Error, Node, convert,
     error::{not_executed, rejected},
     membership::features::is_active,
     objects,
@@ -44,13 +44,16 @@ pub struct SavedAuthority {
     /// The earlier cluster's time when it was saved.
     pub time_s: u64,
     https: Option<WebAuthority>,
+    logins: Vec<Login>,
 }
 
 pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Error> {
     read_barrier(node).await?;
     let state = node.state.get();
-    let (trust, https) =
-        blocking(move || Ok((state::trust(&*state)?, state::http_authority(&*state)?))).await?;
+    let (trust, https, logins) = blocking(move || {
+        Ok((state::trust(&*state)?, state::http_authority(&*state)?, convert::logins::current(&*state)?))
+    })
+    .await?;
     let mut authorities = trust.map(|trust| trust.authorities).unwrap_or_default();
     let authority = authorities.pop().ok_or_else(|| tokens::no_authority(node))?;
     if !authorities.is_empty() {
@@ -67,6 +70,7 @@ pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Er
         key: authority.key.into(),
         https_certificate: https_certificate.into(),
         https_key: https_key.into(),
+        logins,
     })
 }
 
@@ -94,6 +98,7 @@ impl SavedAuthority {
             },
             time_s: saved.time_s,
             https,
+            logins: logins::parse_logins(saved.logins)?,
         })
     }
 
@@ -128,20 +133,25 @@ impl SavedAuthority {
         }
     }
 
-    /// Installs the earlier cluster's https authority in the new cluster.
-    pub async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Error> {
+    /// Refuses the revoked logins already while the new cluster cannot record them yet.
+    pub fn refuse_revoked(&self, node: &Node) {
+        node.revocations
+            .add(self.logins.iter().filter(|login| login.revoked.is_some()).map(|login| login.id));
+    }
+
+    /// Installs the earlier cluster's logins and its https authority in the new cluster.
+    pub async fn restore(&self, node: &Arc<Node>) -> Result<(), Error> {
+        if !self.logins.is_empty() {
+            until_active(node, LOGINS_LEVEL).await?;
+            logins::restore_logins(node, self.logins.clone()).await?;
+        }
+        self.restore_https(node).await
+    }
+
+    async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Error> {
         let Some(https) = &self.https else { return Ok(()) };
         let level = if https.has_intermediate() { INTERMEDIATE_LEVEL } else { 1 };
-        let understood = async {
-            while !is_active(node, level).await? {
-                sleep(Duration::from_millis(PAUSE_MS)).await;
-            }
-            Ok::<(), Error>(())
-        };
-        let in_time = timeout(Duration::from_millis(UNDERSTOOD_WITHIN_MS), understood).await;
-        in_time.map_err(|_| {
-            not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again")
-        })??;
+        until_active(node, level).await?;
         objects::write(node, Operation::Access(AccessChange::Authority(record_of(https))), None).await?;
         read_barrier(node).await?;
         let state = node.state.get();
@@ -156,4 +166,16 @@ impl SavedAuthority {
              trust it: `rusty-kv ca export`. `rusty-kv token new` prints the line for the other boards",
         ))
     }
+}
+
+async fn until_active(node: &Arc<Node>, level: u32) -> Result<(), Error> {
+    let understood = async {
+        while !is_active(node, level).await? {
+            sleep(Duration::from_millis(PAUSE_MS)).await;
+        }
+        Ok(())
+    };
+    let in_time = timeout(Duration::from_millis(UNDERSTOOD_WITHIN_MS), understood).await;
+    in_time
+        .map_err(|_| not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again"))?
 }

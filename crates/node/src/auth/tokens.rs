@@ -6,20 +6,26 @@ use std::sync::Arc;
 use proto::v1::{self as wire, Reason};
 use replica::{
     Command, Operation,
-    state::{self, Outcome, TokenGrant, TokenRecord, TrustChange, TrustOutcome},
+    state::{
+        self, LOGIN_NAME_MAX_BYTES, LOGINS_LEVEL, Outcome, TokenGrant, TokenRecord, TrustChange, TrustOutcome,
+    },
 };
 use trust::Token;
 
 use super::cluster_time;
 use crate::{
     Error, Node,
+    convert::logins::role_to_wire,
     error::{not_executed, rejected, unreadable},
-    requests::{read_barrier, write},
+    membership::features::{is_active, needs_upgrade},
+    requests::{member, read_barrier, write},
 };
 
+/// `name`: for the logins that are made with it.
 pub async fn new_token(
     node: &Arc<Node>,
     asked: wire::NewTokenRequest,
+    name: Option<String>,
 ) -> Result<wire::NewTokenResponse, Error> {
     let role = crate::convert::token_role(asked.role)
         .map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
@@ -38,9 +44,33 @@ pub async fn new_token(
             format!("a prefix of a login has at most {} bytes", trust::PREFIX_MAX_BYTES),
         ));
     }
-    let grants =
-        role.map_or(TokenGrant::Node, |role| TokenGrant::Client { role, prefix: asked.prefix.to_vec() });
+    let prefix = asked.prefix.to_vec();
+    let grants = match (role, name) {
+        (None, None) => TokenGrant::Node,
+        (None, Some(_)) => return Err(rejected(Reason::Malformed, "a name is for a client's token")),
+        (Some(role), None) => TokenGrant::Client { role, prefix },
+        (Some(_), Some(name)) if name.is_empty() || name.len() > LOGIN_NAME_MAX_BYTES => {
+            let message = format!("the name of a login has 1 to {LOGIN_NAME_MAX_BYTES} bytes");
+            return Err(rejected(Reason::Malformed, message));
+        }
+        (Some(role), Some(name)) => {
+            require_names(node).await?;
+            TokenGrant::NamedClient { role, prefix, name }
+        }
+    };
     Ok(wire::NewTokenResponse { token: issue(node, grants, asked.ttl_s, asked.uses).await? })
+}
+
+/// Fails unless the cluster is closed and records its logins.
+pub async fn require_names(node: &Arc<Node>) -> Result<(), Error> {
+    if node.tls.current().is_none() {
+        return Err(rejected(Reason::OtherCluster, "this cluster is open, so it has no logins"));
+    }
+    if is_active(node, LOGINS_LEVEL).await? {
+        return Ok(());
+    }
+    // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
+    Err(not_executed(Reason::ProtocolVersion, needs_upgrade(node, member(node)?, LOGINS_LEVEL).message()))
 }
 
 /// Adds a token to the log and returns its text. For `ttl_s` and `uses`, 0 means no limit.
@@ -71,9 +101,10 @@ pub async fn list_tokens(node: &Arc<Node>) -> Result<wire::ListTokensResponse, E
     let now = cluster_time::now(node);
     let tokens = state::tokens(&*node.state.get()).map_err(|error| unreadable(&error))?;
     let shown = |token: TokenRecord| {
-        let (role, prefix) = match token.grants {
-            TokenGrant::Node => (wire::ClientRole::Unspecified, Vec::new()),
-            TokenGrant::Client { role, prefix } => (role_to_wire(role), prefix),
+        let (role, prefix, name) = match token.grants {
+            TokenGrant::Node => (wire::ClientRole::Unspecified, Vec::new(), String::new()),
+            TokenGrant::Client { role, prefix } => (role_to_wire(role), prefix, String::new()),
+            TokenGrant::NamedClient { role, prefix, name } => (role_to_wire(role), prefix, name),
         };
         wire::TokenInfo {
             id: token.id.to_vec().into(),
@@ -81,6 +112,7 @@ pub async fn list_tokens(node: &Arc<Node>) -> Result<wire::ListTokensResponse, E
             prefix: prefix.into(),
             left_s: token.expires.map(|expires| expires.saturating_sub(now)),
             uses_left: token.uses_left,
+            name,
         }
     };
     Ok(wire::ListTokensResponse { tokens: tokens.into_iter().map(shown).collect() })
@@ -114,13 +146,5 @@ pub fn no_authority(node: &Node) -> Error {
             "since it started this board has heard no leader, so it does not know whom to admit: fewer than \
              a quorum of boards may be up",
         ),
-    }
-}
-
-fn role_to_wire(role: u8) -> wire::ClientRole {
-    match role {
-        0 => wire::ClientRole::Read,
-        1 => wire::ClientRole::Write,
-        _ => wire::ClientRole::Admin,
     }
 }

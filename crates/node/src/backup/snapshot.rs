@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::records::{page, value_of};
 use crate::{
     Error, Node, clock,
-    convert::{cors, receivers, shown, shown_bucket, shown_camera},
+    convert::{cors, logins, receivers, shown, shown_bucket, shown_camera},
     error::{not_executed, rejected},
     objects::{Outgoing, outgoing_blobs},
     requests::{blocking, read_barrier},
@@ -60,6 +60,7 @@ fn head_of(state: &dyn StateStore, expiry_time: u64) -> Result<wire::FreezeRespo
         fence_offset: state::fence_offset(state)?,
         cors: cors_of(state)?,
         receivers: state::receivers(state)?.into_iter().map(receivers::to_wire).collect(),
+        logins: logins::saved(state)?,
         ..wire::FreezeResponse::default()
     })
 }

@@ -13,6 +13,7 @@ use storage::entry_crc;
 
 pub mod cors;
 mod identity;
+pub mod logins;
 pub mod page;
 pub mod receivers;
 

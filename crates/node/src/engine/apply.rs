@@ -15,7 +15,7 @@ use storage::{Error, LogStore, StateHome, StateStore};
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Inbox, News, Worker, active_state::ActiveState};
-use crate::{changes::Changes, fatal::Fatal};
+use crate::{changes::Changes, fatal::Fatal, revocations::Revocations};
 
 /// Interval between two checks whether the last reader of a replaced state is done.
 const OLD_READERS_PERIOD_MS: u64 = 100;
@@ -40,6 +40,7 @@ pub struct Apply {
     pub inbox: Arc<Inbox>,
     pub blobs: UnboundedSender<News>,
     pub changes: Arc<Changes>,
+    pub revocations: Arc<Revocations>,
 }
 
 pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
@@ -92,6 +93,12 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
 impl Apply {
     fn entries(&mut self, entries: &[raft::Entry]) -> Result<Input, replica::Error> {
         let mut applied = self.applier.apply(entries)?;
+        if !applied.revoked_logins.is_empty() {
+            self.revocations.add(applied.revoked_logins.iter().copied());
+            // After a restart without a quorum, the node cannot apply its log, and knows only what was flushed.
+            self.state.get().flush()?;
+            self.revocations.load(&*self.state.get())?;
+        }
         // Append before the entries are reported as applied: a watch that starts after that must not receive them.
         self.changes.append(std::mem::take(&mut applied.changes), applied.through.index);
         for blob in &applied.blobs {
@@ -106,6 +113,7 @@ impl Apply {
     fn switch(&mut self, generation: u64) -> Result<Input, replica::Error> {
         let new = self.home.open(generation)?;
         let position = state::position(&*new)?;
+        self.revocations.load(&*new)?;
         self.applier = Applier::new(Rules::default(), new.clone());
         let old = self.state.replace(new);
         self.changes.begin(position.applied.index);

@@ -50,7 +50,7 @@ use self::{
     run::{Jobs, Run},
     waiting::Waiting,
 };
-use crate::{changes::Changes, counters::Counts, fatal::Fatal};
+use crate::{changes::Changes, counters::Counts, fatal::Fatal, revocations::Revocations};
 
 pub use news::News;
 pub use offered::OfferedSnapshot;
@@ -95,6 +95,7 @@ pub struct Surroundings {
     /// Changes to the references to blobs, for the task that maintains the blobs.
     pub blobs: UnboundedSender<News>,
     pub changes: Arc<Changes>,
+    pub revocations: Arc<Revocations>,
     /// Where a frozen copy of the state is placed for peers to fetch.
     pub offered: Arc<OfferedSnapshot>,
     /// Requests to fetch a snapshot. The channel holds only one, because the replica repeats a
@@ -125,6 +126,7 @@ impl Engine {
             inbox: inbox.clone(),
             blobs: around.blobs.clone(),
             changes: around.changes,
+            revocations: around.revocations,
         };
         let (watchdog, sync_watchdog) = (Arc::new(Watchdog::default()), Arc::new(Watchdog::default()));
         let settled = Arc::new(Mutex::new(replica.settled()));

@@ -200,6 +200,7 @@ fn engine(
             outbound,
             blobs,
             changes: Arc::default(),
+            revocations: Arc::default(),
             offered: Arc::default(),
             wanted,
             condemn,

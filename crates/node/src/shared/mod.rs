@@ -27,3 +27,4 @@ pub mod tls;
 pub mod turns;
 pub mod unformed;
 pub mod uploads;
+pub mod uses;

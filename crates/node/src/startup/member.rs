@@ -26,6 +26,7 @@ use crate::{
     shared::disk::disk_space_of,
     snapshots::Fetcher,
     supervision::{compact_tables, keep_usage_measured, maintenance, watch_hardware},
+    uses::record_uses,
 };
 
 /// Everything that is needed to become a member; used once.
@@ -100,6 +101,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
         outbound,
         blobs,
         changes: node.changes.clone(),
+        revocations: node.revocations.clone(),
         offered: node.offered.clone(),
         wanted,
         condemn: condemn(&node, fatal.clone()),
@@ -127,6 +129,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     tokio::spawn(expire_uploads(node.clone()));
     tokio::spawn(keep_buckets(node.clone()));
     tokio::spawn(keep_expiry_time(node.clone()));
+    tokio::spawn(record_uses(node.clone()));
     tokio::spawn(keep_locks(node.clone()));
     tokio::spawn(compact_tables(node.clone()));
     tokio::spawn(follow_backups(node.clone()));

@@ -102,7 +102,12 @@ impl Prepared {
             tls,
         };
         let member = MemberParts { log, image, home, anchor, fatal };
-        Ok(Prepared { node: Arc::new(Node::new(parts)), member, memory, space, reserve, failures, dir })
+        let node = Arc::new(Node::new(parts));
+        // A damaged state must not keep the node from starting: it still votes, and a snapshot will replace it.
+        if let Err(error) = node.revocations.load(&*node.state.get()) {
+            log::error!(error:%; "cannot read which logins are revoked, so this node accepts none");
+        }
+        Ok(Prepared { node, member, memory, space, reserve, failures, dir })
     }
 
     pub fn node(&self) -> &Arc<Node> {

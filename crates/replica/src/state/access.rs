@@ -13,6 +13,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
+use super::uses::{Credential, last_use, use_key};
 use super::{AUTHORITY_MAX_BYTES, AuthorityRecord, ObjectOutcome, Run, decode, encode, end_of_prefix, level};
 use crate::{Error, KEY_MAX_BYTES, WallTime};
 
@@ -123,6 +124,11 @@ impl Run<'_> {
     /// Deletes the access key if it exists, and remembers its id. At most once per entry.
     pub(super) fn revoke(&mut self, id: &str) -> Result<(), Error> {
         self.writes.push(Write::Delete(access_key_key(id)));
+        let used = Credential::AccessKey(id.into());
+        // Only if it exists: the state hash covers deletes, and older members do not make this one.
+        if last_use(self.store, &used)?.is_some() {
+            self.writes.push(Write::Delete(use_key(&used)));
+        }
         let mut revoked = revoked(self.store)?;
         if level(self.store)? >= 5 && !revoked.contains(&digest(id)) {
             revoked.push(digest(id));

@@ -13,10 +13,10 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{
-    AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, NotifyChange,
-    Transaction, TrustChange, UploadChange,
+    AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
+    NotifyChange, Transaction, TrustChange, UploadChange, Used,
 };
-use crate::{About, Key, Malformed};
+use crate::{About, Key, Malformed, WallTime};
 
 /// Longest value kept in the database itself; larger ones are blobs.
 pub const INLINE_VALUE_MAX_BYTES: usize = 64 << 10;
@@ -119,6 +119,13 @@ pub enum Operation<B = Vec<u8>> {
     Incident(IncidentChange),
     /// Level 7.
     Notify(NotifyChange),
+    /// Level 7.
+    Login(LoginChange),
+    /// Level 7.
+    Used {
+        used: Used,
+        at: WallTime,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -213,6 +220,8 @@ impl<'a> Command<&'a [u8]> {
             Operation::Transact(transaction) => Operation::Transact(transaction.clone()),
             Operation::Lock(change) => Operation::Lock(change.clone()),
             Operation::Notify(change) => Operation::Notify(change.clone()),
+            Operation::Login(change) => Operation::Login(change.clone()),
+            Operation::Used { used, at } => Operation::Used { used: used.clone(), at: *at },
             Operation::Backup(note) => Operation::Backup(*note),
             Operation::Camera(change) => Operation::Camera(change.clone()),
             Operation::Incident(change) => Operation::Incident(change.clone()),

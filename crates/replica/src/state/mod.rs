@@ -53,7 +53,10 @@
 //! Since feature level 7 there are also:
 //! - `m` "incident", alert "/" subject -> when that alert last began and ended;
 //! - `a` "receiver", id       -> a receiver of notifications, with its outbox;
-//! - `m` "receivers"          -> the last such id.
+//! - `m` "receivers"          -> the last such id;
+//! - `t` "login", client id   -> a login, and whether it is revoked;
+//! - `t` "token", token id    -> tokens that name their logins;
+//! - `a` "used", kind, id     -> when a login or an access key was last used.
 //!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
@@ -77,6 +80,7 @@ mod expiry;
 mod features;
 mod incidents;
 mod locks;
+mod logins;
 mod members;
 mod outcome;
 mod pictures;
@@ -89,6 +93,7 @@ mod tally;
 mod transactions;
 mod trust;
 mod uploads;
+mod uses;
 
 use std::{collections::HashMap, fmt, sync::Arc};
 
@@ -122,6 +127,10 @@ pub use locks::{
     FENCE_FLOOR_MAX, LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, LOCKS_MAX, Lock, LockChange, LockOutcome,
     fence_offset, lock, locks,
 };
+pub use logins::{
+    LOGIN_NAME_MAX_BYTES, LOGIN_RECORDS_MAX, LOGINS_LEVEL, LOGINS_MAX, Login, LoginChange, is_listed, login,
+    logins,
+};
 pub use members::{is_removed, membership};
 pub use outcome::{ObjectOutcome, Outcome};
 use pictures::Candidate;
@@ -152,6 +161,7 @@ pub use trust::{
 };
 
 pub use uploads::{Chosen, PARTS_MAX, Part, UPLOADS_MAX, Upload, UploadChange, parts, upload, uploads};
+pub use uses::{Credential, USES_LEVEL, Used, last_use};
 
 use crate::{About, Command, Condition, Error, Key, Malformed, Operation, Value};
 
@@ -197,6 +207,8 @@ pub struct Applied {
     pub changes: Changes,
     /// Whether some of these entries removed a reference to a blob.
     pub dereferenced: bool,
+    /// The ids of the logins that these entries revoked.
+    pub revoked_logins: Vec<u64>,
     /// State hashes for comparison between members.
     pub hashes: Vec<StateHash>,
     /// Size of the entries.
@@ -309,6 +321,7 @@ fn apply_run(
         blobs: run.blobs,
         changes: run.changes,
         dereferenced: run.dereferenced,
+        revoked_logins: run.revoked_logins,
         hashes,
         bytes,
         collect: run.tally.collect,
@@ -357,6 +370,8 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 | Operation::IndexPictures { .. }
                 | Camera(_)
                 | Operation::Incident(_)
+                | Operation::Login(_)
+                | Operation::Used { .. }
         )
     }
 }
@@ -388,6 +403,7 @@ struct Run<'a> {
     blobs: Vec<BlobRef>,
     changes: Changes,
     dereferenced: bool,
+    revoked_logins: Vec<u64>,
 }
 
 /// A value that a key gets, with all that its record keeps.
@@ -437,6 +453,7 @@ impl<'a> Run<'a> {
             blobs: Vec::new(),
             changes: Changes { keys: Vec::with_capacity(entries), locks: false },
             dereferenced: false,
+            revoked_logins: Vec::new(),
         })
     }
 
@@ -550,6 +567,8 @@ impl<'a> Run<'a> {
             Operation::Transact(transaction) => self.transact(id.index, transaction),
             Operation::Lock(change) => self.change_locks(id, change).map(Outcome::Lock),
             Operation::Notify(change) => self.change_receivers(change).map(Outcome::Object),
+            Operation::Login(change) => self.change_logins(change).map(Outcome::Object),
+            Operation::Used { used, at } => self.note_use(used, at).map(Outcome::Object),
             Operation::Backup(note) => self.note_backup(&note),
             Operation::Incident(change) => self.change_incidents(change),
             Operation::Camera(change) => self.change_cameras(id.index, change).map(Outcome::Object),

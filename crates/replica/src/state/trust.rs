@@ -26,7 +26,7 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{Run, end_of_prefix};
+use super::{LOGIN_NAME_MAX_BYTES, Run, end_of_prefix};
 use crate::{Error, KEY_MAX_BYTES, Malformed};
 
 /// The one that signs, and the one that it takes over from.
@@ -103,6 +103,12 @@ pub enum TokenGrant {
     Client {
         role: u8,
         prefix: Vec<u8>,
+    },
+    /// Level 7: as `Client`, and its logins get this name.
+    NamedClient {
+        role: u8,
+        prefix: Vec<u8>,
+        name: String,
     },
 }
 
@@ -356,7 +362,13 @@ impl AuthorityRecord {
 
 impl TokenRecord {
     fn is_too_large(&self) -> bool {
-        matches!(&self.grants, TokenGrant::Client { prefix, .. } if prefix.len() > KEY_MAX_BYTES)
+        match &self.grants {
+            TokenGrant::Node => false,
+            TokenGrant::Client { prefix, .. } => prefix.len() > KEY_MAX_BYTES,
+            TokenGrant::NamedClient { prefix, name, .. } => {
+                prefix.len() > KEY_MAX_BYTES || name.len() > LOGIN_NAME_MAX_BYTES
+            }
+        }
     }
 
     /// The outcome of a use at this time.

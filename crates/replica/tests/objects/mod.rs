@@ -9,6 +9,7 @@ mod expiry;
 mod fixture;
 mod incidents;
 mod locks;
+mod logins;
 mod pictures;
 mod receivers;
 mod released;

@@ -5,8 +5,12 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use e2e::{Node, Scratch, client, client_ok, skip, with_fixed_ports};
+use e2e::{
+    Node, Scratch, client, client_command, client_ok, eventually, expect_exit, skip, with_fixed_ports,
+};
 use serde_json::Value;
+
+use super::logins::{Background, objects};
 
 const RELEASE: &str = "5be94bf";
 /// The fields that `list -o json` printed for each key when the data was made. Later versions may add more.
@@ -29,6 +33,14 @@ fn opens_released_closed_cluster() {
     with_fixed_ports(PORTS, closed_cluster);
 }
 
+#[test]
+#[ignore = "runs the cluster"]
+fn released_login_can_be_revoked() {
+    with_fixed_ports(PORTS, || {
+        tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(revoke_login())
+    });
+}
+
 fn open_clusters() {
     let Some(scratch) = unpacked("released-open") else { return };
     let picture = fs::read(tests().join("photo/astronaut.png")).unwrap();
@@ -45,12 +57,50 @@ fn open_clusters() {
     }
 }
 
-fn closed_cluster() {
-    let Some(scratch) = unpacked("released-closed") else { return };
+/// Starts the closed cluster, and gives the user its login.
+fn start_closed(scratch: &Scratch) -> Vec<Node> {
     let logins = scratch.path().join(".config/rusty-kv/logins");
     fs::create_dir_all(logins.parent().unwrap()).unwrap();
     fs::rename(scratch.path().join("logins"), &logins).unwrap();
-    let nodes = start(&scratch, "closed", &["c1", "c2"], 42_061, &["--cluster", "attic"]);
+    start(scratch, "closed", &["c1", "c2"], 42_061, &["--cluster", "attic"])
+}
+
+/// The login is in constant use, and the leader changes before and after its revocation.
+async fn revoke_login() {
+    let Some(scratch) = unpacked("released-login") else { return };
+    let nodes = start_closed(&scratch);
+    let get = |node: &Node| {
+        client(scratch.path(), &["--addr", &node.address(), "--timeout", FORM_LIMIT, "get", "cam/1"])
+    };
+    nodes.iter().for_each(|node| drop(expect_exit(&get(node), 0)));
+    let root = |args: &[&str]| nodes[0].local_cli(&[&["--timeout", FORM_LIMIT], args].concat());
+    let seen = scratch.path().join("seen");
+    let mut watch =
+        client_command(scratch.path(), &["--addr", &nodes[1].address(), "watch", "--from", "0", "cam/"]);
+    let mut watch = Background(watch.stdout(fs::File::create(&seen).unwrap()).spawn().unwrap());
+    let list = async || objects(&root(&["-o", "json", "login", "list"]));
+    let listed = eventually(30, "the login is listed", list, |logins| !logins.is_empty()).await;
+    let [login] = &listed[..] else { panic!("{listed:?}") };
+    assert!(login["role"] == "read" && login["prefix"] == "cam/" && login["last_use_ms"].is_u64(), "{login}");
+
+    let change_leader = || expect_exit(&root(&["leader", "transfer"]), 0);
+    change_leader();
+    expect_exit(&root(&["set", "cam/before", "1"]), 0);
+    let printed = async || fs::read_to_string(&seen).unwrap();
+    eventually(30, "the watch works", &printed, |text| text.contains("cam/before")).await;
+    expect_exit(&root(&["login", "revoke", login["name"].as_str().unwrap()]), 0);
+    change_leader();
+    expect_exit(&root(&["set", "cam/after", "1"]), 0);
+    assert_eq!(watch.exit_code().await, Some(5));
+    assert!(!printed().await.contains("cam/after"));
+    for node in &nodes {
+        assert!(expect_exit(&get(node), 5).contains("this login was revoked"));
+    }
+}
+
+fn closed_cluster() {
+    let Some(scratch) = unpacked("released-closed") else { return };
+    let nodes = start_closed(&scratch);
     for node in &nodes {
         // The login may only read keys that begin with "cam/".
         let cli = |args: &[&str]| {

@@ -12,6 +12,7 @@ mod grpc_errors;
 mod hung_disks;
 mod kills;
 mod limits;
+mod logins;
 mod mdns;
 mod membership;
 mod metrics;

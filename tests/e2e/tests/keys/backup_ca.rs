@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use e2e::{Cluster, client, eventually, expect_exit, token_in};
+use e2e::{Cluster, Discovery, client, eventually, expect_exit, token_in};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
@@ -76,4 +76,47 @@ async fn logins_survive_restore() {
     let text = fs::read_to_string(file).unwrap().replace("\"time_s\": 1", "\"time_s\": 2");
     fs::write(file, text).unwrap();
     assert!(ask(&["backup", "--verify", dir], 6).contains(file));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn revocations_survive_restore() {
+    let mut old = Cluster::new("revocations", 1, Discovery::Mdns).closed().await;
+    let list = async || old.command(&["login", "list"]);
+    eventually(30, "logins are recorded", list, |output| output.status.success()).await;
+    let users = ["early", "late", "unsaved"].map(|name| {
+        let home = old.path().join(name);
+        fs::create_dir(&home).unwrap();
+        let token = token_in(&old.cli(&["token", "new", "--client", "--name", name], 0));
+        expect_exit(&client(&home, &["--addr", &old.addresses(), "login", &token]), 0);
+        home
+    });
+    let dir = old.path().join("disk");
+    let dir = dir.to_str().unwrap();
+    old.cli(&["set", "greeting", "hello"], 0);
+    old.cli(&["login", "revoke", "early"], 0);
+    expect_exit(&old.nodes[0].local_cli(&["backup", "--authority", dir]), 0);
+    old.cli(&["login", "revoke", "late"], 0);
+    old.cli(&["backup", dir], 0);
+    old.cli(&["login", "revoke", "unsaved"], 0);
+    old.nodes[0].kill();
+
+    let mut board = old.outsider("new");
+    board.args = ["--cluster", old.name(), "--interface", "lo"].map(String::from).into();
+    board.start();
+    let is_up = async || std::os::unix::net::UnixStream::connect(board.socket()).is_ok();
+    eventually(60, "the new board is up", is_up, |up| *up).await;
+    let file = fs::read_dir(old.path().join("disk/authorities")).unwrap().next().unwrap().unwrap().path();
+    let root = |args: &[&str]| expect_exit(&board.local_cli(args), 0);
+    let made = root(&["cluster", "create", "--authority", file.to_str().unwrap()]);
+    assert!(made.contains("Later revocations are unknown"), "{made}");
+    let codes =
+        || users.each_ref().map(|home| client(home, &["--addr", &board.address(), "list"]).status.code());
+    assert_eq!(codes(), [5, 0, 0].map(Some));
+    // The older backup is restored, and the newer one adds what it knows.
+    let restored = root(&["restore", dir, "--number", "1"]);
+    assert!(restored.contains("2 revocations restored") && restored.contains("are unknown"), "{restored}");
+    assert_eq!(codes(), [5, 5, 0].map(Some));
+    root(&["login", "revoke", "unsaved"]);
+    assert_eq!(codes(), [5, 5, 5].map(Some));
 }

@@ -1,0 +1,37 @@
+//! The commands for logins.
+
+use clap::Subcommand;
+
+#[derive(clap::Args)]
+#[command(
+    override_usage = "rusty-kv login [OPTIONS] <TOKEN>\n       rusty-kv login [OPTIONS] <COMMAND>",
+    subcommand_negates_reqs = true
+)]
+pub struct Login {
+    /// The token that `rusty-kv token new --client` printed, or - to read it from stdin, to keep it out of
+    /// the process list
+    #[arg(required = true)]
+    pub token: Option<String>,
+    #[command(subcommand)]
+    pub command: Option<LoginCommand>,
+}
+
+#[derive(Subcommand)]
+pub enum LoginCommand {
+    /// List the logins of all users, with the day of their last use
+    #[command(alias = "ls")]
+    List {
+        /// Also list the revoked ones
+        #[arg(long)]
+        all: bool,
+    },
+    /// End a login on all boards, for good, together with the token that it was made with
+    #[command(alias = "rm", override_usage = "rusty-kv login revoke [OPTIONS] <LOGIN>")]
+    Revoke {
+        /// Its name or id, as `rusty-kv login list` shows them
+        login: String,
+        /// If several logins have this name, revoke them all
+        #[arg(long)]
+        all: bool,
+    },
+}

@@ -1,0 +1,181 @@
+//! `login list` and `login revoke`: the logins of all users, for an administrator.
+
+use proto::v1::{self, ClientRole, Reason};
+use serde_json::json;
+
+use crate::{
+    connect::connect,
+    exit::Exit,
+    json_output::{self, client_role, login_id},
+    settings::Settings,
+    terminal::{
+        console::Console,
+        escape::escape,
+        text::{clean, counted, table, timestamp},
+    },
+};
+use client::{Error, Kind};
+
+/// Most logins that one message names.
+const NAMED_MAX: usize = 10;
+
+const UNLISTED: &str = "a login from an earlier version is listed once it has been used";
+
+pub async fn list(all: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let listed = connect(settings).await?.list_logins().await;
+    let mut logins = listed.map_err(|error| advise(error, "logins are listed from feature level 7 on"))?;
+    logins.retain(|login| all || login.revoked.is_none());
+    if console.is_json() {
+        logins.iter().try_for_each(|login| console.object(&json_output::Login::from(login)))?;
+    } else if !logins.is_empty() {
+        let head = ["ID", "ROLE", "PREFIX", "CREATED", "LAST USE", "NAME"];
+        console.data(table(head, logins.iter().map(row).collect()).as_bytes())?;
+    }
+    if logins.is_empty() {
+        console.message(&format!("there are no logins; {UNLISTED}, and root on a board needs none"));
+    }
+    Ok(Exit::Done)
+}
+
+fn row(login: &v1::Login) -> [String; 6] {
+    let day = |time: v1::WallTime| timestamp(time.ms).chars().take_while(|c| *c != 'T').collect::<String>();
+    let last_use = match (login.revoked, login.last_use) {
+        (Some(revoked), _) => format!("revoked {}", day(revoked)),
+        (None, last_use) => last_use.map_or("-".into(), day),
+    };
+    let prefix = if login.prefix.is_empty() { "-".into() } else { escape(&login.prefix) };
+    let created = day(login.created.unwrap_or_default());
+    [login_id(login.id), client_role(login.role()).into(), prefix, created, last_use, clean(&login.name)]
+}
+
+pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let logins = client.list_logins().await.map_err(|error| {
+        advise(
+            error,
+            "nothing was revoked. Until all members have this version, only `rusty-kv ca rotate` and at once its \
+             --finish lock a login out, along with all others, and only if it is not used in between",
+        )
+    })?;
+    let meant = meant(given, &logins);
+    if meant.is_empty() {
+        let text = format!("there is no login {}; see `rusty-kv login list` ({UNLISTED})", clean(given));
+        return Ok(console.no("absent", &text));
+    }
+    if meant.len() > 1 && !all {
+        let message =
+            format!("nothing was revoked, because several logins have this name: {}", named(&meant));
+        return Err(Error::new(Kind::Usage, message, "give the id of one, or add --all"));
+    }
+    let tokens = client.list_tokens().await?.tokens;
+    let is_usable = |token: &&v1::TokenInfo| token.left_s != Some(0) && token.uses_left != Some(0);
+    let (gone, others): (Vec<_>, Vec<_>) = tokens
+        .iter()
+        .filter(is_usable)
+        .partition(|token| meant.iter().any(|login| login.token_id == token.id));
+    // This user's own login goes last, because nothing can be asked after it.
+    let own = client.options.login.as_ref().and_then(client::Login::id);
+    let mut in_order = meant.clone();
+    in_order.sort_by_key(|login| Some(login.id) == own);
+    for login in in_order {
+        client.revoke_login(login.id).await?;
+        let is_new = login.revoked.is_none();
+        if console.is_json() {
+            let result = if is_new { "done" } else { "unchanged" };
+            console.object(&json!({"result": result, "id": login_id(login.id), "name": login.name}))?;
+        }
+        console.message(&format!(
+            "{} {}",
+            named(&[login]),
+            if is_new { "is revoked" } else { "was revoked before" }
+        ));
+    }
+    for token in gone {
+        console.message(&format!(
+            "so is the token {}, which would have let it log in again",
+            hex::encode(&token.id)
+        ));
+    }
+    // Listed again: the token may have been used until a moment ago.
+    let now = client.list_logins().await.unwrap_or_else(|_| logins.clone());
+    let is_sibling = |other: &&v1::Login| {
+        other.revoked.is_none()
+            && !other.token_id.is_empty()
+            && meant.iter().all(|login| login.id != other.id)
+            && meant.iter().any(|login| login.token_id == other.token_id)
+    };
+    let siblings: Vec<_> = now.iter().filter(is_sibling).collect();
+    if !siblings.is_empty() {
+        console.warn(&format!("made with the same token, and still valid: {}", named(&siblings)));
+    }
+    let open = others.iter().filter(|token| token.role() != ClientRole::Unspecified).count() as u64;
+    if open > 0 && meant.iter().any(|login| login.token_id.is_empty()) {
+        console.warn(&format!(
+            "its token is not known, and {} can still log users in: see `rusty-kv token show`",
+            counted(open, "token")
+        ));
+    }
+    if meant.iter().any(|login| login.role() == ClientRole::Admin) {
+        console.warn(
+            "it was an administrator's. If it was stolen, remove what you do not know from `token show`, `login \
+             list`, `member list`, `key list` (with links to the page) and `notify list`. It could also read the \
+             secrets of all access keys: `key rotate` replaces them",
+        );
+    }
+    Ok(Exit::Done)
+}
+
+/// An id comes before a name, which users can choose. Revoked logins count only if no valid one has the name.
+fn meant<'a>(given: &str, logins: &'a [v1::Login]) -> Vec<&'a v1::Login> {
+    if let Some(login) = logins.iter().find(|login| login_id(login.id).eq_ignore_ascii_case(given)) {
+        return vec![login];
+    }
+    let named = logins.iter().filter(|login| login.name == given || clean(&login.name) == given);
+    let (valid, mut revoked): (Vec<_>, Vec<_>) = named.partition(|login| login.revoked.is_none());
+    if valid.is_empty() { revoked.pop().into_iter().collect() } else { valid }
+}
+
+/// `laptop (ID), me@desk (ID)`.
+pub fn named(logins: &[&v1::Login]) -> String {
+    let each =
+        logins.iter().take(NAMED_MAX).map(|login| format!("{} ({})", clean(&login.name), login_id(login.id)));
+    let text = each.collect::<Vec<_>>().join(", ");
+    match logins.len().saturating_sub(NAMED_MAX) {
+        0 => text,
+        more => format!("{text} and {more} more"),
+    }
+}
+
+/// `next`: what to say if the cluster is too old.
+fn advise(error: Error, next: &str) -> Error {
+    if error.reason == Reason::ProtocolVersion { Error { next: next.into(), ..error } } else { error }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_cannot_shadow_an_id_or_garble_the_list() {
+        let login = |id, name: &str, is_revoked: bool| v1::Login {
+            id,
+            name: name.into(),
+            revoked: is_revoked.then(v1::WallTime::default),
+            ..v1::Login::default()
+        };
+        let logins = [
+            login(1, "000000000000000a", false),
+            login(10, "laptop", true),
+            login(3, "laptop", false),
+            login(4, "laptop", false),
+            login(5, "old", true),
+            login(6, "a\n\x1b[2J", false),
+        ];
+        let ids = |given: &str| meant(given, &logins).iter().map(|login| login.id).collect::<Vec<_>>();
+        assert_eq!((ids("000000000000000A"), ids("laptop"), ids("old")), (vec![10], vec![3, 4], vec![5]));
+        assert!(ids("nobody").is_empty());
+        let [.., shown] = row(&logins[5]);
+        assert!(!shown.contains(char::is_control), "{shown:?}");
+        assert_eq!(ids(&shown), [6]);
+    }
+}

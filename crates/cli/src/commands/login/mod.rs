@@ -1,0 +1,149 @@
+//! `login`, `logout` and `whoami`: the login of this user, on this machine, to a closed cluster.
+
+mod manage;
+
+pub use manage::named;
+
+use proto::v1::Reason;
+use serde_json::json;
+
+use crate::{
+    args::{Login as Args, LoginCommand},
+    connect::connect,
+    exit::Exit,
+    json_output::login_id,
+    operands::given_token,
+    settings::Settings,
+    terminal::{console::Console, text::clean},
+};
+use client::{Error, Kind, Logins, admission, find};
+
+pub async fn run(args: Args, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    match (args.command, args.token) {
+        (None, token) => login(&token.unwrap_or_default(), settings, console).await,
+        (Some(_), Some(_)) => Err(Error::new(Kind::Usage, "give either a token or a command", "")),
+        (Some(LoginCommand::List { all }), None) => manage::list(all, settings, console).await,
+        (Some(LoginCommand::Revoke { login, all }), None) => {
+            manage::revoke(&login, all, settings, console).await
+        }
+    }
+}
+
+async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let token = given_token::read(token, console).await?;
+    let logins = Logins::of_user().ok_or_else(|| {
+        Error::new(Kind::Usage, "there is no home directory to keep a login in", "set HOME")
+    })?;
+    let peers = match &settings.peers {
+        Some(peers) => peers.clone(),
+        None => find::all_addresses(settings.cluster.as_deref(), settings.options().timeout).await?,
+    };
+    let login = admission::log_in(&token, &user(), &peers, settings.options().timeout).await;
+    let login = login.map_err(|error| match error.reason {
+        Reason::OtherCluster if settings.peers.is_none() => cluster_not_found(),
+        _ => error,
+    })?;
+    let path = logins.store(&login)?;
+    if console.is_json() {
+        console.object(&json!({"result": "done", "cluster_name": login.cluster_name, "cluster_id": login.cluster_id.to_string(), "role": login.grant(), "path": path}))?;
+    }
+    console.message(&format!(
+        "logged in to cluster \"{}\" ({}); kept in {}",
+        login.cluster_name,
+        login.grant(),
+        path.display()
+    ));
+    Ok(Exit::Done)
+}
+
+/// The file is deleted even if the login cannot be revoked: that is how to leave a cluster that no longer exists.
+pub async fn logout(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let absent = || Ok(console.no("absent", "this user is not logged in"));
+    let Some(logins) = Logins::of_user() else { return absent() };
+    let login = match &logins.matching(settings.cluster.as_deref())?[..] {
+        [] => return absent(),
+        [login] => login.clone(),
+        several => {
+            let each = several
+                .iter()
+                .map(|login| format!("{} (\"{}\")", login.cluster_id, clean(&login.cluster_name)));
+            let next = format!("choose one with --cluster: {}", each.collect::<Vec<_>>().join(", "));
+            return Err(Error::new(Kind::Usage, "this user has logins to several clusters", next));
+        }
+    };
+    // After a recovery, the nodes report another id than the one that may have selected the login.
+    let own = Settings { login: Some(login.clone()), cluster: None, ..settings.clone() };
+    let revoked = match connect(&own).await {
+        Ok(client) => client.log_out().await,
+        Err(error) if error.reason == Reason::NotAdmitted => Ok(()),
+        Err(error) => Err(error),
+    };
+    let (path, id) = (logins.remove(&login)?, login.id().map(login_id).unwrap_or_default());
+    if console.is_json() {
+        console.object(&json!({"result": "done", "id": id, "revoked": revoked.is_ok(), "path": path}))?;
+    }
+    let (cluster, path) = (clean(&login.cluster_name), path.display());
+    match revoked {
+        Ok(()) => console.message(&format!("logged out of cluster \"{cluster}\": the login is revoked, and {path} is deleted")),
+        Err(error) => console.warn(&format!(
+            "{path} is deleted, but cluster \"{cluster}\" did not confirm a revocation: {}\n  a copy of the file may \
+             still work; an administrator can end it with `rusty-kv login revoke {id}`",
+            error.message
+        )),
+    }
+    Ok(Exit::Done)
+}
+
+pub async fn whoami(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let known = match client.who_am_i().await {
+        // Nodes of earlier versions know no names, but they have accepted the login.
+        Err(error) if error.reason == Reason::ProtocolVersion => Default::default(),
+        known => known?,
+    };
+    let Some(login) = &client.options.login else {
+        match console.is_json() {
+            true => console.object(&json!({"kind": "open", "role": "admin"}))?,
+            false => console.data(b"no login: this cluster is open, and everybody is its administrator\n")?,
+        }
+        return Ok(Exit::Done);
+    };
+    let (name, id) = (known.login.map(|known| known.name), login.id().map(login_id).unwrap_or_default());
+    if console.is_json() {
+        let mut object = json!({"kind": "local", "role": login.grant(), "cluster_name": login.cluster_name});
+        if !known.local {
+            object["kind"] = "login".into();
+            object["id"] = id.into();
+        }
+        if let Some(name) = name {
+            object["name"] = name.into();
+        }
+        console.object(&object)?;
+        return Ok(Exit::Done);
+    }
+    let who = match (known.local, name) {
+        (true, _) => "root on this board".into(),
+        (false, Some(name)) => format!("{} (login {id})", clean(&name)),
+        (false, None) => format!("login {id}"),
+    };
+    console.data(
+        format!("{who} in cluster \"{}\": {}\n", clean(&login.cluster_name), login.grant()).as_bytes(),
+    )?;
+    Ok(Exit::Done)
+}
+
+fn cluster_not_found() -> Error {
+    let next = "start its boards, or name one with --addr HOST. If they are running, their cluster has \
+                rotated its authority since the token was made: `sudo rusty-kv token new --client` on one of \
+                them makes another";
+    Error::new(Kind::NotExecuted, "no reachable node belongs to the token's cluster", next)
+        .because(Reason::OtherCluster)
+}
+
+fn user() -> String {
+    let mut named = ["USER", "LOGNAME"].into_iter().filter_map(|name| std::env::var(name).ok());
+    let name = named
+        .find(|name| !name.is_empty())
+        .unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()));
+    format!("{name}@{}", rustix::system::uname().nodename().to_string_lossy())
+}

@@ -1,0 +1,56 @@
+//! Logins.
+
+use proto::v1::{self, ClientRole};
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+/// A login. Times are in milliseconds since 1970.
+#[derive(Serialize)]
+pub struct Login {
+    /// 16 hex digits.
+    pub id: String,
+    pub name: String,
+    /// `read`, `write` or `admin`.
+    pub role: &'static str,
+    /// `prefix` or `prefix_b64`.
+    #[serde(flatten)]
+    pub prefix: Map<String, Value>,
+    pub created_ms: u64,
+    /// The first use on the last day (UTC) with any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_use_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revoked_ms: Option<u64>,
+    /// The token that it was made with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token_id: Option<String>,
+}
+
+impl From<&v1::Login> for Login {
+    fn from(login: &v1::Login) -> Login {
+        Login {
+            id: login_id(login.id),
+            name: login.name.clone(),
+            role: client_role(login.role()),
+            prefix: super::bytes("prefix", &login.prefix),
+            created_ms: login.created.unwrap_or_default().ms,
+            last_use_ms: login.last_use.map(|time| time.ms),
+            revoked_ms: login.revoked.map(|time| time.ms),
+            token_id: (!login.token_id.is_empty()).then(|| hex::encode(&login.token_id)),
+        }
+    }
+}
+
+pub fn login_id(id: u64) -> String {
+    format!("{id:016x}")
+}
+
+/// What a token or a login is for.
+pub fn client_role(role: ClientRole) -> &'static str {
+    match role {
+        ClientRole::Unspecified => "board",
+        ClientRole::Read => "read",
+        ClientRole::Write => "write",
+        ClientRole::Admin => "admin",
+    }
+}

@@ -1,0 +1,77 @@
+//! The logins of a closed cluster, from feature level 7 on. All but the making of a token can be repeated.
+
+use proto::v1::{self, Reason};
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::fault::Effect;
+
+/// Logins in one request of a restore.
+const RESTORED_AT_ONCE: usize = 256;
+
+impl Client {
+    /// Like [`Client::new_token`], for a client's token whose logins get this name.
+    pub async fn new_named_token(
+        &self,
+        token: v1::NewTokenRequest,
+        name: &str,
+    ) -> Result<v1::NewTokenResponse, Error> {
+        let request = v1::NewNamedTokenRequest { token: Some(token), name: name.into() };
+        self.administer(Effect::Possible, request, async |node, request| {
+            node.logins().new_named_token(request).await
+        })
+        .await
+    }
+
+    /// All logins, including revoked ones, the oldest first.
+    pub async fn list_logins(&self) -> Result<Vec<v1::Login>, Error> {
+        let listed = self.administer(Effect::None, v1::ListLoginsRequest {}, async |node, request| {
+            node.logins().list_logins(request).await
+        });
+        listed.await.map(|listed| listed.logins)
+    }
+
+    /// Revokes a login and the token that it was made with. Returns whether there is such a login.
+    pub async fn revoke_login(&self, id: u64) -> Result<bool, Error> {
+        let done = self.administer(Effect::None, v1::RevokeLoginRequest { id }, async |node, request| {
+            node.logins().revoke_login(request).await
+        });
+        let is_own = self.options.login.as_ref().is_some_and(|login| login.id() == Some(id));
+        match done.await {
+            Err(error) if is_own && error.reason == Reason::NotAdmitted => Ok(true),
+            done => done.map(|done| done.found),
+        }
+    }
+
+    /// Revokes this client's own login, unless it is revoked already.
+    pub async fn log_out(&self) -> Result<(), Error> {
+        let done = self.administer(Effect::None, v1::LogOutRequest {}, async |node, request| {
+            node.logins().log_out(request).await
+        });
+        match done.await {
+            // The revocation closes the connection, so it is the next attempt that confirms it.
+            Err(error) if error.reason == Reason::NotAdmitted => Ok(()),
+            done => done.map(drop),
+        }
+    }
+
+    /// What the cluster knows of this client's login.
+    pub async fn who_am_i(&self) -> Result<v1::WhoAmIResponse, Error> {
+        self.administer(Effect::None, v1::WhoAmIRequest {}, async |node, request| {
+            node.logins().who_am_i(request).await
+        })
+        .await
+    }
+
+    /// Adds the logins and revocations of a backup. No revocation is taken back.
+    pub async fn restore_logins(&self, logins: &[v1::Login]) -> Result<(), Error> {
+        for some in logins.chunks(RESTORED_AT_ONCE) {
+            let request = v1::RestoreLoginsRequest { logins: some.to_vec() };
+            self.administer(Effect::None, request, async |node, request| {
+                node.logins().restore_logins(request).await
+            })
+            .await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,183 @@
+//! The list of logins, and their revocation. The gRPC listener enforces it; see `revocations`.
+//!
+//! Invariants:
+//! - from feature level 7 on, a login is in the log before a certificate for it is sent, also at a renewal. So
+//!   the log orders each certificate against a revocation, and a login that outlasts a rotation of the authority
+//!   is listed;
+//! - logins from a node's own socket are not recorded: root makes one for every command.
+
+use std::{net::IpAddr, sync::Arc};
+
+use proto::v1::{self as wire, Reason};
+use replica::{
+    Operation, WallTime,
+    state::{
+        self, LOGIN_NAME_MAX_BYTES, LOGINS_LEVEL, LOGINS_MAX, Login, LoginChange, ObjectOutcome, Outcome,
+        Used,
+    },
+};
+use trust::{CLIENT_LIFE_S, Grant, Role, UnixSecs};
+
+use super::{cluster_time, tokens};
+use crate::{
+    Error, Node,
+    caller::{Caller, Proven, revoked},
+    clock,
+    convert::logins as convert,
+    error::{not_admitted, rejected},
+    membership::features::is_active,
+    objects,
+    requests::{blocking, read_barrier},
+};
+
+/// The lifetime of a login from a node's own socket.
+pub const LOCAL_LIFE_S: u64 = 86_400;
+/// The ids of such logins are at most this, so that they can be recognized after a renewal too.
+pub const LOCAL_ID_MAX: u64 = u32::MAX as u64;
+/// Logins in one log entry of a restore.
+const RESTORED_AT_ONCE: usize = 256;
+
+/// The record of a login that is about to get a certificate.
+pub fn record(node: &Node, id: u64, name: &str, grant: &Grant) -> Login {
+    Login {
+        id,
+        name: name[..name.floor_char_boundary(LOGIN_NAME_MAX_BYTES)].into(),
+        role: match grant.role {
+            Role::Read => 0,
+            Role::Write => 1,
+            Role::Admin => 2,
+        },
+        prefix: grant.prefix.clone(),
+        created: clock::now(),
+        revoked: None,
+        token: None,
+        valid_until: valid_until(node),
+        authority: [0; 32],
+    }
+}
+
+fn valid_until(node: &Node) -> u64 {
+    cluster_time::now(node).saturating_add(CLIENT_LIFE_S)
+}
+
+/// The same for a login that may be from an earlier version, which kept no names. Its address is the only hint.
+pub fn unnamed(node: &Node, id: u64, grant: &Grant, from: Option<IpAddr>) -> Login {
+    let name = from.map_or("unnamed".into(), |from| format!("unnamed@{from}"));
+    record(node, id, &name, grant)
+}
+
+/// Notes that a login has connected with this certificate. Never waits.
+pub fn note_login(node: &Node, id: u64, grant: &Grant, leaf: &[u8], from: IpAddr) {
+    let (Ok(UnixSecs(issued)), Ok(UnixSecs(expires))) = (trust::issued(leaf), trust::expires(leaf)) else {
+        return;
+    };
+    // Earlier versions gave local logins any id.
+    if id > LOCAL_ID_MAX && expires.saturating_sub(issued) > LOCAL_LIFE_S {
+        let created = WallTime { ms: issued.saturating_mul(1_000), is_certain: false };
+        node.uses.note(Used::Login(Login { created, ..unnamed(node, id, grant, Some(from)) }));
+    }
+}
+
+/// Returns once a certificate for this login may be sent. It must be signed before the call, so that the
+/// record names its authority or a newer one.
+pub async fn issue(node: &Arc<Node>, login: Login) -> Result<(), Error> {
+    if login.id <= LOCAL_ID_MAX || !is_active(node, LOGINS_LEVEL).await? {
+        return if node.revocations.contains(login.id) { Err(revoked()) } else { Ok(()) };
+    }
+    match change(node, LoginChange::Issue(login)).await? {
+        ObjectOutcome::Changed => Ok(()),
+        ObjectOutcome::SourceChanged => {
+            Err(not_admitted("this token was revoked; `rusty-kv token new` makes another"))
+        }
+        _ => Err(revoked()),
+    }
+}
+
+pub async fn list_logins(node: &Arc<Node>) -> Result<Vec<wire::Login>, Error> {
+    ready(node).await?;
+    let state = node.state.get();
+    blocking(move || convert::current(&*state)).await
+}
+
+/// Also revokes the login's token, which would let its holder log in again. Returns false if there is no such login.
+pub async fn revoke_login(node: &Arc<Node>, caller: &Caller, id: u64) -> Result<bool, Error> {
+    ready(node).await?;
+    // This node may have learned of the caller's own revocation only now.
+    if matches!(caller.proven, Proven::Client { id, .. } if node.revocations.contains(id)) {
+        return Err(revoked());
+    }
+    let state = node.state.get();
+    let Some(login) = blocking(move || state::login(&*state, id)).await? else { return Ok(false) };
+    // A login from an earlier version may have certificates that were never recorded.
+    revoke(node, Login { valid_until: valid_until(node), ..login }, true).await.map(|()| true)
+}
+
+pub async fn log_out(node: &Arc<Node>, caller: &Caller) -> Result<(), Error> {
+    let Proven::Client { id, grant } = &caller.proven else {
+        return Err(rejected(Reason::Malformed, "this caller has no login"));
+    };
+    ready(node).await?;
+    revoke(node, unnamed(node, *id, grant, caller.remote.map(|remote| remote.ip())), false).await
+}
+
+async fn revoke(node: &Arc<Node>, login: Login, with_token: bool) -> Result<(), Error> {
+    let (node, id) = (node.clone(), format!("{:016x}", login.id));
+    // In a task of its own, because a login that revokes itself ends the request.
+    let revoking = tokio::spawn(async move {
+        change(&node, LoginChange::Revoke { login, at: clock::now(), with_token }).await?;
+        log::info!(login = id.as_str(); "a login was revoked");
+        Ok(())
+    });
+    revoking.await.unwrap_or_else(|_| Err(crate::requests::fate_unknown()))
+}
+
+pub async fn who_am_i(node: &Arc<Node>, caller: &Caller) -> Result<wire::WhoAmIResponse, Error> {
+    let id = match caller.proven {
+        Proven::Client { id, .. } if id > LOCAL_ID_MAX => id,
+        Proven::Client { .. } | Proven::Local => {
+            return Ok(wire::WhoAmIResponse { login: None, local: true });
+        }
+        _ => return Ok(wire::WhoAmIResponse::default()),
+    };
+    read_barrier(node).await?;
+    let state = node.state.get();
+    let login = blocking(move || {
+        state::login(&*state, id)?.map(|login| convert::to_wire(&*state, login)).transpose()
+    });
+    Ok(wire::WhoAmIResponse { login: login.await?, local: false })
+}
+
+pub fn parse_logins(logins: Vec<wire::Login>) -> Result<Vec<Login>, Error> {
+    let parsed: Result<_, _> = logins.into_iter().map(convert::from_wire).collect();
+    parsed.map_err(|error| rejected(Reason::Malformed, error.to_string()))
+}
+
+pub async fn restore_logins(node: &Arc<Node>, mut logins: Vec<Login>) -> Result<(), Error> {
+    ready(node).await?;
+    // If the table fills up, the revocations matter more.
+    logins.sort_by_key(|login| login.revoked.is_none());
+    for some in logins.chunks(RESTORED_AT_ONCE) {
+        change(node, LoginChange::Restore(some.to_vec())).await?;
+    }
+    Ok(())
+}
+
+/// Returns once this node is up to date, in a closed cluster that records logins.
+async fn ready(node: &Arc<Node>) -> Result<(), Error> {
+    tokens::require_names(node).await?;
+    read_barrier(node).await
+}
+
+async fn change(node: &Arc<Node>, change: LoginChange) -> Result<ObjectOutcome, Error> {
+    match objects::write(node, Operation::Login(change), None).await? {
+        Outcome::Object(ObjectOutcome::TooMany) => Err(rejected(
+            Reason::Permission,
+            format!(
+                "the cluster has its maximum of {LOGINS_MAX} logins, including revoked ones; `rusty-kv ca \
+                 rotate` and later its --finish end all that are not used in between"
+            ),
+        )),
+        Outcome::Object(outcome) => Ok(outcome),
+        _ => Err(crate::requests::fate_unknown()),
+    }
+}

@@ -1,0 +1,166 @@
+//! The logins of users (level 7), by the client id in their certificates.
+//!
+//! Invariants:
+//! - no entry takes a revocation back;
+//! - a record is deleted only to make space, and only when no certificate with its id can be valid any more: all
+//!   have expired, or are from authorities that are no longer trusted;
+//! - when the table is full, tokens admit nobody. The reserve is for logins that exist already.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use storage::{Scan, StateStore, Write};
+
+use super::{
+    ObjectOutcome, Run, TokenId, Trust, TrustChange, decode, encode, end_of_prefix, token, trust,
+    uses::{Credential, use_key},
+};
+use crate::{Error, KEY_MAX_BYTES, WallTime};
+
+pub const LOGINS_LEVEL: u32 = 7;
+/// With this many records, revoked ones included, a token makes no further login.
+pub const LOGINS_MAX: usize = 4_096;
+/// The same with the reserve for logins of earlier versions and from backups.
+pub const LOGIN_RECORDS_MAX: usize = LOGINS_MAX + 512;
+pub const LOGIN_NAME_MAX_BYTES: usize = 128;
+/// Nodes differ a little in the cluster time by which they sign and verify.
+const EXPIRY_MARGIN_S: u64 = 86_400;
+
+const LOGINS: &[u8] = b"tlogin";
+const WHAT: &str = "login";
+
+/// In each of these, a `Login` that is recorded already keeps its name, rights and creation time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LoginChange {
+    /// A certificate may be sent if the outcome is `Changed`. It is `Unchanged` if the login is revoked, and
+    /// `SourceChanged` if its token is.
+    Issue(Login),
+    Revoke {
+        login: Login,
+        at: WallTime,
+        with_token: bool,
+    },
+    /// Adds all revoked logins, and those others whose authority is trusted here.
+    Restore(Vec<Login>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Login {
+    pub id: u64,
+    /// Any text, and not unique.
+    pub name: String,
+    /// As in [`TokenGrant`](super::TokenGrant).
+    pub role: u8,
+    pub prefix: Vec<u8>,
+    pub created: WallTime,
+    pub revoked: Option<WallTime>,
+    /// The token that it was made with, if that is known.
+    pub token: Option<TokenId>,
+    /// None of its certificates outlasts this cluster time.
+    pub valid_until: u64,
+    /// None of them is from a newer authority than the one with this hash. Apply sets it.
+    pub authority: [u8; 32],
+}
+
+impl Login {
+    /// Whether a certificate with its id may still be accepted by TLS, even if it is revoked.
+    pub fn is_current(&self, trust: &Trust) -> bool {
+        self.valid_until.saturating_add(EXPIRY_MARGIN_S) >= trust.time
+            && trust.authorities.iter().any(|authority| authority.hash == self.authority)
+    }
+}
+
+/// All records, in order of their ids.
+pub fn logins(store: &dyn StateStore) -> Result<Vec<Login>, Error> {
+    let (start, end) = (LOGINS.to_vec(), end_of_prefix(LOGINS));
+    let found = store.scan(&Scan { start, end, max_items: LOGIN_RECORDS_MAX, max_bytes: usize::MAX })?;
+    found.iter().map(|(_, record)| Ok(decode(record, WHAT)?)).collect()
+}
+
+pub fn login(store: &dyn StateStore, id: u64) -> Result<Option<Login>, Error> {
+    Ok(store.peek(&login_key(id), |record| decode(record, WHAT))?.transpose()?)
+}
+
+/// Whether the login has a record that is current.
+pub fn is_listed(store: &dyn StateStore, id: u64) -> Result<bool, Error> {
+    Ok(login(store, id)?.zip(trust(store)?).is_some_and(|(login, trust)| login.is_current(&trust)))
+}
+
+/// The records while one entry changes them.
+struct Table {
+    logins: BTreeMap<u64, Login>,
+    trust: Trust,
+}
+
+impl Run<'_> {
+    pub(super) fn change_logins(&mut self, change: LoginChange) -> Result<ObjectOutcome, Error> {
+        let Some(trust) = trust(self.store)? else { return Ok(ObjectOutcome::Unchanged) };
+        let logins = logins(self.store)?.into_iter().map(|login| (login.id, login)).collect();
+        let mut table = Table { logins, trust };
+        Ok(match change {
+            LoginChange::Issue(login) => match (table.logins.get(&login.id), login.token) {
+                (Some(Login { revoked: Some(_), .. }), _) => ObjectOutcome::Unchanged,
+                (_, Some(id)) if token(self.store, id)?.is_none() => ObjectOutcome::SourceChanged,
+                (_, Some(_)) => self.merge_login(&mut table, login, LOGINS_MAX),
+                (_, None) => self.merge_login(&mut table, login, LOGIN_RECORDS_MAX),
+            },
+            LoginChange::Revoke { login, at, with_token } => {
+                if let Some(id) = login.token.filter(|_| with_token) {
+                    self.entrust(TrustChange::RevokeToken { id })?;
+                }
+                self.merge_login(&mut table, Login { revoked: Some(at), ..login }, LOGIN_RECORDS_MAX)
+            }
+            LoginChange::Restore(saved) => {
+                let mut outcome = ObjectOutcome::Changed;
+                for login in saved {
+                    let is_missing = !table.logins.contains_key(&login.id) && login.is_current(&table.trust);
+                    // A cluster made with an older authority accepts older certificates of a revoked login.
+                    if (is_missing || login.revoked.is_some())
+                        && self.merge_login(&mut table, login, LOGIN_RECORDS_MAX) == ObjectOutcome::TooMany
+                    {
+                        outcome = ObjectOutcome::TooMany;
+                    }
+                }
+                outcome
+            }
+        })
+    }
+
+    /// Adds the login if there are fewer than `max`, or extends its record.
+    fn merge_login(&mut self, table: &mut Table, new: Login, max: usize) -> ObjectOutcome {
+        let Table { logins, trust } = table;
+        let mut login = match logins.remove(&new.id) {
+            Some(known) => Login {
+                valid_until: known.valid_until.max(new.valid_until),
+                revoked: known.revoked.or(new.revoked),
+                ..known
+            },
+            None => {
+                if logins.len() >= max {
+                    for (id, _) in logins.extract_if(.., |_, login| !login.is_current(trust)) {
+                        self.writes.push(Write::Delete(login_key(id)));
+                        self.writes.push(Write::Delete(use_key(&Credential::Login(id))));
+                    }
+                }
+                if logins.len() >= max
+                    || new.name.len() > LOGIN_NAME_MAX_BYTES
+                    || new.prefix.len() > KEY_MAX_BYTES
+                {
+                    return ObjectOutcome::TooMany;
+                }
+                new
+            }
+        };
+        login.authority = trust.authorities[0].hash;
+        if login.revoked.is_some() {
+            self.revoked_logins.push(login.id);
+        }
+        self.writes.push(Write::Put(login_key(login.id), encode(&login)));
+        logins.insert(login.id, login);
+        ObjectOutcome::Changed
+    }
+}
+
+fn login_key(id: u64) -> Vec<u8> {
+    [LOGINS, &id.to_be_bytes()].concat()
+}

@@ -1,0 +1,65 @@
+//! When each login and access key was last used (level 7). A record exists only while its credential does.
+//!
+//! The leader decides how often a use is written; see `node::uses`.
+
+use serde::{Deserialize, Serialize};
+use storage::{StateStore, Write};
+
+use super::{Login, LoginChange, ObjectOutcome, Run, access_key, decode, encode, is_listed, login};
+use crate::{Error, WallTime};
+
+pub const USES_LEVEL: u32 = 7;
+
+const USES: &[u8] = b"aused";
+
+/// A login or an access key, by its id.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Credential {
+    Login(u64),
+    AccessKey(String),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Used {
+    /// With the record that it gets if it has none, as a login of an earlier version.
+    Login(Login),
+    AccessKey(String),
+}
+
+impl Used {
+    pub fn credential(&self) -> Credential {
+        match self {
+            Used::Login(login) => Credential::Login(login.id),
+            Used::AccessKey(id) => Credential::AccessKey(id.clone()),
+        }
+    }
+}
+
+pub fn last_use(store: &dyn StateStore, credential: &Credential) -> Result<Option<WallTime>, Error> {
+    Ok(store.peek(&use_key(credential), |record| decode(record, "last use"))?.transpose()?)
+}
+
+impl Run<'_> {
+    pub(super) fn note_use(&mut self, used: Used, at: WallTime) -> Result<ObjectOutcome, Error> {
+        let key = use_key(&used.credential());
+        let exists = match used {
+            Used::AccessKey(id) => access_key(self.store, &id)?.is_some(),
+            Used::Login(used) if is_listed(self.store, used.id)? => {
+                login(self.store, used.id)?.is_some_and(|login| login.revoked.is_none())
+            }
+            Used::Login(used) => self.change_logins(LoginChange::Issue(used))? == ObjectOutcome::Changed,
+        };
+        if !exists {
+            return Ok(ObjectOutcome::Unchanged);
+        }
+        self.writes.push(Write::Put(key, encode(&at)));
+        Ok(ObjectOutcome::Changed)
+    }
+}
+
+pub(super) fn use_key(credential: &Credential) -> Vec<u8> {
+    match credential {
+        Credential::Login(id) => [USES, b"l", &id.to_be_bytes()].concat(),
+        Credential::AccessKey(id) => [USES, b"k", id.as_bytes()].concat(),
+    }
+}

@@ -1,0 +1,202 @@
+//! Logins are listed and revoked, and the recipes of `docs/security.md` work.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Child, Output, Stdio};
+
+use e2e::{Cluster, client, client_command, eventually, expect_exit, token_in};
+use serde_json::Value;
+
+/// A user with a home directory of their own.
+struct User {
+    home: PathBuf,
+    addresses: String,
+}
+
+impl User {
+    fn new(cluster: &Cluster, name: &str) -> User {
+        let home = cluster.path().join(name);
+        fs::create_dir_all(&home).unwrap();
+        User { home, addresses: cluster.addresses() }
+    }
+
+    /// Returns the user and the token.
+    fn logged_in(cluster: &Cluster, name: &str, role: &str) -> (User, String) {
+        let token = token_in(&cluster.cli(&["token", "new", "--client", "--name", name, "--role", role], 0));
+        let user = User::new(cluster, name);
+        expect_exit(&user.run(&["login", &token]), 0);
+        (user, token)
+    }
+
+    fn run(&self, args: &[&str]) -> Output {
+        self.run_at(&self.addresses, args)
+    }
+
+    fn run_at(&self, address: &str, args: &[&str]) -> Output {
+        client(&self.home, &[&["--addr", address], args].concat())
+    }
+
+    fn start(&self, args: &[&str]) -> Background {
+        let mut command = client_command(&self.home, &[&["--addr", &self.addresses], args].concat());
+        let output = fs::File::create(self.home.join(args[0])).unwrap();
+        Background(command.stdout(output).stderr(Stdio::null()).spawn().unwrap())
+    }
+
+    #[track_caller]
+    fn assert_revoked_at(&self, address: &str) {
+        let refusal = expect_exit(&self.run_at(address, &["status"]), 5);
+        assert!(refusal.contains("this login was revoked"), "{refusal}");
+    }
+}
+
+/// Killed when dropped.
+pub struct Background(pub Child);
+
+impl Background {
+    pub async fn exit_code(&mut self) -> Option<i32> {
+        let ended = || std::future::ready(self.0.try_wait().unwrap());
+        eventually(30, "the command ends", ended, Option::is_some).await?.code()
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ended_before = self.0.kill();
+        let _status = self.0.wait();
+    }
+}
+
+pub fn objects(output: &Output) -> Vec<Value> {
+    serde_json::Deserializer::from_slice(&output.stdout).into_iter().map(Result::unwrap).collect()
+}
+
+fn listed(cluster: &Cluster, name: &str) -> Option<Value> {
+    objects(&cluster.command(&["-o", "json", "login", "list"]))
+        .into_iter()
+        .find(|login| login["name"] == name)
+}
+
+async fn closed_cluster(test: &str) -> Cluster {
+    let cluster = Cluster::closed_of_three(test).await;
+    let list = async || cluster.command(&["login", "list"]);
+    eventually(30, "logins are recorded", list, |output| output.status.success()).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn lost_laptop_is_locked_out() {
+    let mut cluster = closed_cluster("lost-laptop").await;
+    let (laptop, token) = User::logged_in(&cluster, "laptop", "admin");
+    let (desk, _) = User::logged_in(&cluster, "desk", "write");
+    assert!(expect_exit(&laptop.run(&["whoami"]), 0).starts_with("laptop (login "));
+    assert!(expect_exit(&cluster.nodes[0].local_cli(&["whoami"]), 0).starts_with("root on this board"));
+    expect_exit(&desk.run(&["login", "list"]), 5);
+    expect_exit(&desk.run(&["login", "revoke", "laptop"]), 5);
+    expect_exit(&laptop.run(&["set", "seen/1", "before"]), 0);
+    cluster.cli(&["backup", "disk"], 0);
+
+    // The laptop is in constant use, and has renewed its certificate for the next authority.
+    cluster.cli(&["ca", "rotate"], 0);
+    let renewed =
+        async || laptop.run(&["ca", "show"]).status.success() && desk.run(&["list"]).status.success();
+    eventually(30, "both still work", renewed, |works| *works).await;
+    let mut watch = laptop.start(&["watch", "--from", "0", "seen/"]);
+    let mut lock = laptop.start(&["lock", "job", "--", "/bin/sh", "-c", "echo held; exec /bin/sleep 600"]);
+    let printed = |command: &str| fs::read_to_string(laptop.home.join(command)).unwrap();
+    let has_begun = async || printed("watch").contains("seen/1") && printed("lock").contains("held");
+    eventually(30, "the watch and the lock have begun", has_begun, |begun| *begun).await;
+    let used = async || listed(&cluster, "laptop");
+    eventually(30, "its use is listed", used, |login| login.as_ref().unwrap()["last_use_ms"].is_u64()).await;
+
+    // The leader misses the revocation, which the next leader makes.
+    let leader = cluster.settled().await;
+    cluster.nodes[leader].kill();
+    let said = cluster.cli(&["--timeout", "60s", "login", "revoke", "laptop"], 0);
+    assert!(said.contains("so is the token") && said.contains("notify list"), "{said}");
+    cluster.cli(&["set", "seen/2", "after"], 0);
+    assert_eq!(watch.exit_code().await, Some(5));
+    assert_eq!(lock.exit_code().await, Some(124));
+    assert!(!printed("watch").contains("seen/2"));
+    expect_exit(&desk.run(&["--timeout", "60s", "lock", "job", "--", "/bin/true"]), 0);
+    assert!(expect_exit(&User::new(&cluster, "thief").run(&["login", &token]), 5).contains("revoked"));
+    cluster.nodes[leader].start();
+    cluster.converged().await;
+    cluster.nodes.iter().for_each(|node| laptop.assert_revoked_at(&node.address()));
+
+    // Neither a restore nor a power cut brings it back, even at a board that starts alone.
+    cluster.cli(&["restore", "disk"], 0);
+    cluster.nodes.iter_mut().for_each(e2e::Node::kill);
+    cluster.nodes[leader].start();
+    let address = cluster.nodes[leader].address();
+    let answers = async || laptop.run_at(&address, &["status"]).status.code();
+    eventually(30, "the board answers", answers, |code| *code != Some(3)).await;
+    laptop.assert_revoked_at(&address);
+    cluster.followers(leader).into_iter().for_each(|index| cluster.nodes[index].start());
+    cluster.settled().await;
+    assert_eq!(listed(&cluster, "laptop"), None);
+    assert!(cluster.cli(&["login", "revoke", "laptop"], 0).contains("was revoked before"));
+    expect_exit(&desk.run(&["get", "seen/2"]), 0);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn logout_revokes_and_token_revoke_does_not() {
+    let mut cluster = closed_cluster("logout").await;
+    let (first, token) = User::logged_in(&cluster, "shared", "read");
+    let second = User::new(&cluster, "second");
+    expect_exit(&second.run(&["login", &token]), 0);
+    assert!(cluster.cli(&["login", "revoke", "shared"], 2).contains("--all"));
+    cluster.cli(&["login", "revoke", "nobody"], 1);
+    let token_id = listed(&cluster, "shared").unwrap()["token_id"].as_str().unwrap().to_owned();
+    assert_eq!(cluster.cli(&["token", "revoke", &token_id], 0).matches("shared (").count(), 2);
+
+    // Root's commands add no logins.
+    expect_exit(&cluster.nodes[0].local_cli(&["list"]), 0);
+    let list = async || {
+        [&first, &second].iter().for_each(|user| drop(expect_exit(&user.run(&["list"]), 0)));
+        objects(&cluster.command(&["-o", "json", "login", "list"]))
+    };
+    let logins =
+        eventually(30, "all are used", list, |all| all.iter().all(|one| one["last_use_ms"].is_u64())).await;
+    assert_eq!(logins.len(), 3, "{logins:?}");
+
+    let copy = User::new(&cluster, "copy");
+    let (from, to) = (first.home.join(".config/rusty-kv/logins"), copy.home.join(".config/rusty-kv/logins"));
+    fs::create_dir_all(&to).unwrap();
+    let file = fs::read_dir(&from).unwrap().next().unwrap().unwrap();
+    fs::copy(file.path(), to.join(file.file_name())).unwrap();
+    assert!(expect_exit(&first.run(&["logout"]), 0).contains("the login is revoked"));
+    assert!(!file.path().exists());
+    expect_exit(&first.run(&["logout"]), 1);
+    cluster.converged().await;
+    copy.assert_revoked_at(&copy.addresses);
+    expect_exit(&second.run(&["list"]), 0);
+
+    cluster.nodes.iter_mut().for_each(e2e::Node::kill);
+    let said = expect_exit(&second.run(&["--timeout", "1s", "logout"]), 0);
+    assert!(said.contains("is deleted") && said.contains("rusty-kv login revoke "), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn stolen_card_is_locked_out() {
+    let mut cluster = closed_cluster("stolen-card").await;
+    // It stands for any certificate that the key on the card can sign.
+    let (forged, _) = User::logged_in(&cluster, "forged", "admin");
+    let stolen = cluster.nodes[2].name.clone();
+    cluster.nodes[2].kill();
+    let root =
+        |args: &[&str]| expect_exit(&cluster.nodes[0].local_cli(&[&["--timeout", "60s"], args].concat()), 0);
+    root(&["member", "remove", &stolen, "--yes"]);
+    root(&["ca", "rotate"]);
+    root(&["ca", "rotate", "--finish"]);
+    root(&["ca", "rotate", "--https", "--yes"]);
+    expect_exit(&forged.run(&["list"]), 5);
+    assert!(!root(&["login", "list"]).contains("forged"));
+    let token = token_in(&root(&["token", "new", "--client", "--name", "desk"]));
+    let desk = User::new(&cluster, "desk");
+    expect_exit(&desk.run(&["login", &token]), 0);
+    expect_exit(&desk.run(&["set", "key", "value"]), 0);
+}
