@@ -407,6 +407,7 @@ fn level_asked_for(operation: &Operation) -> Option<u32> {
     match operation {
         Notify(NotifyChange::Advance { .. }) => None,
         Notify(_) | Login(_) | Used { .. } => Some(7),
+        Access(AccessChange::Rotate { .. }) => Some(7),
         Restore { .. } | Camera(_) | Bucket(BucketChange::SetCors { .. }) => Some(6),
         Access(AccessChange::ReplaceAuthority { .. }) | Upload(UploadChange::Header { .. }) => Some(6),
         Lock(LockChange::RaiseFence { .. }) => Some(5),

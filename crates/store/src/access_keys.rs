@@ -1,17 +1,29 @@
 //! Access keys: authentication with them, and their administration.
 
-use node::requests::{blocking, read_barrier};
+use node::{
+    clock::now,
+    requests::{blocking, fate_unknown, read_barrier},
+};
 use replica::{
     Operation,
-    state::{self, AccessChange, AccessKey},
+    state::{self, AccessChange, AccessKey, NewSecret, Rotation},
 };
 use tokio::time::Instant;
 
 use crate::{
-    error::{Result, changed},
+    error::{Error, Result, changed},
     handle::{Handle, Store},
     principal::Principal,
 };
+
+/// The feature level of rotations.
+const LEVEL: u32 = 7;
+
+pub struct RotatedKey {
+    pub key: AccessKey,
+    /// The name of the camera that has the key.
+    pub camera: Option<String>,
+}
 
 /// What a listener may look up before it knows who sends a request.
 #[derive(Clone)]
@@ -79,6 +91,34 @@ impl Handle {
     /// Returns false if there is no such access key.
     pub async fn revoke_access_key(&self, id: String) -> Result<bool> {
         self.change_access(AccessChange::Revoke { id }).await
+    }
+
+    /// Replaces the secret of a key that has had so many `rotations`. A retry with the same `request` returns the
+    /// secret of the first attempt. `None`: the key is gone, or another request has rotated it.
+    pub async fn rotate_access_key(
+        &self,
+        id: String,
+        secret: String,
+        rotations: u64,
+        request: u64,
+    ) -> Result<Option<RotatedKey>> {
+        self.principal().check_admin()?;
+        self.store.require_level(LEVEL).await?;
+        let rotation = Rotation { number: rotations.saturating_add(1), request, at: now() };
+        let change = AccessChange::Rotate { id: id.clone(), secret: NewSecret(secret), rotation };
+        let is_rotated = self.change_access(change).await?;
+        let read = self.view(move |view| {
+            // In this order, a later rotation between the two reads does not reveal its secret.
+            let key = state::access_key(view.state, &id)?;
+            let is_own = state::last_rotation(view.state, &id)?.is_some_and(|last| last.request == request);
+            let camera = state::cameras(view.state)?.into_iter().find(|camera| camera.key_id == id);
+            Ok(key.filter(|_| is_own).map(|key| RotatedKey { key, camera: camera.map(|camera| camera.name) }))
+        });
+        match read.await {
+            // The entry has taken effect, so a failed read must not be reported as "not executed".
+            Err(_) if is_rotated => Err(Error::Node(fate_unknown())),
+            found => found,
+        }
     }
 
     pub(crate) async fn change_access(&self, change: AccessChange) -> Result<bool> {

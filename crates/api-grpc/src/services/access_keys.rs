@@ -1,9 +1,10 @@
-//! Creates access keys, and validates the requests for them.
+//! Creates and rotates access keys, and validates the requests for them.
 
 use node::{
     Error,
     bucket_name::check_bucket_name,
     clock,
+    convert::shown,
     error::{not_executed, rejected},
 };
 use proto::v1::{self as wire, Reason};
@@ -40,6 +41,35 @@ pub async fn add_key(store: &Handle, asked: wire::NewAccessKeyRequest) -> Result
         }
         Err(error) => Err(failure(error)),
     }
+}
+
+/// Gives an access key a new secret. The caller adds the node's addresses to the response.
+pub async fn rotate_key(
+    store: &Handle,
+    asked: wire::RotateAccessKeyRequest,
+) -> Result<wire::RotateAccessKeyResponse, Error> {
+    let keys = store.access_keys().await.map_err(failure)?;
+    let Some(key) = keys.into_iter().find(|key| key.id == asked.id) else {
+        return Err(rejected(
+            Reason::Malformed,
+            "there is no such access key; `rusty-kv key list` shows the ids",
+        ));
+    };
+    if asked.request_id == 0 {
+        return Err(rejected(Reason::Malformed, "set `request_id` to a random number other than 0"));
+    }
+    let (_, secret) = credentials(key.allow_http)?;
+    let rotated = store.rotate_access_key(key.id, secret, asked.rotations, asked.request_id).await;
+    let Some(rotated) = rotated.map_err(failure)? else {
+        let message = "somebody else has just rotated or revoked this access key; see `rusty-kv key list`";
+        return Err(rejected(Reason::Changed, message));
+    };
+    Ok(wire::RotateAccessKeyResponse {
+        key: Some(shown(&rotated.key)),
+        secret: rotated.key.secret,
+        camera: rotated.camera.unwrap_or_default(),
+        ..Default::default()
+    })
 }
 
 /// Creates an access key with a random id and secret.

@@ -11,7 +11,7 @@ use node::{
     caller::Caller,
     convert::{shown, shown_bucket},
     error::rejected,
-    peers::http_addresses,
+    peers::{http_addresses, public_address, public_host},
 };
 use proto::v1::{self as wire, Reason, objects_server};
 use replica::state::BUCKETS_MAX;
@@ -19,7 +19,10 @@ use store::{BucketRules, Handle, Store, WhenFull};
 use tonic::{Request, Response, Status};
 use trust::Role;
 
-use super::{access_keys::add_key, messages::failure};
+use super::{
+    access_keys::{add_key, rotate_key},
+    messages::failure,
+};
 
 #[derive(Clone)]
 pub struct ObjectsService {
@@ -122,7 +125,10 @@ impl objects_server::Objects for ObjectsService {
         request: Request<wire::ListAccessKeysRequest>,
     ) -> Result<Response<wire::ListAccessKeysResponse>, Status> {
         let keys = self.handle(&request).access_keys().await.map_err(failure)?;
-        Ok(Response::new(wire::ListAccessKeysResponse { keys: keys.iter().map(shown).collect() }))
+        Ok(Response::new(wire::ListAccessKeysResponse {
+            keys: keys.iter().map(shown).collect(),
+            activity: Vec::new(),
+        }))
     }
 
     async fn revoke_access_key(
@@ -132,6 +138,25 @@ impl objects_server::Objects for ObjectsService {
         let revoked =
             self.handle(&request).revoke_access_key(request.into_inner().id).await.map_err(failure)?;
         Ok(Response::new(wire::RevokeAccessKeyResponse { revoked }))
+    }
+
+    async fn rotate_access_key(
+        &self,
+        request: Request<wire::RotateAccessKeyRequest>,
+    ) -> Result<Response<wire::RotateAccessKeyResponse>, Status> {
+        let store = self.handle(&request);
+        let rotated = rotate_key(&store, request.into_inner()).await?;
+        let (node, config) = (store.node(), store.node().config());
+        let [http_address, ftp_address] = [config.network.http, config.network.ftp]
+            .map(|listener| listener.map(|listener| public_address(node, listener)).unwrap_or_default());
+        Ok(Response::new(wire::RotateAccessKeyResponse {
+            addresses: http_addresses(node),
+            node_name: config.node_name.to_string(),
+            host: public_host(node),
+            http_address,
+            ftp_address,
+            ..rotated
+        }))
     }
 
     async fn get_http_authority(

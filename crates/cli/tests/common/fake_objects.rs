@@ -115,7 +115,24 @@ impl objects_server::Objects for Service {
         _: Request<v1::ListAccessKeysRequest>,
     ) -> Result<Response<v1::ListAccessKeysResponse>, Status> {
         self.0.enter("list_access_keys").await?;
-        Ok(Response::new(v1::ListAccessKeysResponse { keys: self.0.objects.lock().unwrap().keys.clone() }))
+        let keys = self.0.objects.lock().unwrap().keys.clone();
+        Ok(Response::new(v1::ListAccessKeysResponse { keys, activity: Vec::new() }))
+    }
+
+    async fn rotate_access_key(
+        &self,
+        request: Request<v1::RotateAccessKeyRequest>,
+    ) -> Result<Response<v1::RotateAccessKeyResponse>, Status> {
+        let order = self.0.enter("rotate_access_key").await?;
+        let objects = self.0.objects.lock().unwrap();
+        let key = objects.keys.iter().find(|key| key.id == request.get_ref().id).cloned();
+        lost(order)?;
+        Ok(Response::new(v1::RotateAccessKeyResponse {
+            key,
+            secret: "N3wSecret".into(),
+            addresses: objects.addresses.clone(),
+            ..Default::default()
+        }))
     }
 
     async fn revoke_access_key(

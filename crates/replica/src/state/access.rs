@@ -4,7 +4,8 @@
 //! of the cluster's authority. An access key is a credential of its own and opens nothing but the HTTP
 //! listener.
 //!
-//! From feature level 5 on, a revoked id cannot be added again, so a restore does not revive its key.
+//! From feature level 5 on, a revoked id cannot be added again, so a restore does not revive its key. Adding
+//! never overwrites a key, so a restore does not undo a rotation either.
 //!
 //! Debug output shows neither secrets nor private keys.
 
@@ -26,6 +27,7 @@ pub const REVOKED_KEYS_MAX: usize = 1_024;
 
 const REVOKED_KEY: &[u8] = b"arevoked";
 const ACCESS_KEYS: &[u8] = b"akey";
+const ROTATIONS: &[u8] = b"arotated";
 const AUTHORITY_KEY: &[u8] = b"aauthority";
 const UPLOAD_SECRET_KEY: &[u8] = b"auploads";
 /// BLAKE3 derives different secrets from one key for different contexts. This one must never change.
@@ -46,6 +48,25 @@ pub enum AccessChange {
         old: [u8; 32],
         new: AuthorityRecord,
     },
+    /// Level 7: replaces the secret, if this is the key's next rotation.
+    Rotate {
+        id: String,
+        secret: NewSecret,
+        rotation: Rotation,
+    },
+}
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewSecret(pub String);
+
+/// The last change of an access key's secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rotation {
+    /// Counts from 1.
+    pub number: u64,
+    /// The client's id of the request, by which a retry is recognized.
+    pub request: u64,
+    pub at: WallTime,
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +102,12 @@ impl fmt::Debug for AccessKey {
     }
 }
 
+impl fmt::Debug for NewSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("NewSecret").finish_non_exhaustive()
+    }
+}
+
 /// All access keys, in order of their ids.
 pub fn access_keys(store: &dyn StateStore) -> Result<Vec<AccessKey>, Error> {
     let (start, end) = (ACCESS_KEYS.to_vec(), end_of_prefix(ACCESS_KEYS));
@@ -90,6 +117,10 @@ pub fn access_keys(store: &dyn StateStore) -> Result<Vec<AccessKey>, Error> {
 
 pub fn access_key(store: &dyn StateStore, id: &str) -> Result<Option<AccessKey>, Error> {
     Ok(store.peek(&access_key_key(id), |record| decode(record, WHAT))?.transpose()?)
+}
+
+pub fn last_rotation(store: &dyn StateStore, id: &str) -> Result<Option<Rotation>, Error> {
+    Ok(store.peek(&rotation_key(id), |record| decode(record, WHAT))?.transpose()?)
 }
 
 /// The authority that signs the nodes' certificates for https.
@@ -125,9 +156,12 @@ impl Run<'_> {
     pub(super) fn revoke(&mut self, id: &str) -> Result<(), Error> {
         self.writes.push(Write::Delete(access_key_key(id)));
         let used = Credential::AccessKey(id.into());
-        // Only if it exists: the state hash covers deletes, and older members do not make this one.
+        // Nodes below level 7 have no such records, and their writes must be the same.
         if last_use(self.store, &used)?.is_some() {
             self.writes.push(Write::Delete(use_key(&used)));
+        }
+        if last_rotation(self.store, id)?.is_some() {
+            self.writes.push(Write::Delete(rotation_key(id)));
         }
         let mut revoked = revoked(self.store)?;
         if level(self.store)? >= 5 && !revoked.contains(&digest(id)) {
@@ -156,6 +190,7 @@ impl Run<'_> {
                 self.revoke(&id)?;
                 ObjectOutcome::Changed
             }
+            AccessChange::Rotate { id, secret, rotation } => self.rotate_key(&id, secret, rotation)?,
             AccessChange::Authority(_) if http_authority(self.store)?.is_some() => ObjectOutcome::Unchanged,
             AccessChange::ReplaceAuthority { old, .. }
                 if http_authority(self.store)?.is_none_or(|current| current.hash != old) =>
@@ -177,6 +212,25 @@ impl Run<'_> {
             }
         })
     }
+
+    fn rotate_key(
+        &mut self,
+        id: &str,
+        secret: NewSecret,
+        rotation: Rotation,
+    ) -> Result<ObjectOutcome, Error> {
+        let next = last_rotation(self.store, id)?.map_or(1, |last| last.number + 1);
+        let Some(key) = access_key(self.store, id)?.filter(|_| rotation.number == next) else {
+            return Ok(ObjectOutcome::Unchanged);
+        };
+        let key = AccessKey { secret: secret.0, ..key };
+        if key.is_too_large() {
+            return Ok(ObjectOutcome::TooMany);
+        }
+        self.writes.push(Write::Put(access_key_key(id), encode(&key)));
+        self.writes.push(Write::Put(rotation_key(id), encode(&rotation)));
+        Ok(ObjectOutcome::Changed)
+    }
 }
 
 impl AccessKey {
@@ -184,6 +238,10 @@ impl AccessKey {
         self.id.len() + self.secret.len() + self.name.len() > ACCESS_KEY_TEXTS_MAX_BYTES
             || self.prefix.len() > KEY_MAX_BYTES
     }
+}
+
+fn rotation_key(id: &str) -> Vec<u8> {
+    [ROTATIONS, id.as_bytes()].concat()
 }
 
 fn access_key_key(id: &str) -> Vec<u8> {

@@ -78,7 +78,7 @@ pub enum Operation<B = Vec<u8>> {
     },
     /// Level 1; its changes from `SetRules` on level 2, and `SetCors` on level 6.
     Bucket(BucketChange),
-    /// Level 1; `ReplaceAuthority` on level 6.
+    /// Level 1; `ReplaceAuthority` on level 6, and `Rotate` on level 7.
     Access(AccessChange),
     /// Level 1; `Header` on level 6.
     Upload(UploadChange),

@@ -52,6 +52,7 @@
 //!
 //! Since feature level 7 there are also:
 //! - `m` "incident", alert "/" subject -> when that alert last began and ended;
+//! - `a` "rotated", id        -> the last rotation of an access key;
 //! - `a` "receiver", id       -> a receiver of notifications, with its outbox;
 //! - `m` "receivers"          -> the last such id;
 //! - `t` "login", client id   -> a login, and whether it is revoked;
@@ -107,8 +108,8 @@ use storage::{StateStore, Write};
 use xxhash_rust::xxh3::Xxh3DefaultBuilder;
 
 pub use access::{
-    ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, REVOKED_KEYS_MAX, access_key, access_keys,
-    http_authority, upload_secret,
+    ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, NewSecret, REVOKED_KEYS_MAX, Rotation, access_key,
+    access_keys, http_authority, last_rotation, upload_secret,
 };
 pub use ages::{Aged, aged};
 use apart::value_key;

@@ -139,6 +139,25 @@ fn an_access_key_is_never_overwritten_and_is_gone_when_revoked() {
 }
 
 #[test]
+fn rotation_replaces_the_secret_once() {
+    let store = MemState::new();
+    let rotate = |number, secret: &str| {
+        let rotation = state::Rotation { number, request: 9, at: WallTime::default() };
+        let secret = state::NewSecret(secret.into());
+        access(&store, AccessChange::Rotate { id: "a".into(), secret, rotation })
+    };
+    assert_eq!(rotate(1, "no key"), Unchanged);
+    access(&store, AccessChange::Add(access_key("a")));
+    assert_eq!([rotate(2, "early"), rotate(1, "one"), rotate(1, "retry")], [Unchanged, Changed, Unchanged]);
+    assert_eq!([rotate(2, "two"), rotate(1, "late")], [Changed, Unchanged]);
+    assert_eq!(rotate(3, &"s".repeat(512)), TooMany);
+    assert_eq!(access(&store, AccessChange::Add(access_key("a"))), Unchanged, "as a restore does");
+    assert_eq!(state::access_keys(&store).unwrap(), [AccessKey { secret: "two".into(), ..access_key("a") }]);
+    access(&store, AccessChange::Revoke { id: "a".into() });
+    assert_eq!(state::last_rotation(&store, "a").unwrap(), None);
+}
+
+#[test]
 fn revoked_ids_stay_revoked_from_level_5() {
     let store = MemState::new();
     let add = |id: &str| access(&store, AccessChange::Add(access_key(id)));
