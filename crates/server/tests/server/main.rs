@@ -14,3 +14,4 @@ mod sample;
 mod shutdown;
 mod store;
 mod thumbnails;
+mod uses;
