@@ -51,7 +51,7 @@ pub async fn record_uses(node: Arc<Node>) {
 async fn note_connected(node: &Node) {
     let (state, ids) = (node.state.get(), node.revocations.connected());
     let logins = blocking(move || ids.into_iter().map(|id| state::login(&*state, id)).collect());
-    let logins: Vec<_> = logins.await.unwrap_or_default();
+    let logins: Vec<Option<state::Login>> = logins.await.unwrap_or_default();
     logins.into_iter().flatten().for_each(|login| node.uses.note(Used::Login(login)));
 }
 

@@ -19,14 +19,13 @@ pub struct Login {
 #[derive(Subcommand)]
 pub enum LoginCommand {
     /// List the logins of all users, with the day of their last use
-    #[command(alias = "ls")]
     List {
         /// Also list the revoked ones
         #[arg(long)]
         all: bool,
     },
     /// End a login on all boards, for good, together with the token that it was made with
-    #[command(alias = "rm", override_usage = "rusty-kv login revoke [OPTIONS] <LOGIN>")]
+    #[command(override_usage = "rusty-kv login revoke [OPTIONS] <LOGIN>")]
     Revoke {
         /// Its name or id, as `rusty-kv login list` shows them
         login: String,

@@ -1,13 +1,10 @@
 //! Logins in protobuf.
 
 use proto::v1 as wire;
-use replica::{
-    Malformed,
-    state::{self, Credential, LOGIN_NAME_MAX_BYTES, Login},
-};
+use replica::state::{self, Credential, LOGIN_NAME_MAX_BYTES, Login};
 use storage::StateStore;
 
-use super::{time_from_wire, time_to_wire, token_role};
+use super::{Malformed, time_from_wire, time_to_wire, token_role};
 
 /// The logins that are current, revoked or not, the oldest first.
 pub fn current(state: &dyn StateStore) -> Result<Vec<wire::Login>, replica::Error> {

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::{Child, Output, Stdio};
 
-use e2e::{Cluster, client, client_command, eventually, expect_exit, token_in};
+use e2e::web::Request;
+use e2e::{Cluster, Discovery, client, client_command, eventually, expect_exit, token_in};
 use serde_json::Value;
 
 /// A user with a home directory of their own.
@@ -77,7 +78,7 @@ fn listed(cluster: &Cluster, name: &str) -> Option<Value> {
 }
 
 async fn closed_cluster(test: &str) -> Cluster {
-    let cluster = Cluster::closed_of_three(test).await;
+    let cluster = Cluster::new(test, 3, Discovery::Mdns).serving_http().closed().await;
     let list = async || cluster.command(&["login", "list"]);
     eventually(30, "logins are recorded", list, |output| output.status.success()).await;
     cluster
@@ -177,6 +178,34 @@ async fn logout_revokes_and_token_revoke_does_not() {
     cluster.nodes.iter_mut().for_each(e2e::Node::kill);
     let said = expect_exit(&second.run(&["--timeout", "1s", "logout"]), 0);
     assert!(said.contains("is deleted") && said.contains("rusty-kv login revoke "), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn lost_phone_is_locked_out() {
+    let cluster = closed_cluster("lost-phone").await;
+    cluster.bucket("photos").await;
+    let app = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(1);
+    app.put("photos/1", "picture").await.unwrap().expect("200");
+    let new_link = || {
+        let made = objects(&cluster.command(&["-o", "json", "page"])).remove(0);
+        format!("Bearer {}", made["links"][0].as_str().unwrap().split_once("#pass=").unwrap().1)
+    };
+    let send = async |method: &'static str, path: &str, header: &str, value: &str| {
+        let request = Request::new(&app.address, method, path).header("sec-fetch-site", "same-origin");
+        request.header(header, value).send().await.unwrap()
+    };
+    let link = new_link();
+    let session = send("POST", "-/login", "authorization", &link).await.expect("200");
+    let cookie = session.header("set-cookie").unwrap().split(';').next().unwrap();
+    send("GET", "photos/1", "cookie", cookie).await.expect("200");
+
+    cluster.cli(&["key", "rotate", "page"], 0);
+    cluster.cli(&["key", "revoke", "phone"], 0);
+    send("GET", "photos/1", "cookie", cookie).await.expect_one_of(&["401", "403"]);
+    send("POST", "-/login", "authorization", &link).await.expect_one_of(&["401", "403"]);
+    app.get("photos/1").await.unwrap().expect("403 InvalidAccessKeyId");
+    send("POST", "-/login", "authorization", &new_link()).await.expect("200");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
