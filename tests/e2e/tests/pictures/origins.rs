@@ -84,9 +84,9 @@ async fn media_plays_and_the_session_stays_private() {
         let with_session: [Value; 2] = [json!(url(path)), json!({ "credentials": "include" })];
         assert_eq!(browser.run(FETCH, &with_session).await, json!("blocked"), "{path}");
     }
-    // A browser sends this with the session's cookie, without asking the node first.
+    // A browser sends this with the cookie and without a preflight. It blocks only the response.
     let forged = json!({ "method": "POST", "body": "text", "mode": "no-cors", "credentials": "include" });
-    assert_eq!(browser.run(FETCH, &[json!(url("-/upload?key=cams/3.txt")), forged]).await, json!(0));
+    assert_eq!(browser.run(FETCH, &[json!(url("-/upload?key=cams/3.txt")), forged]).await, json!("blocked"));
     endpoint.get("cams/3.txt").await.unwrap().expect("404 NoSuchKey");
     cluster.assert_no_panics();
 }

@@ -13,7 +13,7 @@ const TRANSIENT = ['silent', 'away', 'busy', 'unknown'];
 const STALL_MS = 60_000;
 
 const panel = document.getElementById('uploads');
-const [summary, bar, list] = ['h2', 'progress', 'ul'].map((kind) => panel.querySelector(kind));
+const [summary, bar, left, link, list] = panel.querySelectorAll('h2, progress, .left, a, ul');
 const [retry, cancel, close] = panel.querySelectorAll('button');
 // `state` is waiting, sending, stored or failed.
 let jobs = [];
@@ -31,7 +31,8 @@ export function enqueue(files, album) {
     set(jobs.at(-1), 'waiting', 'Waiting');
   }
   list.replaceChildren(...jobs.map((job) => job.row));
-  panel.querySelector('.album').replaceChildren('Album ', el('a', { href: toFolder(album) }, name(album.slice(0, -1))));
+  link.href = toFolder(album);
+  link.replaceChildren(name(album.slice(0, -1)));
   panel.hidden = false;
   panel.scrollIntoView({ block: 'nearest' });
   next();
@@ -106,15 +107,12 @@ function show() {
   const expected = having('waiting', 'sending', 'stored');
   bar.max = expected.reduce((sum, job) => sum + job.file.size, 0) || 1;
   bar.value = expected.reduce((sum, job) => sum + job.sent, 0);
-  const parts = [
-    `${stored} of ${jobs.length} ${jobs.length === 1 ? 'file' : 'files'} stored`,
-    failed && `${failed} failed`,
-    busy && `${size(bar.max - bar.value)} to go`,
-  ];
-  summary.textContent = parts.filter(Boolean).join(' · ');
-  bar.hidden = cancel.hidden = !busy;
+  const done = `${stored} of ${jobs.length} ${jobs.length === 1 ? 'file' : 'files'} stored`;
+  summary.textContent = failed && !busy ? `${done}, ${failed} failed` : done;
+  left.textContent = `${size(bar.max - bar.value)} to go`;
+  bar.hidden = left.hidden = cancel.hidden = !busy;
   close.hidden = busy;
-  retry.hidden = !failed;
+  retry.hidden = busy || !failed;
 }
 
 retry.addEventListener('click', () => {

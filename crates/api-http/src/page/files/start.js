@@ -122,7 +122,7 @@ function tileOf({ title, camera }, isAlbum) {
   const picture = el('a', { class: 'newest' });
   const link = el('a', {}, name(title));
   const mark = el('strong', { class: 'mark', hidden: true }, 'Silent');
-  const root = el('li', { 'data-camera': camera }, picture, el('h2', {}, link), el('p', {}, mark, when));
+  const root = el('li', { 'data-camera': camera }, picture, mark, el('h2', {}, link), el('p', {}, when));
   let shown = null;
   const show = (file, tries) => {
     const newest = shown;
@@ -177,7 +177,7 @@ const needsBucket = () => [
     {},
     'Files from ',
     el('code', {}, 'rusty-kv upload'),
-    ' appear here once their top-level folder is a bucket. For files in holiday/, type on a board:',
+    ' appear here once their top-level folder is a bucket. If that folder is holiday/, for example, type on a board:',
   ),
   command('sudo rusty-kv bucket create holiday'),
 ];
