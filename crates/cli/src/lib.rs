@@ -39,8 +39,8 @@ use std::ffi::OsString;
 use client::{Error, Logins};
 use proto::v1::Reason;
 
-pub use args::command;
 use args::{Bucket, Ca, Camera, Cluster, Key, Leader, Member, Powertest, Token, Verb};
+pub use args::{command, completion_script};
 use commands::{
     bucket, ca, camera, can_stop, cluster, compact, copy, delete, discover, doctor, download, get, key,
     leader, list, lock, login, member, member_list, page, powertest, recover, restore, scrub, set, status,

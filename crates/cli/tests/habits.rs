@@ -149,7 +149,7 @@ fn sizes_have_units_only_on_a_terminal() {
     assert!(buckets.ends_with("cams  forever  none  refuse     4        6.0 KiB\n"), "{buckets}");
     assert_eq!(piped(&user, &node, "bucket ls", 0), "cams\n");
     assert!(object(piped(&user, &node, "bucket ls --json", 0).into()).get("bytes").is_none());
-    assert!(user.terminal(&node.addr, "ls -l a", "", 0).contains(" 1.5 KiB "));
+    assert!(user.terminal(&node.addr, "ls -lh a", "", 0).contains(" 1.5 KiB "));
     assert!(piped(&user, &node, "ls -l a", 0).starts_with("        1536 "));
 }
 

@@ -18,6 +18,9 @@ const VISIBLE: [&str; 3] = ["list", "ls", "rm"];
 /// `cluster add` sounds like adding a board, and must not create a cluster.
 const WITHOUT_SYNONYMS: &str = "cluster";
 
+/// `ls -l` shows all keys, and units on a terminal. Its `-h` alone remains the help.
+const LONG_LISTINGS: [&str; 7] = ["-lh", "-hl", "-la", "-al", "-lah", "-lha", "-alh"];
+
 const RECURSIVE: &[&str] = &["-r", "-R", "--recursive"];
 /// The command, the options that it rejects, and what to type instead.
 const TIPS: [(&str, &[&str], &str); 10] = [
@@ -66,7 +69,14 @@ pub fn parse(grammar: Command, argv: &[OsString]) -> Result<Args, clap::Error> {
     let matches = grammar.clone().try_get_matches_from(argv).or_else(|error| {
         // `set KEY --json` stored this text before there was such an option, and still does.
         let without_json = grammar.clone().mut_arg("json", |json| json.long("output-json"));
-        without_json.try_get_matches_from(argv).map_err(|_| with_tip(error, grammar, argv))
+        let long = argv.iter().map(|word| match LONG_LISTINGS.iter().any(|options| word == *options) {
+            true => OsString::from("-l"),
+            false => word.clone(),
+        });
+        without_json
+            .try_get_matches_from(argv)
+            .or_else(|_| grammar.clone().try_get_matches_from(long))
+            .map_err(|_| with_tip(error, grammar, argv))
     })?;
     Args::from_arg_matches(&matches)
 }

@@ -3,6 +3,7 @@
 mod backup;
 mod camera;
 mod capture;
+mod completion;
 mod files;
 mod habits;
 mod http;
@@ -30,6 +31,7 @@ pub use backup::{Backup, Restore};
 pub use camera::{AddCamera, Camera, RemoveCamera};
 pub use capture::Capture;
 use client::{Condition, Error, standard};
+pub use completion::script as completion_script;
 pub use files::{Copy, Download, Sync, Upload};
 pub use http::{Bucket, BucketName, Key, KeyRole, Limit, NewKey, Page, RevokeKey, SetBucket, WhenFull};
 pub use inspect::{Df, Doctor, Du, Inspect, Stat};

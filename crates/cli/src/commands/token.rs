@@ -69,6 +69,9 @@ pub fn id_of(token: &str) -> String {
 
 pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let found = connect(settings).await?.list_tokens().await?;
+    if found.tokens.is_empty() && console.is_for_humans() {
+        console.message("there are no tokens; `rusty-kv token new` creates one");
+    }
     for token in found.tokens {
         let role = json_output::client_role(token.role());
         let id = hex::encode(&token.id);

@@ -14,7 +14,6 @@ use crate::{
     terminal::console::Console,
 };
 
-const PROGRAM: &str = "rusty-kv";
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 pub async fn run(command: Inspect, settings: &Settings, console: &Console) -> Result<Exit, Error> {
@@ -23,12 +22,9 @@ pub async fn run(command: Inspect, settings: &Settings, console: &Console) -> Re
         Inspect::Du(args) => return du::du(args, settings, console).await,
         Inspect::Df(args) => df::df(args, settings, console).await,
         Inspect::Version if console.is_json() => console.object(&json!({"version": VERSION})),
-        Inspect::Version => console.data(format!("{PROGRAM} {VERSION}\n").as_bytes()),
+        Inspect::Version => console.data(format!("rusty-kv {VERSION}\n").as_bytes()),
         Inspect::Completion { shell } => {
-            // The generator panics if it cannot write.
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut args::command(), PROGRAM, &mut script);
-            console.data(&script)
+            console.data(args::completion_script(&mut args::command(), shell).as_bytes())
         }
     };
     printed.map(|()| Exit::Done)
