@@ -66,12 +66,13 @@ impl Session {
         Session { server, from: from.to_canonical(), own: Mutex::default() }
     }
 
-    /// Begins a command. Fails if the user's access key has been revoked since the login.
+    /// Begins a command. Fails if the user's access key has been revoked or rotated since the login.
     pub async fn admit(&self, user: &User) -> Result<Handle, FtpError> {
         let keyring = self.server.store.keyring().await?;
         match keyring.find(&user.key.id).await? {
             Some(key) if key == user.key => Ok(keyring.handle(key)),
-            _ => Err(FtpError::new(550, "the access key was revoked")),
+            Some(_) => Err(FtpError::new(550, "the access key has a new secret; log in again")),
+            None => Err(FtpError::new(550, "the access key was revoked")),
         }
     }
 

@@ -38,6 +38,7 @@
 //! | `bucket delete` | one `{"result": "done" or "absent", "name"}` |
 //! | `key new` | one [`NewKey`] |
 //! | `key list` | one [`AccessKey`] per line |
+//! | `key rotate` | one [`RotatedKey`], or `{"result": "absent", "id"}` |
 //! | `key revoke` | one `{"result": "done" or "absent", "id"}` |
 //! | `page` | one `{"links", "valid_s", "id"}`, with the id of the access key |
 //! | `status` | one [`Status`] |
@@ -106,7 +107,7 @@ pub use self::{
         Survivor, Verified, VerifiedBackup, WrongKey,
     },
     notifications::Receiver,
-    objects::{AccessKey, Bucket, BucketUsage, NewKey, access_role},
+    objects::{AccessKey, Bucket, BucketUsage, NewKey, RotatedKey, access_role},
     shared::Shared,
 };
 

@@ -63,6 +63,27 @@ fn a_new_access_key_is_data_and_what_it_is_for_is_said_beside_it() {
 }
 
 #[test]
+fn rotation_prints_the_secret_and_survives_a_lost_response() {
+    let (user, node) = (User::new("key-rotate"), Fake::start());
+    run(&user, &node, &["key", "new", "backup"], 0);
+    node.order([Order::Obey, Order::Obey, Order::LoseAnswer]);
+    let (stdout, stderr) = run(&user, &node, &["key", "rotate", "backup"], 0);
+    assert!(stdout.starts_with("id      RK0\nsecret  N3w") && !stderr.contains("N3w"), "{stdout}{stderr}");
+    let requests = node.state.objects.lock().unwrap().rotation_requests.clone();
+    assert_eq!(requests, [requests[0]; 2], "the retry is the same request");
+
+    run(&user, &node, &["key", "new", "front", "--role", "add", "--prefix", "cams/front/"], 0);
+    let (stdout, _) = run(&user, &node, &["key", "rotate", "front"], 0);
+    assert!(stdout.starts_with("user        RK1\npassword    N3w3\n"), "{stdout}");
+    let rotated = json_of(&user, &node, &["key", "rotate", "RK1"], 0);
+    assert_eq!(rotated["upload_url"], "http://RK1:N3w4@pi1:50080/cams/front/");
+    assert_eq!(json_of(&user, &node, &["key", "rotate", "yard"], 1)["result"], "absent");
+
+    let (piped, _) = run(&user, &node, &["key", "list"], 0);
+    assert!(piped.starts_with("ID   ROLE   HTTP  PREFIX       NAME\n"), "{piped}");
+}
+
+#[test]
 fn key_new_explains_missing_http() {
     let (user, node) = (User::new("no-http"), Fake::start());
     let (stdout, stderr) = run(&user, &node, &["key", "new", "camera", "--prefix", "/cams"], 0);

@@ -161,6 +161,20 @@ fn revoked_keys_stay_revoked_at_level_4() {
 }
 
 #[test]
+fn old_backup_restores_the_newest_secret() {
+    let (user, old, new) = (User::new("rotated"), Fake::start(), Fake::start());
+    new.state.identity.lock().unwrap().cluster_id = vec![0xcd; 16].into();
+    let key = v1::AccessKey { id: "RK1".into(), role: v1::AccessRole::Read.into(), ..Default::default() };
+    old.state.objects.lock().unwrap().keys = vec![key];
+    for secret in ["stolen", "stolen too", "current"] {
+        old.state.objects.lock().unwrap().secret = secret.into();
+        run(&user, &old, &["backup"], 0);
+    }
+    run(&user, &new, &["restore", "--access-keys", "--number", "1"], 0);
+    assert_eq!(new.state.objects.lock().unwrap().secret, "current");
+}
+
+#[test]
 fn damaged_node_is_avoided() {
     let (user, damaged, intact) = (User::new("avoided"), Fake::start(), Fake::start());
     damaged.order((0..50).map(|_| not_executed(Reason::Unreadable)));

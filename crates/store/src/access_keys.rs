@@ -5,8 +5,8 @@ use node::{
     requests::{blocking, fate_unknown, read_barrier},
 };
 use replica::{
-    Operation,
-    state::{self, AccessChange, AccessKey, NewSecret, Rotation},
+    Operation, WallTime,
+    state::{self, AccessChange, AccessKey, Credential, NewSecret, Rotation},
 };
 use tokio::time::Instant;
 
@@ -16,8 +16,14 @@ use crate::{
     principal::Principal,
 };
 
-/// The feature level of rotations.
+/// The feature level of rotations and of the last use.
 const LEVEL: u32 = 7;
+
+pub struct KeyActivity {
+    /// Up to a day before the true one.
+    pub last_use: Option<WallTime>,
+    pub last_rotation: Option<Rotation>,
+}
 
 pub struct RotatedKey {
     pub key: AccessKey,
@@ -61,7 +67,13 @@ impl Keyring {
 
     /// The access key with this id, if the secret is right. A truncated secret is logged.
     pub async fn verify(&self, id: &str, secret: &str) -> Result<Option<AccessKey>> {
-        Ok(self.find(id).await?.filter(|key| self.store.verifier.is_right(key, secret)))
+        let key = self.find(id).await?.filter(|key| self.store.verifier.is_right(key, secret));
+        Ok(key.inspect(|key| self.note_use(key)))
+    }
+
+    /// For a key that the client has proven. It never waits. [`Keyring::verify`] and [`Keyring::handle`] call it.
+    pub fn note_use(&self, key: &AccessKey) {
+        self.store.node.uses().note_key(&key.id);
     }
 
     /// For S3, which must find out how a request is addressed before it knows the bucket.
@@ -72,6 +84,7 @@ impl Keyring {
 
     /// Continues the request for a key from this keyring that the client has proven.
     pub fn handle(&self, key: AccessKey) -> Handle {
+        self.note_use(&key);
         Handle::new(&self.store, Principal::Key(key), self.started, self.is_current)
     }
 }
@@ -81,6 +94,26 @@ impl Handle {
     pub async fn access_keys(&self) -> Result<Vec<AccessKey>> {
         self.principal().check_admin()?;
         self.store.keyring().await?.all().await
+    }
+
+    /// All access keys, and in the same order their activity, which is empty below its feature level.
+    pub async fn access_keys_with_activity(&self) -> Result<(Vec<AccessKey>, Vec<KeyActivity>)> {
+        self.principal().check_admin()?;
+        self.store.require_level(1).await?;
+        self.view(|view| {
+            let (keys, mut activity) = (state::access_keys(view.state)?, Vec::new());
+            if state::level(view.state)? >= LEVEL {
+                for key in &keys {
+                    let last_use = state::last_use(view.state, &Credential::AccessKey(key.id.clone()))?;
+                    activity.push(KeyActivity {
+                        last_use,
+                        last_rotation: state::last_rotation(view.state, &key.id)?,
+                    });
+                }
+            }
+            Ok((keys, activity))
+        })
+        .await
     }
 
     /// Returns false if another access key has its id.

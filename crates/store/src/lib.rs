@@ -39,7 +39,7 @@ mod upload_ids;
 mod view;
 mod write;
 
-pub use access_keys::{Keyring, RotatedKey};
+pub use access_keys::{KeyActivity, Keyring, RotatedKey};
 pub use albums::{ADDED_NAME_MAX_BYTES, Added};
 pub use cameras::{AddedCamera, CameraName, CameraStatus, NewCamera};
 pub use comparison::{Comparison, is_same_value};

@@ -4,12 +4,12 @@ use node::{
     Error,
     bucket_name::check_bucket_name,
     clock,
-    convert::shown,
+    convert::{shown, time_to_wire},
     error::{not_executed, rejected},
 };
 use proto::v1::{self as wire, Reason};
 use replica::state::ACCESS_KEYS_MAX;
-use store::{AccessKey, AccessRole, Handle};
+use store::{AccessKey, AccessRole, Handle, KeyActivity};
 
 use super::messages::failure;
 
@@ -60,7 +60,12 @@ pub async fn rotate_key(
     }
     let (_, secret) = credentials(key.allow_http)?;
     let rotated = store.rotate_access_key(key.id, secret, asked.rotations, asked.request_id).await;
-    let Some(rotated) = rotated.map_err(failure)? else {
+    let rotated = rotated.map_err(|error| match error {
+        // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
+        store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
+        other => failure(other),
+    })?;
+    let Some(rotated) = rotated else {
         let message = "somebody else has just rotated or revoked this access key; see `rusty-kv key list`";
         return Err(rejected(Reason::Changed, message));
     };
@@ -70,6 +75,14 @@ pub async fn rotate_key(
         camera: rotated.camera.unwrap_or_default(),
         ..Default::default()
     })
+}
+
+pub fn shown_activity(KeyActivity { last_use, last_rotation }: KeyActivity) -> wire::AccessKeyActivity {
+    wire::AccessKeyActivity {
+        last_used: last_use.map(time_to_wire),
+        rotations: last_rotation.map_or(0, |last| last.number),
+        rotated: last_rotation.map(|last| time_to_wire(last.at)),
+    }
 }
 
 /// Creates an access key with a random id and secret.

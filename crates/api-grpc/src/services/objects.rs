@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 use trust::Role;
 
 use super::{
-    access_keys::{add_key, rotate_key},
+    access_keys::{add_key, rotate_key, shown_activity},
     messages::failure,
 };
 
@@ -124,10 +124,10 @@ impl objects_server::Objects for ObjectsService {
         &self,
         request: Request<wire::ListAccessKeysRequest>,
     ) -> Result<Response<wire::ListAccessKeysResponse>, Status> {
-        let keys = self.handle(&request).access_keys().await.map_err(failure)?;
+        let (keys, activity) = self.handle(&request).access_keys_with_activity().await.map_err(failure)?;
         Ok(Response::new(wire::ListAccessKeysResponse {
             keys: keys.iter().map(shown).collect(),
-            activity: Vec::new(),
+            activity: activity.into_iter().map(shown_activity).collect(),
         }))
     }
 

@@ -161,12 +161,13 @@ impl Server {
         let Some(key) = key.filter(|key| pass.is_good(key, now_s)) else {
             return Err(PageError::new(
                 Why::Ended,
-                "you are logged out: the session or the link has ended, or its access key was revoked",
+                "you are logged out: the session or the link has ended, or its access key was revoked or rotated",
             ));
         };
         if !client.is_private() && !key.allow_http {
             return Err(use_https());
         }
+        keyring.note_use(&key);
         Ok(Session { key, pass })
     }
 }

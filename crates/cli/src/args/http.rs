@@ -90,8 +90,10 @@ pub struct Page {
 pub enum Key {
     /// Print a new access key, and how to use it with curl, rclone, restic and aws
     New(NewKey),
-    /// List the access keys; their secrets cannot be shown again
+    /// List the access keys; on a terminal, also their creation and last use. Secrets cannot be shown again
     List,
+    /// Give an access key or a camera a new secret; the old one stops working, with its links and sessions
+    Rotate(RotateKey),
     /// Revoke an access key, so that it no longer grants access
     Revoke(RevokeKey),
 }
@@ -120,6 +122,13 @@ pub enum KeyRole {
     Add,
     #[default]
     Write,
+}
+
+#[derive(clap::Args)]
+#[command(override_usage = "rusty-kv key rotate [OPTIONS] <ID>")]
+pub struct RotateKey {
+    /// The access key's id, as `rusty-kv key list` shows it, or its name if no other one has it
+    pub id: String,
 }
 
 #[derive(clap::Args)]

@@ -33,7 +33,9 @@ pub use capture::Capture;
 use client::{Condition, Error, standard};
 pub use completion::script as completion_script;
 pub use files::{Copy, Download, Sync, Upload};
-pub use http::{Bucket, BucketName, Key, KeyRole, Limit, NewKey, Page, RevokeKey, SetBucket, WhenFull};
+pub use http::{
+    Bucket, BucketName, Key, KeyRole, Limit, NewKey, Page, RevokeKey, RotateKey, SetBucket, WhenFull,
+};
 pub use inspect::{Df, Doctor, Du, Inspect, Stat};
 pub use keys::{Lock, Txn, Watch};
 pub use login::{Login, LoginCommand};

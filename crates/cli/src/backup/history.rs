@@ -1,6 +1,6 @@
 //! What the other backups in a directory add to the one that is restored: older ones may have keys that it lacks,
-//! and newer ones show which access keys and logins were revoked since, and which cameras and receivers were removed. Backups
-//! that cannot be read are skipped.
+//! and newer ones show which access keys were rotated since, which of them and which logins were revoked, and which
+//! cameras and receivers were removed. Backups that cannot be read are skipped.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -63,6 +63,21 @@ pub fn revoked(store: &Store, name: &Name, chosen: &Manifest) -> Result<HashSet<
         revoked.extend(ids.filter(|id| newer.access_keys.iter().all(|key| key.id != **id)).cloned());
     }
     Ok(revoked)
+}
+
+/// Gives the chosen backup's access keys the secrets that they have in the newest backup of its cluster, so that a
+/// restore on new boards undoes no rotation.
+pub fn update_secrets(store: &Store, name: &Name, chosen: &mut Manifest) -> Result<(), Error> {
+    let mut newest = HashMap::new();
+    for key in relatives(store, chosen, |other| other > name)?.flat_map(|(_, newer)| newer.access_keys) {
+        newest.entry(key.id).or_insert(key.secret);
+    }
+    for key in &mut chosen.access_keys {
+        if let Some(secret) = newest.remove(&key.id) {
+            key.secret = secret;
+        }
+    }
+    Ok(())
 }
 
 /// The names of the chosen backup's cameras that a newer backup of its cluster no longer has.

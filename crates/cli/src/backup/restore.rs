@@ -5,7 +5,7 @@
 //! - Small values follow in the order of their keys, and then blobs, the oldest first. Buckets that delete their
 //!   oldest files get all of them by age, and none that would evict newer ones (`order`).
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
-//! - A revoked access key stays revoked, and the fences of locks never fall.
+//! - A revoked access key stays revoked, a rotated one keeps its secret, and the fences of locks never fall.
 
 use std::{collections::HashSet, sync::Arc, time::UNIX_EPOCH};
 

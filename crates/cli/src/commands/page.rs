@@ -1,5 +1,8 @@
-//! `page`: prints a link that logs a browser in.
+//! `page`: prints a link that logs a browser in, and on a terminal its QR code.
 
+use std::io::stdout;
+
+use rustix::termios::tcgetwinsize;
 use serde_json::json;
 
 use crate::{
@@ -10,10 +13,14 @@ use crate::{
     settings::Settings,
     terminal::{
         console::Console,
+        qr,
         text::{age, clean},
     },
 };
 use client::{Error, Kind};
+
+/// For a terminal that does not report its width, such as a serial line.
+const DEFAULT_COLUMNS: u16 = 80;
 
 pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
@@ -35,12 +42,28 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
     };
     console.data(format!("{}\n", clean(link)).as_bytes())?;
     console.message(&format!(
-        "open it within {}; the browser then stays logged in for 90 days, or until `rusty-kv key revoke \
+        "open it within {}; the browser then stays logged in for 90 days, or until `rusty-kv key rotate \
          {id}`",
         age(made.valid_s.saturating_mul(1_000))
     ));
     for other in others {
         console.message(&format!("the same at another board: {}", clean(other)));
     }
+    if console.is_for_humans() && !console.quiet {
+        show_code(link, console)?;
+    }
     Ok(Exit::Done)
+}
+
+/// The code comes last, so that none of it scrolls out of a small window.
+fn show_code(link: &str, console: &Console) -> Result<(), Error> {
+    let columns = tcgetwinsize(stdout()).map(|size| size.ws_col).ok().filter(|columns| *columns > 0);
+    let Some(code) = qr::draw(link, columns.unwrap_or(DEFAULT_COLUMNS).into(), console.colours()) else {
+        console.message("in a wider window, the link is also shown as a QR code");
+        return Ok(());
+    };
+    if link.contains("//127.") || link.contains("//[::1]") {
+        console.message("a phone cannot open this address; set `network.http` to 0.0.0.0:PORT on the board");
+    }
+    console.data(code.as_bytes())
 }

@@ -33,7 +33,8 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let (dir, wanted) = (args.dir.clone(), prefix.clone());
     let chosen = spawn_blocking(move || {
         let store = Store::open(&dir, Use::Read)?;
-        let (name, manifest) = choose(&store, args.number, &wanted)?;
+        let (name, mut manifest) = choose(&store, args.number, &wanted)?;
+        history::update_secrets(&store, &name, &mut manifest)?;
         let (older, revoked) =
             (history::older(&store, &name, &manifest, &wanted)?, history::revoked(&store, &name, &manifest)?);
         let removed = history::removed_cameras(&store, &name, &manifest)?;

@@ -4,7 +4,7 @@ use proto::v1::{self, AccessRole, WhenFull};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::bytes;
+use super::{NewCamera, bytes};
 use crate::terminal::text::timestamp;
 use client::NewAccessKey;
 
@@ -51,6 +51,22 @@ pub struct NewKey {
     pub prefix: Map<String, Value>,
 }
 
+/// An access key with its new secret.
+#[derive(Serialize)]
+pub struct RotatedKey {
+    /// `done`.
+    pub result: &'static str,
+    #[serde(flatten)]
+    pub key: NewKey,
+    /// The name of the camera that has the key. Only then there are the following fields, as in `camera add`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub camera: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upload_url: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ftp_address: Option<String>,
+}
+
 /// An access key, without its secret.
 #[derive(Serialize)]
 pub struct AccessKey {
@@ -66,6 +82,12 @@ pub struct AccessKey {
     /// Absent if the clock of the node that made it was wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created: Option<String>,
+    /// Recorded once a day, by the clock of a node, even a wrong one. Absent if no use is recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_used: Option<String>,
+    /// When this cluster last gave it a new secret, also by any clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rotated: Option<String>,
 }
 
 /// What an access key allows.
@@ -113,8 +135,18 @@ impl From<&NewAccessKey> for NewKey {
     }
 }
 
-impl From<&v1::AccessKey> for AccessKey {
-    fn from(key: &v1::AccessKey) -> AccessKey {
+impl RotatedKey {
+    pub fn new(made: &NewAccessKey, camera: Option<NewCamera>) -> RotatedKey {
+        let (camera, upload_url, ftp_address) = camera
+            .map(|camera| (Some(camera.name), camera.upload_url, camera.ftp_address))
+            .unwrap_or_default();
+        RotatedKey { result: "done", key: made.into(), camera, upload_url, ftp_address }
+    }
+}
+
+impl AccessKey {
+    pub fn new(key: &v1::AccessKey, activity: Option<&v1::AccessKeyActivity>) -> AccessKey {
+        let activity = activity.copied().unwrap_or_default();
         AccessKey {
             id: key.id.clone(),
             name: key.name.clone(),
@@ -122,6 +154,8 @@ impl From<&v1::AccessKey> for AccessKey {
             prefix: bytes("prefix", &key.prefix),
             allow_http: key.allow_http,
             created: date(key.created.as_ref()),
+            last_used: activity.last_used.map(|time| timestamp(time.ms)),
+            rotated: activity.rotated.map(|time| timestamp(time.ms)),
         }
     }
 }

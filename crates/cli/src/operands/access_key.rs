@@ -15,7 +15,8 @@ pub async fn meant(client: &Client, given: &str) -> Result<Result<String, String
     Ok(resolve(given, &client.list_access_keys().await?))
 }
 
-fn resolve(given: &str, keys: &[AccessKey]) -> Result<String, String> {
+/// As [`meant`], among these keys.
+pub fn resolve(given: &str, keys: &[AccessKey]) -> Result<String, String> {
     if keys.iter().any(|key| key.id == given) {
         return Ok(given.into());
     }

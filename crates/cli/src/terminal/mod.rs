@@ -6,6 +6,7 @@ pub mod console;
 pub mod escape;
 pub mod files_bar;
 pub mod fit;
+pub mod qr;
 pub mod quote;
 pub mod slow;
 pub mod spinner;

@@ -22,7 +22,8 @@ impl backup_server::Backup for Service {
 
     async fn freeze(&self, _: Request<v1::FreezeRequest>) -> Reply<Self::FreezeStream> {
         let keys = self.0.objects.lock().unwrap().keys.clone();
-        let with_secret = |key| v1::SecretAccessKey { key: Some(key), secret: "secret".into() };
+        let secret = self.0.objects.lock().unwrap().secret.clone();
+        let with_secret = |key| v1::SecretAccessKey { key: Some(key), secret: secret.clone() };
         let access_keys = keys.into_iter().map(with_secret).collect();
         stream([v1::FreezeResponse { cluster_name: "home".into(), access_keys, ..Default::default() }])
     }
@@ -82,7 +83,11 @@ impl backup_server::Backup for Service {
     ) -> Reply<v1::RestoreAccessKeysResponse> {
         let keys = request.into_inner().keys;
         let results = vec![RestoreResult::Done as i32; keys.len()];
-        self.0.objects.lock().unwrap().keys.extend(keys.into_iter().filter_map(|key| key.key));
+        let mut objects = self.0.objects.lock().unwrap();
+        for v1::SecretAccessKey { key, secret } in keys {
+            objects.keys.extend(key);
+            objects.secret = secret;
+        }
         Ok(Response::new(v1::RestoreAccessKeysResponse { results }))
     }
 

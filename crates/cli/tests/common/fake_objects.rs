@@ -15,6 +15,9 @@ pub struct Objects {
     /// What it says that each bucket with rules holds.
     pub usage: v1::BucketUsage,
     pub keys: Vec<v1::AccessKey>,
+    /// Of all keys, in backups.
+    pub secret: String,
+    pub rotation_requests: Vec<u64>,
     /// Where it says that HTTP is served.
     pub addresses: Vec<String>,
 }
@@ -124,12 +127,18 @@ impl objects_server::Objects for Service {
         request: Request<v1::RotateAccessKeyRequest>,
     ) -> Result<Response<v1::RotateAccessKeyResponse>, Status> {
         let order = self.0.enter("rotate_access_key").await?;
-        let objects = self.0.objects.lock().unwrap();
+        let mut objects = self.0.objects.lock().unwrap();
         let key = objects.keys.iter().find(|key| key.id == request.get_ref().id).cloned();
+        let camera =
+            key.iter().filter(|key| key.prefix.starts_with(b"cams/")).map(|key| &key.name[..]).collect();
+        objects.rotation_requests.push(request.get_ref().request_id);
+        objects.secret = format!("N3w{}", objects.rotation_requests.len());
         lost(order)?;
         Ok(Response::new(v1::RotateAccessKeyResponse {
             key,
-            secret: "N3wSecret".into(),
+            secret: objects.secret.clone(),
+            camera,
+            http_address: "pi1:50080".into(),
             addresses: objects.addresses.clone(),
             ..Default::default()
         }))

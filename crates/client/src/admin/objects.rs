@@ -11,7 +11,7 @@ use proto::v1::{self, Reason};
 use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::connection::pool::Node;
+use crate::connection::{pool::Node, retry::Retry};
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
@@ -77,10 +77,46 @@ impl Client {
     }
 
     pub async fn list_access_keys(&self) -> Result<Vec<v1::AccessKey>, Error> {
+        self.list_access_keys_with_activity().await.map(|found| found.keys)
+    }
+
+    /// The access keys, and from feature level 7 on their last use and their rotations.
+    pub async fn list_access_keys_with_activity(&self) -> Result<v1::ListAccessKeysResponse, Error> {
         let found = self.manage(Effect::None, v1::ListAccessKeysRequest {}, async |node, request| {
             node.objects().list_access_keys(request).await
         });
-        found.await.map(|found| found.keys)
+        found.await
+    }
+
+    /// Gives an access key a new secret, which is never returned again. The old one stops working. `rotations` is
+    /// from [`Client::list_access_keys_with_activity`]; a key that was rotated since is left alone, with
+    /// [`Reason::Changed`]. Needs feature level 7.
+    pub async fn rotate_access_key(
+        &self,
+        id: &str,
+        rotations: u64,
+    ) -> Result<v1::RotateAccessKeyResponse, Error> {
+        let request_id = getrandom::u64().map_err(|error| {
+            Error::new(Kind::NotExecuted, format!("no random numbers: {error}"), "try again")
+        })?;
+        let request = v1::RotateAccessKeyRequest { id: id.into(), rotations, request_id: request_id.max(1) };
+        let rotated = Retry::of_write(&self.pool, self.options.timeout).send(
+            Effect::Possible,
+            Retry::attempt_bound,
+            request,
+            async |node, request| node.objects().rotate_access_key(request).await,
+        );
+        rotated.await.map_err(|error| {
+            let next = match (error.kind, error.reason) {
+                (Kind::Unknown, _) => "the old secret may have stopped working; rotate the key again",
+                (_, Reason::Busy | Reason::ProtocolVersion) => {
+                    "a rotation needs feature level 7: try again when all members are up and have this version, or \
+                     use `rusty-kv key new` and `key revoke`"
+                }
+                _ => return error,
+            };
+            Error { next: next.into(), ..error }
+        })
     }
 
     /// Revokes the access key with this id. Returns whether there was one.

@@ -1,5 +1,6 @@
 //! All tests of this crate that need its program or a whole node, linked as one test program.
 
+mod access_keys;
 mod albums;
 mod alerts;
 mod cameras;

@@ -43,7 +43,7 @@ async fn begin_put(node: &Node) -> BufReader<TcpStream> {
 }
 
 /// Sends `text`, and returns the next line, which begins with `expected`.
-async fn exchange(socket: &mut BufReader<TcpStream>, text: &str, expected: &str) -> String {
+pub async fn exchange(socket: &mut BufReader<TcpStream>, text: &str, expected: &str) -> String {
     socket.write_all(text.as_bytes()).await.unwrap();
     let mut line = String::new();
     socket.read_line(&mut line).await.unwrap();

@@ -1,6 +1,6 @@
 //! `camera add|list|remove`.
 
-mod setup;
+pub(super) mod setup;
 
 use std::time::Duration;
 
@@ -30,8 +30,7 @@ const SURVEY_MS: u64 = 2_000;
 pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let silent_after_s = args.silent_after.map_or(0, |time| time.as_millis().div_ceil(1_000) as u64);
     let name = clean(&args.name);
-    let again =
-        format!("for a new password, run `rusty-kv key revoke {name}` and add it again; its pictures stay");
+    let again = format!("for a new password, run `rusty-kv key rotate {name}`");
     let client = connect(settings).await?;
     let Some(added) = client.add_camera(&args.name, silent_after_s).await? else {
         let text = format!("the camera {name} exists already, and is unchanged\n  {again}");

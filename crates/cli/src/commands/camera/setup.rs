@@ -1,4 +1,4 @@
-//! What `camera add` prints. Pure.
+//! What `camera add` prints, and `key rotate` for a camera. Pure.
 //!
 //! The addresses are the shared ones, or those of the node that answered. For a protocol that is off, they are those
 //! that the printed configuration opens. In an open cluster anybody could have sent the response, so all

@@ -1,6 +1,8 @@
-//! `key new|list|revoke`: the access keys of HTTP clients.
+//! `key new|list|rotate|revoke`: the access keys of HTTP clients.
 
+mod list;
 mod recipes;
+mod rotate;
 
 use proto::v1;
 use serde_json::json;
@@ -12,14 +14,12 @@ use crate::{
     json_output,
     operands::access_key,
     settings::Settings,
-    terminal::{
-        console::Console,
-        escape::escape,
-        text::{clean, table},
-    },
+    terminal::{console::Console, text::clean},
 };
 use client::{Client, Error, Kind, NewAccessKey};
+pub use list::list;
 use recipes::{Scope, caveat, recipes};
+pub use rotate::rotate;
 
 /// The bucket in the examples, if there is none.
 const SOME_BUCKET: &str = "photos";
@@ -45,7 +45,7 @@ pub async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result
     // This comes first, because after the secret is made nothing may fail that could keep it from the user.
     let examples = match console.is_json() {
         true => None,
-        false => Some(Examples::find(&client, &request).await?),
+        false => Some(Examples::find(&client, &request.prefix, role).await?),
     };
     let made = client.new_access_key(request).await?;
     let printed = match &examples {
@@ -86,7 +86,7 @@ struct Examples {
 }
 
 impl Examples {
-    async fn find(client: &Client, request: &v1::NewAccessKeyRequest) -> Result<Examples, Error> {
+    async fn find(client: &Client, prefix: &[u8], role: v1::AccessRole) -> Result<Examples, Error> {
         let buckets = client.list_buckets().await?;
         // The examples may start a backup, so prefer a bucket that deletes nothing.
         let refuse = v1::WhenFull::Refuse;
@@ -94,11 +94,11 @@ impl Examples {
             bucket.rules.is_none_or(|rules| rules.keep_s == 0 && rules.when_full() == refuse)
         };
         let any = buckets.iter().find(keeps_all).map_or(SOME_BUCKET, |bucket| &bucket.name);
-        let Some(scope) = Scope::of(&request.prefix, any) else {
+        let Some(scope) = Scope::of(prefix, any) else {
             return Ok(Examples { scope: None, has_bucket: false });
         };
         let has_bucket = buckets.iter().any(|bucket| bucket.name == scope.bucket);
-        if !has_bucket || request.role() != v1::AccessRole::Read {
+        if !has_bucket || role != v1::AccessRole::Read {
             return Ok(Examples { scope: Some(scope), has_bucket });
         }
         // Without an answer, the example is a little less exact.
@@ -136,26 +136,6 @@ fn show(made: &NewAccessKey, examples: &Examples, console: &Console) -> Result<(
         console.data(recipe.lines.as_bytes())?;
     }
     Ok(())
-}
-
-pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let keys = connect(settings).await?.list_access_keys().await?;
-    if console.is_json() {
-        keys.iter().try_for_each(|key| console.object(&json_output::AccessKey::from(key)))?;
-    } else if !keys.is_empty() {
-        let head = ["ID", "ROLE", "HTTP", "PREFIX", "NAME"];
-        console.data(table(head, keys.iter().map(row).collect()).as_bytes())?;
-    }
-    if keys.is_empty() {
-        console.message("there are no access keys yet; `rusty-kv key new NAME` creates one");
-    }
-    Ok(Exit::Done)
-}
-
-fn row(key: &v1::AccessKey) -> [String; 5] {
-    let prefix = if key.prefix.is_empty() { "-".into() } else { escape(&key.prefix) };
-    let http = if key.allow_http { "allowed" } else { "-" };
-    [clean(&key.id), json_output::access_role(key).into(), http.into(), prefix, clean(&key.name)]
 }
 
 pub async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {

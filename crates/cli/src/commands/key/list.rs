@@ -1,0 +1,89 @@
+//! `key list`. Only a terminal gets the dates, because scripts rely on the columns.
+
+use proto::v1;
+
+use crate::{
+    connect::connect,
+    exit::Exit,
+    json_output,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        escape::escape,
+        text::{clean, table, timestamp},
+    },
+};
+use client::Error;
+
+pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let listed = connect(settings).await?.list_access_keys_with_activity().await?;
+    if listed.keys.is_empty() {
+        console.message("there are no access keys yet; `rusty-kv key new NAME` creates one");
+    } else if console.is_json() {
+        for (index, key) in listed.keys.iter().enumerate() {
+            console.object(&json_output::AccessKey::new(key, listed.activity.get(index)))?;
+        }
+    } else if console.is_for_humans() {
+        console.data(with_dates(&listed).as_bytes())?;
+        console.message(match listed.activity.is_empty() {
+            true => "the last use is recorded once all members run this version",
+            false => "dates are in UTC; the last use is recorded once a day, so it may be a day later",
+        });
+    } else {
+        let head = ["ID", "ROLE", "HTTP", "PREFIX", "NAME"];
+        console.data(table(head, listed.keys.iter().map(row).collect()).as_bytes())?;
+    }
+    Ok(Exit::Done)
+}
+
+fn row(key: &v1::AccessKey) -> [String; 5] {
+    let prefix = if key.prefix.is_empty() { "-".into() } else { escape(&key.prefix) };
+    let http = if key.allow_http { "allowed" } else { "-" };
+    [clean(&key.id), json_output::access_role(key).into(), http.into(), prefix, clean(&key.name)]
+}
+
+/// By name, because the ids are random.
+fn with_dates(listed: &v1::ListAccessKeysResponse) -> String {
+    let dated = |(index, key): (usize, &v1::AccessKey)| {
+        let [id, role, http, prefix, name] = row(key);
+        let used = listed.activity.get(index).and_then(|activity| activity.last_used);
+        [name, id, role, http, prefix, day(key.created), day(used)]
+    };
+    let mut rows: Vec<_> = listed.keys.iter().enumerate().map(dated).collect();
+    rows.sort();
+    table(["NAME", "ID", "ROLE", "HTTP", "PREFIX", "CREATED", "LAST USE"], rows)
+}
+
+/// A question mark follows the date of a clock that was not synchronized.
+fn day(time: Option<v1::WallTime>) -> String {
+    let Some(time) = time else { return "-".into() };
+    format!("{:.10}{}", timestamp(time.ms), if time.certain { "" } else { "?" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_key_keeps_its_dates_when_sorted() {
+        let at = |day: u64, certain| Some(v1::WallTime { ms: day * 86_400_000, certain });
+        let key = |id: &str, name: &str| v1::AccessKey {
+            id: id.into(),
+            name: name.into(),
+            created: at(0, true),
+            ..Default::default()
+        };
+        let used = |last_used| v1::AccessKeyActivity { last_used, ..Default::default() };
+        let listed = v1::ListAccessKeysResponse {
+            keys: vec![key("RK1", "yard"), key("RK2", "page"), key("RK3", "front")],
+            activity: vec![used(at(2, true)), used(None), used(at(3, false))],
+        };
+        let expected = "\
+NAME   ID   ROLE   HTTP  PREFIX  CREATED     LAST USE
+front  RK3  write  -     -       1970-01-01  1970-01-04?
+page   RK2  write  -     -       1970-01-01  -
+yard   RK1  write  -     -       1970-01-01  1970-01-03
+";
+        assert_eq!(with_dates(&listed), expected);
+    }
+}

@@ -1,0 +1,83 @@
+//! `key rotate`: prints the new secret as `key new` does, or as `camera add` does for a camera's key.
+
+use proto::v1;
+use serde_json::json;
+
+use super::{Examples, show};
+use crate::{
+    args::RotateKey,
+    commands::camera::setup::Setup,
+    connect::connect,
+    exit::Exit,
+    json_output,
+    operands::access_key,
+    settings::Settings,
+    terminal::{console::Console, text::clean},
+};
+use client::{Error, NewAccessKey};
+
+pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let v1::ListAccessKeysResponse { keys, activity } = client.list_access_keys_with_activity().await?;
+    let found = access_key::resolve(&args.id, &keys).and_then(|id| {
+        let unknown = || format!("there is no access key {}; `rusty-kv key list` shows all", clean(&id));
+        keys.iter().position(|key| key.id == id).ok_or_else(unknown)
+    });
+    let index = match found {
+        Ok(index) => index,
+        Err(why) => {
+            if console.is_json() {
+                console.object(&json!({"result": "absent", "id": args.id}))?;
+            }
+            return Ok(console.no("absent", &why));
+        }
+    };
+    let key = &keys[index];
+    // This comes first, because after the rotation nothing may fail that could keep the secret from the user.
+    let examples = Examples::find(&client, &key.prefix, key.role()).await?;
+    let rotations = activity.get(index).map_or(0, |activity| activity.rotations);
+    let rotated = client.rotate_access_key(&key.id, rotations).await?;
+
+    let camera = as_camera(key, &rotated);
+    let made = NewAccessKey { key: key.clone(), secret: rotated.secret, addresses: rotated.addresses };
+    let (id, name) = (clean(&key.id), clean(&key.name));
+    let printed = match camera {
+        _ if console.is_json() => {
+            console.object(&json_output::RotatedKey::new(&made, camera.as_ref().map(Setup::json)))
+        }
+        Some(setup) => {
+            console.message(&format!("the camera {name} cannot upload until you enter its new password\n"));
+            console.data(setup.settings().as_bytes()).inspect(|()| console.message(&setup.notes()))
+        }
+        None => {
+            console.message(&format!("rotated {name}: its old secret, links and sessions no longer work"));
+            show(&made, &examples, console)
+        }
+    };
+    printed.map(|()| Exit::Done).map_err(|error| Error {
+        message: format!("the access key {id} was rotated, but {}", error.message),
+        next: format!("nobody has its secret: run `rusty-kv key rotate {id}` again"),
+        ..error
+    })
+}
+
+fn as_camera(key: &v1::AccessKey, rotated: &v1::RotateAccessKeyResponse) -> Option<Setup> {
+    let v1::RotateAccessKeyResponse {
+        camera: name, secret, node_name, host, http_address, ftp_address, ..
+    } = rotated.clone();
+    if name.is_empty() {
+        return None;
+    }
+    let prefix = String::from_utf8_lossy(&key.prefix).into_owned();
+    let camera = Some(v1::Camera { name, prefix, key_id: key.id.clone(), ..Default::default() });
+    let added = v1::AddCameraResponse {
+        camera,
+        secret,
+        node_name,
+        host,
+        http_address,
+        ftp_address,
+        ..Default::default()
+    };
+    Some(Setup::new(added))
+}

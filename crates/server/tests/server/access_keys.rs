@@ -1,0 +1,98 @@
+//! Access keys on a running cluster: rotation and the last use.
+
+use node::{Node, web_access::pass::Pass};
+use store::{AccessKey, AccessRole, Error, fixture::access_key, now};
+use tokio::{io::BufReader, net::TcpStream};
+
+use crate::{
+    cluster::{Cluster, retry, wait_for},
+    shutdown::exchange,
+};
+
+/// With access keys of these ids. HTTP and FTP use the port that is reserved for gRPC, on other loopback addresses.
+async fn start(ids: &[&str]) -> Cluster {
+    let cluster = Cluster::start_with(|config| {
+        config.network.http = Some(([127, 0, 0, 2], config.port).into());
+        config.network.ftp = Some(([127, 0, 0, 3], config.port).into());
+    })
+    .await;
+    for id in ids {
+        retry(async || cluster.admin(0).add_access_key(key(id)).await).await.unwrap();
+    }
+    retry(async || cluster.admin(0).create_bucket("cams").await).await.unwrap();
+    cluster.write(0, "cams/file", b"picture").await.unwrap();
+    cluster
+}
+
+fn key(id: &str) -> AccessKey {
+    AccessKey { id: id.into(), ..access_key(AccessRole::Write, "") }
+}
+
+fn cookie(id: &str) -> String {
+    format!("Cookie: rusty-kv={}", Pass::session(&key(id), now().ms / 1_000).text())
+}
+
+/// id:secret
+const PASSWORD: &str = "Authorization: Basic aWQ6c2VjcmV0";
+
+async fn get(node: &Node, path: &str, header: &str, status: u16) {
+    let mut http = BufReader::new(TcpStream::connect(node.config().network.http.unwrap()).await.unwrap());
+    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n");
+    exchange(&mut http, &request, &format!("HTTP/1.1 {status}")).await;
+}
+
+async fn ftp_login(node: &Node, id: &str, secret: &str) -> BufReader<TcpStream> {
+    let mut ftp = BufReader::new(TcpStream::connect(node.config().network.ftp.unwrap()).await.unwrap());
+    exchange(&mut ftp, "", "220").await;
+    exchange(&mut ftp, &format!("USER {id}\r\n"), "331").await;
+    exchange(&mut ftp, &format!("PASS {secret}\r\n"), "230").await;
+    ftp
+}
+
+#[tokio::test]
+async fn rotation_ends_all_that_the_old_secret_opened() {
+    let cluster = start(&["id"]).await;
+    let rotate = async |at, secret: &str, rotations, request| {
+        let rotate = async || {
+            cluster.admin(at).rotate_access_key("id".into(), secret.into(), rotations, request).await
+        };
+        retry(rotate).await.unwrap().map(|rotated| rotated.key)
+    };
+    let node = cluster.node(2);
+    let mut ftp = ftp_login(node, "id", "secret").await;
+    exchange(&mut ftp, "SIZE /cams/file\r\n", "213").await;
+    for header in [PASSWORD, &cookie("id")] {
+        get(node, "/cams/file", header, 200).await;
+    }
+
+    let new = Some(AccessKey { secret: "new".into(), ..key("id") });
+    assert_eq!(rotate(0, "new", 0, 7).await, new);
+    assert_eq!(rotate(1, "retried", 0, 7).await, new);
+    assert_eq!(rotate(2, "another request", 0, 8).await, None);
+    let own = cluster.store(0).local_keyring().handle(key("id"));
+    assert!(matches!(own.rotate_access_key("id".into(), "own".into(), 1, 9).await, Err(Error::Denied(_))));
+    // As a restore does.
+    assert!(!retry(async || cluster.admin(0).add_access_key(key("id")).await).await.unwrap());
+
+    exchange(&mut ftp, "SIZE /cams/file\r\n", "550").await;
+    for header in [PASSWORD, &cookie("id")] {
+        get(node, "/cams/file", header, 401).await;
+    }
+    exchange(&mut ftp_login(node, "id", "new").await, "SIZE /cams/file\r\n", "213").await;
+}
+
+#[tokio::test]
+async fn each_protocol_records_the_last_use() {
+    let cluster = start(&["forged", "ftp", "id", "page"]).await;
+    let forged = cookie("page").replace("=page.", "=forged.");
+    get(cluster.node(0), "/cams/file", &forged, 401).await;
+    get(cluster.node(0), "/cams/file", PASSWORD, 200).await;
+    get(cluster.node(1), "/-/state", &cookie("page"), 200).await;
+    ftp_login(cluster.node(2), "ftp", "secret").await;
+    let used = wait_for("three uses are recorded", async || {
+        let (_, activity) = cluster.admin(0).access_keys_with_activity().await.ok()?;
+        let used: Vec<bool> = activity.iter().map(|activity| activity.last_use.is_some()).collect();
+        used.ends_with(&[true; 3]).then_some(used)
+    });
+    assert!(!used.await[0], "a rejected request is no use");
+}
