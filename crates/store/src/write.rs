@@ -38,8 +38,10 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
         let about = with_exif_time(self.node(), with_mtime(About::written(now()), mtime_ns), &value);
-        let operation = self.put_operation(key, Value::Inline(value), condition, about, None);
-        stored(self.commit(operation, None).await?)
+        let size = value.len() as u64;
+        let operation = self.put_operation(key.clone(), Value::Inline(value), condition, about, None);
+        let outcome = self.commit(operation, None).await?;
+        self.stored_or_too_large(outcome, &key, size).await
     }
 
     /// Stores an uploaded value, and sets the ETag and the EXIF time in `about`. After a false condition, the value
@@ -55,12 +57,25 @@ impl Handle {
         let received = &mut uploaded.received;
         let mut about = About { etag: received.etag(), ..about };
         about.set_header(EXIF_TIME, exif_header(self.node(), uploaded.exif_time));
-        let operation = self.put_operation(key, received.value.clone(), condition, about, None);
+        let operation = self.put_operation(key.clone(), received.value.clone(), condition, about, None);
         let outcome = self.commit(operation, received.blob.as_mut()).await?;
         if let Outcome::Done(_) | Outcome::ConditionFalse(_) = outcome {
             self.count_upload(uploaded);
         }
-        stored(outcome)
+        let size = uploaded.received.value.size();
+        self.stored_or_too_large(outcome, &key, size).await
+    }
+
+    /// Apply reports a value that can never fit like a full bucket, which clients would retry.
+    async fn stored_or_too_large(&self, outcome: Outcome, key: &Key, size: u64) -> Result<Meta> {
+        let result = stored(outcome);
+        if let Err(Error::BucketFull) = result
+            && let Err(error) = Limit::check_copy(self.node(), key.as_bytes(), size).await
+            && error.reason() == Reason::ValueSize
+        {
+            return Err(Error::TooLarge(error));
+        }
+        result
     }
 
     /// Returns what the key held, if the state reports it.

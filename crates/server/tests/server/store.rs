@@ -87,6 +87,20 @@ async fn bucket_limit_applies_to_uploads_and_copies() {
     assert!(matches!(cluster.read(at, "cams/second").await, Err(Error::NotFound)));
 }
 
+#[tokio::test]
+async fn small_value_larger_than_its_bucket_is_rejected() {
+    let (cluster, at) = cluster_with(&[]).await;
+    let rules = BucketRules { keep_s: None, max_bytes: Some(1_000), when_full: WhenFull::DeleteOldest };
+    retry(async || cluster.admin(at).set_rules("cams", rules).await).await.unwrap();
+    // Apply checks the size from this level on. After a read, this node has applied the rules.
+    retry(async || cluster.store(at).require_level(5).await).await.unwrap();
+    retry(async || cluster.admin(at).bucket("cams").await).await.unwrap();
+    let set = retry(async || cluster.admin(at).set(key("cams/a"), vec![1; 1_001], Condition::Always).await);
+    assert!(matches!(set.await, Err(Error::TooLarge(_))));
+    assert!(matches!(cluster.write(at, "cams/a", &[1; 1_001]).await, Err(Error::TooLarge(_))));
+    cluster.write(at, "cams/a", &[1; 1_000]).await.unwrap();
+}
+
 async fn copy(cluster: &Cluster, at: usize, from: &str, to: &str) -> Result<(), Error> {
     retry(async || {
         let handle = cluster.admin(at);
