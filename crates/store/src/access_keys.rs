@@ -20,7 +20,7 @@ use crate::{
 const LEVEL: u32 = 7;
 
 pub struct KeyActivity {
-    /// Up to a day before the true one.
+    /// The first one of its day.
     pub last_use: Option<WallTime>,
     pub last_rotation: Option<Rotation>,
 }

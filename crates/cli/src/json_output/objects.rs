@@ -82,7 +82,7 @@ pub struct AccessKey {
     /// Absent if the clock of the node that made it was wrong.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created: Option<String>,
-    /// Recorded once a day, by the clock of a node, even a wrong one. Absent if no use is recorded.
+    /// The first use of that day, by the leader's clock, even a wrong one. Absent if no use is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_used: Option<String>,
     /// When this cluster last gave it a new secret, also by any clock.

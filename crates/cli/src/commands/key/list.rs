@@ -25,10 +25,9 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
         }
     } else if console.is_for_humans() {
         console.data(with_dates(&listed).as_bytes())?;
-        console.message(match listed.activity.is_empty() {
-            true => "the last use is recorded once all members run this version",
-            false => "dates are in UTC; the last use is recorded once a day, so it may be a day later",
-        });
+        if listed.activity.is_empty() {
+            console.message("the last use is recorded once all members run this version");
+        }
     } else {
         let head = ["ID", "ROLE", "HTTP", "PREFIX", "NAME"];
         console.data(table(head, listed.keys.iter().map(row).collect()).as_bytes())?;
