@@ -32,6 +32,8 @@ pub struct Facts {
     pub data: Option<Data>,
     /// The open incidents in the state.
     pub recorded: Vec<Alert>,
+    /// When the last recorded outage of each board ended.
+    pub returned_ms: BTreeMap<NodeId, u64>,
     /// The other alerts of this node's last report.
     pub previous: Vec<Alert>,
     /// Alerts from before this node's start. They may be outdated, and only supply start times.

@@ -4,12 +4,13 @@
 //! the notifications all show the [`Report`] of a [`Monitor`].
 //!
 //! - `facts`: what a node knows; `history`: what it has seen change; `stored`: what it reads from the state;
-//! - `judge`: a pure function from facts to a report;
+//! - `judge`: a pure function from facts to a report; `board`: what that says about each board;
 //! - `recorder`: the log entries with which the leader records incidents; `hints`: their substitute without a quorum;
 //! - [`notify`]: sends the alerts to the owner's URLs.
 //!
 //! Every node can judge, also without a quorum. An alert whose facts are missing neither begins nor ends.
 
+mod board;
 mod condition;
 mod facts;
 mod hints;
@@ -21,6 +22,7 @@ mod recorder;
 mod report;
 mod stored;
 
+pub use board::{Board, BoardRole, BoardState, Readings};
 pub use condition::{Condition, Severity};
 pub use monitor::Monitor;
 pub use report::{Alert, Report};

@@ -5,7 +5,10 @@
 //! - Nothing is written to a disk unless an alert begins or ends.
 
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -44,6 +47,8 @@ const SAME_TIME_MS: u64 = 500;
 pub struct Monitor {
     node: Arc<Node>,
     inner: Mutex<Inner>,
+    /// The last report has the alert `no-quorum`.
+    reports_no_quorum: AtomicBool,
 }
 
 #[derive(Default)]
@@ -68,7 +73,7 @@ struct Inner {
 
 impl Monitor {
     pub fn new(node: Arc<Node>) -> Arc<Monitor> {
-        Arc::new(Monitor { node, inner: Mutex::default() })
+        Arc::new(Monitor { node, inner: Mutex::default(), reports_no_quorum: AtomicBool::new(false) })
     }
 
     /// The alerts now, for a caller who may see everything. This needs no quorum.
@@ -84,8 +89,15 @@ impl Monitor {
         let mut inner = self.inner.lock().await;
         if inner.reported.is_none_or(|reported| reported.elapsed() >= REPORT_MAX_AGE) {
             inner.refresh(&self.node, member).await;
+            self.reports_no_quorum.store(!inner.report.has_quorum, Ordering::Relaxed);
         }
         inner.report.clone()
+    }
+
+    /// Whether this node has had no quorum for seconds, and still knows no leader. It neither waits nor polls.
+    pub fn is_cut_off(&self) -> bool {
+        self.reports_no_quorum.load(Ordering::Relaxed)
+            && self.node.member().is_some_and(|member| member.engine.status().leader.is_none())
     }
 
     /// Keeps the status, the metrics and the recorded incidents up to date, until the node stops.
@@ -192,6 +204,7 @@ impl Inner {
             serving: self.history.serving(now),
             data: self.stored_at.map(|_| self.history.data(&self.stored, now)),
             recorded: self.stored.incidents.iter().filter_map(Alert::of).collect(),
+            returned_ms: self.stored.returned_ms(),
             previous: std::mem::take(&mut self.unrecorded),
             hints: self.hints.clone(),
         };

@@ -8,7 +8,10 @@ use raft::NodeId;
 use replica::state::{CAMERA_BUCKET, Incident};
 use store::{Access, Principal};
 
-use crate::condition::{Condition, Severity};
+use crate::{
+    board::Board,
+    condition::{Condition, Severity},
+};
 
 /// A condition that holds. Condition and subject identify it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +36,10 @@ pub struct Report {
     pub has_quorum: bool,
     /// The free space above the low mark, of each board that responded.
     pub spare_bytes: BTreeMap<NodeId, i64>,
+    /// All members, sorted by name.
+    pub boards: Vec<Board>,
+    /// The time since the last complete backup, as far as this node knows.
+    pub backup_age_s: Option<u64>,
     /// Conditions whose facts are missing, for one subject or for all.
     pub(crate) unknown: BTreeSet<(Condition, Option<String>)>,
 }

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use raft::Index;
+use raft::{Index, NodeId};
 use replica::{
     Error, WallTime,
     state::{self, Camera, Incident, WhenFull},
 };
 use storage::StateStore;
+
+use crate::condition::Condition;
 
 /// Folders of one camera that are looked at. Folders named after dates count as their parent.
 const FOLDERS_MAX: usize = 1_000;
@@ -77,6 +79,15 @@ impl Stored {
         }
         // Read last, so that no deletion seems earlier than it was.
         Ok(Stored { expiry_time: state::expiry_time(state)?, ..stored })
+    }
+
+    /// When the last outage of each board ended.
+    pub fn returned_ms(&self) -> BTreeMap<NodeId, u64> {
+        let outages = self.incidents.iter().filter(|known| known.alert == Condition::BoardDown.name());
+        let mut ends: Vec<_> = outages.filter_map(|outage| outage.node().zip(outage.ended_ms)).collect();
+        // A board that was renamed has an incident under each name.
+        ends.sort_unstable();
+        ends.into_iter().collect()
     }
 
     pub fn oldest(&self) -> BTreeMap<String, Index> {

@@ -6,6 +6,7 @@
 mod boards;
 mod cluster;
 mod data;
+mod overview;
 #[cfg(test)]
 mod tests;
 mod verdicts;
@@ -24,5 +25,11 @@ pub fn judge(facts: &Facts) -> Report {
     let spare = |(id, status): (&NodeId, &StatusResponse)| {
         (*id, status.free_bytes.cast_signed().saturating_sub_unsigned(status.low_mark_bytes))
     };
-    Report { spare_bytes: facts.statuses.iter().map(spare).collect(), ..verdicts.into_report() }
+    let report = verdicts.into_report();
+    Report {
+        spare_bytes: facts.statuses.iter().map(spare).collect(),
+        boards: overview::describe(facts, &report, boards),
+        backup_age_s: facts.own().backup_age_s,
+        ..report
+    }
 }

@@ -8,6 +8,7 @@ use replica::WallTime;
 
 use super::judge;
 use crate::{
+    board::{BoardRole, BoardState},
     condition::Condition::{self, *},
     facts::{BucketFacts, CameraFacts, Data, Facts},
     report::Alert,
@@ -47,6 +48,7 @@ fn healthy() -> Facts {
         serving: Duration::from_secs(30 * DAY_S),
         data: Some(Data::default()),
         recorded: Vec::new(),
+        returned_ms: Default::default(),
         previous: Vec::new(),
         hints: Vec::new(),
     }
@@ -348,4 +350,37 @@ fn backup_is_old_until_there_is_a_new_one() {
     assert_eq!(facts.alerts(), ["backup-old home"]);
     facts.stored().last_backup_ms = Some(NOW_MS);
     assert_eq!(facts.alerts(), NONE);
+}
+
+#[test]
+fn boards_agree_with_the_alerts() {
+    use BoardRole::{Leader, Voter};
+    use BoardState::{Down, Unresponsive, Up};
+    let boards = |facts: &Facts| -> Vec<_> {
+        judge(facts).boards.iter().map(|board| (board.role, board.state)).collect()
+    };
+    let mut facts = healthy();
+    assert_eq!(boards(&facts), [(Leader, Up), (Voter, Up), (Voter, Up)]);
+    (facts.of(2).term, facts.of(2).leader_id) = (2, 2);
+    assert_eq!(boards(&facts), [(Voter, Up), (Leader, Up), (Voter, Up)], "pi1 is deposed");
+    facts.unplug(3, Some(1_000));
+    assert_eq!(boards(&facts)[2], (Voter, Unresponsive));
+    facts.unplug(3, Some(9_000));
+    assert_eq!(judge(&facts).boards[2].since_ms, facts.since_ms(BoardDown));
+    facts.unplug(2, Some(9_000));
+    assert_eq!(boards(&facts), [(Voter, Up), (Voter, Down), (Voter, Down)]);
+}
+
+#[test]
+fn board_is_up_since_its_start_or_its_return() {
+    let up_since = |returned_ms, is_old| {
+        let mut facts = healthy();
+        facts.returned_ms.insert(NodeId(2), returned_ms);
+        facts.of(2).health.take_if(|_| is_old);
+        judge(&facts).boards[1].since_ms
+    };
+    assert_eq!(up_since(ago(900).ms, false), Some(ago(600).ms));
+    assert_eq!(up_since(ago(60).ms, false), Some(ago(60).ms));
+    assert_eq!(up_since(ago(900).ms, true), Some(ago(900).ms));
+    assert_eq!(up_since(NOW_MS + 1, true), None, "a clock was wrong");
 }

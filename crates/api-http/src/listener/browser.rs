@@ -62,12 +62,15 @@ impl Server {
         }
         self.is_open().await?;
         let is_state = reads && request.uri.path() == "/-/state";
-        let keyring = match self.store.keyring().await {
-            // Whoever is logged in may see why nothing else works now.
-            Err(_) if is_state => self.store.local_keyring(),
-            keyring => keyring?,
+        let is_login = !reads && request.uri.path() == "/-/login";
+        // Whoever is logged in may see why nothing else works now, also after following a link to another board.
+        // The cookie for that link opens nothing without its access key, which every other call checks again.
+        let keyring = match is_state || is_login && password.is_none() {
+            true if self.page.is_cut_off() => self.store.local_keyring(),
+            true => self.store.keyring().await.unwrap_or_else(|_| self.store.local_keyring()),
+            false => self.store.keyring().await?,
         };
-        if !reads && request.uri.path() == "/-/login" {
+        if is_login {
             return self.log_in(&keyring, client, password, headers).await;
         }
         let (key, pass) = match password {

@@ -1,10 +1,13 @@
 //! The state of the cluster for the page: its boards, its free space and its alerts. All judgements come from the
 //! monitor's report, which needs no quorum.
 
-use alerts::{Alert, Condition, Report};
-use node::{Node, clock, peers::http_address_of, retention::disk_of};
+use alerts::{Alert, BoardState, Condition, Report};
+use node::{Node, clock, retention::disk_of};
+use raft::NodeId;
 use serde::Serialize;
-use store::{AccessKey, Principal};
+use store::{Access, Principal};
+
+use super::details::page_address;
 
 #[derive(Debug, Serialize)]
 pub struct Cluster {
@@ -27,7 +30,7 @@ struct Board {
     /// It is the one that answers.
     is_here: bool,
     is_up: bool,
-    /// For how long it is down; `None` if it is up, or if that is unknown.
+    /// For how long it is down; 0 if it is up, and `None` if that is unknown.
     silent_s: Option<u64>,
     /// Where it is taken to show this page, `host:port`.
     address: Option<String>,
@@ -55,42 +58,36 @@ struct ShownAlert {
 
 impl Cluster {
     /// `None` if the node belongs to no cluster. `uptime_s`: of the page.
-    pub fn of(node: &Node, report: &Report, viewer: &AccessKey, uptime_s: u64) -> Option<Cluster> {
-        let status = node.member()?.engine.status();
+    pub fn of(node: &Node, report: &Report, viewer: &Principal, uptime_s: u64) -> Option<Cluster> {
+        let status = node.member().filter(|_| !report.boards.is_empty())?.engine.status();
         let name_of = |id| match id == node.id() {
             true => node.config().node_name.to_string(),
             false => node.book().name_of(id).unwrap_or_else(|| id.to_string()),
         };
-        let outage = |id| {
-            report
-                .alerts
-                .iter()
-                .find(|alert| alert.condition == Condition::BoardDown && alert.node == Some(id))
-        };
         let now_ms = clock::now().ms;
-        let board = |id| Board {
-            name: name_of(id),
-            is_here: id == node.id(),
-            is_up: outage(id).is_none(),
-            silent_s: outage(id).and_then(|alert| alert.since_ms).map(|ms| now_ms.saturating_sub(ms) / 1_000),
-            address: http_address_of(node, id),
+        let board = |board: &alerts::Board| Board {
+            name: board.name.clone(),
+            is_here: board.id == node.id(),
+            is_up: board.state != BoardState::Down,
+            silent_s: match board.state {
+                BoardState::Down => board.since_ms.map(|ms| now_ms.saturating_sub(ms) / 1_000),
+                _ => Some(0),
+            },
+            address: page_address(node, board).filter(|_| board.id != node.id()),
         };
-        let mut boards: Vec<Board> = status.membership.members().map(board).collect();
-        boards.sort_by(|a, b| a.name.cmp(&b.name));
+        let boards: Vec<Board> = report.boards.iter().map(board).collect();
+        let outages = boards.iter().filter(|board| !board.is_up).filter_map(|board| board.silent_s);
         let spare = report.spare_bytes.iter().map(|(id, bytes)| (*bytes, *id));
         let own = || (disk_of(node).spare_bytes, node.id());
         let (spare_bytes, fullest) = spare.min().unwrap_or_else(own);
         let spare_bytes = u64::try_from(spare_bytes).unwrap_or(0);
-        let is_certain = status
-            .membership
-            .members()
-            .all(|id| outage(id).is_some() || report.spare_bytes.contains_key(&id));
+        let is_certain = report.boards.iter().all(|board| board.state != BoardState::Unresponsive);
         Some(Cluster {
             name: node.config().cluster_name.to_string(),
-            unchanged_s: boards.iter().filter_map(|board| board.silent_s).min().unwrap_or(uptime_s),
+            unchanged_s: outages.min().unwrap_or(uptime_s),
             boards,
             space: LeastSpace { board: name_of(fullest), spare_bytes, is_certain },
-            alerts: shown_to(viewer, report),
+            alerts: shown_to(viewer, report, fullest),
             is_short: spare_bytes == 0,
             is_full: status.refusing,
             is_led: status.leader.is_some(),
@@ -99,16 +96,26 @@ impl Cluster {
     }
 }
 
-/// A key for one folder gets the alerts about its own files, and those that explain why the page
-/// or the cameras do not work. Hardware and backups are for the owner.
-fn shown_to(viewer: &AccessKey, report: &Report) -> Vec<ShownAlert> {
-    use Condition::{BoardDown, CameraSilent, DiskFull, NoQuorum, RetentionShort, StatesDiffer};
-    let is_shown = |alert: &Alert| {
-        viewer.prefix.is_empty()
-            || matches!(
-                alert.condition,
-                NoQuorum | BoardDown | DiskFull | StatesDiffer | CameraSilent | RetentionShort
-            )
+/// The owner's key may read everything, and gets all alerts. Any other learns only why the page or its cameras do not
+/// work: no node ids, commands, rules or hardware. `fullest`: the one board whose free space it knows.
+fn shown_to(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<ShownAlert> {
+    let reduced = |alert: Alert| {
+        // The subject has the node id if two boards have the same name.
+        let board = report.boards.iter().find(|board| Some(board.id) == alert.node);
+        let subject = board.map_or(alert.subject, |board| board.name.clone());
+        let (message, advice) = match alert.condition {
+            Condition::NoQuorum => (alert.message, "Switch on the other boards, and check their network."),
+            Condition::BoardDown => (alert.message, "Check its power and its network."),
+            Condition::DiskFull if alert.node == Some(fullest) => {
+                (alert.message, "Delete something that you do not need.")
+            }
+            Condition::StatesDiffer => (alert.message, "Notify the owner of the cluster."),
+            Condition::CameraSilent => {
+                (format!("the camera {subject} is silent"), "Check its power and its network.")
+            }
+            _ => return None,
+        };
+        Some(Alert { subject, message, advice: advice.into(), ..alert })
     };
     let show = |alert: Alert| ShownAlert {
         alert: alert.name(),
@@ -118,7 +125,11 @@ fn shown_to(viewer: &AccessKey, report: &Report) -> Vec<ShownAlert> {
         advice: alert.advice,
         since_ms: alert.since_ms,
     };
-    report.visible_to(&Principal::Key(viewer.clone())).alerts.into_iter().filter(is_shown).map(show).collect()
+    let alerts = report.visible_to(viewer).alerts.into_iter();
+    match viewer.may(Access::Read, b"") {
+        true => alerts.map(show).collect(),
+        false => alerts.filter_map(reduced).map(show).collect(),
+    }
 }
 
 #[cfg(test)]
@@ -127,22 +138,38 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn key_for_one_folder_sees_only_what_concerns_it() {
+    const ADVICE: &str = "`rusty-kv member replace 0000000000000001 NEW`";
+
+    fn shown(role: AccessRole, prefix: &str, fullest: u64) -> Vec<ShownAlert> {
         let mut report = Report::default();
         report.alerts.extend(Condition::ALL.map(|condition| Alert {
             condition,
             subject: "front".into(),
-            node: None,
+            node: Some(NodeId(1)),
             message: String::new(),
-            advice: String::new(),
+            advice: ADVICE.into(),
             since_ms: None,
         }));
-        let seen = |prefix| -> Vec<&str> {
-            shown_to(&access_key(AccessRole::Read, prefix), &report).iter().map(|shown| shown.alert).collect()
+        shown_to(&Principal::Key(access_key(role, prefix)), &report, NodeId(fullest))
+    }
+
+    #[test]
+    fn key_for_one_folder_sees_only_what_concerns_it() {
+        let seen = |prefix, fullest| -> Vec<&str> {
+            shown(AccessRole::Read, prefix, fullest).iter().map(|shown| shown.alert).collect()
         };
-        assert_eq!(seen(""), Condition::ALL.map(Condition::name));
-        assert_eq!(seen("cams/yard/"), ["no-quorum", "states-differ", "disk-full", "board-down"]);
-        assert_eq!(seen("cams/front/")[4..], ["camera-silent"]);
+        assert_eq!(seen("", 2), Condition::ALL.map(Condition::name));
+        assert_eq!(seen("cams/yard/", 1), ["no-quorum", "states-differ", "disk-full", "board-down"]);
+        assert_eq!(seen("cams/yard/", 2), ["no-quorum", "states-differ", "board-down"]);
+        assert_eq!(seen("cams/front/", 1)[4..], ["camera-silent"]);
+    }
+
+    #[test]
+    fn only_the_owner_gets_commands() {
+        assert!(shown(AccessRole::Read, "", 1).iter().all(|shown| shown.advice == ADVICE));
+        for (role, prefix) in [(AccessRole::Write, "cams/"), (AccessRole::Add, "")] {
+            let shown = shown(role, prefix, 1);
+            assert!(!shown.is_empty() && !format!("{shown:?}").contains("rusty-kv"), "{shown:?}");
+        }
     }
 }

@@ -3,13 +3,16 @@
 //! - `shell`: its static files, which everybody gets; `files/index.html` begins with what tests can rely on;
 //! - `browse`: calls that show folders and files; `changes`: delete and keep; `uploads`: new files;
 //! - `thumbnails`: small pictures; `cluster`: the state of the cluster, and its alerts;
+//! - `details`, `buckets`: what the cluster view adds to that;
 //! - `params`, `json`, `error`: the form of calls and responses.
 //!
 //! The page makes calls below `/-/`, and gets JSON. A call reads a bounded part of the state, however large that is.
 
 mod browse;
+mod buckets;
 mod changes;
 mod cluster;
+mod details;
 mod error;
 mod json;
 mod params;
@@ -30,7 +33,7 @@ use serde::Serialize;
 use store::{Access, AccessKey, Handle, KEPT, Principal};
 use tokio::{sync::Semaphore, time::timeout};
 
-use self::{cluster::Cluster, error::busy, params::Params};
+use self::{cluster::Cluster, details::Details, error::busy, params::Params};
 use crate::{body::RequestBody, thumbnails::Thumbnails};
 
 pub use error::{PageError, Why};
@@ -56,6 +59,8 @@ struct State {
     #[serde(flatten)]
     cluster: Cluster,
     viewer: Viewer,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    details: Option<Details>,
     /// Logs the browser in at another board; `None` if the browser has no session of ours.
     pass: Option<String>,
 }
@@ -81,6 +86,11 @@ impl Page {
         }
     }
 
+    /// Whether a read barrier would only time out.
+    pub fn is_cut_off(&self) -> bool {
+        self.monitor.is_cut_off()
+    }
+
     /// `pass`: for another board.
     pub async fn state(
         &self,
@@ -89,10 +99,10 @@ impl Page {
         pass: Option<&Pass>,
     ) -> Result<Response<Body>, PageError> {
         let report = self.monitor.current().await;
-        let cluster = Cluster::of(node, &report, &key, self.started.elapsed().as_secs());
-        let cluster =
-            cluster.ok_or_else(|| PageError::new(Why::Away, "this board belongs to no cluster yet"))?;
         let principal = Principal::Key(key.clone());
+        let cluster = Cluster::of(node, &report, &principal, self.started.elapsed().as_secs());
+        let cluster = cluster.ok_or_else(|| PageError::new(Why::Away, "this board belongs to no cluster"))?;
+        let details = principal.may(Access::Read, b"").then(|| Details::of(node, &report));
         let viewer = Viewer {
             name: key.name,
             prefix: String::from_utf8_lossy(&key.prefix).into_owned(),
@@ -100,7 +110,7 @@ impl Page {
             may_keep: principal.may(Access::Add, KEPT.as_bytes()),
             may_upload: principal.check_any(Access::Add).is_ok(),
         };
-        Ok(json(&State { cluster, viewer, pass: pass.map(Pass::text) }))
+        Ok(json(&State { cluster, viewer, details, pass: pass.map(Pass::text) }))
     }
 
     /// Answers everything that needs a quorum and an access key.
@@ -119,6 +129,8 @@ impl Page {
                 let permit = timeout(Duration::from_millis(PERMIT_TIMEOUT_MS), self.reads.acquire()).await;
                 let _permit = permit.map_err(|_| busy())?;
                 match path {
+                    "/-/buckets" => buckets::list(store).await,
+                    "/-/bucket-size" => buckets::size(store, &params).await,
                     "/-/cameras" => browse::cameras(store, &params).await,
                     "/-/days" => browse::days(store, &params).await,
                     "/-/day" => browse::day(store, &params).await,

@@ -21,6 +21,8 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const FILES: &[(&str, &str, &str)] = &[
     ("page.css", "text/css; charset=utf-8", include_str!("files/page.css")),
     ("icon.svg", "image/svg+xml", include_str!("files/icon.svg")),
+    ("boards.js", SCRIPT, include_str!("files/boards.js")),
+    ("buckets.js", SCRIPT, include_str!("files/buckets.js")),
     ("calls.js", SCRIPT, include_str!("files/calls.js")),
     ("camera.js", SCRIPT, include_str!("files/camera.js")),
     ("cluster.js", SCRIPT, include_str!("files/cluster.js")),
@@ -30,6 +32,8 @@ const FILES: &[(&str, &str, &str)] = &[
     ("lapse.js", SCRIPT, include_str!("files/lapse.js")),
     ("login.js", SCRIPT, include_str!("files/login.js")),
     ("main.js", SCRIPT, include_str!("files/main.js")),
+    ("overview.css", "text/css; charset=utf-8", include_str!("files/overview.css")),
+    ("overview.js", SCRIPT, include_str!("files/overview.js")),
     ("picture.js", SCRIPT, include_str!("files/picture.js")),
     ("queue.js", SCRIPT, include_str!("files/queue.js")),
     ("start.js", SCRIPT, include_str!("files/start.js")),
@@ -176,7 +180,7 @@ mod tests {
     #[test]
     fn the_files_are_small_and_ask_nobody_else() {
         let files = FILES.iter().map(|(_, _, text)| *text).chain([HTML]);
-        assert!(files.clone().map(str::len).sum::<usize>() < 100_000);
+        assert!(files.clone().map(str::len).sum::<usize>() < 120_000);
         for text in files {
             assert!(!text.contains("innerHTML") && !text.contains("eval("));
             for (at, _) in text.match_indices("://") {

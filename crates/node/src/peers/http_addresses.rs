@@ -57,10 +57,19 @@ fn own_hosts(shared: Option<IpAddr>) -> impl Iterator<Item = String> {
     in_lan.map(|found| found.ip()).filter(move |ip| Some(*ip) != shared).map(|ip| ip.to_string())
 }
 
-/// `host:port` of another member; `None` if it was not found, or if this node does not know.
-pub fn http_address_of(node: &Node, id: NodeId) -> Option<String> {
-    let http = node.config.network.http.filter(|http| http.ip().is_unspecified())?;
-    Some(Peer { host: host_of(node, id)?, port: http.port() }.to_string())
+/// `host:port` of a member, never the shared one; `None` if this node does not know. `port`: the member's HTTP port
+/// if it has reported one, where 0 means off.
+pub fn http_address_of(node: &Node, id: NodeId, port: Option<u16>) -> Option<String> {
+    let http = node.config.network.http.filter(|_| port != Some(0))?;
+    if http.ip().is_unspecified() {
+        let host = if id == node.id { own_host(node) } else { host_of(node, id)? };
+        return Some(Peer { host, port: port.unwrap_or(http.port()) }.to_string());
+    }
+    // In a cluster on one machine, only the ports differ.
+    let is_local = |address: String| address.parse::<SocketAddr>().is_ok_and(|at| at.ip().is_loopback());
+    let is_here = node.book.addresses_of(id).iter().any(|at| is_local(at.to_string()));
+    port.filter(|_| http.ip().is_loopback() && is_here)
+        .map(|port| SocketAddr::new(http.ip(), port).to_string())
 }
 
 /// One host for each other member that was found.

@@ -69,6 +69,11 @@ impl Browser {
         self.driver.ask("POST", "refresh", json!({})).await;
     }
 
+    pub async fn delete_cookies(&self) {
+        let call = json!({ "cmd": "Network.clearBrowserCookies", "params": {} });
+        self.driver.ask("POST", "goog/cdp/execute", call).await;
+    }
+
     /// Runs the body of a function in the page, with `given` as its `arguments`, and returns the result.
     pub async fn run(&self, body: &str, given: &[Value]) -> Value {
         self.driver.ask("POST", "execute/sync", json!({ "script": body, "args": given })).await

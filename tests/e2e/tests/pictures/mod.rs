@@ -12,6 +12,7 @@ mod full_disks;
 mod origins;
 mod page;
 mod page_albums;
+mod page_cluster;
 mod page_https;
 mod page_session;
 mod png;

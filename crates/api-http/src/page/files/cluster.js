@@ -5,15 +5,28 @@ import { el, name, sentence, size } from './dom.js';
 import { shortTime } from './times.js';
 
 const PERIOD_MS = 5_000;
+const CLOSE_PERIOD_MS = 1_000;
 // A board that reaches too few others needs five seconds to be sure.
 const TIMEOUT_MS = 8_000;
+// A static file needs no other board, so it shows sooner whether this one is gone.
+const PROBE_AFTER_MS = 1_500;
+const PROBE_TIMEOUT_MS = 3_000;
 
-// What the node reported last.
+// What the node reported last, and when.
 export let cluster = null;
-let trouble = null;
+export let received = null;
+// Why the last call failed, if that was the board's fault.
+export let trouble = null;
 let shown = '';
+let wake = () => {};
 
-export function watch() {
+// In other views, a probe could wait behind thumbnails.
+const isWatchedClosely = () => new URLSearchParams(location.search).has('cluster');
+
+export const lookNow = () => wake();
+
+// Emits `state` whenever what is exported above may have changed.
+export async function watch() {
   events.addEventListener('answered', () => {
     if (trouble) {
       trouble = null;
@@ -21,29 +34,44 @@ export function watch() {
     }
   });
   events.addEventListener('refused', ({ detail }) => {
-    if (['silent', 'away'].includes(detail.why)) {
-      trouble = detail;
-      show();
+    if (['silent', 'away'].includes(detail.why)) trouble = detail;
+    else if (['login', 'ended'].includes(detail.why)) [cluster, trouble] = [null, null];
+    else return;
+    show();
+  });
+  document.addEventListener('visibilitychange', lookNow);
+  events.addEventListener('login', lookNow);
+  for (;;) {
+    const next = new Promise((resolve) => {
+      wake = resolve;
+    });
+    if (document.visibilityState === 'visible') await look();
+    setTimeout(wake, isWatchedClosely() && cluster ? CLOSE_PERIOD_MS : PERIOD_MS);
+    await next;
+  }
+}
+
+async function look() {
+  let isPending = true;
+  const probe = async () => {
+    while (isPending && isWatchedClosely()) {
+      const options = { method: 'HEAD', cache: 'no-store', signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
+      const response = await fetch('/-/page/icon.svg', options).catch(() => null);
+      if (!response && isPending) {
+        trouble = { why: 'silent' };
+        return show();
+      }
+      await new Promise((resolve) => {
+        setTimeout(resolve, PROBE_AFTER_MS);
+      });
     }
-  });
-  const look = async () => {
-    if (document.visibilityState === 'visible') await look.now();
-    setTimeout(look, PERIOD_MS);
   };
-  look.now = () =>
-    call('GET', '/-/state', {}, { timeout: TIMEOUT_MS }).then(
-      (state) => {
-        cluster = state;
-        events.dispatchEvent(new Event('state'));
-        show();
-      },
-      () => {},
-    );
-  document.addEventListener('visibilitychange', () => {
-    if (document.visibilityState === 'visible') look.now();
-  });
-  events.addEventListener('login', look.now);
-  look();
+  setTimeout(probe, PROBE_AFTER_MS);
+  const state = await call('GET', '/-/state', {}, { timeout: TIMEOUT_MS }).catch(() => null);
+  isPending = false;
+  if (!state) return;
+  [cluster, received] = [state, new Date()];
+  show();
 }
 
 function show() {
@@ -57,6 +85,7 @@ function show() {
   if (now !== shown) list.replaceChildren(...problems);
   list.hidden = !problems.length;
   shown = now;
+  events.dispatchEvent(new Event('state'));
 }
 
 function summary() {
@@ -82,36 +111,39 @@ function found() {
     ];
   }
   const alerts = (cluster?.alerts ?? []).map(alertOf);
-  if (trouble?.why === 'away') {
+  if (trouble?.why === 'away' && !cluster?.alerts.some(({ alert }) => alert === 'no-quorum')) {
     return [problem([name(here), ' cannot answer now.'], sentence(trouble.message), others()), ...alerts];
   }
   return alerts;
 }
 
-function alertOf({ alert: condition, subject, severity, message, advice, since_ms: since }) {
+export function alertOf({ alert: condition, subject, severity, message, advice, since_ms: since }) {
   const when = since !== null && `Since ${shortTime(new Date(since))}.`;
-  // Commands come between backticks.
-  const parts = advice.split('`').map((part, at) => (at % 2 ? el('code', {}, part) : part));
   // A board's name keeps its spelling.
   const text = message.startsWith(subject) ? `${message}.` : sentence(message);
-  const paragraph = problem([name(text)], when, parts);
+  const paragraph = problem([name(text)], when, withCommands(advice));
   Object.assign(paragraph.dataset, { alert: condition, severity });
   return paragraph;
 }
+
+// Commands come between backticks.
+export const withCommands = (text) => text.split('`').map((part, at) => (at % 2 ? el('code', {}, part) : part));
 
 const problem = (what, ...hints) =>
   el('p', {}, el('strong', {}, ...what), ...hints.flatMap((hint) => hint && [' ', hint]));
 
 // Links to the same view at the other boards, which log the browser in there.
-function others() {
-  const boards = (cluster?.boards ?? []).filter((board) => !board.is_here && board.is_up && board.address);
-  const links = boards.map((board) =>
+export function others() {
+  const known = (cluster?.boards ?? []).filter((board) => !board.is_here && board.address);
+  // To a board that is cut off, all others seem down.
+  const up = known.filter((board) => board.is_up);
+  const links = (up.length ? up : known).map((board) =>
     el('a', { href: elsewhere(board), class: 'elsewhere' }, 'Open ', name(board.name)),
   );
   return links.length ? links : 'You can open another board instead.';
 }
 
-function elsewhere({ name: board, address }) {
+export function elsewhere({ name: board, address }) {
   const here = cluster.boards.find((other) => other.is_here)?.name;
   const [, domain] = location.hostname.match(/^[^.]+(\.(?:local|lan|home\.arpa))$/) ?? [];
   const isByName = domain && location.hostname === (here + domain).toLowerCase();

@@ -6,6 +6,7 @@
 //                                           form, such as &form=IMG_20000101_000000
 //   /?folder=...&day=...&lapse=play         the same as a time lapse; or &lapse=paused
 //   /?file=cams/front/1.jpg                 one file
+//   /?cluster                               the boards, the alerts, the buckets and the last backup
 // Views that were left are kept for a while, so that going back shows them as they were.
 
 import { call, events } from './calls.js';
@@ -15,6 +16,7 @@ import { el } from './dom.js';
 import { folder } from './folder.js';
 import { lapse } from './lapse.js';
 import { byLink, login } from './login.js';
+import { overview } from './overview.js';
 import { file } from './picture.js';
 import { kept, start } from './start.js';
 import { midnight } from './times.js';
@@ -72,6 +74,7 @@ function open() {
   const key = asked.get('file');
   const name = asked.get('folder');
   if (key !== null) file(view, key, { go, forget });
+  else if (asked.has('cluster')) overview(view);
   else if (name === null) start(view);
   else if (name === 'kept/' && !asked.has('order')) kept(view);
   else if (asked.has('lapse') && midnight(asked.get('day')).getTime()) lapse(view, name, asked, { go });

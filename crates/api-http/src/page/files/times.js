@@ -53,3 +53,11 @@ export function age(date, now = new Date()) {
   if (seconds < 7 * 86400) return ago(Math.floor(seconds / 86400), 'day');
   return format(date, { dateStyle: 'long' });
 }
+
+// A duration in the largest unit of which it has at least two. `isExact`: and to which it need not be rounded.
+export function span(seconds, { isExact = false } = {}) {
+  const units = { days: 86400, hours: 3600, minutes: 60 };
+  const fits = ([, length]) => seconds >= 2 * length && !(isExact && seconds % length);
+  const [unit, length] = Object.entries(units).find(fits) ?? ['s', 1];
+  return `${Math.round(seconds / length)} ${unit}`;
+}

@@ -1,0 +1,87 @@
+//! The buckets for the cluster view, for an access key that may read everything. Like all stored data, they are read
+//! after a barrier.
+
+use hyper::Response;
+use s3s::Body;
+use serde::Serialize;
+use store::{Access, Bucket, Handle, View, WhenFull, keys::successor};
+
+use super::{
+    error::PageError,
+    json::json,
+    params::{Params, position},
+};
+
+/// Keys that one call counts.
+const COUNT_KEYS_MAX: usize = 5_000;
+const SCAN_KEYS: usize = 250;
+const SCAN_BYTES: usize = 1 << 20;
+
+#[derive(Serialize)]
+struct ShownBucket {
+    name: String,
+    /// The state has it only for buckets with rules. The page counts the others.
+    size: Option<Size>,
+    keep_s: Option<u64>,
+    max_bytes: Option<u64>,
+    deletes_oldest: bool,
+}
+
+#[derive(Debug, Default, PartialEq, Serialize)]
+struct Size {
+    files: u64,
+    bytes: u64,
+    /// Where the next call continues counting.
+    next: Option<String>,
+}
+
+pub async fn list(store: &Handle) -> Result<Response<Body>, PageError> {
+    store.principal().check(Access::Read, b"")?;
+    let show = |bucket: Bucket| {
+        let usage = bucket.usage.filter(|_| !bucket.is_being_listed);
+        ShownBucket {
+            name: bucket.name,
+            size: usage.map(|usage| Size { files: usage.values, bytes: usage.bytes, next: None }),
+            keep_s: bucket.rules.keep_s,
+            max_bytes: bucket.rules.max_bytes,
+            deletes_oldest: bucket.rules.when_full == WhenFull::DeleteOldest,
+        }
+    };
+    Ok(json(&store.buckets().await?.into_iter().map(show).collect::<Vec<_>>()))
+}
+
+/// Counts the next part of a bucket.
+pub async fn size(store: &Handle, params: &Params<'_>) -> Result<Response<Body>, PageError> {
+    store.principal().check(Access::Read, b"")?;
+    let prefix = format!("{}/", params.text("bucket")?);
+    let from = params.position("from")?.unwrap_or_default();
+    Ok(json(&store.view(move |view| count(view, prefix.as_bytes(), from, COUNT_KEYS_MAX)).await?))
+}
+
+fn count(view: View<'_>, prefix: &[u8], mut from: Vec<u8>, keys_max: usize) -> store::Result<Size> {
+    let mut size = Size::default();
+    while size.files < keys_max as u64 {
+        let heads = view.list(prefix, &from, SCAN_KEYS.min(keys_max), SCAN_BYTES)?;
+        let Some((last, _)) = heads.last() else { return Ok(size) };
+        from = successor(last);
+        size.files += heads.len() as u64;
+        size.bytes = heads.iter().fold(size.bytes, |sum, (_, head)| sum.saturating_add(head.meta.size));
+    }
+    Ok(Size { next: Some(position(&from)), ..size })
+}
+
+#[cfg(test)]
+mod tests {
+    use store::fixture::Fixture;
+
+    use super::*;
+
+    #[test]
+    fn count_continues_where_it_stopped() {
+        let fixture = Fixture::named([&b"cams/a"[..], b"cams/b\xff", b"cams/c", b"cams2/d"]);
+        let first = count(fixture.view(), b"cams/", Vec::new(), 2).unwrap();
+        assert_eq!((first.files, first.bytes), (2, 10));
+        let rest = count(fixture.view(), b"cams/", hex::decode(first.next.unwrap()).unwrap(), 2).unwrap();
+        assert_eq!(rest, Size { files: 1, bytes: 5, next: None });
+    }
+}

@@ -1,0 +1,135 @@
+// The cluster view: one verdict, the alerts, the boards, the buckets and the last backup. It shows what cluster.js
+// polls. An access key for one folder gets no details, and sees only which boards are up.
+
+import { boardCard } from './boards.js';
+import { bucketList } from './buckets.js';
+import { events } from './calls.js';
+import { alertOf, cluster, lookNow, others, received, trouble } from './cluster.js';
+import { el, name, sentence } from './dom.js';
+import { age, clockWithSeconds, full } from './times.js';
+
+let update = () => {};
+events.addEventListener('state', () => update());
+
+export function overview(view) {
+  const [verdict, facts] = [el('div', { role: 'status' }), el('div', { class: 'facts' })];
+  view.root.classList.add('overview');
+  view.root.append(el('h1', { tabindex: '-1' }, 'Cluster'), verdict, facts);
+  view.entitle('Cluster');
+  const buckets = bucketList(() => view.root.isConnected, render);
+  let couldRead = false;
+
+  function render() {
+    const canRead = !!cluster?.details && !trouble && !lacksQuorum();
+    if (canRead && !couldRead) buckets.load();
+    couldRead = canRead;
+    patch(verdict, [verdictOf()]);
+    patch(facts, cluster ? sections(buckets) : []);
+    facts.classList.toggle('stale', isSilent());
+  }
+  const resume = () => {
+    update = () => view.root.isConnected && render();
+    render();
+    lookNow();
+  };
+  view.refresh = () => {
+    if (couldRead) buckets.load();
+    resume();
+  };
+  resume();
+}
+
+const isSilent = () => trouble?.why === 'silent';
+const lacksQuorum = () => cluster.alerts.some(({ alert }) => alert === 'no-quorum');
+const names = (boards) =>
+  boards.flatMap((board, at) => [at ? (at + 1 < boards.length ? ', ' : ' and ') : '', name(board.name)]);
+
+const boards = () =>
+  cluster.details?.boards ?? cluster.boards.map((board) => ({ ...board, state: board.is_up ? 'up' : 'down' }));
+const outageOf = (board) =>
+  board.state === 'down'
+    ? cluster.alerts.find(({ alert, subject }) => alert === 'board-down' && subject === board.name)
+    : undefined;
+
+function verdictOf() {
+  const box = (level, title, ...more) =>
+    el('div', { class: 'verdict', 'data-level': level }, el('strong', {}, title), el('p', {}, ...more));
+  const here = name(cluster?.boards.find((board) => board.is_here)?.name ?? 'The board');
+  if (isSilent()) {
+    const asOf = cluster && `Below is what it reported at ${clockWithSeconds(received)}. `;
+    return box('critical', [here, ' does not answer'], asOf, el('span', { class: 'links' }, others()));
+  }
+  if (!cluster && trouble) return box('critical', [here, ' cannot answer now'], sentence(trouble.message));
+  if (!cluster) return el('p', { class: 'waiting' }, 'Asking the boards');
+  const all = boards();
+  const missing = all.filter((board) => board.state !== 'up');
+  const are = (state) => [...names(missing), missing.length === 1 ? ' is ' : ' are ', state];
+  if (lacksQuorum()) {
+    const why = missing.length ? are('missing') : ['the boards elect no leader'];
+    return box('critical', ['No quorum: ', ...why], here, ' can neither store nor read files.');
+  }
+  const isCritical = cluster.alerts.some(({ severity }) => severity === 'critical');
+  const count = cluster.alerts.length;
+  const level = isCritical ? 'critical' : missing.length || count ? 'warning' : 'ok';
+  if (missing.some((board) => board.state !== 'down')) {
+    return box(level, are('not responding'), 'Checking whether this lasts.');
+  }
+  if (missing.length) return box(level, are('down'), 'The others still have a quorum.');
+  const title = all.length === 1 ? 'The board is up' : `All ${all.length} boards are up`;
+  if (count) return box(level, title, count === 1 ? 'There is an alert.' : `There are ${count} alerts.`);
+  const unchecked = cluster.details?.unchecked ?? [];
+  return box(level, title, unchecked.length ? name(`Not checked: ${unchecked.join('; ')}.`) : 'No alerts.');
+}
+
+function sections(buckets) {
+  const { details } = cluster;
+  const section = (kind, title, ...content) => el('section', { class: kind }, el('h2', {}, title), ...content);
+  const all = boards();
+  const cards = all.map((board) => boardCard(board, { details, outage: outageOf(board), isStale: isSilent() }));
+  // A board's card has the alert that it is down.
+  const alerts = cluster.alerts.filter((alert) => !all.some((board) => outageOf(board) === alert));
+  const shown = [
+    Object.assign(section('alerts', 'Alerts', alerts.map(alertOf)), { hidden: !alerts.length }),
+    section('boards', 'Boards', el('ul', { role: 'list' }, cards), details && unheld(details)),
+  ];
+  if (!details) return shown;
+  return [
+    ...shown,
+    section('buckets', 'Buckets', buckets.content(lacksQuorum())),
+    section('backup', 'Last backup', backup(details)),
+  ];
+}
+
+function unheld({ boards: all, shared_address: address }) {
+  if (!address || all.some((board) => board.holds_address)) return null;
+  return el('p', { class: 'problem' }, `No board that responds holds the shared address ${address}.`);
+}
+
+function backup({ backup_age_s: seconds }) {
+  if (seconds !== null) {
+    const date = new Date(received - seconds * 1000);
+    return el('p', {}, el('time', { title: full(date) }, age(date)));
+  }
+  if (lacksQuorum()) return el('p', { class: 'note' }, 'Unknown without a quorum.');
+  return el('p', {}, 'No backup yet. Make one with ', el('code', {}, 'rusty-kv backup DIR'), '.');
+}
+
+// Gives `parent` these children by changing only what differs. So the focus and a selection stay, and screen readers
+// repeat nothing.
+function patch(parent, wanted) {
+  wanted.forEach((next, at) => {
+    const old = parent.childNodes[at];
+    if (!old) parent.append(next);
+    else if (old.nodeName !== next.nodeName) old.replaceWith(next);
+    else if (old.nodeType === Node.TEXT_NODE) {
+      if (old.data !== next.data) old.data = next.data;
+    } else {
+      for (const key of old.getAttributeNames()) if (!next.hasAttribute(key)) old.removeAttribute(key);
+      for (const { name: key, value } of next.attributes) {
+        if (old.getAttribute(key) !== value) old.setAttribute(key, value);
+      }
+      patch(old, [...next.childNodes]);
+    }
+  });
+  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
+}

@@ -1,0 +1,152 @@
+//! The page's cluster view in a real browser, while boards die.
+
+use std::time::Duration;
+
+use client::Source;
+use e2e::browser::{Browser, DESKTOP, PHONE, keys};
+use e2e::{Cluster, Discovery, skip};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::page::NO_BROWSER;
+use super::page_session::{COUNTS, logged_in, screenshots};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+const STATUS_OF: &str = "return fetch(arguments[0]).then((response) => response.status);";
+const STATE: &str = "return fetch('/-/state').then((response) => response.text());";
+const FOCUS: &str = "return document.activeElement.closest('[data-board]')?.dataset.board ?? null;";
+
+async fn three_nodes(test: &str) -> Cluster {
+    let cluster = Cluster::new(test, 3, Discovery::Peers).with_slow_timing().serving_http().formed().await;
+    cluster.bucket("cams").await;
+    cluster.bucket("docs").await;
+    cluster.cli(&["bucket", "set", "cams", "--keep", "30d", "--when-full", "delete-oldest"], 0);
+    let client = cluster.client(CALL_TIMEOUT).await;
+    for key in ["cams/front/1.txt", "docs/a.txt", "docs/b.txt"] {
+        client.put(key.as_bytes(), Source::Bytes(vec![7; 1_500].into()), None, &mut |_, _| {}).await.unwrap();
+    }
+    cluster
+}
+
+/// The selector of a node's card.
+fn card(cluster: &Cluster, node: usize) -> String {
+    format!("[data-board='{}']", cluster.nodes[node].name)
+}
+
+async fn screenshot(browser: &Browser, name: &str) {
+    browser.screenshot(&screenshots().join(format!("cluster-{name}.png"))).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn one_board_dies_then_two() {
+    let mut cluster = three_nodes("pictures-view").await;
+    let key = cluster.access_key("desk", &[]).await;
+    let leader = cluster.settled().await;
+    let [asked, other] = cluster.followers(leader)[..] else { panic!("there are three nodes") };
+    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    logged_in(&browser, &cluster.endpoints(&key)[asked]).await;
+    browser.click("nav a", "Cluster").await;
+    browser.has(".verdict", "All 3 boards are up").await;
+    for text in ["Leader", "Up since", env!("CARGO_PKG_VERSION"), " used"] {
+        browser.has(&card(&cluster, leader), text).await;
+    }
+    browser.has("[data-bucket=cams]", "30 days").await;
+    browser.has("[data-bucket=cams]", "1.5 kB").await;
+    browser.has("[data-bucket=docs]", "3.0 kB").await;
+    browser.has(".backup", "No backup").await;
+    let backup = cluster.path().join("backup");
+    cluster.cli(&["backup", backup.to_str().unwrap()], 0);
+    browser.has(".backup", "just now").await;
+    screenshot(&browser, "healthy").await;
+
+    // The focus stays on a link while the view changes around it.
+    let focused = json!(cluster.nodes[other].name);
+    for _ in 0..cluster.nodes.len() {
+        if browser.run(FOCUS, &[]).await != focused {
+            browser.press(keys::TAB).await;
+        }
+    }
+    cluster.nodes[leader].kill();
+    browser.has(&card(&cluster, leader), "Down since").await;
+    browser.has("[data-state=up]", "Leader").await;
+    browser.has(".overview [data-alert=board-down]", "member replace").await;
+    assert_eq!(browser.run(FOCUS, &[]).await, focused);
+    browser.darken(true).await;
+    screenshot(&browser, "one-down").await;
+
+    cluster.nodes[other].kill();
+    browser.has(".verdict", "No quorum").await;
+    browser.reload().await;
+    for missing in [leader, other] {
+        browser.has(".verdict", &cluster.nodes[missing].name).await;
+        browser.has(&card(&cluster, missing), "Down since").await;
+    }
+    assert!(!browser.shown().await.contains("Leader"));
+    assert_eq!(browser.run(STATUS_OF, &[json!("/-/buckets")]).await, 503, "stored data needs a quorum");
+    screenshot(&browser, "no-quorum").await;
+
+    cluster.nodes[leader].start();
+    cluster.nodes[other].start();
+    browser.has(".verdict", "All 3 boards are up").await;
+    browser.has("[data-bucket=docs]", "3.0 kB").await;
+    cluster.cli(&["key", "revoke", &key.id], 0);
+    assert_eq!(browser.run(STATUS_OF, &[json!("/-/state")]).await, 401);
+    browser.has("h1", "Log in").await;
+    assert_eq!(browser.errors().await, [""; 0]);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn own_board_dies_with_the_quorum() {
+    let mut cluster = three_nodes("pictures-view-own").await;
+    let key = cluster.access_key("phone", &[]).await;
+    let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+    logged_in(&browser, &cluster.endpoints(&key)[0]).await;
+    browser.click("nav a", "Cluster").await;
+    browser.has(".verdict", "All 3 boards are up").await;
+    screenshot(&browser, "phone").await;
+    // Like a board without power, a stopped process does not even refuse connections.
+    cluster.nodes[0].signal(Signal::STOP);
+    cluster.nodes[1].kill();
+    browser.has(".verdict", "does not answer").await;
+    screenshot(&browser, "phone-no-answer").await;
+
+    // On loopback all nodes share the cookie. Real boards have only the link's pass.
+    browser.delete_cookies().await;
+    browser.click(".verdict a", &cluster.nodes[2].name).await;
+    browser.has(".verdict", "No quorum").await;
+    assert_eq!(browser.address().await, format!("http://{}/?cluster", cluster.nodes[2].http_address()));
+    screenshot(&browser, "phone-no-quorum").await;
+    cluster.nodes[0].kill();
+    assert_eq!(browser.errors().await, [""; 0]);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn key_for_one_folder_sees_only_who_is_up() {
+    let mut cluster = three_nodes("pictures-view-folder").await;
+    let key = cluster.access_key("family", &["--role", "read", "--prefix", "cams/front/"]).await;
+    let id = cluster.statuses().await[2].as_ref().expect("it is up").node_id;
+    let Some(browser) = Browser::open(cluster.path(), PHONE).await else { return skip(NO_BROWSER) };
+    logged_in(&browser, &cluster.endpoints(&key)[0]).await;
+    browser.click("nav a", "Cluster").await;
+    cluster.nodes[2].kill();
+    browser.has(&card(&cluster, 2), "Down since").await;
+    browser.wait_until("two are up", COUNTS, &[json!("[data-state=up]"), json!(2)]).await;
+    screenshot(&browser, "one-folder").await;
+
+    let state = browser.run(STATE, &[]).await;
+    let state = state.as_str().expect("it is text");
+    for secret in [&format!("{id:016x}"), "rusty-kv ", "docs", "leader", "version"] {
+        assert!(!state.contains(secret), "{secret}: {state}");
+    }
+    let state: Value = serde_json::from_str(state).expect("it is JSON");
+    assert_eq!(state["alerts"][0]["advice"], "Check its power and its network.");
+    for call in ["/-/buckets", "/-/bucket-size?bucket=cams&from="] {
+        assert_eq!(browser.run(STATUS_OF, &[json!(call)]).await, 403, "{call}");
+    }
+    cluster.assert_no_panics();
+}
