@@ -68,7 +68,8 @@ fn files_and_folders_go_below_the_prefix_and_nothing_is_sent_twice() {
     calls(&node);
     let (_, stderr) = run(&user, &node, &args, 0);
     assert!(stderr.contains("stored 0 files") && stderr.contains("4 unchanged"), "{stderr}");
-    assert_eq!(calls(&node), ["list", "list_buckets"]);
+    // The buckets are listed for their rules, and for the hint about the web page.
+    assert_eq!(calls(&node), ["list", "list_buckets", "list_buckets"]);
 
     fs::write(user.home.join("a.jpg"), "A.jpg").unwrap();
     let (stdout, _) = run(&user, &node, &[&args[..], &["-o", "json"]].concat(), 0);
