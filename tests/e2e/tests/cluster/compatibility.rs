@@ -81,7 +81,10 @@ async fn revoke_login() {
     let list = async || objects(&root(&["-o", "json", "login", "list"]));
     let listed = eventually(30, "the login is listed", list, |logins| !logins.is_empty()).await;
     let [login] = &listed[..] else { panic!("{listed:?}") };
-    assert!(login["role"] == "read" && login["prefix"] == "cam/" && login["last_use_ms"].is_u64(), "{login}");
+    assert!(
+        login["role"] == "write" && login["prefix"] == "cam/" && login["last_use_ms"].is_u64(),
+        "{login}"
+    );
 
     let change_leader = || expect_exit(&root(&["leader", "transfer"]), 0);
     change_leader();
@@ -102,7 +105,7 @@ fn closed_cluster() {
     let Some(scratch) = unpacked("released-closed") else { return };
     let nodes = start_closed(&scratch);
     for node in &nodes {
-        // The login may only read keys that begin with "cam/".
+        // The login may only use keys that begin with "cam/".
         let cli = |args: &[&str]| {
             client(scratch.path(), &[&["--addr", &node.address(), "--timeout", FORM_LIMIT], args].concat())
         };

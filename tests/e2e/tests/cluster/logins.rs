@@ -182,6 +182,29 @@ async fn logout_revokes_and_token_revoke_does_not() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
+async fn revocation_arrives_with_a_snapshot() {
+    let mut cluster = closed_cluster("revoked-snapshot").await;
+    let (laptop, _) = User::logged_in(&cluster, "laptop", "write");
+    let absent = cluster.followers(cluster.settled().await)[0];
+    cluster.nodes[absent].kill();
+    cluster.cli(&["login", "revoke", "laptop"], 0);
+    let revoked = cluster.leader_status().await.applied_index;
+    for present in cluster.followers(absent) {
+        let compact = async || {
+            cluster.command(&["compact", "--node", &cluster.nodes[present].name]);
+            cluster.kv(present).status().await.map_or(0, |status| status.mark_index)
+        };
+        eventually(30, "the revocation has left the log", compact, |mark| *mark >= revoked).await;
+    }
+    let before = cluster.nodes[absent].count_logged("a snapshot is installed");
+    cluster.nodes[absent].start();
+    cluster.converged().await;
+    assert!(cluster.nodes[absent].count_logged("a snapshot is installed") > before);
+    laptop.assert_revoked_at(&cluster.nodes[absent].address());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
 async fn lost_phone_is_locked_out() {
     let cluster = closed_cluster("lost-phone").await;
     cluster.bucket("photos").await;
