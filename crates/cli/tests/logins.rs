@@ -50,7 +50,10 @@ fn a_login_that_others_can_read_is_not_used_until_its_owner_has_decided() {
     fs::set_permissions(&file, Permissions::from_mode(0o644)).unwrap();
     let (_, stderr) = expect(user.run(&get), 7);
     let mend = format!("chmod 600 {}", file.display());
-    assert!(stderr.contains("0644") && stderr.contains(&mend) && stderr.contains("ca rotate"), "{stderr}");
+    assert!(
+        stderr.contains("0644") && stderr.contains(&mend) && stderr.contains("rusty-kv logout"),
+        "{stderr}"
+    );
 
     fs::set_permissions(&file, Permissions::from_mode(0o600)).unwrap();
     expect(user.run(&get), 3);
