@@ -1,8 +1,5 @@
 //! `page`: prints a link that logs a browser in, and on a terminal its QR code.
 
-use std::io::stdout;
-
-use rustix::termios::tcgetwinsize;
 use serde_json::json;
 
 use crate::{
@@ -18,9 +15,6 @@ use crate::{
     },
 };
 use client::{Error, Kind};
-
-/// For a terminal that does not report its width, such as a serial line.
-const DEFAULT_COLUMNS: u16 = 80;
 
 pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
@@ -49,16 +43,15 @@ pub async fn page(args: Page, settings: &Settings, console: &Console) -> Result<
     for other in others {
         console.message(&format!("the same at another board: {}", clean(other)));
     }
-    if console.is_for_humans() && !console.quiet {
-        show_code(link, console)?;
+    if let Some(columns) = console.width().filter(|_| !console.quiet) {
+        show_code(link, columns, console)?;
     }
     Ok(Exit::Done)
 }
 
 /// The code comes last, so that none of it scrolls out of a small window.
-fn show_code(link: &str, console: &Console) -> Result<(), Error> {
-    let columns = tcgetwinsize(stdout()).map(|size| size.ws_col).ok().filter(|columns| *columns > 0);
-    let Some(code) = qr::draw(link, columns.unwrap_or(DEFAULT_COLUMNS).into(), console.colours()) else {
+fn show_code(link: &str, columns: usize, console: &Console) -> Result<(), Error> {
+    let Some(code) = qr::draw(link, columns, console.colours()) else {
         console.message("in a wider window, the link is also shown as a QR code");
         return Ok(());
     };
