@@ -222,7 +222,7 @@ fn doctor_examines_the_directory_of_the_socket() {
     std::fs::create_dir(user.home.join("data")).unwrap();
     std::fs::write(user.home.join("data/LOCK"), "").unwrap();
     // The node is stopped.
-    let shown = user.terminal(&node.addr, "doctor --socket data/control.sock --timeout 2s", "", 11);
+    let shown = user.terminal(&node.addr, "doctor --socket data/control.sock", "", 11);
     let dir = user.home.canonicalize().unwrap().join("data");
     assert!(shown.contains(&format!("the data is in {}\n", dir.display())), "{shown}");
     assert!(shown.contains("note       backup         the cluster has data, and no backup"), "{shown}");
