@@ -85,6 +85,7 @@ impl Server {
             return Err(foreign());
         }
         if is_state {
+            keyring.note_use(&key);
             let now_s = authority::time(self.store.node()).await?.0;
             let onwards = pass.map(|pass| pass.onwards(&key, now_s));
             return self.page.state(self.store.node(), key, onwards.as_ref()).await;

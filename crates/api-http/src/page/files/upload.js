@@ -17,7 +17,7 @@ let files = [];
 
 const mayUpload = () => cluster?.viewer.may_upload && !document.body.classList.contains('logged-out');
 // Where new albums go: an access key with a prefix can store nowhere else.
-const base = () => (cluster.viewer.prefix || BUCKET).replace(/\/?$/, '/');
+const base = () => (cluster?.viewer.prefix || BUCKET).replace(/\/?$/, '/');
 const album = () => choice.value || `${base()}${typed.value.trim().replace(/^\/+|\/+$/g, '')}/`;
 
 function ask(chosen, folders = 0) {
@@ -47,7 +47,7 @@ function offer(wanted) {
   const others = ['kept/', ...known.cameras.map((camera) => camera.folder)];
   const isAlbum = (folder) =>
     folder?.endsWith('/') &&
-    folder.startsWith(cluster.viewer.prefix) &&
+    folder.startsWith(cluster?.viewer.prefix) &&
     !others.some((other) => folder.startsWith(other));
   const albums = [...new Set([wanted, ...known.albums.map(({ folder }) => folder)])].filter(isAlbum).sort();
   choice.replaceChildren(
