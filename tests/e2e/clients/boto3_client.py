@@ -4,6 +4,7 @@ A failed step ends the script with a traceback. The access key is in the environ
 boto3.
 
     boto3_client.py calls URL BUCKET [AUTHORITY]     each kind of call once
+    boto3_client.py signed URL BUCKET [AUTHORITY]    only the kinds whose signatures a proxy could break
     boto3_client.py steady URL BUCKET [AUTHORITY]    writes for some seconds, each of which must succeed
     boto3_client.py rules URL BUCKET [AUTHORITY]     says for how many days the bucket keeps its objects
 """
@@ -246,6 +247,10 @@ class Scenario:
             step()
             print(f"{step.__name__}: {time.monotonic() - start:.1f} s", flush=True)
 
+    def signed(self) -> None:
+        for step in (self.objects, self.conditions, self.parts, self.presigned_urls, self.copies):
+            step()
+
     def steady(self) -> None:
         """Several threads write and read, whatever happens to the other servers."""
         end = time.monotonic() + STEADY_S
@@ -271,7 +276,8 @@ class Scenario:
 def main() -> None:
     mode, url, bucket, *authority = sys.argv[1:]
     scenario = Scenario(url, bucket, authority[0] if authority else None)
-    {"calls": scenario.calls, "steady": scenario.steady, "rules": scenario.rules}[mode]()
+    modes = {"calls": scenario.calls, "signed": scenario.signed, "steady": scenario.steady, "rules": scenario.rules}
+    modes[mode]()
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ const START_LIMIT_S: u64 = 30;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `http`"]
 async fn nginx_as_in_the_manual() {
-    let cluster = Cluster::new("http-nginx", 3, Discovery::Peers).serving_http();
+    let cluster = Cluster::new("http-nginx", 3, Discovery::Peers).serving_http().with_slow_timing();
     let home = cluster.path().join("user");
     fs::create_dir(&home).unwrap();
     let [Some(nginx), Some(curl), Some(python)] =
@@ -49,7 +49,7 @@ async fn nginx_as_in_the_manual() {
         assert_eq!(request("/-/state", &["--cookie", "cookies"]).err, "200");
     }
 
-    print!("{}", python.with_key(&key).run_ok(&[BOTO3_CLIENT, "calls", &origin, "photos", "proxy.pem"]));
+    print!("{}", python.with_key(&key).run_ok(&[BOTO3_CLIENT, "signed", &origin, "photos", "proxy.pem"]));
     let signed = ["--aws-sigv4", "aws:amz:us-east-1:s3", "-u", &login, "-X", "PUT", "-d", ""];
     let headers = ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-H", "x-amz-meta-taken_by: me"];
     let stored = request("/photos/signed", &[&signed[..], &headers].concat());
