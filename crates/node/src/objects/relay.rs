@@ -60,6 +60,7 @@ pub async fn write(
             Ok(Err(error)) => error,
             Err(_) => return Err(doubt.unwrap_or_else(unconfirmed_write)),
         };
+        let is_full = lacks_space(&mut refused_since, error.reason(), Instant::now());
         match (error.outcome(), error.reason()) {
             (wire::Outcome::Unknown, _) => doubt = Some(error.clone()),
             // Another session would not show what became of the first attempt.
@@ -68,13 +69,7 @@ pub async fn write(
                 command.session = Some(session.next());
             }
             (wire::Outcome::NotExecuted, Reason::SessionExpired) => return Err(doubt.unwrap_or(error)),
-            // A new leader refuses writes until a quorum has reported its free space.
-            (wire::Outcome::NotExecuted, Reason::NoRoom)
-                if doubt.is_none()
-                    && refused_since.get_or_insert_with(Instant::now).elapsed() >= NO_SPACE_TIMEOUT =>
-            {
-                return Err(error);
-            }
+            (wire::Outcome::NotExecuted, _) if is_full && doubt.is_none() => return Err(error),
             (wire::Outcome::NotExecuted, _) => {}
             _ => return Err(doubt.unwrap_or(error)),
         }
@@ -83,6 +78,12 @@ pub async fn write(
         }
         sleep(Duration::from_millis(PAUSE_MS)).await;
     }
+}
+
+/// Every new leader refuses writes until a quorum has reported its free space, so only uninterrupted refusals count.
+fn lacks_space(refused_since: &mut Option<Instant>, reason: Reason, now: Instant) -> bool {
+    *refused_since = (reason == Reason::NoRoom).then(|| refused_since.unwrap_or(now));
+    refused_since.is_some_and(|since| now - since >= NO_SPACE_TIMEOUT)
 }
 
 /// Writes once, if this node leads. For a client that follows redirects and retries by itself.
@@ -182,4 +183,18 @@ async fn connect(node: &Arc<Node>, leader: NodeId) -> Result<RaftClient<Channel>
         .map_err(|_| not_executed(Reason::NoLeader, format!("node {leader} leads and cannot be reached")))?;
     *node.relay.leader.lock().unwrap() = Some((leader, client.clone()));
     Ok(client)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_of_two_new_leaders_are_no_full_disk() {
+        let (mut since, start) = (None, Instant::now());
+        let mut after =
+            |timeouts, reason| lacks_space(&mut since, reason, start + NO_SPACE_TIMEOUT * timeouts);
+        assert!(!after(0, Reason::NoRoom) && !after(1, Reason::NotLeader) && !after(2, Reason::NoRoom));
+        assert!(after(3, Reason::NoRoom));
+    }
 }
