@@ -54,7 +54,7 @@ fn report(view: &ClusterView) -> String {
     let id = |node_id| distinct_id(node_id, ids.iter().copied());
     let mut text = String::new();
     if !view.members.is_empty() {
-        let head = ["NAME", "ID", "ADDRESS", "KIND", "LAG", "INTACT", "CONTACT"];
+        let head = ["NAME", "ID", "ADDRESS", "KIND", "LAG", "WHOLE", "CONTACT"];
         text +=
             &table(head, view.members.iter().map(|member| row(member, id(member.node_id), view)).collect());
     }
@@ -184,10 +184,10 @@ mod tests {
         assert_eq!(
             report(&view),
             "\
-NAME  ID        ADDRESS         KIND          LAG  INTACT  CONTACT
-pi1   00000001  10.0.0.1:50051  voter, leads  0    40      0 ms
-pi2   00000002  10.0.0.2:50051  voter         20   40      35 ms
-pi3   00000003  10.0.0.3:50051  learner       30   40      35 ms
+NAME  ID        ADDRESS         KIND          LAG  WHOLE  CONTACT
+pi1   00000001  10.0.0.1:50051  voter, leads  0    40     0 ms
+pi2   00000002  10.0.0.2:50051  voter         20   40     35 ms
+pi3   00000003  10.0.0.3:50051  learner       30   40     35 ms
 change in progress: pi3 catches up
 pi3 replaces pi2 once it has caught up
 pending: pi4 (0000000400000001) at 10.0.0.4:50051: waits
