@@ -197,8 +197,8 @@ mod tests {
         assert_eq!(
             stages("test all"),
             [
-                "unit", "lint", "sim", "cluster", "keys", "http", "pictures", "power", "lan", "package",
-                "board", "ansible", "arm64"
+                "unit", "lint", "sim", "cluster", "keys", "http", "pictures", "alerts", "power", "lan",
+                "package", "board", "ansible", "arm64"
             ]
         );
     }

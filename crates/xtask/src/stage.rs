@@ -139,7 +139,7 @@ pub const ALL: &[Stage] = &[
         about: "the Ansible collection: lints, then blank boards in containers to a cluster, changes and \
                 upgrades under load; needs root and a container engine",
         packages: packages::ANSIBLE,
-        minutes: 18,
+        minutes: 25,
         steps: ansible,
     },
     Stage {
