@@ -22,7 +22,9 @@ pub struct Stored {
 }
 
 pub async fn prepare(store: &Handle, params: &Params<'_>) -> Result<(), PageError> {
-    store.prepare_add(&checked(&params.text("key")?)?, params.number("size")?).await.map_err(refused)
+    let (key, size) = (checked(&params.text("key")?)?, params.number("size")?);
+    not_empty(size)?;
+    store.prepare_add(&key, size).await.map_err(refused)
 }
 
 pub async fn upload(
@@ -39,10 +41,7 @@ pub async fn upload(
     while let Some(bytes) = body.next().await {
         upload.write(bytes.map_err(|_| broken_off())?).await?;
     }
-    // Phones hand out empty files for photographs that they have moved to a cloud.
-    if upload.size() == 0 {
-        return Err(PageError::new(Why::Wrong, "the file is empty; nothing was stored"));
-    }
+    not_empty(upload.size())?;
     let mut uploaded = upload.finish(None).await?;
     let mut about = with_mtime(About::written(now()), mtime_ns);
     about.set_header("content-type", media_type(headers));
@@ -50,10 +49,15 @@ pub async fn upload(
     Ok(Stored { key, is_new })
 }
 
+/// Phones hand out empty files for photographs that they have moved to a cloud.
+fn not_empty(size: u64) -> Result<(), PageError> {
+    if size == 0 { Err(PageError::new(Why::Wrong, "the file is empty; nothing was stored")) } else { Ok(()) }
+}
+
 /// The key of a file in a bucket, if a URL can name it.
 fn checked(name: &str) -> Result<Key, PageError> {
     let is_path = name.contains('/') && name.split('/').all(|part| !matches!(part, "" | "." | ".."));
-    if !is_path {
+    if !is_path || name.contains('\0') {
         return Err(PageError::new(Why::Wrong, "an album or a file cannot have this name"));
     }
     let key = Key::new(name).ok().filter(|_| name.len() <= ADDED_NAME_MAX_BYTES);
@@ -84,7 +88,9 @@ mod tests {
     fn only_reachable_names_are_accepted() {
         assert!(checked("photos/Rome & <b>/.image.jpg").is_ok());
         let long = format!("photos/{}", "a".repeat(ADDED_NAME_MAX_BYTES));
-        for name in ["", "a.jpg", "photos/", "/a.jpg", "photos//a.jpg", "photos/../a.jpg", &long] {
+        for name in
+            ["", "a.jpg", "photos/", "/a.jpg", "photos//a.jpg", "photos/../a.jpg", "photos/a\0", &long]
+        {
             assert!(checked(name).is_err(), "{name}");
         }
     }

@@ -58,7 +58,7 @@ function forecast({ spare_bytes: spare, full_in_s: seconds, uptime_s: uptime }) 
   if (!spare) return 'full now';
   if (seconds !== null) return `full in about ${span(seconds)}`;
   if (uptime === null) return 'none';
-  return uptime < FORECAST_AFTER_S ? 'after its first hour' : 'not filling up';
+  return uptime < FORECAST_AFTER_S ? 'not known yet' : 'not filling up';
 }
 
 function link(board) {

@@ -13,10 +13,10 @@ const title = (folder) => folder.replace(/\/$/, '');
 // Adds items under headings: a new one begins wherever the heading changes.
 function headed(root, level, kind = '') {
   let last = null;
-  return (heading, item) => {
+  return (heading, item, href) => {
     if (last?.heading !== heading) {
       last = { heading, list: el('ul', { class: `grid ${kind}`, role: 'list', 'aria-label': heading }) };
-      root.append(el(level, {}, heading), last.list);
+      root.append(el(level, {}, href ? el('a', { href }, heading) : heading), last.list);
     }
     last.list.append(item);
   };
@@ -77,7 +77,10 @@ export function days(view, folder) {
       return false;
     }
     const addFew = isFirst && headed(body, 'h2');
-    for (const file of found.files) addFew(fullDay(new Date(file.time)), item(file, taken(file)));
+    for (const file of found.files) {
+      const date = new Date(file.time);
+      addFew(fullDay(date), item(file, taken(file)), toFolder(folder, { day: dayOf(date) }));
+    }
     found.days.forEach(add);
     next = found.next;
     below.append(
