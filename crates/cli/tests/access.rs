@@ -79,6 +79,12 @@ fn rotation_prints_the_secret_and_survives_a_lost_response() {
     assert_eq!(rotated["upload_url"], "http://RK1:N3w4@pi1:50080/cams/front/");
     assert_eq!(json_of(&user, &node, &["key", "rotate", "yard"], 1)["result"], "absent");
 
+    let (reader, unread) = std::io::pipe().unwrap();
+    drop(reader);
+    let lost =
+        user.command(&["--addr", &node.addr, "key", "rotate", "backup"]).stdout(unread).output().unwrap();
+    assert!(expect(lost, 7).1.contains("was rotated"));
+
     let (piped, _) = run(&user, &node, &["key", "list"], 0);
     assert!(piped.starts_with("ID   ROLE   HTTP  PREFIX       NAME\n"), "{piped}");
 }

@@ -51,12 +51,16 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
         }
         None => {
             console.message(&format!("rotated {name}: its old secret, links and sessions no longer work"));
+            if key.name == "page" {
+                console.message("`rusty-kv page` prints a new link for browsers");
+            }
             show(&made, &examples, console)
         }
     };
-    printed.map(|()| Exit::Done).map_err(|error| Error {
+    let unread = || Error::file("cannot write to stdout", std::io::ErrorKind::BrokenPipe.into());
+    printed.and_then(|()| console.is_read().then_some(Exit::Done).ok_or_else(unread)).map_err(|error| Error {
         message: format!("the access key {id} was rotated, but {}", error.message),
-        next: format!("nobody has its secret: run `rusty-kv key rotate {id}` again"),
+        next: format!("if nobody has its secret, run `rusty-kv key rotate {id}` again"),
         ..error
     })
 }

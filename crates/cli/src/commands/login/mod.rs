@@ -43,6 +43,8 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
         Reason::OtherCluster if settings.peers.is_none() => cluster_not_found(),
         _ => error,
     })?;
+    let earlier = logins.matching(None).unwrap_or_default();
+    let replaced = earlier.iter().find(|earlier| earlier.cluster_id == login.cluster_id);
     let path = logins.store(&login)?;
     if console.is_json() {
         console.object(&json!({"result": "done", "cluster_name": login.cluster_name, "cluster_id": login.cluster_id.to_string(), "role": login.grant(), "path": path}))?;
@@ -53,6 +55,11 @@ async fn login(token: &str, settings: &Settings, console: &Console) -> Result<Ex
         login.grant(),
         path.display()
     ));
+    if let Some(id) = replaced.and_then(|replaced| replaced.id()).map(login_id) {
+        console.message(&format!(
+            "it replaces another login here; copies of that one work until `rusty-kv login revoke {id}`"
+        ));
+    }
     Ok(Exit::Done)
 }
 
