@@ -8,7 +8,7 @@ use std::{
 };
 
 use replica::{
-    ApplyJob, Input,
+    ApplyJob, Command, Input, Operation,
     state::{self, Applier, Rules},
 };
 use storage::{Error, LogStore, StateHome, StateStore};
@@ -93,7 +93,7 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
 impl Apply {
     fn entries(&mut self, entries: &[raft::Entry]) -> Result<Input, replica::Error> {
         let mut applied = self.applier.apply(entries)?;
-        if !applied.revoked_logins.is_empty() {
+        if !applied.revoked_logins.is_empty() || entries.iter().any(changes_access) {
             self.revocations.add(applied.revoked_logins.iter().copied());
             // After a restart without a quorum, the node cannot apply its log, and knows only what was flushed.
             self.state.get().flush()?;
@@ -123,6 +123,13 @@ impl Apply {
         log::info!(generation, applied:% = position.applied; "a snapshot is installed");
         Ok(Input::Switched(position))
     }
+}
+
+/// Whether the entry may change an access key or the CA for https, which the page needs without a quorum too.
+fn changes_access(entry: &raft::Entry) -> bool {
+    let raft::Payload::Command(bytes) = &entry.payload else { return false };
+    Command::decode(bytes)
+        .is_ok_and(|command| matches!(command.operation, Operation::Access(_) | Operation::Camera(_)))
 }
 
 /// Removes a replaced state once its last reader is done. If the process stops earlier, the next start

@@ -209,7 +209,7 @@ async fn revocation_arrives_with_a_snapshot() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn lost_phone_is_locked_out() {
-    let cluster = closed_cluster("lost-phone").await;
+    let mut cluster = closed_cluster("lost-phone").await;
     cluster.bucket("photos").await;
     let app = cluster.endpoints(&cluster.access_key("phone", &[]).await).remove(1);
     app.put("photos/1", "picture").await.unwrap().expect("200");
@@ -231,7 +231,19 @@ async fn lost_phone_is_locked_out() {
     send("GET", "photos/1", "cookie", cookie).await.expect_one_of(&["401", "403"]);
     send("POST", "-/login", "authorization", &link).await.expect_one_of(&["401", "403"]);
     app.get("photos/1").await.unwrap().expect("403 InvalidAccessKeyId");
-    send("POST", "-/login", "authorization", &new_link()).await.expect("200");
+    let renewed = send("POST", "-/login", "authorization", &new_link()).await.expect("200");
+    let renewed = renewed.header("set-cookie").unwrap().split(';').next().unwrap();
+
+    // A board that starts without a quorum cannot apply its log.
+    cluster.nodes.iter_mut().for_each(e2e::Node::kill);
+    cluster.nodes[1].start();
+    let status = async |cookie: &str| {
+        let request = Request::new(&app.address, "GET", "-/state").header("sec-fetch-site", "same-origin");
+        request.header("cookie", cookie).send().await.ok().map(|response| response.status)
+    };
+    eventually(30, "the page shows the boards", async || status(renewed).await, |got| *got == Some(200))
+        .await;
+    assert!(status(cookie).await.is_some_and(|status| status != 200));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
