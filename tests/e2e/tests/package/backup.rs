@@ -132,7 +132,9 @@ async fn fail_without_leader(board: &Board<'_>, others: &[Board<'_>]) {
     board.exec(&["systemctl", "daemon-reload"], 0);
     others.iter().for_each(Board::cut_power);
     let printed = back_up(board, 1);
-    assert!(printed.contains("check power and network of pi2"), "{printed}");
+    // The boards are named in the order of their random ids.
+    let is_named = |boards| printed.contains(&format!("check power and network of {boards}"));
+    assert!(is_named("pi2, pi3") || is_named("pi3, pi2"), "{printed}");
     verify(board);
 
     board.exec(&["rm", "-r", drop_in], 0);
