@@ -67,7 +67,7 @@ impl Boards {
     /// The first board creates a cluster in which all boards can be voters, two others join it, and the
     /// administrator logs in.
     async fn close(&self) {
-        self.first_is_up().await;
+        self.all_are_up().await;
         let token = token_in(&expect_exit(
             &self.on_board(0, &["cluster", "create", "--voters", &self.nodes.len().to_string()]),
             0,
@@ -87,9 +87,9 @@ impl Boards {
         eventually(30, "three voters are up", members, settled).await;
     }
 
-    async fn first_is_up(&self) {
-        let socket = self.nodes[0].data_dir().join("control.sock");
-        eventually(10, "the first board is up", async || socket.exists(), |up| *up).await;
+    async fn all_are_up(&self) {
+        let are_up = async || self.nodes.iter().all(|node| node.socket().exists());
+        eventually(10, "the boards are up", are_up, |up| *up).await;
     }
 
     /// Commands without a flag for the socket read its path from the environment.
@@ -177,7 +177,7 @@ async fn tokens_and_logins_control_access() {
     // If a user has logins for two clusters of the same name, each address selects the right one, even after
     // the other cluster is gone.
     let other = Boards::up::<1>("closed-other");
-    other.first_is_up().await;
+    other.all_are_up().await;
     expect_exit(&other.on_board(0, &["cluster", "create"]), 0);
     let other_token = token_in(&expect_exit(&other.by_root(&["token", "new", "--client"]), 0));
     let at_other = |args: &[&str]| {
