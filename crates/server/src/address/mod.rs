@@ -5,7 +5,7 @@
 //! - `plan`: the interface and keepalived's configuration, as pure functions;
 //! - [`report`]: what the node says about itself; `checks`: whether this board should have the address;
 //! - `ip`: ARP and the address, through iproute2; `keepalived`: its processes and files;
-//! - [`unit`]: the process that joins these.
+//! - [`mod@unit`]: the process that joins these.
 //!
 //! Only the board's configuration names the address. Neither the cluster's data nor the node can change it.
 

@@ -3,7 +3,7 @@
 //! - It waits, for as long as it takes, until an interface is in the address's subnet, the node is up, and no
 //!   device outside the cluster answers for the address. Only then does it start keepalived.
 //! - It begins again when that interface changes, and fails when keepalived ends or freezes.
-//! - It never ends with the address assigned. In case it is killed, the unit runs [`RELEASE_FILE`].
+//! - It never ends with the address assigned. In case it is killed, the unit runs `RELEASE_FILE`.
 
 use std::{
     io,

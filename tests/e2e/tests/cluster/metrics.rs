@@ -146,16 +146,18 @@ async fn metrics_track_events() {
     .await;
     cluster.cli(&["bucket", "set", "cams", "--keep", "30d"], 0);
     cluster.cli(&["backup", &cluster.path().join("backup").to_string_lossy()], 0);
-    let but_forecast = |mut families: BTreeSet<String>| {
+    let unconditional = |mut families: BTreeSet<String>| {
         families.remove(FORECAST);
+        // A healthy cluster has no alerts.
+        families.remove("rusty_kv_alert");
         families
     };
-    let page = but_forecast(page_names().collect());
+    let page = unconditional(page_names().collect());
     let all = eventually(
         20,
         "the leader of a closed cluster exports exactly the documented metrics",
         || monitored[leader].metrics(),
-        |response| but_forecast(response.families()) == page,
+        |response| unconditional(response.families()) == page,
     )
     .await;
     lint(&all.body);
