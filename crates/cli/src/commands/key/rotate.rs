@@ -14,7 +14,7 @@ use crate::{
     settings::Settings,
     terminal::{console::Console, text::clean},
 };
-use client::{Error, NewAccessKey};
+use client::{Error, Kind, NewAccessKey};
 
 pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
@@ -57,7 +57,8 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
             show(&made, &examples, console)
         }
     };
-    let unread = || Error::file("cannot write to stdout", std::io::ErrorKind::BrokenPipe.into());
+    // Other commands end silently at a closed pipe.
+    let unread = || Error::new(Kind::File, "the reader of stdout has gone", "");
     printed.and_then(|()| console.is_read().then_some(Exit::Done).ok_or_else(unread)).map_err(|error| Error {
         message: format!("the access key {id} was rotated, but {}", error.message),
         next: format!("if nobody has its secret, run `rusty-kv key rotate {id}` again"),
