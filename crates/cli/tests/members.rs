@@ -395,7 +395,9 @@ fn transfer_times_out() {
     let _follower = follower_of(&leader);
     let args = ["--addr", &leader.addr, "--timeout", "2s", "leader", "transfer", "pi3"];
     leader.order((0..1_000).map(|_| not_executed(Reason::NotCaughtUp)));
-    let (_, stderr) = expect(user.run(&args), 3);
+    // If the deadline falls within an attempt rather than a pause, the outcome is rightly unknown.
+    let known = (0..5).map(|_| user.run(&args)).find(|output| output.status.code() != Some(4));
+    let (_, stderr) = expect(known.expect("one run ends in a pause"), 3);
     assert!(stderr.contains("REASON_NOT_CAUGHT_UP") && stderr.contains("once it has caught up"), "{stderr}");
     with_member(&leader, |members| members[2] = member(PI3, "pi3", MemberKind::Learner, ""));
     let (_, stderr) = expect(user.run(&args), 5);
