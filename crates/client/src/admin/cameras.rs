@@ -1,13 +1,10 @@
 //! Cameras. Any node answers these requests, from feature level 6 on. All of them are sent again if a response was
 //! lost; [`Client::add_camera`] then still returns the secret.
 
-use std::sync::Arc;
-
 use proto::v1::{self, Reason};
-use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::connection::{pool::Node, retry::Retry};
+use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
@@ -23,7 +20,7 @@ impl Client {
         let request_id = getrandom::u64().unwrap_or(0);
         let request = v1::AddCameraRequest { name: name.into(), silent_after_s, request_id };
         let added =
-            self.change_camera(request, async |node, request| node.cameras().add_camera(request).await);
+            self.send_change(advise, request, async |node, request| node.cameras().add_camera(request).await);
         added.await.map(|added| added.camera.is_some().then_some(added))
     }
 
@@ -42,8 +39,8 @@ impl Client {
     /// Revokes a camera's access key, and keeps its pictures. Returns whether the last attempt found the camera.
     pub async fn remove_camera(&self, name: &str) -> Result<bool, Error> {
         let request = v1::RemoveCameraRequest { name: name.into() };
-        let done =
-            self.change_camera(request, async |node, request| node.cameras().remove_camera(request).await);
+        let done = self
+            .send_change(advise, request, async |node, request| node.cameras().remove_camera(request).await);
         done.await.map(|done| done.removed)
     }
 
@@ -51,18 +48,9 @@ impl Client {
     /// has revoked that key.
     pub async fn restore_camera(&self, camera: v1::Camera) -> Result<bool, Error> {
         let request = v1::RestoreCameraRequest { camera: Some(camera) };
-        let done =
-            self.change_camera(request, async |node, request| node.cameras().restore_camera(request).await);
+        let done = self
+            .send_change(advise, request, async |node, request| node.cameras().restore_camera(request).await);
         done.await.map(|done| done.restored)
-    }
-
-    async fn change_camera<Q: Clone, A>(
-        &self,
-        request: Q,
-        call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
-    ) -> Result<A, Error> {
-        let retry = Retry::of_write(&self.pool, self.options.timeout);
-        retry.send(Effect::Possible, Retry::attempt_bound, request, call).await.map_err(advise)
     }
 }
 

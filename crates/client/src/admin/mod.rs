@@ -2,6 +2,7 @@
 
 pub mod alerts;
 pub mod cameras;
+mod change;
 pub mod logins;
 pub mod members;
 pub mod notifications;

@@ -1,13 +1,12 @@
 //! The receivers of notifications. For administrators; any node answers, from feature level 7 on. Changes are sent
 //! again if a response was lost.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use proto::v1::{self, Reason, test_receivers_response::Attempt};
-use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::connection::{pool::Node, retry::Retry};
+use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
@@ -24,8 +23,10 @@ impl Client {
         after_s: Option<u64>,
     ) -> Result<v1::AddReceiverResponse, Error> {
         let request = v1::AddReceiverRequest { url: url.into(), format: format.into(), after_s };
-        self.change_receiver(request, async |node, request| node.notifications().add_receiver(request).await)
-            .await
+        self.send_change(advise, request, async |node, request| {
+            node.notifications().add_receiver(request).await
+        })
+        .await
     }
 
     /// All receivers, with their URLs and the state of their deliveries.
@@ -42,7 +43,7 @@ impl Client {
     /// Removes a receiver and its undelivered notifications. Returns whether the last attempt found it.
     pub async fn remove_receiver(&self, id: u64) -> Result<bool, Error> {
         let request = v1::RemoveReceiverRequest { id };
-        let done = self.change_receiver(request, async |node, request| {
+        let done = self.send_change(advise, request, async |node, request| {
             node.notifications().remove_receiver(request).await
         });
         done.await.map(|done| done.existed)
@@ -57,15 +58,6 @@ impl Client {
             async |node, request| node.notifications().test_receivers(request).await,
         );
         tested.await.map(|tested| tested.attempts).map_err(advise)
-    }
-
-    async fn change_receiver<Q: Clone, A>(
-        &self,
-        request: Q,
-        call: impl AsyncFn(Arc<Node>, Q) -> Result<Response<A>, Status>,
-    ) -> Result<A, Error> {
-        let retry = Retry::of_write(&self.pool, self.options.timeout);
-        retry.send(Effect::Possible, Retry::attempt_bound, request, call).await.map_err(advise)
     }
 }
 
