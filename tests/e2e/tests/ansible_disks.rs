@@ -28,7 +28,7 @@ async fn move_to_disks() {
     controller.write_inventory();
     form(&controller.boards);
     let [first, second] = [&controller.boards[0], &controller.boards[1]];
-    sh(second, "head -c 5M /dev/urandom >/root/video && rusty-kv upload video /root/video", 0);
+    sh(second, "head -c 5M /dev/urandom >/srv/video && rusty-kv upload video /srv/video", 0);
     let recorder = Recorder::start(&controller, "a move to disks").await;
 
     by_hand(first, second).await;
@@ -41,7 +41,7 @@ async fn move_to_disks() {
     for board in &controller.boards {
         sh(board, "mountpoint /var/lib/rusty-kv && ! ls -d /var/lib/rusty-kv/aside.*", 0);
     }
-    sh(second, "rusty-kv download video /root/back && cmp /root/video /root/back", 0);
+    sh(second, "rusty-kv download video /srv/back && cmp /srv/video /srv/back", 0);
 }
 
 fn form(boards: &[Board<'_>]) {

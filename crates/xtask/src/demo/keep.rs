@@ -1,4 +1,4 @@
-//! `cargo xtask demo --keep`: the nodes keep running with a simulated camera, and the visitor kills and starts them.
+//! `cargo xtask demo --keep`: the nodes keep running with a simulated camera, and the user kills and starts them.
 //!
 //! It ends with Ctrl+C or `quit`, but not with the end of stdin, so that it can run without a terminal.
 
