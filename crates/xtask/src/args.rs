@@ -85,6 +85,9 @@ pub struct BenchArgs {
     /// Compare with another build of rusty-kvd
     #[arg(long, value_name = "PROGRAM")]
     beside_build: Option<String>,
+    /// Compare with Garage, with and without fsync; needs `--only pictures`
+    #[arg(long, value_name = "PROGRAM")]
+    beside_garage: Option<String>,
     /// Compare a closed cluster with an open one
     #[arg(long)]
     tls: bool,
@@ -94,7 +97,7 @@ pub struct BenchArgs {
     /// Numbers of concurrent clients
     #[arg(long, value_name = "N,N...")]
     clients: Option<String>,
-    /// Parts to run: writes, reads, each, uploads, http, files, failover, size
+    /// Parts to run: writes, reads, each, uploads, http, files, pictures, failover, size
     #[arg(long, value_name = "PART,PART...")]
     only: Option<String>,
     /// Number of failovers to measure
@@ -114,6 +117,7 @@ impl BenchArgs {
         let switches = [("idle", self.mode.is_some()), ("--tls", self.tls), ("--unary", self.unary)];
         let options = [
             ("--beside-build", self.beside_build.clone()),
+            ("--beside-garage", self.beside_garage.clone()),
             ("--seconds", self.seconds.map(|n| n.to_string())),
             ("--clients", self.clients.clone()),
             ("--only", self.only.clone()),

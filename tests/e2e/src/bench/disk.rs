@@ -34,9 +34,14 @@ pub async fn written_bytes_at_rest(pids: &[u32]) -> u64 {
 /// per-process counters, because newer kernels charge a whole folio for each small change. Falls back to
 /// those counters if there is no such disk.
 pub async fn disk_written_bytes(pids: &[u32]) -> u64 {
-    let charged = written_bytes_at_rest(pids).await;
+    written_bytes_at_rest(pids).await;
+    flushed_bytes(pids)
+}
+
+/// The same without waiting for the processes: only the page cache is flushed.
+pub fn flushed_bytes(pids: &[u32]) -> u64 {
     sync();
-    of_disk().unwrap_or(charged)
+    of_disk().unwrap_or_else(|| written_bytes(pids))
 }
 
 fn of_disk() -> Option<u64> {

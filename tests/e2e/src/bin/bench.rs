@@ -10,8 +10,8 @@ use e2e::{
     Cluster,
     bench::{
         Amount, Api, Connections, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Kind, Load, Measured, Nats, OtherStore,
-        RustyKv, Stats, Table, VALUE_BYTES, WRITES_MIN, failovers, files, handshakes, idle, interleave,
-        over_http, size, uploads, use_batch_scheduling,
+        Pictures, RustyKv, Stats, Table, VALUE_BYTES, WRITES_MIN, failovers, files, handshakes, idle,
+        interleave, over_http, size, uploads, use_batch_scheduling,
     },
 };
 use tokio::{
@@ -22,11 +22,13 @@ use tokio::{
 const USAGE: &str =
     "usage: bench [--tls] [--seconds N] [--clients N,N...] [--only PART,PART...] [--failovers N] [--unary]
              [--beside-etcd PROGRAM | --beside-nats PROGRAM | --beside-build PROGRAM]
+       bench --only pictures [--seconds N] [--clients N,N...] [--beside-garage PROGRAM] [--beside-build PROGRAM]
        bench idle [--seconds N]
 --tls: a closed cluster beside an open one; handshakes too
 --beside-build: writes and reads beside a cluster of another rusty-kvd
 parts: writes reads each uploads http failover; each: writes and reads again, with a connection per client
 only when named:
+  pictures: S3 uploads and downloads of three sizes; five minutes and 4 GB beside Garage
   files: 10,000 pictures by one command, beside cp -r; 36 GB
   size: ten times as much data as usual beside the usual amount; half an hour and 50 GB
 The column `expected` shows what the project aims at. A miss does not change the exit code.";
@@ -35,6 +37,9 @@ const PARTS: [&str; 6] = ["writes", "reads", "each", "uploads", "http", "failove
 /// Takes longer than all others together.
 const SIZE: &str = "size";
 const FILES: &str = "files";
+const PICTURES: &str = "pictures";
+const PICTURE_CLIENTS: [usize; 2] = [1, 16];
+const PICTURE_SECONDS: u64 = 4;
 const USUAL: Amount = Amount { keys: 100_000, images: 20_000 };
 const LARGE: Amount = Amount { keys: 10 * USUAL.keys, images: 10 * USUAL.images };
 const CLIENTS: [usize; 3] = [1, 64, 500];
@@ -54,6 +59,7 @@ struct Plan {
     beside: Option<Beside>,
     /// Another build of our server.
     other_build: Option<PathBuf>,
+    garage: Option<PathBuf>,
     idle: bool,
     tls: bool,
 }
@@ -136,6 +142,11 @@ async fn run(plan: Plan) -> ExitCode {
     }
     if plan.does(SIZE) {
         by_size().await;
+        return ExitCode::SUCCESS;
+    }
+    if plan.does(PICTURES) {
+        let (garage, other_build) = (plan.garage.as_deref(), plan.other_build.as_deref());
+        Pictures { garage, other_build, clients: &plan.clients, turns: plan.seconds }.run().await;
         return ExitCode::SUCCESS;
     }
     if plan.does(FILES) {
@@ -282,12 +293,13 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
     let all = PARTS.map(String::from).into();
     let mut plan = Plan {
         seconds: 0,
-        clients: CLIENTS.into(),
+        clients: Vec::new(),
         parts: all,
         failovers: 20,
         api: Api::Library,
         beside: None,
         other_build: None,
+        garage: None,
         idle: false,
         tls: false,
     };
@@ -314,6 +326,8 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
                 .filter(|number| *number > 0)
                 .ok_or_else(|| format!("{word} {text}: no number"))
         };
+        // Nodes run in directories of their own.
+        let program = || std::fs::canonicalize(&value).map_err(|error| format!("{word} {value}: {error}"));
         match word.as_str() {
             "--seconds" => plan.seconds = number(&value)?,
             "--failovers" => {
@@ -328,11 +342,8 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
             "--only" => plan.parts = value.split(',').map(String::from).collect(),
             "--beside-etcd" => plan.beside = Some(Beside::Etcd(value.into())),
             "--beside-nats" => plan.beside = Some(Beside::Nats(value.into())),
-            "--beside-build" => {
-                // Nodes run in directories of their own.
-                let program = std::fs::canonicalize(&value);
-                plan.other_build = Some(program.map_err(|error| format!("{word} {value}: {error}"))?);
-            }
+            "--beside-build" => plan.other_build = Some(program()?),
+            "--beside-garage" => plan.garage = Some(program()?),
             _ => return Err(format!("{word}?")),
         }
     }
@@ -341,10 +352,25 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
     {
         return Err("a run makes one comparison: choose --tls, --beside or --beside-build".into());
     }
+    if plan.does(PICTURES) {
+        if plan.parts.len() > 1 || plan.tls || plan.beside.is_some() {
+            return Err(
+                "pictures runs alone, and compares only with --beside-garage or --beside-build".into()
+            );
+        }
+        if plan.seconds == 0 {
+            plan.seconds = PICTURE_SECONDS;
+        }
+    } else if plan.garage.is_some() {
+        return Err("--beside-garage needs --only pictures".into());
+    }
+    if plan.clients.is_empty() {
+        plan.clients = if plan.does(PICTURES) { PICTURE_CLIENTS.into() } else { CLIENTS.into() };
+    }
     if plan.seconds == 0 {
         plan.seconds = if plan.idle { IDLE_SECONDS } else { SECONDS };
     }
-    let is_known = |part: &&String| PARTS.iter().chain(&[SIZE, FILES]).any(|known| known == part);
+    let is_known = |part: &&String| PARTS.iter().chain(&[SIZE, FILES, PICTURES]).any(|known| known == part);
     match plan.parts.iter().find(|part| !is_known(part)) {
         Some(unknown) => Err(format!("no part '{unknown}'")),
         None => Ok(plan),

@@ -40,6 +40,8 @@ pub struct Request {
     pub claimed: Option<u64>,
     /// The timeout for the response.
     pub timeout: Duration,
+    /// Whether a signature covers a short body.
+    pub signs_body: bool,
 }
 
 impl Request {
@@ -54,6 +56,7 @@ impl Request {
             body: Vec::new(),
             claimed: None,
             timeout: TIMEOUT,
+            signs_body: true,
         }
     }
 
@@ -71,6 +74,11 @@ impl Request {
     pub fn body(mut self, body: impl Into<Bytes>) -> Request {
         self.body.push(body.into());
         self
+    }
+
+    /// Leaves the body out of the signature, as a presigned URL does.
+    pub fn with_unsigned_body(self) -> Request {
+        Request { signs_body: false, ..self }
     }
 
     /// Signs everything that was added so far.

@@ -17,7 +17,9 @@ pub(super) fn sign(request: &mut Request, key: &AccessKey, at: SystemTime) {
     let time = utc(at).replace(['-', ':'], "") + "Z";
     let day = &time[..8];
     let payload = match request.body.iter().map(|chunk| chunk.len()).sum::<usize>() {
-        0..=SIGNED_BODY_MAX_BYTES => hex::encode(digest(&SHA256, &request.body.concat())),
+        0..=SIGNED_BODY_MAX_BYTES if request.signs_body => {
+            hex::encode(digest(&SHA256, &request.body.concat()))
+        }
         _ => "UNSIGNED-PAYLOAD".into(),
     };
     request.headers.push(("x-amz-content-sha256".into(), payload.clone()));
