@@ -24,6 +24,7 @@
 
 mod authority;
 mod certificate;
+mod ciphers;
 mod client_config;
 mod clock;
 mod credentials;
@@ -43,6 +44,7 @@ mod web;
 
 pub use authority::{AUTHORITIES_MAX, Authority, CLUSTER_NAME_MAX_BYTES, hash_of};
 pub use certificate::{CERTIFICATE_MAX_BYTES, CLIENT_LIFE_S, NODE_LIFE_S, expires, issued, subject_of};
+pub use ciphers::crypto_provider;
 pub use client_config::client_config;
 pub use clock::{Clock, UnixSecs};
 pub use credentials::Credentials;

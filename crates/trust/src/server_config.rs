@@ -14,7 +14,7 @@ use rustls::{DistinguishedName, ServerConfig};
 
 use crate::clock::GivenTime;
 use crate::verifier::{Verifier, only_our_signatures};
-use crate::{Clock, Credentials, Error, Who, tls};
+use crate::{Clock, Credentials, Error, Who, ciphers, tls};
 
 /// The configuration for a node. The clock is read in each handshake. Changed credentials need a new
 /// configuration.
@@ -30,6 +30,7 @@ pub fn server_config(credentials: &Credentials, clock: Clock) -> Result<Arc<Serv
         .with_client_cert_verifier(callers)
         .with_single_cert(credentials.chain()?, credentials.key())
         .map_err(Error::Tls)?;
+    ciphers::set_server_order(&mut config);
     config.alpn_protocols = tls::protocols();
     // A resumed session would not be checked again.
     config.session_storage = Arc::new(NoServerSessionStorage {});

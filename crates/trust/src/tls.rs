@@ -6,6 +6,8 @@ use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{DnsName, ServerName};
 use rustls::{PeerIncompatible, SignatureScheme, SupportedProtocolVersion};
 
+use crate::ciphers;
+
 /// The name under which the nodes of a cluster are verified, whatever address was dialled.
 pub fn server_name(cluster_id: &[u8; 16]) -> ServerName<'static> {
     ServerName::DnsName(DnsName::try_from(host_name(cluster_id)).expect("hex digits and a suffix are a name"))
@@ -32,10 +34,7 @@ const DOMAIN: &str = "rusty-kv.internal";
 const JOINING: &str = "join.rusty-kv.internal";
 
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider {
-        signature_verification_algorithms: ALGORITHMS,
-        ..rustls::crypto::ring::default_provider()
-    })
+    Arc::new(CryptoProvider { signature_verification_algorithms: ALGORITHMS, ..ciphers::crypto_provider() })
 }
 
 pub(crate) fn protocols() -> Vec<Vec<u8>> {

@@ -37,7 +37,7 @@ use x509_parser::parse_x509_certificate;
 use crate::{
     CLUSTER_NAME_MAX_BYTES, Error, KeyPair, UnixSecs,
     certificate::{self, CERTIFICATE_MAX_BYTES},
-    hash_of,
+    ciphers, hash_of,
     key_pair::no_randomness,
 };
 
@@ -153,7 +153,7 @@ impl WebAuthority {
     ) -> Result<Arc<ServerConfig>, Error> {
         let names: Vec<String> = names.iter().filter(|name| is_private_name(name)).cloned().collect();
         let addresses = addresses.iter().copied().filter(|address| is_private_address(*address));
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(ciphers::crypto_provider());
         let key = KeyPair::make()?;
         let certify = |subjects: Vec<SanType>| {
             let mut chain = vec![CertificateDer::from(self.sign(&key, holder, subjects, now)?)];
@@ -172,6 +172,7 @@ impl WebAuthority {
             .expect("ring speaks both")
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(Certificates { names, names_only, with_addresses }));
+        ciphers::set_server_order(&mut config);
         // A client that offers only protocols that are not listed is rejected; `curl --http1.0` offers one.
         config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
         // wolfSSL drops the connection at a ticket's nonce of 32 bytes. A full handshake costs one signature more.

@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("thumbnails", ""),
     ("node", "raft storage replica proto discovery trust dial config"),
     ("store", "raft storage replica proto trust thumbnails node"),
-    ("alerts", "raft storage replica proto node store"),
+    ("alerts", "raft storage replica proto trust node store"),
     // The protocols are siblings: none uses another.
     ("api-grpc", "raft storage replica proto discovery trust dial config node store alerts"),
     ("api-http", "raft proto thumbnails node store alerts"),

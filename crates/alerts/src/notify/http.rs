@@ -201,7 +201,7 @@ async fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
     if roots.is_empty() {
         return Err(Failure::Tls("this board has no root certificates; install ca-certificates"));
     }
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(trust::crypto_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .with_root_certificates(roots)
