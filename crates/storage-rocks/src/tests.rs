@@ -438,6 +438,28 @@ fn sparse_value_files_are_reclaimed() {
     pictures.has(0..400, stays);
 }
 
+/// The build replaces RocksDB's CRC32C (`crates/xtask/compiler/crc32c.cc`). A wrong one would read its own
+/// files, but not those of other builds.
+#[test]
+fn value_files_have_standard_checksums() {
+    let pictures = Pictures::new();
+    (0..8).for_each(|extra| pictures.write(Write::Put(key(extra), noise(extra, 5000 + extra as usize))));
+    pictures.state.flush().unwrap();
+    let name = pictures.files().0.into_iter().find(|name| name.ends_with(".blob")).unwrap();
+    let file = fs::read(pictures.dir.join(name)).unwrap();
+    // After the file's header, each record has two lengths, an expiry, two checksums, the key and the value.
+    let mut rest = &file[30..];
+    for _ in 0..8 {
+        let length = |at: usize| usize::from_le_bytes(*rest[at..].first_chunk().unwrap());
+        let (record, next) = rest.split_at(32 + length(0) + length(8));
+        let shift = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * 0x82f6_3b78);
+        let crc = !record[32..].iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), shift));
+        let masked = crc.rotate_right(15).wrapping_add(0xa282_ead8);
+        assert_eq!(record[28..32], masked.to_le_bytes());
+        rest = next;
+    }
+}
+
 /// Older versions kept all values in the tables.
 #[test]
 fn old_tables_are_read_and_compacted() {
