@@ -35,6 +35,7 @@ mod survey;
 mod terminal;
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use client::{Error, Logins};
 use proto::v1::Reason;
@@ -51,6 +52,9 @@ use interrupt::interrupted;
 use local_node::socket;
 use settings::Settings;
 use terminal::console::Console;
+
+/// How long the exit waits for threads. One may be blocked forever in a read of stdin.
+const EXIT_GRACE_MS: u64 = 100;
 
 /// Runs the command line `argv` (with the program's name first) and returns the exit code.
 pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
@@ -90,8 +94,8 @@ pub fn main(argv: impl IntoIterator<Item = OsString>) -> u8 {
             signal = interrupted(), if !ends_itself => signal.map_or_else(|error| console.fail(&error), |()| console.interrupted()),
         }
     });
-    // A thread may be blocked forever in a read of stdin, so this does not wait for it.
-    runtime.shutdown_background();
+    // Not `shutdown_background`: it detaches threads while they exit, which can crash in glibc 2.36.
+    runtime.shutdown_timeout(Duration::from_millis(EXIT_GRACE_MS));
     exit.code()
 }
 
