@@ -6,6 +6,18 @@ use std::process::Command;
 
 use crate::binaries::target_dir;
 
+const QEMU_7: &str = "qemu-7/unpacked/usr/bin/qemu-aarch64-static";
+/// `getauxval`: for AT_HWCAP (16) the features fp, asimd, evtstrm and crc32; for anything else 0, "unknown".
+const GETAUXVAL: &str = "
+    .global getauxval
+    .type getauxval, %function
+getauxval:
+    cmp x0, 16
+    mov x0, 0x87
+    csel x0, x0, xzr, eq
+    ret
+";
+
 /// An emulator and its arguments, which a [`Node`](crate::Node) takes as its launcher.
 #[derive(Clone, Debug)]
 pub struct Emulator {
@@ -21,7 +33,26 @@ impl Emulator {
     /// An emulator with pages of 16 KiB, as on a Raspberry Pi 5. It does not support multicast. Returns the
     /// reason if it was not downloaded.
     pub fn with_large_pages() -> Result<Emulator, String> {
-        Emulator::new("qemu-7/unpacked/usr/bin/qemu-aarch64-static", &["-p", "16384"])
+        Emulator::new(QEMU_7, &["-p", "16384"])
+    }
+
+    /// A Cortex-A72, which in QEMU has the crypto extension. Returns the reason if it was not downloaded.
+    pub fn cortex_a72() -> Result<Emulator, String> {
+        Emulator::new(QEMU_7, &["-cpu", "cortex-a72"])
+    }
+
+    /// Tells programs that the processor has only the features of a Raspberry Pi 4, by a library in `dir`. It
+    /// still executes all instructions.
+    pub fn reporting_pi_4(&self, dir: &Path) -> Emulator {
+        std::fs::write(dir.join("hwcap.s"), GETAUXVAL).expect("the scratch directory is writable");
+        for line in ["as -o hwcap.o hwcap.s", "ld -shared -o hwcap.so hwcap.o"] {
+            let (tool, args) = line.split_once(' ').expect("it has arguments");
+            let mut command = Command::new(format!("aarch64-linux-gnu-{tool}"));
+            let status = command.args(args.split(' ')).current_dir(dir).status();
+            assert!(status.as_ref().is_ok_and(|status| status.success()), "{line}: {status:?}");
+        }
+        let preload = ["-E".to_owned(), format!("LD_PRELOAD={}", dir.join("hwcap.so").display())];
+        Emulator { launcher: [&self.launcher[..], &preload].concat() }
     }
 
     /// A command that runs `program` in the emulator.

@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use e2e::{Cluster, Discovery, Emulator, board_binary, libraries, skip};
@@ -83,7 +84,7 @@ const OPTIONAL: [(&str, &[&str]); 6] = [
 ];
 /// Functions that may contain such instructions, because they are called only if the processor supports them.
 /// Each is identified by a part of its name.
-const CALLED_WHERE_KNOWN: [(&str, &str); 11] = [
+const CALLED_WHERE_KNOWN: [(&str, &str); 12] = [
     // ring chooses between these functions and others without such instructions.
     ("AES", "_aes_hw_"),
     ("AES", "_aes_gcm_"),
@@ -96,6 +97,8 @@ const CALLED_WHERE_KNOWN: [(&str, &str); 11] = [
     ("CRC", "crc_fast"),
     ("SHA", "crc_fast"),
     ("SHA", "aarch64_sha2"),
+    // crates/xtask/compiler/crc32c.cc
+    ("CRC", "ExtendWithInstruction"),
     // Both compilers call functions for atomic operations that first check the processor.
     ("LSE", "__aarch64_"),
 ];
@@ -131,6 +134,11 @@ fn optional_instructions_are_gated() {
         assert!(unasked.is_empty(), "{program}: {unasked:#?}");
         // Each program contains such functions. If none is found, the test examines the wrong data.
         assert!(users.contains_key("LSE") && users.contains_key("AES"), "{program}: {users:#?}");
+        let has_fast_crc32c = users["CRC"].iter().any(|function| function.contains("ExtendWithInstruction"));
+        assert!(
+            has_fast_crc32c || program != "rusty-kvd",
+            "RocksDB lacks our crc32c.cc; if its build is older, run cargo clean for librocksdb-sys"
+        );
     }
 }
 
@@ -206,6 +214,76 @@ async fn works_with_16k_pages() {
     }
 }
 
+/// QEMU has no processor without the crypto extension. So the programs are told that it is missing, and its
+/// instructions are replaced by undefined ones.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn works_without_crypto_extension() {
+    let with_crypto = match Emulator::cortex_a72() {
+        Ok(emulator) => emulator,
+        Err(reason) => return skip(&reason),
+    };
+    let mut cluster = Cluster::new("arm64-pi4", 1, Discovery::Alone).with_slow_timing().serving_http();
+    let home = cluster.path().to_path_buf();
+    let pi_4 = with_crypto.reporting_pi_4(&home);
+    let [server, client] = PROGRAMS.map(|program| copy_without_crypto(program, &home));
+    (cluster.nodes[0].program, cluster.nodes[0].launcher) = (server, pi_4.launcher.clone());
+    let cluster = cluster.closed().await;
+
+    let picture = fs::read(picture_path()).unwrap();
+    let upload = |emulator: &Emulator| {
+        let mut command = emulator.command(&client);
+        command.args(["--addr", &cluster.addresses(), "--timeout", "60s", "upload", KEY]).arg(picture_path());
+        command.current_dir(&home).env_clear().env("HOME", &home).output().unwrap()
+    };
+    let misled = upload(&with_crypto);
+    assert_eq!(misled.status.signal(), Some(libc::SIGILL), "no instruction was replaced: {misled:?}");
+    let uploaded = upload(&pi_4);
+    assert!(uploaded.status.success(), "{uploaded:?}");
+
+    cluster.bucket("cams").await;
+    let s3 = cluster.endpoints(&cluster.access_key("camera", &[]).await).remove(0);
+    s3.put("cams/a", picture.clone()).await.unwrap().expect("200");
+    assert_eq!(s3.get("cams/a").await.unwrap().body, picture);
+    for sum in ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"] {
+        let request = s3.request("PUT", "cams/b").header(&format!("x-amz-checksum-{sum}"), "AAAAAA==");
+        s3.send(request.body(picture.clone())).await.unwrap().expect("400 BadDigest");
+    }
+    cluster.assert_no_panics();
+
+    // A PC offers AES first.
+    let socket = tokio::net::TcpStream::connect(cluster.addresses()).await.unwrap();
+    let stream = cluster.tls().unwrap().handshake(socket).await.unwrap();
+    let cipher = stream.get_ref().1.negotiated_cipher_suite().unwrap().suite();
+    assert_eq!(cipher, rustls::CipherSuite::TLS13_CHACHA20_POLY1305_SHA256);
+}
+
+/// A copy of the program in which the instructions of the crypto extension raise SIGILL.
+fn copy_without_crypto(program: &str, dir: &Path) -> PathBuf {
+    let copy = dir.join(program);
+    fs::copy(board_binary(program), &copy).unwrap();
+    let mut content = fs::read(&copy).unwrap();
+    for line in tool("objdump", &["--disassemble"], program).lines() {
+        // "  401000:\t4e284820 \taese\tv0.16b, v1.16b"
+        if let Some((address, rest)) = line.split_once(":\t")
+            && let Some((code, instruction)) = rest.split_once(" \t")
+            && matches!(extension_of(instruction), Some("AES" | "SHA"))
+        {
+            let bytes = &mut content[usize::from_str_radix(address.trim(), 16).unwrap()..][..4];
+            let code = u32::from_str_radix(code, 16).unwrap();
+            assert_eq!(bytes, code.to_le_bytes(), "addresses are not offsets in the file");
+            bytes.fill(0);
+        }
+    }
+    fs::write(&copy, content).unwrap();
+    copy
+}
+
+fn picture_path() -> PathBuf {
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
+    Path::new(&own).join("../photo/astronaut.png")
+}
+
 async fn upload_and_fail_over(test: &str, discovery: Discovery, emulator: &Emulator) {
     let mut cluster = Cluster::new(test, 3, discovery);
     for node in &mut cluster.nodes {
@@ -215,8 +293,7 @@ async fn upload_and_fail_over(test: &str, discovery: Discovery, emulator: &Emula
     cluster.start();
     let leader = cluster.settled().await;
 
-    let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
-    let picture = Path::new(&own).join("../photo/astronaut.png");
+    let picture = picture_path();
     let home = cluster.path().to_path_buf();
     let addresses = cluster.addresses();
     let cli = |args: &[&str]| {
