@@ -232,16 +232,23 @@ impl raft_server::Raft for RaftService {
                 Some(Part::End(question)) => {
                     let hash = crate::convert::hash(&question.hash).map_err(malformed)?;
                     let blob = BlobRef { hash, size: question.size };
+                    let promise = || self.promise(BlobHash(hash), question.collect);
+                    let mut is_promised = false;
                     if sink.is_some() || !is_here(&self.node, blob).await {
                         // A request without chunks only asks whether the blob is here, unless the blob is empty.
                         if sink.is_none() && blob.size > 0 {
                             let message = format!("blob {} is not on this disk", BlobHash(hash));
                             return Err(not_executed(Reason::BlobMissing, message).into());
                         }
-                        let sink = sink.unwrap_or_else(open);
-                        sink.finish(BlobHash(hash)).await.map_err(|error| not_stored(&error))?;
+                        let (sink, promise) = (sink.unwrap_or_else(open), promise());
+                        let stored = sink.finish(BlobHash(hash), || matches!(promise(), Ok(true))).await;
+                        is_promised = stored.map_err(|error| not_stored(&error))?;
                     }
-                    self.promise(BlobHash(hash), question.collect).await?;
+                    // After a failure, the second attempt gives the reason.
+                    if !is_promised && !blocking(promise()).await? {
+                        let message = "this node has yet to apply the last collection";
+                        return Err(not_executed(Reason::NotCaughtUp, message).into());
+                    }
                     tokio::spawn(look_for_its_name(self.node.clone(), hash));
                     let have = wire::Have {
                         node_id: self.node.id.0,
@@ -385,17 +392,12 @@ impl raft_server::Raft for RaftService {
 
 impl RaftService {
     /// Promises that this node keeps a blob. A later collection ends the promise.
-    async fn promise(&self, hash: BlobHash, collect: u64) -> Result<(), Error> {
-        let (blobs, state) = (self.node.blobs.files.clone(), self.node.state.get());
-        let promised = blocking(move || {
-            if state::collect(&*state)? < collect {
-                return Ok(None);
-            }
-            Ok(blobs.promise(&hash, collect)?)
-        });
-        match promised.await? {
-            Some(_) => Ok(()),
-            None => Err(not_executed(Reason::NotCaughtUp, "this node has yet to apply the last collection")),
+    /// The result blocks on the disk, and returns whether the promise was made.
+    fn promise(&self, hash: BlobHash, collect: u64) -> impl FnOnce() -> Result<bool, replica::Error> + use<> {
+        let node = self.node.clone();
+        move || {
+            let has_applied = state::collect(&*node.state.get())? >= collect;
+            Ok(has_applied && node.blobs.files.promise(&hash, collect)?.is_some())
         }
     }
 }

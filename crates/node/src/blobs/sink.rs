@@ -1,17 +1,24 @@
 //! Writes a blob to this disk, chunk by chunk. The result is a durable file or nothing.
+//!
+//! The writer's thread starts only when the blob is complete or has outgrown [`DEFERRED_MAX_BYTES`]. So a usual
+//! picture costs one switch to that thread instead of one for each chunk, and a slow camera occupies no thread.
 
 use bytes::Bytes;
 use storage::{BlobHash, Blobs};
 use tokio::{sync::mpsc, task::JoinHandle};
 
-use super::CHUNKS_QUEUED;
+use super::{CHUNK_BYTES, CHUNKS_QUEUED};
 use crate::{fatal::Fatal, shared::holdings::Holdings};
 
+const DEFERRED_MAX_BYTES: usize = 2 * CHUNK_BYTES;
+
 /// If it is dropped without `finish`, it leaves nothing behind.
-#[derive(Debug)]
 pub struct Sink {
     steps: mpsc::Sender<Step>,
-    done: JoinHandle<Result<Option<u64>, storage::Error>>,
+    bytes: usize,
+    /// The writer, until it is started.
+    deferred: Option<Writer>,
+    done: Option<JoinHandle<Result<Option<bool>, storage::Error>>>,
 }
 
 /// Why a blob was not stored.
@@ -23,57 +30,121 @@ pub enum SinkError {
     Lost,
 }
 
-#[derive(Debug)]
 enum Step {
     Chunk(Bytes),
-    Finish(BlobHash),
+    Finish(BlobHash, Box<dyn FnOnce() -> bool + Send>),
+}
+
+struct Writer {
+    blobs: Blobs,
+    fatal: Fatal,
+    queue: mpsc::Receiver<Step>,
 }
 
 impl Sink {
     pub fn open(held: &Holdings, fatal: &Fatal) -> Sink {
         let (steps, queue) = mpsc::channel(CHUNKS_QUEUED);
-        let (blobs, fatal) = (held.files.clone(), fatal.clone());
-        let done = tokio::task::spawn_blocking(move || {
-            write(&blobs, queue).inspect_err(|error| fatal.judge_blob(error))
-        });
-        Sink { steps, done }
+        let writer = Writer { blobs: held.files.clone(), fatal: fatal.clone(), queue };
+        Sink { steps, bytes: 0, deferred: Some(writer), done: None }
     }
 
     /// Waits while the disk cannot keep up.
     pub async fn write(&mut self, chunk: Bytes) -> Result<(), SinkError> {
-        match self.steps.send(Step::Chunk(chunk)).await {
+        self.bytes = self.bytes.saturating_add(chunk.len());
+        self.send(Step::Chunk(chunk)).await?;
+        if self.bytes > DEFERRED_MAX_BYTES {
+            self.start();
+        }
+        Ok(())
+    }
+
+    /// Verifies the hash, syncs the file, renames it and syncs the directory. If all that succeeds, calls `promise`
+    /// on the same thread, where it may block, and returns its result.
+    pub async fn finish(
+        mut self,
+        hash: BlobHash,
+        promise: impl FnOnce() -> bool + Send + 'static,
+    ) -> Result<bool, SinkError> {
+        self.send(Step::Finish(hash, Box::new(promise))).await?;
+        self.start();
+        self.result().await
+    }
+
+    async fn send(&mut self, step: Step) -> Result<(), SinkError> {
+        if self.steps.capacity() == 0 {
+            self.start();
+        }
+        match self.steps.send(step).await {
             Ok(()) => Ok(()),
-            Err(_) => Err(self.failure().await),
+            Err(_) => Err(self.result().await.err().unwrap_or(SinkError::Lost)),
         }
     }
 
-    /// Verifies the hash, syncs the file, renames it and syncs the directory. Returns the size of the blob.
-    pub async fn finish(mut self, hash: BlobHash) -> Result<u64, SinkError> {
-        if self.steps.send(Step::Finish(hash)).await.is_err() {
-            return Err(self.failure().await);
-        }
-        match self.done.await {
-            Ok(Ok(Some(size))) => Ok(size),
-            Ok(Err(error)) => Err(error.into()),
-            _ => Err(SinkError::Lost),
+    fn start(&mut self) {
+        if let Some(Writer { blobs, fatal, queue }) = self.deferred.take() {
+            self.done = Some(tokio::task::spawn_blocking(move || {
+                write(&blobs, queue).inspect_err(|error| fatal.judge_blob(error))
+            }));
         }
     }
 
-    async fn failure(&mut self) -> SinkError {
-        match (&mut self.done).await {
-            Ok(Err(error)) => error.into(),
-            _ => SinkError::Lost,
-        }
+    async fn result(&mut self) -> Result<bool, SinkError> {
+        let ended = self.done.take().ok_or(SinkError::Lost)?.await;
+        ended.map_err(|_| SinkError::Lost)??.ok_or(SinkError::Lost)
     }
 }
 
-fn write(blobs: &Blobs, mut queue: mpsc::Receiver<Step>) -> Result<Option<u64>, storage::Error> {
+fn write(blobs: &Blobs, mut queue: mpsc::Receiver<Step>) -> Result<Option<bool>, storage::Error> {
     let mut writer = blobs.create()?;
     while let Some(step) = queue.blocking_recv() {
         match step {
             Step::Chunk(bytes) => writer.write(&bytes)?,
-            Step::Finish(hash) => return writer.finish_as(&hash).map(|(_, size)| Some(size)),
+            Step::Finish(hash, promise) => return writer.finish_as(&hash).map(|_| Some(promise())),
         }
     }
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use tempfile::TempDir;
+
+    use super::*;
+
+    async fn sink_with(chunks: usize, chunk_bytes: usize) -> (Sink, Blobs, TempDir) {
+        let dir = tempfile::tempdir().unwrap();
+        let blobs = Blobs::open(dir.path()).unwrap();
+        let mut sink = Sink::open(&Holdings::new(blobs.clone(), 1), &Fatal::channel().0);
+        for _ in 0..chunks {
+            sink.write(vec![7; chunk_bytes].into()).await.unwrap();
+        }
+        (sink, blobs, dir)
+    }
+
+    #[tokio::test]
+    async fn promise_follows_the_durable_blob() {
+        let cases = [
+            (0, 0, false),
+            (2, CHUNK_BYTES, false),
+            (3, CHUNK_BYTES, true),
+            (CHUNKS_QUEUED, 1, false),
+            (CHUNKS_QUEUED + 1, 1, true),
+        ];
+        for (chunks, chunk_bytes, is_started) in cases {
+            let (sink, blobs, _dir) = sink_with(chunks, chunk_bytes).await;
+            assert_eq!(sink.done.is_some(), is_started, "{chunks} chunks of {chunk_bytes} bytes");
+            let size = chunks * chunk_bytes;
+            let hash = BlobHash(blake3::hash(&vec![7; size]).into());
+            let is_durable = move || blobs.has(&hash).unwrap() == Some(size as u64);
+            assert!(sink.finish(hash, is_durable).await.unwrap());
+        }
+    }
+
+    #[tokio::test]
+    async fn wrong_bytes_are_not_promised() {
+        let (sink, blobs, _dir) = sink_with(1, 1).await;
+        let finished = sink.finish(BlobHash([0; 32]), || panic!("promised")).await;
+        assert!(matches!(finished, Err(SinkError::Storage(storage::Error::Corrupt { .. }))), "{finished:?}");
+        assert_eq!(blobs.list().unwrap(), []);
+    }
 }

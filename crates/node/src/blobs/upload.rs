@@ -158,7 +158,8 @@ impl Upload {
             sleep(Duration::from_millis(PUSH_AGAIN_PAUSE_MS)).await;
             (peer, Push::offer(node, cluster_id, peer, question).await)
         };
-        let local = self.local.finish(hash);
+        let blobs = node.blobs.files.clone();
+        let local = self.local.finish(hash, move || matches!(blobs.promise(&hash, collect), Ok(Some(_))));
         tokio::pin!(local);
         let mut acks = BTreeSet::new();
         let deadline = Instant::now() + Duration::from_millis(QUORUM_TIMEOUT_MS);
@@ -183,17 +184,13 @@ impl Upload {
             tokio::select! {
                 stored = &mut local, if !have_own => {
                     match stored {
-                        Ok(_) => have_own = true,
+                        Ok(is_promised) => acks.extend(is_promised.then_some(node.id)),
                         Err(SinkError::Storage(storage::Error::Corrupt { .. })) => {
                             return Err(UploadError::HashMismatch { promised: hash });
                         }
                         Err(error) => return Err(error.into()),
                     }
-                    let blobs = node.blobs.files.clone();
-                    let promised = spawn_blocking(move || blobs.promise(&hash, collect)).await;
-                    if matches!(promised, Ok(Ok(Some(_)))) {
-                        acks.insert(node.id);
-                    }
+                    have_own = true;
                     for peer in status.membership.members().filter(|id| *id != node.id && !began.contains(id)) {
                         asked.spawn(again(peer, node.clone()));
                     }

@@ -177,15 +177,23 @@ impl Intake {
             }
             let capacity = if self.large.is_some() { CHUNK_BYTES } else { INLINE_VALUE_MAX_BYTES };
             let part = bytes.split_to(bytes.len().min(capacity - self.waiting.len()));
+            if self.large.is_some() {
+                self.waiting.reserve(capacity - self.waiting.len());
+            }
             self.waiting.extend_from_slice(&part);
             if self.waiting.len() == capacity && (self.large.is_some() || !bytes.is_empty()) {
-                self.send_on().await?;
+                match self.large.is_none() && !self.is_at_leader() {
+                    // The first chunk is filled like the others, because each one wakes all nodes.
+                    true => self.open().await?,
+                    false => self.send_on().await?,
+                }
             }
         }
         Ok(())
     }
 
-    async fn send_on(&mut self) -> Result<(), Error> {
+    /// Begins the transfer to the disks, unless it has begun.
+    async fn open(&mut self) -> Result<(), Error> {
         if self.permit.is_none() {
             let turn = self.node.blobs.uploads.clone().acquire_owned();
             let Ok(Ok(turn)) = timeout(Duration::from_millis(TURN_TIMEOUT_MS), turn).await else {
@@ -200,6 +208,11 @@ impl Intake {
             self.large =
                 Some(Upload::open(self.node.clone(), member.cluster_id, &status, self.is_at_leader()));
         }
+        Ok(())
+    }
+
+    async fn send_on(&mut self) -> Result<(), Error> {
+        self.open().await?;
         let upload = self.large.as_mut().expect("opened above");
         let chunk = self.waiting.split().freeze();
         upload.write(chunk).await.map_err(|error| upload_failed(&self.node, error))
