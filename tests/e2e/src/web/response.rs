@@ -75,7 +75,7 @@ impl Response {
 
     /// The status, followed by the S3 error code if there is one: `404 NoSuchKey`.
     pub fn verdict(&self) -> String {
-        let code = self.elements("Code").pop().filter(|_| self.status >= 300);
+        let code = if self.status >= 300 { self.elements("Code").pop() } else { None };
         [self.status.to_string()].into_iter().chain(code).collect::<Vec<_>>().join(" ")
     }
 
