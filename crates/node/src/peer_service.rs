@@ -9,11 +9,7 @@ use replica::{
     state::{self, AccessChange, BlobRef, BucketChange, LockChange, NotifyChange, UploadChange},
 };
 use storage::BlobHash;
-use tokio::{
-    sync::mpsc,
-    task::spawn_blocking,
-    time::{sleep, timeout},
-};
+use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -36,8 +32,6 @@ use crate::{
 
 const HELLO_TIMEOUT_MS: u64 = 5_000;
 const CHUNK_TIMEOUT_MS: u64 = 30_000;
-/// Time from the arrival of a blob's last byte until the entry that names the blob should be applied.
-const NAMED_WITHIN_MS: u64 = 10_000;
 /// Pages read from a snapshot and not yet sent.
 const PAGES_QUEUED: usize = 1;
 
@@ -249,7 +243,6 @@ impl raft_server::Raft for RaftService {
                         let message = "this node has yet to apply the last collection";
                         return Err(not_executed(Reason::NotCaughtUp, message).into());
                     }
-                    tokio::spawn(look_for_its_name(self.node.clone(), hash));
                     let have = wire::Have {
                         node_id: self.node.id.0,
                         term: question.term,
@@ -419,16 +412,6 @@ fn level_asked_for(operation: &Operation) -> Option<u32> {
         Store { .. } | Copy { .. } | Delete { .. } | Bucket(_) | Access(_) | Upload(_) => Some(1),
         Put { .. } | StoreUntil { .. } | Lock(_) => None,
         Collect | Trust(_) | Level(_) | Clock { .. } | IndexPictures { .. } | Incident(_) => None,
-    }
-}
-
-/// Checks after a while whether a key refers to a new blob. A blob that arrived after its write had been
-/// refused is garbage, and nothing else reports it.
-async fn look_for_its_name(node: Arc<Node>, hash: [u8; 32]) {
-    sleep(Duration::from_millis(NAMED_WITHIN_MS)).await;
-    let state = node.state.get();
-    if matches!(spawn_blocking(move || state::refers_to(&*state, &hash)).await, Ok(Ok(false))) {
-        node.blobs.unnamed.notify_one();
     }
 }
 

@@ -102,6 +102,26 @@ pub enum Bug {
     AnswersRestamped,
     /// Blobs are unlinked before the state that dropped them is flushed.
     UnlinkBeforeFlush,
+    /// A collection unlinks a released blob without asking whether another key refers to it.
+    ReleasedCountsAsUnreferenced,
+    /// Apply does not report the blobs of the parts that it deletes.
+    ReleasedPartForgotten,
+    /// A blob that arrives and never gets a key is not remembered.
+    ArrivalForgotten,
+    /// A released blob is forgotten if the list of them is full.
+    GarbageOverflowForgotten,
+    /// A blob that a collection had to keep is forgotten.
+    KeptGarbageForgotten,
+    /// The blobs that only the state before a snapshot referred to are not looked for.
+    SnapshotHidesGarbage,
+    /// What was checked for the state before a snapshot counts for the new one.
+    SnapshotKeepsChecks,
+    /// A member reports that it is complete before it has checked every folder.
+    CompleteBeforeCheck,
+    /// A missing blob is forgotten if the list of them is full.
+    MissingOverflowForgotten,
+    /// A clean stop records a folder as complete although one of its blobs is missing.
+    StopHidesMissing,
     /// The copy of a large value does not refer to its blob.
     CopyWithoutReference,
     /// A value that is replaced or deleted still refers to its blob.

@@ -8,11 +8,13 @@
 //! - [`state`]: the layout of the state, applying entries to it, reading it;
 //! - [`TrustChange`], [`Trust`]: which nodes and clients the cluster admits, kept in the same state;
 //! - [`About`]: what is known of a value besides its bytes;
+//! - [`blobs`]: which blobs a member lacks, and which ones it may not need any more;
 //! - [`Formation`]: how new nodes form a cluster.
 //!
 //! Not included: threads, sockets, files, wire types and the bytes of blobs (here it only matters whether a
 //! quorum has reported that it has them).
 
+pub mod blobs;
 mod error;
 mod formation;
 mod hashes;

@@ -17,9 +17,11 @@
 //!   else;
 //! - a directory at a blob's path is a damaged copy, like a file with other bytes.
 //!
-//! The caller knows which blobs are referenced, and decides when to collect the others (`collection`).
+//! The caller knows which blobs are referenced, and decides when to collect the others (`collection`). What it
+//! knows outlasts a restart (`inventory`).
 
 mod collection;
+mod inventory;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,6 +43,7 @@ use std::sync::atomic::AtomicBool;
 
 pub use collection::Hold;
 use collection::Keeping;
+pub use inventory::Released;
 
 use crate::{Error, codec, durable};
 
@@ -183,7 +186,9 @@ impl Blobs {
             .open(&temp)
             .map_err(Error::io("cannot open", &temp))?;
         let mut writer = BlobWriter::new(self.0.clone(), file, temp, Some(claim));
-        writer.take_up()?;
+        if len_of(&writer.temp)? != Some(0) {
+            writer.take_up()?;
+        }
         Ok(Some(writer))
     }
 
@@ -260,8 +265,8 @@ impl Blobs {
     /// All complete blobs and their sizes in bytes, in order of hash.
     pub fn list(&self) -> Result<Vec<(BlobHash, u64)>, Error> {
         let mut found = Vec::new();
-        for folder in self.folders()? {
-            for hash in self.files_in(&folder)? {
+        for folder in 0..=u8::MAX {
+            for hash in self.files_in(folder)? {
                 found.extend(self.has(&hash)?.map(|size| (hash, size)));
             }
         }
@@ -269,16 +274,14 @@ impl Blobs {
         Ok(found)
     }
 
-    /// The folders that hold complete blobs. A card may have so many blobs that a list of all takes long.
-    pub fn folders(&self) -> Result<Vec<String>, Error> {
-        prefixes_in(&self.0.dir)
-    }
-
-    /// The blobs that have a file in one of the [`folders`](Blobs::folders), in any order. Damaged ones are
+    /// The blobs whose hashes begin with the byte `folder` and that have a file, in any order. Damaged ones are
     /// included, because they take up space as well.
-    pub fn files_in(&self, folder: &str) -> Result<Vec<BlobHash>, Error> {
-        let names = names_in(&self.0.dir.join(folder))?;
-        Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
+    pub fn files_in(&self, folder: u8) -> Result<Vec<BlobHash>, Error> {
+        match names_in(&self.0.folder_path(folder)) {
+            Ok(names) => Ok(names.iter().filter_map(|name| name.parse().ok()).collect()),
+            Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -531,6 +534,10 @@ impl Store {
         self.dir.join(&name[..2]).join(name)
     }
 
+    fn folder_path(&self, folder: u8) -> PathBuf {
+        self.dir.join(format!("{folder:02x}"))
+    }
+
     fn pull_path(&self, hash: &BlobHash) -> PathBuf {
         self.dir.join(TEMP).join(format!("{PULL_PREFIX}{hash}"))
     }
@@ -732,7 +739,7 @@ mod tests {
         assert!(doubt(mended) && doubt(garbage) && !doubt(garbage) && !doubt(hash_of(b"never here")));
         let blobs = Blobs::open(&scratch).unwrap();
         assert_eq!(blobs.list().unwrap(), []);
-        let held = blobs.folders().unwrap().iter().map(|folder| blobs.files_in(folder).unwrap().len()).sum();
+        let held = (0..=u8::MAX).map(|folder| blobs.files_in(folder).unwrap().len()).sum();
         assert_eq!(2_usize, held, "the bytes stay");
 
         put(&blobs, &content(1000));

@@ -47,7 +47,7 @@ pub mod testing;
 
 pub use anchor::Anchor;
 pub use anchor_record::AnchorRecord;
-pub use blobs::{BlobHash, BlobReader, BlobWriter, Blobs, Hold, NotAHash, SYNC_STEP_BYTES};
+pub use blobs::{BlobHash, BlobReader, BlobWriter, Blobs, Hold, NotAHash, Released, SYNC_STEP_BYTES};
 pub use codec::{MembershipRecord, entry_crc};
 pub use data_dir::{DataDir, Opened};
 pub use error::Error;

@@ -15,18 +15,26 @@ use proto::{
     details,
     v1::{self as wire, Reason},
 };
+use raft::NodeId;
 use replica::state::{self, BlobRef};
 use storage::{BlobHash, Blobs, SpaceState};
 use tokio::{
     task::{JoinError, spawn_blocking},
-    time::timeout,
+    time::{Instant, timeout},
 };
 use tonic::Status;
 
-use crate::{Member, Node, peers::dial_for_blobs, requests::read_barrier};
+use crate::{Member, Node, peers::dial_for_blobs, requests::read_barrier, shared::push_links::PushLink};
 
 /// A transfer is abandoned if the member sends nothing for this long.
 const CHUNK_TIMEOUT_MS: u64 = 10_000;
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// Retry interval for a blob that no voter has, or that a worn card fails to read.
+const LOST_PAUSE: Duration = Duration::from_secs(20);
+/// With more missing blobs than this, a new board would fill its journal with them.
+const LOGGED_MAX_BLOBS: u64 = 100;
+
+type Chunks = tonic::Streaming<wire::PullBlobResponse>;
 
 /// Why a blob could not be fetched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,36 +45,74 @@ pub enum NotFound {
     Lost,
 }
 
-/// Reads bytes of a blob that this disk lacks from the first member that has it.
+/// Reads bytes of a blob that this disk lacks from a member that has it.
 pub async fn fetch(
     node: &Node,
     member: &Member,
     hash: BlobHash,
     offset: u64,
     length: u64,
-) -> Result<tonic::Streaming<wire::PullBlobResponse>, NotFound> {
+) -> Result<Chunks, NotFound> {
+    open(node, member, hash, offset, length).await.map(|(chunks, _)| chunks)
+}
+
+/// Also returns the connection, which can be used again after the last chunk.
+async fn open(
+    node: &Node,
+    member: &Member,
+    hash: BlobHash,
+    offset: u64,
+    length: u64,
+) -> Result<(Chunks, PushLink), NotFound> {
     let members = member.engine.status().membership.clone();
+    let request = wire::PullBlobRequest {
+        cluster_id: member.cluster_id.to_vec().into(),
+        from: node.id.0,
+        hash: hash.0.to_vec().into(),
+        offset,
+        length,
+    };
+    let peers = members.members().filter(|id| *id != node.id);
+    let peers = node.blobs.sources.lock().unwrap().order(peers, Instant::now());
     let mut without = BTreeSet::from([node.id]);
-    for peer in members.members().filter(|id| *id != node.id) {
-        for address in node.book.addresses_of(peer) {
-            let Ok(mut client) = dial_for_blobs(&node.tls, &address, peer).await else { continue };
-            let request = wire::PullBlobRequest {
-                cluster_id: member.cluster_id.to_vec().into(),
-                from: node.id.0,
-                hash: hash.0.to_vec().into(),
-                offset,
-                length,
-            };
-            // A member whose disk hangs does not answer, and another one may have the blob.
-            match timeout(Duration::from_millis(CHUNK_TIMEOUT_MS), client.pull_blob(request)).await {
-                Ok(Ok(stream)) => return Ok(stream.into_inner()),
-                Ok(Err(status)) if is_blob_missing(&status) => drop(without.insert(peer)),
-                _ => {}
-            }
+    for peer in peers {
+        match ask(node, peer, &request).await {
+            Ok(found) => return Ok(found),
+            Err(NotFound::Lost) => drop(without.insert(peer)),
+            Err(NotFound::NotYet) => {}
         }
+        // A peer that lacks this blob is probably catching up too.
+        node.blobs.sources.lock().unwrap().failed(peer, Instant::now());
     }
     let all = members.voters.iter().chain(&members.outgoing).all(|id| without.contains(id));
     Err(if all { NotFound::Lost } else { NotFound::NotYet })
+}
+
+/// Asks one peer, on an idle connection or else at each of its addresses.
+async fn ask(
+    node: &Node,
+    peer: NodeId,
+    request: &wire::PullBlobRequest,
+) -> Result<(Chunks, PushLink), NotFound> {
+    let mut idle = node.blobs.links.take(peer);
+    let mut addresses = node.book.addresses_of(peer).into_iter();
+    let mut why = NotFound::NotYet;
+    loop {
+        let mut link = match idle.take() {
+            Some(link) => link,
+            None => match dial_for_blobs(&node.tls, &addresses.next().ok_or(why)?, peer).await {
+                Ok(client) => PushLink::new(client, peer),
+                Err(_) => continue,
+            },
+        };
+        // A member whose disk hangs does not answer, and another one may have the blob.
+        match timeout(Duration::from_millis(CHUNK_TIMEOUT_MS), link.client.pull_blob(request.clone())).await {
+            Ok(Ok(chunks)) => return Ok((chunks.into_inner(), link)),
+            Ok(Err(status)) if is_blob_missing(&status) => why = NotFound::Lost,
+            Ok(Err(_)) => node.blobs.links.forget(peer),
+            Err(_) => return Err(why),
+        }
+    }
 }
 
 pub async fn is_here(node: &Arc<Node>, blob: BlobRef) -> bool {
@@ -85,8 +131,30 @@ pub fn is_held(blobs: &Blobs, blob: &BlobRef) -> bool {
     matches!(blobs.has(&BlobHash(blob.hash)), Ok(Some(size)) if size == blob.size)
 }
 
+/// Makes the blob durable here, unless nothing refers to it any more. The error is the pause before the next attempt.
+pub async fn obtain(node: &Arc<Node>, blob: BlobRef) -> Result<(), Duration> {
+    let hash = BlobHash(blob.hash);
+    if is_here(node, blob).await || is_unwanted(node, blob).await {
+        // A partly fetched file may be left.
+        let blobs = node.blobs.files.clone();
+        if let Ok(Err(error)) = spawn_blocking(move || blobs.forget_pull(&hash)).await {
+            log::warn!(error:%; "a partially fetched blob could not be removed");
+        }
+    } else if !pull_from_any(node, blob).await {
+        // The card may have failed only once, and perhaps no other node can provide the blob.
+        return Err(match reads_again(node, blob).await {
+            Ok(Ok(true)) => Duration::ZERO,
+            Ok(Err(_)) => LOST_PAUSE,
+            _ if node.blobs.lost().contains(&hash) => LOST_PAUSE,
+            _ => RETRY_PAUSE,
+        });
+    }
+    node.blobs.note_lost(hash, false);
+    Ok(())
+}
+
 /// Stores the blob on this disk, if a member has it and there is space. Returns whether it is here now.
-pub async fn pull_from_any(node: &Arc<Node>, blob: BlobRef) -> bool {
+async fn pull_from_any(node: &Arc<Node>, blob: BlobRef) -> bool {
     let Some(member) = node.member() else { return false };
     if !has_space_for(node, blob).await {
         return false;
@@ -94,7 +162,8 @@ pub async fn pull_from_any(node: &Arc<Node>, blob: BlobRef) -> bool {
     match pull(node, member, blob).await {
         Ok(()) => {
             node.counts.blobs_repaired.add_one();
-            log::info!(
+            log::log!(
+                if node.blobs.missing() <= LOGGED_MAX_BLOBS { log::Level::Info } else { log::Level::Debug },
                 blob:% = BlobHash(blob.hash), bytes = blob.size;
                 "fetched a blob that was missing here"
             );
@@ -125,7 +194,7 @@ async fn has_space_for(node: &Arc<Node>, blob: BlobRef) -> bool {
 }
 
 /// Whether a blob that could not be read, or did not match its hash, is intact after all.
-pub async fn reads_again(node: &Arc<Node>, blob: BlobRef) -> Result<Result<bool, storage::Error>, JoinError> {
+async fn reads_again(node: &Arc<Node>, blob: BlobRef) -> Result<Result<bool, storage::Error>, JoinError> {
     let blobs = node.blobs.files.clone();
     spawn_blocking(move || blobs.reconsider(&BlobHash(blob.hash))).await
 }
@@ -135,8 +204,8 @@ async fn pull(node: &Arc<Node>, member: &Member, blob: BlobRef) -> Result<(), St
     let blobs = node.blobs.files.clone();
     let mut writer = on_disk(node, move || blobs.pull(&hash)).await?.ok_or("it is being fetched already")?;
     if writer.len() < blob.size {
-        let mut stream = match fetch(node, member, hash, writer.len(), 0).await {
-            Ok(stream) => stream,
+        let (mut stream, link) = match open(node, member, hash, writer.len(), 0).await {
+            Ok(opened) => opened,
             Err(why) => {
                 if why == NotFound::Lost && matches!(reads_again(node, blob).await, Ok(Ok(true))) {
                     return Ok(());
@@ -162,9 +231,13 @@ async fn pull(node: &Arc<Node>, member: &Member, blob: BlobRef) -> Result<(), St
             let chunk: Bytes = part.chunk;
             writer = on_disk(node, move || writer.write(&chunk).map(|()| writer)).await?;
         }
+        node.blobs.links.keep(link);
     }
     on_disk(node, move || writer.finish_as(&hash)).await?;
-    node.blobs.note_lost(hash, false);
+    // Its last key may have been deleted and collected meanwhile.
+    if is_unwanted(node, blob).await {
+        node.blobs.inventory.arrived(hash);
+    }
     Ok(())
 }
 

@@ -1,359 +1,235 @@
-//! Maintains the blobs on this disk: fetches missing blobs that the state refers to, and garbage-collects
-//! unreferenced ones.
+//! Keeps this disk complete: finds the blobs that the state refers to and the disk lacks, and fetches them.
 //!
 //! Nothing else waits for this task: votes, acknowledgements and apply never touch blobs.
 //!
 //! Invariants:
-//! - A blob is removed only on the basis of a `collect` entry that the *flushed* state has applied. That state
-//!   must not refer to the blob, and this node must not have confirmed since that entry that it has the blob.
-//!   Confirmations given before a restart are forgotten, so after a restart the entry must also be later than a
-//!   read index taken since.
-//! - A blob that a backup's snapshot needs stays until the snapshot ends.
 //! - This node reports its blobs as complete only through an index up to which every blob is durable here.
+//! - A folder is listed only if a clean stop does not vouch for it, after a snapshot, and when the scrub or a reader
+//!   asks. That also finds the blobs that a crash has left without a reference.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use raft::Index;
 use replica::{
     Input,
+    blobs::Folder,
     state::{self, BlobRef},
 };
-use storage::{BlobHash, Blobs};
+use storage::BlobHash;
 use tokio::{
-    sync::mpsc,
-    task::spawn_blocking,
-    time::{Instant, interval, sleep},
+    task::{JoinSet, spawn_blocking},
+    time::{Instant, sleep, sleep_until},
 };
 
-use super::{
-    fetch::{is_held, is_here, is_unwanted, pull_from_any, reads_again},
-    missing::Missing,
-};
-use crate::{Node, engine::News, requests::read_barrier, shared::backup_snapshots::BackupSnapshots};
+use super::fetch::{is_held, obtain};
+use crate::{Node, shared::inventory::Inventory};
 
-/// How long to wait before fetching a missing blob: usually the leader's own transfer delivers it.
+/// How long to wait before fetching a blob that an entry has just named: usually its upload delivers it.
 const GRACE_MS: u64 = 2_000;
-/// Retry interval for a blob that no voter has, or that a worn card fails to read.
-const LOST_PAUSE_MS: u64 = 20_000;
-/// Backoff after a failed scan, because each scan reads much of a card that is failing.
-const FAILED_SEARCH_PAUSE_S: u64 = 60;
-const PERIOD_MS: u64 = 200;
-const BURST_MS: u64 = 100;
-/// References read in one step of a scan.
-const PAGE_ITEMS: usize = 256;
+/// Backoff after a failed check, because each one reads much of a card that is failing.
+const FAILED_CHECK_PAUSE: Duration = Duration::from_secs(60);
+/// How long folders are checked at a time.
+const CHECK_STEP: Duration = Duration::from_millis(20);
+/// The pause after a step is this many times as long as the step, so that writes keep most of the disk and the CPU.
+const CHECK_PAUSE_FACTOR: u32 = 2;
+const PERIOD: Duration = Duration::from_millis(200);
+/// Entries come in bursts and nothing waits for this task, so one pass handles many of them.
+const BURST: Duration = Duration::from_millis(100);
+/// Blobs that are fetched at a time. Small ones then share the syncs of the file system.
+const FETCHES_MAX: usize = 16;
+/// Fetched bytes that may be unsynced at a time. A sync of the log may have to wait for them.
+const UNSYNCED_MAX_BYTES: u64 = 2 * storage::SYNC_STEP_BYTES;
+/// While a sync of the log takes this long, only one blob is fetched at a time.
+const SLOW_LOG_MS: u64 = 100;
 
-pub struct Keeper {
+struct Keeper {
     node: Arc<Node>,
-    missing: Missing,
-    /// Earliest time of the next search, if the last one failed.
-    searches_at: Option<Instant>,
-    reported_complete: Index,
-    reported_garbage: bool,
-    /// A reference was removed since the last search for garbage, or there was no search yet.
-    look_for_garbage: bool,
-    /// The newest applied `collect` entry, until it is acted on.
-    collect: Option<Index>,
-    /// The newest `collect` entry whose sweep had to keep blobs for a backup.
-    held_up: Option<Index>,
-    /// A read index taken since startup. Every confirmation from before startup is at or before it.
-    promises_before: Option<Index>,
+    inventory: Arc<Inventory>,
+    started: Instant,
+    /// Each task returns its blob, and the pause before the next attempt if it failed.
+    fetches: JoinSet<(BlobRef, Option<Duration>)>,
+    unsynced_bytes: u64,
+    checks_at: Instant,
+    is_check_failing: bool,
+    is_starting: bool,
+}
+
+/// Runs until the inventory is closed.
+pub async fn keep_complete(node: Arc<Node>) {
+    let (inventory, now) = (node.blobs.inventory.clone(), Instant::now());
+    let mut closing = inventory.closing.subscribe();
+    let mut keeper = Keeper {
+        node,
+        inventory: inventory.clone(),
+        started: now,
+        fetches: JoinSet::new(),
+        unsynced_bytes: 0,
+        checks_at: now,
+        is_check_failing: false,
+        is_starting: true,
+    };
+    while !*closing.borrow() {
+        keeper.look_for_named().await;
+        keeper.check_folders().await;
+        keeper.begin_fetches();
+        keeper.report().await;
+        let (is_settled, has_folder) = {
+            let missing = inventory.missing();
+            (missing.is_settled(), missing.next_folder().is_some())
+        };
+        let next_burst = Instant::now() + BURST;
+        let news = async {
+            sleep_until(next_burst).await;
+            inventory.wakes_keeper.notified().await;
+        };
+        tokio::select! {
+            biased;
+            _ = closing.changed() => {}
+            Some(Ok((blob, pause))) = keeper.fetches.join_next() => keeper.end_fetch(blob, pause),
+            () = sleep_until(keeper.checks_at), if has_folder => {}
+            () = sleep(PERIOD), if !is_settled => {}
+            () = news => {}
+        }
+    }
+    keeper.save().await;
 }
 
 impl Keeper {
-    /// `applied`: the state's applied index at the start of the `News` stream.
-    pub fn new(node: Arc<Node>, applied: Index) -> Keeper {
-        Keeper {
-            node,
-            missing: Missing::unsearched(applied),
-            searches_at: None,
-            reported_complete: 0,
-            reported_garbage: false,
-            look_for_garbage: true,
-            collect: None,
-            held_up: None,
-            promises_before: None,
-        }
+    fn now_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
     }
 
-    /// Runs until the engine stops.
-    pub async fn run(mut self, mut news: mpsc::UnboundedReceiver<News>) {
-        let mut period = interval(Duration::from_millis(PERIOD_MS));
-        loop {
-            tokio::select! {
-                next = news.recv() => match next {
-                    Some(next) => {
-                        self.hear(next).await;
-                        // Entries come in bursts and nothing waits for this task, so one pass
-                        // handles many of them.
-                        sleep(Duration::from_millis(BURST_MS)).await;
-                    }
-                    None => return,
-                },
-                () = self.node.blobs.absent.notified() => self.missing.search_again(),
-                () = self.node.blobs.unnamed.notified() => self.look_for_garbage = true,
-                () = self.node.backup_snapshots.ended.notified() => self.collect = self.collect.max(self.held_up.take()),
-                _ = period.tick(), if self.is_busy() => {}
-            }
-            while let Ok(next) = news.try_recv() {
-                self.hear(next).await;
-            }
-            if self.searches_at.is_none_or(|at| Instant::now() >= at) && self.missing.take_search() {
-                self.find_missing().await;
-            }
-            for blob in self.missing.due() {
-                self.obtain(blob).await;
-                // Thousands of blobs may be missing, and a full disk cannot wait until all are fetched.
-                while let Ok(next) = news.try_recv() {
-                    self.hear(next).await;
-                }
-                if self.collect.is_some() && self.promises_before.is_some() {
-                    self.collect().await;
-                }
-            }
-            self.collect().await;
-            self.report();
+    async fn look_for_named(&self) {
+        let named = self.inventory.missing().take_named();
+        if named.is_empty() {
+            return;
         }
+        let (node, due) = (self.node.clone(), self.now_ms() + GRACE_MS);
+        on_disk(move || note_lacking(&node, named, due)).await;
     }
 
-    /// Whether work is pending even without new events.
-    fn is_busy(&self) -> bool {
-        !self.missing.is_settled() || self.collect.is_some() || self.look_for_garbage
-    }
-
-    async fn hear(&mut self, news: News) {
-        match news {
-            News::Named(blob) => {
-                if !is_here(&self.node, blob).await {
-                    self.missing.note(blob, Duration::from_millis(GRACE_MS));
-                }
-            }
-            News::Applied { through, dereferenced } => {
-                self.missing.applied(through);
-                self.look_for_garbage |= dereferenced;
-            }
-            News::Replaced => {
-                let state = self.node.state.get();
-                if let Ok(Ok(applied)) = spawn_blocking(move || state.applied()).await {
-                    self.missing.applied(applied.index);
-                }
-                self.missing.search_again();
-                self.searches_at = None;
-                self.look_for_garbage = true;
-            }
-            News::Collect(index) => self.collect = Some(index),
+    async fn check_folders(&mut self) {
+        let began = Instant::now();
+        if began < self.checks_at || self.inventory.missing().next_folder().is_none() {
+            return;
         }
-    }
-
-    /// Reports to the engine what other nodes need to know about the blobs on this disk.
-    fn report(&mut self) {
-        self.node.blobs.set_missing(self.missing.len() as u64);
-        // Small values are not blobs, so deleting them triggers no collection.
-        let is_clean = !self.reported_garbage && !self.look_for_garbage;
-        if is_clean && self.collect.is_none() && self.held_up.is_none() {
-            self.node.blobs.set_swept(self.missing.applied_through());
-        }
-        let Some(member) = self.node.member() else { return };
-        let complete_through = self.missing.complete_through();
-        if complete_through != self.reported_complete {
-            self.reported_complete = complete_through;
-            self.node.blobs.set_complete_through(complete_through);
-            member.engine.inbox().complete([Input::CompleteThrough(complete_through)]);
-        }
-    }
-
-    async fn obtain(&mut self, blob: BlobRef) {
-        if is_here(&self.node, blob).await
-            || pull_from_any(&self.node, blob).await
-            || is_unwanted(&self.node, blob).await
-        {
-            self.missing.found(&blob);
-            self.node.blobs.note_lost(BlobHash(blob.hash), false);
-            // A partly fetched file may be left if nothing refers to the blob any more.
-            let blobs = self.node.blobs.files.clone();
-            if let Ok(Err(error)) = spawn_blocking(move || blobs.forget_pull(&BlobHash(blob.hash))).await {
-                log::warn!(error:%; "a partially fetched blob could not be removed");
-            }
-        } else {
-            let is_lost = self.node.blobs.lost().contains(&BlobHash(blob.hash));
-            // The card may have failed only once, and perhaps no other node can provide the blob.
-            let is_readable = reads_again(&self.node, blob).await;
-            let is_worn = matches!(is_readable, Ok(Err(_)));
-            let pause_ms = match is_readable {
-                Ok(Ok(true)) => 0,
-                _ if is_lost || is_worn => LOST_PAUSE_MS,
-                _ => GRACE_MS,
-            };
-            self.missing.try_again(blob, Duration::from_millis(pause_ms));
-        }
-    }
-
-    async fn find_missing(&mut self) {
-        let mut after = None;
-        loop {
-            let (state, blobs) = (self.node.state.get(), self.node.blobs.files.clone());
-            let page = spawn_blocking(move || {
-                let page = state::blobs(&*state, after, PAGE_ITEMS)?;
-                let lacking: Vec<BlobRef> =
-                    page.iter().filter(|blob| !is_held(&blobs, blob)).copied().collect();
-                Ok::<_, replica::Error>((page.last().map(|blob| blob.hash), lacking))
-            });
-            match page.await {
-                Ok(Ok((Some(last), lacking))) => {
-                    for blob in lacking {
-                        self.missing.note(blob, Duration::ZERO);
-                    }
-                    after = Some(last);
-                }
-                Ok(Ok((None, _))) => {
-                    self.searches_at = None;
-                    return self.forget_pulls().await;
-                }
-                // Other nodes rely on the report that nothing is missing here, so only a complete scan may
-                // produce it.
-                failed => {
-                    if self
-                        .searches_at
-                        .replace(Instant::now() + Duration::from_secs(FAILED_SEARCH_PAUSE_S))
-                        .is_none()
-                        && let Ok(Err(error)) = failed
-                    {
-                        log::warn!(
-                            error:%;
-                            "the state cannot be searched for missing blobs; trying again each minute"
-                        );
-                    }
-                    return self.missing.search_again();
-                }
-            }
-        }
-    }
-
-    /// Removes unreferenced blobs that an earlier run fetched only partly.
-    async fn forget_pulls(&self) {
-        let (state, blobs) = (self.node.state.get(), self.node.blobs.files.clone());
-        let forget = move || {
-            for hash in blobs.unfinished_pulls()? {
-                if !state::refers_to(&*state, &hash.0)? {
-                    blobs.forget_pull(&hash)?;
+        let node = self.node.clone();
+        let step = move || {
+            let take = || node.blobs.inventory.missing().take_folder();
+            while let Some(folder) = take() {
+                check_folder(&node, folder)
+                    .inspect_err(|_| node.blobs.inventory.missing().check_again(folder))?;
+                if began.elapsed() >= CHECK_STEP {
+                    break;
                 }
             }
             Ok::<_, replica::Error>(())
         };
-        if let Ok(Err(error)) = spawn_blocking(forget).await {
-            log::warn!(error:%; "partially fetched blobs could not be removed");
+        let checked = on_disk(step).await;
+        if let (Err(error), false) = (&checked, self.is_check_failing) {
+            log::warn!(error:%; "cannot check which blobs are missing; trying again each minute");
+        }
+        self.is_check_failing = checked.is_err();
+        let pause = if checked.is_ok() { began.elapsed() * CHECK_PAUSE_FACTOR } else { FAILED_CHECK_PAUSE };
+        self.checks_at = Instant::now() + pause;
+    }
+
+    fn begin_fetches(&mut self) {
+        let fetches_max = if self.node.disk.waits_ms() < SLOW_LOG_MS { FETCHES_MAX } else { 1 };
+        while self.fetches.len() < fetches_max && !self.node.is_stopping() {
+            let fits = |blob: &BlobRef| self.unsynced_bytes + unsynced_bytes(blob) <= UNSYNCED_MAX_BYTES;
+            let Some(blob) = self.inventory.missing().begin_fetch(self.now_ms(), fits) else { return };
+            self.unsynced_bytes += unsynced_bytes(&blob);
+            let node = self.node.clone();
+            self.fetches.spawn(async move { (blob, obtain(&node, blob).await.err()) });
         }
     }
 
-    /// Finds unreferenced blobs, and removes them if a `collect` entry permits it.
-    async fn collect(&mut self) {
-        if self.promises_before.is_none() && read_barrier(&self.node).await.is_ok() {
-            // Read from the state itself, because the engine's status lags. With an index that is too low, an
-            // old `collect` entry would pass for a newer one, and blobs would be lost.
-            let state = self.node.state.get();
-            self.promises_before = spawn_blocking(move || state.applied())
-                .await
-                .ok()
-                .and_then(Result::ok)
-                .map(|applied| applied.index);
-        }
-        let agreed = self
-            .collect
-            .take_if(|_| self.promises_before.is_some())
-            .filter(|index| Some(*index) > self.promises_before);
-        // Garbage reported to the leader stays reported until the next collection, which scans all blobs.
-        let looks = std::mem::take(&mut self.look_for_garbage) && !self.reported_garbage;
-        if !looks && agreed.is_none() {
-            return;
-        }
-        let (state, blobs) = (self.node.state.get(), self.node.blobs.files.clone());
-        let left = match agreed {
-            None => spawn_blocking(move || has_garbage(&*state, &blobs)).await,
-            Some(agreed) => {
-                let snapshots = self.node.backup_snapshots.clone();
-                let swept = spawn_blocking(move || sweep(&*state, &blobs, &snapshots, agreed)).await;
-                if let Ok(Ok((removed, left, needed))) = swept {
-                    // The space does not count as reclaimed until all garbage is deleted.
-                    match needed {
-                        0 => {
-                            self.held_up = None;
-                            self.node.blobs.set_swept(agreed);
-                        }
-                        _ => self.held_up = Some(agreed),
-                    }
-                    if removed > 0 {
-                        log::debug!(removed, left; "blobs that nothing refers to are unlinked");
-                    }
-                }
-                swept.map(|swept| swept.map(|(_, left, _)| left > 0))
-            }
+    fn end_fetch(&mut self, blob: BlobRef, pause: Option<Duration>) {
+        self.unsynced_bytes -= unsynced_bytes(&blob);
+        let retry = pause.map(|pause| self.now_ms() + pause.as_millis() as u64);
+        self.inventory.missing().end_fetch(blob, retry);
+    }
+
+    /// Publishes what other nodes need to know about the blobs on this disk.
+    async fn report(&mut self) {
+        let (count, complete_through, is_checked) = {
+            let mut missing = self.inventory.missing();
+            (missing.count(), missing.complete_through(), missing.unchecked().is_empty())
         };
-        let left = match left {
-            Ok(Ok(left)) => left,
-            Ok(Err(error)) => {
-                log::warn!(error:%; "blobs that nothing refers to could not be collected");
-                false
-            }
-            Err(_) => return,
-        };
+        self.node.blobs.set_missing(count);
         if let Some(member) = self.node.member()
-            && left != self.reported_garbage
+            && complete_through != self.node.blobs.complete_through()
         {
-            self.reported_garbage = left;
-            member.engine.inbox().complete([Input::Garbage(left)]);
+            self.node.blobs.set_complete_through(complete_through);
+            member.engine.inbox().complete([Input::CompleteThrough(complete_through)]);
+        }
+        if is_checked && std::mem::take(&mut self.is_starting) {
+            log::info!(missing = count, took_ms = self.now_ms(); "checked which blobs are on this disk");
+            let node = self.node.clone();
+            if let Err(error) = on_disk(move || forget_pulls(&node)).await {
+                log::warn!(error:%; "partially fetched blobs could not be removed");
+            }
+        }
+    }
+
+    /// Nothing is applied any more, so the list describes the state that the next process will find.
+    async fn save(self) {
+        let (applied, folders) = {
+            let missing = self.inventory.missing();
+            (missing.applied_through(), missing.complete_folders())
+        };
+        let node = self.node;
+        let save = move || {
+            let position = state::position(&*node.state.get())?;
+            if position.applied.index == applied {
+                node.blobs.files.save_complete(position.hash, &folders)?;
+            }
+            Ok::<_, replica::Error>(())
+        };
+        if let Err(error) = on_disk(save).await {
+            log::warn!(error:%; "the next start will check all blobs");
         }
     }
 }
 
-/// Whether any blob is unreferenced. Usually one turns up in the first few directories.
-fn has_garbage(state: &dyn storage::StateStore, blobs: &Blobs) -> Result<bool, replica::Error> {
-    for folder in blobs.folders()? {
-        for hash in blobs.files_in(&folder)? {
-            if !state::refers_to(state, &hash.0)? {
-                return Ok(true);
-            }
-        }
+/// Never returns if the runtime ends first. What was taken from the list must not then count as checked.
+async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match spawn_blocking(work).await {
+        Ok(done) => done,
+        Err(_) => std::future::pending().await,
     }
-    Ok(false)
 }
 
-/// Acts on the `collect` entry `agreed`. Returns how many blobs were removed, how many unreferenced ones remain,
-/// and how many of these a backup needs.
-fn sweep(
-    state: &dyn storage::StateStore,
-    blobs: &Blobs,
-    snapshots: &BackupSnapshots,
-    agreed: Index,
-) -> Result<(u64, u64, u64), replica::Error> {
-    let mut idle = Vec::new();
-    for folder in blobs.folders()? {
-        for hash in blobs.files_in(&folder)? {
-            if !state::refers_to(state, &hash.0)? {
-                idle.push(hash);
-            }
+fn unsynced_bytes(blob: &BlobRef) -> u64 {
+    blob.size.min(storage::SYNC_STEP_BYTES)
+}
+
+fn note_lacking(node: &Node, blobs: impl IntoIterator<Item = BlobRef>, due_ms: u64) {
+    node.blobs.files.wait_for_removal();
+    for blob in blobs.into_iter().filter(|blob| !is_held(&node.blobs.files, blob)) {
+        node.blobs.inventory.missing().lacks(blob, due_ms);
+    }
+}
+
+/// Compares the files of a folder with the references, in both directions.
+fn check_folder(node: &Node, folder: Folder) -> Result<(), replica::Error> {
+    // A folder that cannot be listed may still have readable blobs.
+    let mut files = BTreeSet::from_iter(node.blobs.files.files_in(folder).unwrap_or_default());
+    let referenced = state::blobs_in(&*node.state.get(), folder)?;
+    for blob in &referenced {
+        files.remove(&BlobHash(blob.hash));
+    }
+    files.into_iter().for_each(|hash| node.blobs.inventory.arrived(hash));
+    note_lacking(node, referenced, 0);
+    Ok(())
+}
+
+/// Removes unreferenced blobs that an earlier process fetched only partly.
+fn forget_pulls(node: &Node) -> Result<(), replica::Error> {
+    for hash in node.blobs.files.unfinished_pulls()? {
+        if !state::refers_to(&*node.state.get(), &hash.0)? {
+            node.blobs.files.forget_pull(&hash)?;
         }
     }
-    if idle.is_empty() {
-        return Ok((0, 0, 0));
-    }
-    // A power cut must not restore the last reference to a blob that is removed here.
-    state.flush()?;
-    let (mut removed, mut needed) = (0, 0);
-    for hash in &idle {
-        let mut stays = || {
-            if state::refers_to(state, &hash.0)? {
-                return Ok(true);
-            }
-            let is_needed = snapshots.need(&hash.0)?;
-            needed += u64::from(is_needed);
-            Ok(is_needed)
-        };
-        let referenced = || {
-            stays().map_err(|error| match error {
-                replica::Error::Storage(error) => error,
-                other => storage::Error::Corrupt { what: "the state".into(), detail: other.to_string() },
-            })
-        };
-        removed += u64::from(blobs.collect(hash, agreed, referenced)?);
-    }
-    Ok((removed, idle.len() as u64 - removed, needed))
+    Ok(())
 }

@@ -4,16 +4,17 @@
 //! Every file operation runs on a blocking thread. Only a few chunks are queued between it and the network,
 //! so memory use does not grow with the size of a value.
 
+mod collector;
 mod fetch;
 mod keeper;
-mod missing;
 mod push;
 mod serve;
 mod sink;
 mod upload;
 
+pub use collector::collect_garbage;
 pub use fetch::{fetch, is_here, is_unwanted};
-pub use keeper::Keeper;
+pub use keeper::keep_complete;
 pub use push::Push;
 pub use serve::{Reading, on_disk, on_record, serve};
 pub use sink::{Sink, SinkError};

@@ -3,12 +3,17 @@
 //! The writer's thread starts only when the blob is complete or has outgrown [`DEFERRED_MAX_BYTES`]. So a usual
 //! picture costs one switch to that thread instead of one for each chunk, and a slow camera occupies no thread.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use storage::{BlobHash, Blobs};
 use tokio::{sync::mpsc, task::JoinHandle};
 
 use super::{CHUNK_BYTES, CHUNKS_QUEUED};
-use crate::{fatal::Fatal, shared::holdings::Holdings};
+use crate::{
+    fatal::Fatal,
+    shared::{holdings::Holdings, inventory::Inventory},
+};
 
 const DEFERRED_MAX_BYTES: usize = 2 * CHUNK_BYTES;
 
@@ -37,6 +42,7 @@ enum Step {
 
 struct Writer {
     blobs: Blobs,
+    inventory: Arc<Inventory>,
     fatal: Fatal,
     queue: mpsc::Receiver<Step>,
 }
@@ -44,7 +50,12 @@ struct Writer {
 impl Sink {
     pub fn open(held: &Holdings, fatal: &Fatal) -> Sink {
         let (steps, queue) = mpsc::channel(CHUNKS_QUEUED);
-        let writer = Writer { blobs: held.files.clone(), fatal: fatal.clone(), queue };
+        let writer = Writer {
+            blobs: held.files.clone(),
+            inventory: held.inventory.clone(),
+            fatal: fatal.clone(),
+            queue,
+        };
         Sink { steps, bytes: 0, deferred: Some(writer), done: None }
     }
 
@@ -81,9 +92,9 @@ impl Sink {
     }
 
     fn start(&mut self) {
-        if let Some(Writer { blobs, fatal, queue }) = self.deferred.take() {
+        if let Some(Writer { blobs, inventory, fatal, queue }) = self.deferred.take() {
             self.done = Some(tokio::task::spawn_blocking(move || {
-                write(&blobs, queue).inspect_err(|error| fatal.judge_blob(error))
+                write(&blobs, &inventory, queue).inspect_err(|error| fatal.judge_blob(error))
             }));
         }
     }
@@ -94,12 +105,20 @@ impl Sink {
     }
 }
 
-fn write(blobs: &Blobs, mut queue: mpsc::Receiver<Step>) -> Result<Option<bool>, storage::Error> {
+fn write(
+    blobs: &Blobs,
+    inventory: &Inventory,
+    mut queue: mpsc::Receiver<Step>,
+) -> Result<Option<bool>, storage::Error> {
     let mut writer = blobs.create()?;
     while let Some(step) = queue.blocking_recv() {
         match step {
             Step::Chunk(bytes) => writer.write(&bytes)?,
-            Step::Finish(hash, promise) => return writer.finish_as(&hash).map(|_| Some(promise())),
+            Step::Finish(hash, promise) => {
+                writer.finish_as(&hash)?;
+                inventory.arrived(hash);
+                return Ok(Some(promise()));
+            }
         }
     }
     Ok(None)

@@ -8,14 +8,13 @@ use std::{
 };
 
 use replica::{
-    ApplyJob, Command, Input, Operation,
+    ApplyJob, Input,
     state::{self, Applier, Rules},
 };
 use storage::{Error, LogStore, StateHome, StateStore};
-use tokio::sync::mpsc::UnboundedSender;
 
-use super::{Inbox, News, Worker, active_state::ActiveState};
-use crate::{changes::Changes, fatal::Fatal, revocations::Revocations};
+use super::{Inbox, Worker, active_state::ActiveState};
+use crate::{changes::Changes, fatal::Fatal, revocations::Revocations, shared::inventory::Inventory};
 
 /// Interval between two checks whether the last reader of a replaced state is done.
 const OLD_READERS_PERIOD_MS: u64 = 100;
@@ -38,7 +37,7 @@ pub struct Apply {
     pub applier: Applier,
     pub generation: u64,
     pub inbox: Arc<Inbox>,
-    pub blobs: UnboundedSender<News>,
+    pub blobs: Arc<Inventory>,
     pub changes: Arc<Changes>,
     pub revocations: Arc<Revocations>,
 }
@@ -93,7 +92,7 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
 impl Apply {
     fn entries(&mut self, entries: &[raft::Entry]) -> Result<Input, replica::Error> {
         let mut applied = self.applier.apply(entries)?;
-        if !applied.revoked_logins.is_empty() || entries.iter().any(changes_access) {
+        if !applied.revoked_logins.is_empty() || applied.changes_access {
             self.revocations.add(applied.revoked_logins.iter().copied());
             // After a restart without a quorum, the node cannot apply its log, and knows only what was flushed.
             self.state.get().flush()?;
@@ -101,12 +100,7 @@ impl Apply {
         }
         // Append before the entries are reported as applied: a watch that starts after that must not receive them.
         self.changes.append(std::mem::take(&mut applied.changes), applied.through.index);
-        for blob in &applied.blobs {
-            let _ = self.blobs.send(News::Named(*blob));
-        }
-        let _ = self
-            .blobs
-            .send(News::Applied { through: applied.through.index, dereferenced: applied.dereferenced });
+        self.blobs.applied(&applied);
         Ok(Input::Applied(applied))
     }
 
@@ -119,17 +113,10 @@ impl Apply {
         self.changes.begin(position.applied.index);
         let before = std::mem::replace(&mut self.generation, generation);
         forget(old, before, self.home.clone());
-        let _ = self.blobs.send(News::Replaced);
+        self.blobs.replaced(position.applied.index);
         log::info!(generation, applied:% = position.applied; "a snapshot is installed");
         Ok(Input::Switched(position))
     }
-}
-
-/// Whether the entry may change an access key or the CA for https, which the page needs without a quorum too.
-fn changes_access(entry: &raft::Entry) -> bool {
-    let raft::Payload::Command(bytes) = &entry.payload else { return false };
-    Command::decode(bytes)
-        .is_ok_and(|command| matches!(command.operation, Operation::Access(_) | Operation::Camera(_)))
 }
 
 /// Removes a replaced state once its last reader is done. If the process stops earlier, the next start

@@ -14,7 +14,6 @@ mod apply_pace;
 mod inbox;
 mod log_reads;
 mod maintenance;
-mod news;
 mod offered;
 mod outbound;
 mod persist;
@@ -40,7 +39,7 @@ use replica::{
 };
 use storage::{Anchor, LogStore, StateHome};
 use tokio::{
-    sync::{mpsc::UnboundedSender, oneshot, watch},
+    sync::{oneshot, watch},
     time::timeout,
 };
 
@@ -50,9 +49,10 @@ use self::{
     run::{Jobs, Run},
     waiting::Waiting,
 };
-use crate::{changes::Changes, counters::Counts, fatal::Fatal, revocations::Revocations};
+use crate::{
+    changes::Changes, counters::Counts, fatal::Fatal, revocations::Revocations, shared::inventory::Inventory,
+};
 
-pub use news::News;
 pub use offered::OfferedSnapshot;
 pub use outbound::{NewPeer, Outbound};
 pub use snapshot_requests::{SnapshotRequests, Wanted};
@@ -92,8 +92,8 @@ pub type Condemn = Box<dyn Fn(&replica::Suspect) + Send>;
 /// What an engine uses besides its stores.
 pub struct Surroundings {
     pub outbound: Outbound,
-    /// Changes to the references to blobs, for the task that maintains the blobs.
-    pub blobs: UnboundedSender<News>,
+    /// Receives the changes to the references to blobs.
+    pub blobs: Arc<Inventory>,
     pub changes: Arc<Changes>,
     pub revocations: Arc<Revocations>,
     /// Where a frozen copy of the state is placed for peers to fetch.

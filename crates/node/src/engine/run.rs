@@ -8,13 +8,13 @@ use std::{
 
 use raft::LogId;
 use replica::{Effects, Input, Replica, Reply, Ticket};
-use tokio::sync::{mpsc::UnboundedSender, watch};
+use tokio::sync::watch;
 
 use super::{
-    Condemn, EngineStatus, News, OfferedSnapshot, Outbound, ReplyTo, Request, TICK, Wanted, Worker, apply,
+    Condemn, EngineStatus, OfferedSnapshot, Outbound, ReplyTo, Request, TICK, Wanted, Worker, apply,
     apply_pace::ApplyPace, inbox::Mail, maintenance, persist, waiting::Waiting,
 };
-use crate::{events, fatal::Fatal};
+use crate::{events, fatal::Fatal, shared::inventory::Inventory};
 
 /// The most ticks that are caught up after a pause.
 const TICKS_CAUGHT_UP_MAX: u32 = 3;
@@ -46,7 +46,7 @@ pub(super) struct Run {
     pub waiting: Waiting,
     /// Generation of the current state.
     pub generation: u64,
-    pub blobs: UnboundedSender<News>,
+    pub blobs: Arc<Inventory>,
     pub offered: Arc<OfferedSnapshot>,
     pub wanted: tokio::sync::mpsc::Sender<Wanted>,
     /// Number of snapshots handed to the replica, whether it could use them or not.
@@ -184,7 +184,7 @@ impl Run {
             });
         }
         if let Some(collect) = effects.collected {
-            let _ = self.blobs.send(News::Collect(collect));
+            self.blobs.collect_applied(collect);
         }
         if let Some(alarm) = effects.alarm {
             log::error!(message_id = events::STATES_DIFFER, alarm = alarm.as_str(); "the members' states \

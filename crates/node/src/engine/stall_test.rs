@@ -189,7 +189,6 @@ fn engine(
     let replica = Replica::open(config, Limits::default(), image, nothing).unwrap();
     let anchor = Anchor::create(&dir.join(id.to_string()), AnchorRecord::blank(id)).unwrap();
     let (fatal, _) = Fatal::channel();
-    let (blobs, _) = tokio::sync::mpsc::unbounded_channel();
     let (wanted, _) = tokio::sync::mpsc::channel(1);
     let (condemn, alarm) = (Box::new(|_: &_| {}), Box::new(|_| {}));
     let state = ActiveState::new(Arc::new(state));
@@ -198,7 +197,7 @@ fn engine(
         Stores { log: Arc::new(log), home: Arc::new(MemHome::new()), state, generation: 0, anchor },
         Surroundings {
             outbound,
-            blobs,
+            blobs: Arc::default(),
             changes: Arc::default(),
             revocations: Arc::default(),
             offered: Arc::default(),

@@ -70,7 +70,6 @@ pub struct Confirmed {
     /// `None` if a leader change has invalidated them.
     pub acks: Option<BlobAcks>,
     _hold: Hold,
-    pub unnamed: Unreferenced,
 }
 
 impl Confirmed {
@@ -78,13 +77,7 @@ impl Confirmed {
     pub fn of_value(node: &Node, value: &Value) -> Option<Confirmed> {
         let &Value::Blob { hash, size } = value else { return None };
         let hash = BlobHash(hash);
-        Some(Confirmed {
-            hash,
-            size,
-            acks: None,
-            _hold: node.blobs.files.hold(&hash),
-            unnamed: Unreferenced(None),
-        })
+        Some(Confirmed { hash, size, acks: None, _hold: node.blobs.files.hold(&hash) })
     }
 
     /// For a blob that may already be on this disk; `None` if it is not. The write gets a quorum to confirm it.
@@ -92,35 +85,7 @@ impl Confirmed {
         let hash = BlobHash(blob.hash);
         let _hold = node.blobs.files.hold(&hash);
         let is_here = is_here(node, blob).await;
-        is_here.then(|| Confirmed {
-            hash,
-            size: blob.size,
-            acks: None,
-            _hold,
-            unnamed: Unreferenced::new(node),
-        })
-    }
-}
-
-/// A large value being written to the disks, which no key refers to yet. If the write is refused or the client
-/// disconnects, no key ever will, and dropping this starts a scan for garbage.
-pub struct Unreferenced(Option<Arc<Node>>);
-
-impl Unreferenced {
-    pub fn new(node: &Arc<Node>) -> Unreferenced {
-        Unreferenced(Some(node.clone()))
-    }
-
-    pub fn is_named(&mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for Unreferenced {
-    fn drop(&mut self) {
-        if let Some(node) = &self.0 {
-            node.blobs.unnamed.notify_one();
-        }
+        is_here.then(|| Confirmed { hash, size: blob.size, acks: None, _hold })
     }
 }
 
@@ -240,14 +205,14 @@ impl Intake {
             return Ok(Received { value: Value::Inline(value), size, md5, blob: None, _permit });
         };
         let (hash, size) = (promised.map_or_else(|| upload.hash(), BlobHash), upload.size());
-        let (hold, unnamed) = (self.node.blobs.files.hold(&hash), Unreferenced::new(&self.node));
+        let hold = self.node.blobs.files.hold(&hash);
         let acks = match upload.finish(hash).await {
             Ok((_, acks)) => Some(acks),
             // It is durable here, and is offered to the others again when it is written.
             Err(UploadError::Deposed) if !is_at_leader => None,
             Err(error) => return Err(upload_failed(&self.node, error)),
         };
-        let blob = Confirmed { hash, size, acks, _hold: hold, unnamed };
+        let blob = Confirmed { hash, size, acks, _hold: hold };
         Ok(Received { value: Value::Blob { hash: hash.0, size }, size, md5, blob: Some(blob), _permit })
     }
 }

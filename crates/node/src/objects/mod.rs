@@ -9,7 +9,7 @@ mod outgoing;
 mod relay;
 
 pub use expiry::expire_uploads;
-pub use intake::{Confirmed, Intake, Received, Unreferenced};
+pub use intake::{Confirmed, Intake, Received};
 pub use outgoing::{Outgoing, outgoing, outgoing_blobs};
 pub use relay::{write, write_here};
 

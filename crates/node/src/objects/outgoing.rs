@@ -107,7 +107,7 @@ async fn send(node: &Arc<Node>, piece: &Piece, chunks: &mpsc::Sender<Result<Byte
         }
         return true;
     }
-    node.blobs.absent.notify_one();
+    node.blobs.inventory.absent(piece.blob);
     let missing = || {
         let message = format!("no node that answers holds the bytes of this value (blob {hash})");
         Err(not_executed(Reason::BlobMissing, message))

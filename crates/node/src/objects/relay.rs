@@ -13,10 +13,7 @@ use std::{future::pending, sync::Arc, time::Duration};
 use dial::Channel;
 use proto::v1::{self as wire, Reason, raft_client::RaftClient};
 use raft::NodeId;
-use replica::{
-    BlobAcks, Command, Operation,
-    state::{ObjectOutcome, Outcome},
-};
+use replica::{BlobAcks, Command, Operation, state::Outcome};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::intake::Confirmed;
@@ -53,7 +50,6 @@ pub async fn write(
         let attempt = async { propose(node, &command, acks(node, blob.as_deref_mut()).await?).await };
         let error = match timeout_at(deadline, attempt).await {
             Ok(Ok(outcome)) => {
-                note_referenced(blob, outcome);
                 node.relay.keep(session);
                 return Ok(outcome);
             }
@@ -90,17 +86,9 @@ fn lacks_space(refused_since: &mut Option<Instant>, reason: Reason, now: Instant
 pub async fn write_here(
     node: &Arc<Node>,
     command: Command,
-    mut blob: Option<&mut Confirmed>,
+    blob: Option<&mut Confirmed>,
 ) -> Result<Outcome, Error> {
-    let outcome = requests::write(node, command, acks(node, blob.as_deref_mut()).await?).await?;
-    note_referenced(blob, outcome);
-    Ok(outcome)
-}
-
-fn note_referenced(blob: Option<&mut Confirmed>, outcome: Outcome) {
-    if let (Some(blob), Outcome::Done(_) | Outcome::Object(ObjectOutcome::Changed)) = (blob, outcome) {
-        blob.unnamed.is_named();
-    }
+    requests::write(node, command, acks(node, blob).await?).await
 }
 
 /// The acknowledgements that the first attempt needs are those of the upload.

@@ -5,6 +5,8 @@
 //! less than a month. Time that passes while the board is off does not count, because a board without a clock
 //! cannot measure it.
 //!
+//! Each part's files are also compared with the references, which finds missing blobs and forgotten garbage.
+//!
 //! The number of the next part is in the file `scrub` in the data directory. Without it a round starts at an
 //! arbitrary part.
 //!
@@ -51,6 +53,7 @@ pub async fn keep_verified(node: Arc<Node>) {
     sleep(Duration::from_secs(FIRST_S)).await;
     while !node.is_stopping() {
         let next_at = Instant::now() + Duration::from_secs(PART_S);
+        node.blobs.inventory.check(part);
         if let Err(error) = verify_part(&node, part, next_at).await {
             log::warn!(error:%; "cannot read from the state which blobs to verify; trying again in an hour");
         } else {

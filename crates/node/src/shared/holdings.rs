@@ -10,9 +10,9 @@ use std::{
 
 use raft::NodeId;
 use storage::{BlobHash, Blobs};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::push_links::PushLinks;
+use super::{inventory::Inventory, push_links::PushLinks, sources::Sources};
 use crate::events;
 
 /// Limit on the lost blobs that are listed; there may be more.
@@ -23,6 +23,8 @@ const PUSHES_PER_UPLOAD: usize = 2;
 
 pub struct Holdings {
     pub files: Blobs,
+    pub inventory: Arc<Inventory>,
+    pub sources: Mutex<Sources>,
     /// One permit for each upload allowed at a time.
     pub uploads: Arc<Semaphore>,
     /// Connections for the next blobs.
@@ -33,11 +35,6 @@ pub struct Holdings {
     missing: AtomicU64,
     damaged: AtomicU64,
     complete_through: AtomicU64,
-    swept: AtomicU64,
-    /// Notified when a reader finds a blob missing or damaged: the keeper then searches for it.
-    pub absent: Notify,
-    /// Notified when a blob is stored that perhaps no key refers to: the keeper then scans for garbage.
-    pub unnamed: Notify,
     lost: Mutex<BTreeSet<BlobHash>>,
 }
 
@@ -45,6 +42,8 @@ impl Holdings {
     pub fn new(files: Blobs, uploads_max: usize) -> Holdings {
         Holdings {
             files,
+            inventory: Arc::default(),
+            sources: Mutex::default(),
             uploads: Arc::new(Semaphore::new(uploads_max)),
             links: Arc::default(),
             uploads_max,
@@ -53,9 +52,6 @@ impl Holdings {
             missing: AtomicU64::new(0),
             damaged: AtomicU64::new(0),
             complete_through: AtomicU64::new(0),
-            swept: AtomicU64::new(0),
-            absent: Notify::new(),
-            unnamed: Notify::new(),
             lost: Mutex::default(),
         }
     }
@@ -85,7 +81,7 @@ impl Holdings {
                 "the copy of a blob on this disk is damaged; fetching another node's copy"
             );
         }
-        self.absent.notify_one();
+        self.inventory.check(hash.0[0]);
     }
 
     /// Copies found damaged since the start of the process.
@@ -109,15 +105,6 @@ impl Holdings {
 
     pub fn set_complete_through(&self, index: u64) {
         self.complete_through.store(index, Ordering::Relaxed);
-    }
-
-    /// Blobs that were unreferenced at this index have been removed.
-    pub fn swept(&self) -> u64 {
-        self.swept.load(Ordering::Relaxed)
-    }
-
-    pub fn set_swept(&self, index: u64) {
-        self.swept.store(index, Ordering::Relaxed);
     }
 
     /// Records whether this blob is lost, which means that no voter has it any more.

@@ -10,7 +10,7 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use crate::{
     Member, Node, auth,
     backup::follow_backups,
-    blobs::Keeper,
+    blobs::{collect_garbage, keep_complete},
     engine::{Condemn, Engine, NewPeer, Outbound, SnapshotRequests, Stores, Surroundings, TICK_MS},
     events,
     fatal::Fatal,
@@ -64,6 +64,7 @@ impl MemberParts {
     fn open(mut self, node: &Node, started: Started) -> Result<(Replica, Stores, Fatal), replica::Error> {
         // Nothing is written before it is known that this version understands the state.
         let position = state::position(&*node.state.get())?;
+        node.blobs.inventory.open(&node.blobs.files, &*node.state.get(), &position)?;
         let mut record = self.anchor.read().clone();
         if record.cluster_id != Some(started.cluster_id) {
             record.cluster_id = Some(started.cluster_id);
@@ -91,15 +92,13 @@ impl MemberParts {
 }
 
 fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, fatal: Fatal) {
-    let applied = replica.applied();
     let home = stores.home.clone();
     home.set_fallback(Arc::new(PeerFallback::new(&node)));
     let (outbound, new_peers) = Outbound::new();
-    let (blobs, news) = mpsc::unbounded_channel();
     let (wanted, requests) = SnapshotRequests::channel();
     let around = Surroundings {
         outbound,
-        blobs,
+        blobs: node.blobs.inventory.clone(),
         changes: node.changes.clone(),
         revocations: node.revocations.clone(),
         offered: node.offered.clone(),
@@ -122,7 +121,8 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex::encode(cluster_id).as_str(); "member of a cluster");
     tokio::spawn(link(node.clone(), cluster_id, new_peers));
     tokio::spawn(Fetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
-    tokio::spawn(Keeper::new(node.clone(), applied).run(news));
+    tokio::spawn(keep_complete(node.clone()));
+    tokio::spawn(collect_garbage(node.clone()));
     tokio::spawn(replace_failed_voters(node.clone()));
     tokio::spawn(keep_level(node.clone()));
     tokio::spawn(build_picture_index(node.clone()));

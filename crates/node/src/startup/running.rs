@@ -1,5 +1,5 @@
 //! Stops a node: let uploads finish, release the shared address, hand over the leadership, refuse new requests, let
-//! those in flight finish, send an mDNS goodbye, stop the engine, and flush the state.
+//! those in flight finish, send an mDNS goodbye, stop the engine, flush the state, and save the inventory of blobs.
 //!
 //! Stopping takes a limited time even if a disk hangs or no other node can take over, because everything
 //! acknowledged is durable at any time.
@@ -28,6 +28,8 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(1_000);
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long it may take to stop the engine and flush the state.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// How long it may take to save the inventory of blobs. Without it, the next start checks them in the background.
+const INVENTORY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// A node whose tasks run. Some of them end only with their runtime, so shut that down after [`Running::stop`].
 pub struct Running {
@@ -87,6 +89,7 @@ impl Running {
         };
         let _ = timeout(DRAIN_TIMEOUT, drained).await;
         supervision::notify(&Phase::Flushing, None);
+        let inventory = node.blobs.inventory.clone();
         let flushed = spawn_blocking(move || {
             if let Some(member) = node.member() {
                 member.engine.stop();
@@ -94,7 +97,10 @@ impl Running {
             node.state.get().flush()
         });
         match timeout(FLUSH_TIMEOUT, flushed).await {
-            Ok(Ok(Ok(()))) => log::info!("stopped"),
+            Ok(Ok(Ok(()))) => {
+                let _ = timeout(INVENTORY_TIMEOUT, inventory.close()).await;
+                log::info!("stopped");
+            }
             Ok(Ok(Err(error))) => {
                 log::warn!(error:%; "stopped; the state could not be flushed and will be rebuilt from the log")
             }

@@ -29,7 +29,7 @@ pub async fn watch_disk(
     loop {
         let (disk, state) = (shared.clone(), node.state.get());
         // Read these before the free space, so that the reading includes what they have freed.
-        let (swept, compacted) = (node.blobs.swept(), node.disk.compacted());
+        let (swept, compacted) = (node.blobs.inventory.garbage().swept(), node.disk.compacted());
         let looked = spawn_blocking(move || {
             disk.2.check()?;
             state.check()?;

@@ -147,7 +147,7 @@ pub use record::{
     Head, HeadValue, Meta, Record, get, head, heads, heads_reverse, list, records, salvaged_records,
 };
 use record::{Held, record_key};
-pub use references::{blobs, keys_of_blob, refers_to, uploads_of_blob};
+pub use references::{blobs, blobs_in, keys_of_blob, refers_to, uploads_of_blob};
 pub use repair::{Owner, ValueRecord, copy_for_peer, owners, repair};
 use sessions::{Sessions, Verdict};
 use tally::{TALLY_KEY, Tally, chain, digest};
@@ -197,7 +197,7 @@ impl Default for Rules {
 }
 
 /// The result of applying a run of entries.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
     pub through: LogId,
     pub hash: [u8; 32],
@@ -206,8 +206,10 @@ pub struct Applied {
     /// Blobs that these entries refer to.
     pub blobs: Vec<BlobRef>,
     pub changes: Changes,
-    /// Whether some of these entries removed a reference to a blob.
-    pub dereferenced: bool,
+    /// Blobs to which these entries removed a reference. Other references may remain.
+    pub released: Vec<[u8; 32]>,
+    /// Whether these entries may have changed an access key or the CA for https.
+    pub changes_access: bool,
     /// The ids of the logins that these entries revoked.
     pub revoked_logins: Vec<u64>,
     /// State hashes for comparison between members.
@@ -321,7 +323,8 @@ fn apply_run(
         outcomes,
         blobs: run.blobs,
         changes: run.changes,
-        dereferenced: run.dereferenced,
+        released: run.released,
+        changes_access: run.changes_access,
         revoked_logins: run.revoked_logins,
         hashes,
         bytes,
@@ -403,7 +406,8 @@ struct Run<'a> {
     writes: Vec<Write>,
     blobs: Vec<BlobRef>,
     changes: Changes,
-    dereferenced: bool,
+    released: Vec<[u8; 32]>,
+    changes_access: bool,
     revoked_logins: Vec<u64>,
 }
 
@@ -453,7 +457,8 @@ impl<'a> Run<'a> {
             writes: Vec::with_capacity(2 * entries + 1),
             blobs: Vec::new(),
             changes: Changes { keys: Vec::with_capacity(entries), locks: false },
-            dereferenced: false,
+            released: Vec::new(),
+            changes_access: false,
             revoked_logins: Vec::new(),
         })
     }
@@ -526,6 +531,7 @@ impl<'a> Run<'a> {
     }
 
     fn execute(&mut self, id: LogId, operation: Operation<&'a [u8]>) -> Result<Outcome, Error> {
+        self.changes_access |= matches!(operation, Operation::Access(_) | Operation::Camera(_));
         match operation {
             Operation::Put { key, value, condition, expires } => {
                 let new = New::of(id.index, value, expires, None);
@@ -718,7 +724,7 @@ impl<'a> Run<'a> {
             (None, Some(_)) if is_planted(Bug::ReferenceStays) => {}
             (None, Some(hash)) => {
                 self.writes.push(Write::Delete(reference_key(&hash, key)));
-                self.dereferenced = true;
+                self.released.push(hash);
             }
             (None, None) => {}
         }

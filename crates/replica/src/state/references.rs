@@ -3,13 +3,17 @@
 //! Keys and parts of values refer to blobs by records of two kinds, so that the first release finds those that
 //! it knows.
 
+use std::collections::VecDeque;
+
 use storage::{Scan, StateStore};
 
 use super::{BlobRef, PART_REFERENCES, REFERENCES, Upload, end_of_prefix, upload, uploads};
-use crate::{Error, Malformed};
+use crate::{Error, Malformed, blobs::Folder};
 
 /// References to one blob among which open uploads are looked for.
 const PARTS_LOOKED_AT_MAX: usize = 1_000;
+/// References that are read at a time.
+const PAGE_ITEMS: usize = 256;
 
 /// Whether any key or upload refers to this blob.
 pub fn refers_to(store: &dyn StateStore, hash: &[u8; 32]) -> Result<bool, Error> {
@@ -76,45 +80,74 @@ pub fn blobs(
     after: Option<[u8; 32]>,
     max_items: usize,
 ) -> Result<Vec<BlobRef>, Error> {
+    let range = |kind| {
+        let start = after.map_or(Some(vec![kind]), |hash| end_of_blob(kind, &hash));
+        Cursor::new(kind, start, vec![kind + 1])
+    };
+    merge(store, range, max_items)
+}
+
+/// Like [`blobs`], for all blobs of one folder.
+pub fn blobs_in(store: &dyn StateStore, folder: Folder) -> Result<Vec<BlobRef>, Error> {
+    let range = |kind| {
+        let end = end_of_prefix(&[kind, folder]).expect("a kind is a letter");
+        Cursor::new(kind, Some(vec![kind, folder]), end)
+    };
+    merge(store, range, usize::MAX)
+}
+
+fn merge(
+    store: &dyn StateStore,
+    range: impl Fn(u8) -> Cursor,
+    max_items: usize,
+) -> Result<Vec<BlobRef>, Error> {
     let mut found = Vec::new();
-    let mut next = [REFERENCES, PART_REFERENCES].map(|kind| Next::after(kind, after));
+    let mut cursors = [REFERENCES, PART_REFERENCES].map(range);
     while found.len() < max_items {
-        for next in &mut next {
-            next.look(store)?;
+        for cursor in &mut cursors {
+            cursor.fill(store, max_items - found.len())?;
         }
-        let Some(blob) = next.iter().filter_map(|next| next.blob).min() else { break };
+        let Some(&blob) = cursors.iter().filter_map(|cursor| cursor.read.front()).min() else { break };
         found.push(blob);
-        for next in &mut next {
-            next.blob = next.blob.filter(|other| other.hash != blob.hash);
+        for cursor in &mut cursors {
+            while cursor.read.pop_front_if(|other| other.hash == blob.hash).is_some() {}
         }
     }
     Ok(found)
 }
 
-/// The next blob to which references of one kind exist.
-struct Next {
+/// Reads the references of one kind, a page at a time.
+struct Cursor {
     kind: u8,
-    /// Where to look for the one after it; `None` if there are no more.
+    /// Where the next page begins; `None` if there is none.
     start: Option<Vec<u8>>,
-    blob: Option<BlobRef>,
+    end: Vec<u8>,
+    read: VecDeque<BlobRef>,
 }
 
-impl Next {
-    fn after(kind: u8, after: Option<[u8; 32]>) -> Next {
-        let start = after.map_or(Some(vec![kind]), |hash| end_of_prefix(&[&[kind], &hash[..]].concat()));
-        Next { kind, start, blob: None }
+impl Cursor {
+    fn new(kind: u8, start: Option<Vec<u8>>, end: Vec<u8>) -> Cursor {
+        Cursor { kind, start, end, read: VecDeque::new() }
     }
 
-    fn look(&mut self, store: &dyn StateStore) -> Result<(), Error> {
-        if self.blob.is_some() {
-            return Ok(());
+    fn fill(&mut self, store: &dyn StateStore, wanted: usize) -> Result<(), Error> {
+        let Some(start) = self.start.take_if(|_| self.read.is_empty()) else { return Ok(()) };
+        let max_items = wanted.min(PAGE_ITEMS);
+        for (key, size) in
+            store.scan(&Scan { start, end: Some(self.end.clone()), max_items, max_bytes: usize::MAX })?
+        {
+            let hash = *key[1..].first_chunk().ok_or(Malformed("blob reference"))?;
+            let size = u64::from_be_bytes(size.try_into().map_err(|_| Malformed("blob reference"))?);
+            self.read.push_back(BlobRef { hash, size });
         }
-        let Some(start) = self.start.take() else { return Ok(()) };
-        let one = Scan { start, end: Some(vec![self.kind + 1]), max_items: 1, max_bytes: usize::MAX };
-        let Some((key, size)) = store.scan(&one)?.pop() else { return Ok(()) };
-        let hash = *key[1..].first_chunk().ok_or(Malformed("blob reference"))?;
-        let size = u64::from_be_bytes(size.try_into().map_err(|_| Malformed("blob reference"))?);
-        *self = Next { blob: Some(BlobRef { hash, size }), ..Next::after(self.kind, Some(hash)) };
+        // Further references to the last blob are skipped: a camera that is covered stores one picture many times.
+        let last = self.read.back().filter(|_| self.read.len() == max_items);
+        self.start =
+            last.and_then(|blob| end_of_blob(self.kind, &blob.hash)).filter(|start| *start < self.end);
         Ok(())
     }
+}
+
+fn end_of_blob(kind: u8, hash: &[u8; 32]) -> Option<Vec<u8>> {
+    end_of_prefix(&[&[kind], &hash[..]].concat())
 }

@@ -166,7 +166,7 @@ impl Run<'_> {
                 }
             }
         }
-        let before = (self.writes.len(), self.changes.keys.len(), self.dereferenced);
+        let before = (self.writes.len(), self.changes.keys.len(), self.released.len());
         for (ordinal, (key, write)) in (1..).zip(transaction.writes) {
             let old = self.held(key.as_bytes())?;
             match write {
@@ -214,10 +214,10 @@ impl Run<'_> {
     }
 
     /// Takes back what the transaction has written. It is the only entry of its batch.
-    fn undo(&mut self, (writes, changes, dereferenced): (usize, usize, bool)) {
+    fn undo(&mut self, (writes, changes, released): (usize, usize, usize)) {
         self.writes.truncate(writes);
         self.changes.keys.truncate(changes);
-        self.dereferenced = dereferenced;
+        self.released.truncate(released);
         self.ruled.clear();
         self.pictures.clear();
     }

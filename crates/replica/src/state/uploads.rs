@@ -247,7 +247,9 @@ impl Run<'_> {
     fn forget_part(&mut self, list: u64, part: &Part) {
         self.writes.push(Write::Delete(part_key(list, part.number)));
         self.writes.push(Write::Delete(reference_key(&part.hash, list, part.number)));
-        self.dereferenced = true;
+        if !is_planted(Bug::ReleasedPartForgotten) {
+            self.released.push(part.hash);
+        }
     }
 
     fn save(&mut self, upload: &Upload) {

@@ -228,6 +228,9 @@ pub fn audit(store: &MemState) {
     live.sort();
     live.dedup();
     assert_eq!(state::blobs(store, None, usize::MAX).unwrap(), live);
+    for folder in live.chunk_by(|one, other| one.hash[0] == other.hash[0]) {
+        assert_eq!(state::blobs_in(store, folder[0].hash[0]).unwrap(), folder);
+    }
     for (index, blob) in live.iter().enumerate() {
         assert!(state::refers_to(store, &blob.hash).unwrap());
         assert_eq!(

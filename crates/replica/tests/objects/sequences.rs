@@ -245,7 +245,7 @@ struct Effects {
     blobs: Vec<state::BlobRef>,
     changes: Vec<Change>,
     hashes: Vec<raft::StateHash>,
-    dereferenced: bool,
+    released: Vec<[u8; 32]>,
 }
 
 impl Effects {
@@ -254,7 +254,7 @@ impl Effects {
         self.blobs.extend(applied.blobs);
         self.changes.extend(applied.changes.keys);
         self.hashes.extend(applied.hashes);
-        self.dereferenced |= applied.dereferenced;
+        self.released.extend(applied.released);
     }
 
     /// Who has heard all changes knows all keys.

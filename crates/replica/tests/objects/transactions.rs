@@ -67,7 +67,7 @@ fn all_that_it_writes_has_its_revision_and_changes_once() {
     let writes = [("docs/b", sets("new")), ("none", DELETE), ("docs/a", DELETE), ("cams/c", sets("3"))];
     let applied = apply_as(&db, None, transact(&[], &writes));
     assert_eq!(applied.outcomes[0].1, Some(Outcome::Committed { revision: 5 }));
-    assert!(applied.dereferenced);
+    assert!(!applied.released.is_empty());
     let written = |name: &str, created, text: &str| Change {
         revision: 5,
         key: name.to_owned().into(),
@@ -114,7 +114,7 @@ fn one_that_a_full_bucket_refuses_leaves_no_trace() {
         [("cams/a", sets("1")), ("docs/b", DELETE), ("cams/b", sets("1234567890")), ("c", sets("3"))];
     let refused = apply_as(&db, None, transact(&[], &writes));
     assert_eq!(refused.outcomes[0].1, Some(Outcome::Object(ObjectOutcome::BucketFull)));
-    assert_eq!((refused.changes.keys, refused.dereferenced), (vec![], false));
+    assert_eq!((refused.changes.keys, refused.released), (vec![], vec![]));
     assert_eq!(contents(&db), before);
 
     // Only the whole must fit, in whatever order it is written.

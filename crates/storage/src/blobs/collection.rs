@@ -51,6 +51,12 @@ impl Blobs {
         Hold::new(&self.0, *hash)
     }
 
+    /// Returns when a removal that has begun has ended. So a blob that was referenced before this call, and is here
+    /// after it, stays as long as it is referenced.
+    pub fn wait_for_removal(&self) {
+        drop(self.0.keeping());
+    }
+
     /// Removes a blob as the `collect` entry at `upto` allows, unless the blob is referenced, or was promised
     /// with that entry or a newer one. Returns whether the blob was here and has been removed.
     ///

@@ -1,11 +1,12 @@
 //! When a manifest, a copy or a value in parts is committed, a quorum holds its blobs, and none of these
 //! nodes deletes one while something refers to it. (A deposed leader may still append a manifest whose blob
-//! was collected since; such an entry is never committed.)
+//! was collected since; such an entry is never committed.) A member knows of every blob that it lacks or does
+//! not need.
 
 use std::collections::BTreeSet;
 
 use raft::{Index, LogId, Membership, NodeId};
-use replica::state::BlobRef;
+use replica::{blobs::Candidates, state::BlobRef};
 
 use super::{Property, Verdict, joined};
 
@@ -50,6 +51,26 @@ impl BlobsAreHeld {
         let same = references.iter().map(|blob| &blob.hash).eq(expected);
         Property::BlobsAreHeld
             .holds(same, || format!("{id:?} refers to {references:x?}, and not to {expected:x?}"))
+    }
+
+    /// A member that reports its blobs as complete has them all.
+    pub fn complete(id: NodeId, through: Index, references: &[BlobRef], files: &BTreeSet<Hash>) -> Verdict {
+        let lacking = references.iter().find(|blob| !files.contains(&blob.hash));
+        Property::BlobsAreHeld
+            .holds(lacking.is_none(), || format!("{id:?} is complete through {through} without {lacking:x?}"))
+    }
+
+    /// Each unreferenced file of a member is among those that it will look at.
+    pub fn garbage_is_known(
+        id: NodeId,
+        references: &[BlobRef],
+        files: &BTreeSet<Hash>,
+        known: &Candidates,
+    ) -> Verdict {
+        let is_referenced = |hash: &Hash| references.binary_search_by_key(hash, |blob| blob.hash).is_ok();
+        let forgotten = files.iter().find(|hash| !is_referenced(hash) && !known.contains(hash));
+        Property::BlobsAreHeld
+            .holds(forgotten.is_none(), || format!("{id:?} will never collect {forgotten:x?}"))
     }
 
     /// Every blob that something refers to is on at least one undamaged disk.

@@ -28,7 +28,9 @@ impl World {
             }
             Owner::Start => {
                 match (&reply, self.boards[board].member_mut()) {
-                    (Reply::ReadNow, Some(member)) => member.collects_from = Some(member.replica.applied()),
+                    (Reply::ReadNow, Some(member)) => {
+                        member.blobs.collects_from = Some(member.replica.applied())
+                    }
                     _ => {
                         let longest = if self.plan.relapses { 4 } else { 60 };
                         self.begin(board, self.boards[board].boots, Job::Inquire, TICK, longest * TICK);

@@ -1,6 +1,6 @@
 //! One board: storage that keeps its data, and a process that starts and crashes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use raft::{
     Batch, DiskSpace, Fetch, Index, LogId, NodeId, Seq, Term,
@@ -10,7 +10,8 @@ use replica::{ApplyJob, Replica, state::Applier};
 use storage::MemState;
 
 use super::{
-    card::{Card, Frozen, Hash},
+    blobs::Inventory,
+    card::{Card, Frozen},
     forming::Forming,
     plan::{Settings, TICK},
     watchers::Heard,
@@ -74,15 +75,7 @@ pub struct Member {
     pub staged: Option<(u64, Option<(Index, raft::Membership)>)>,
     pub fetching: Option<Fetch>,
     pub seen: Seen,
-    /// Blobs that the state refers to and that this board lacks.
-    pub missing: BTreeSet<Hash>,
-    pub pulling: bool,
-    /// For each blob, the collect entry at which this member last confirmed that it has the blob.
-    pub promised: BTreeMap<Hash, Index>,
-    /// The applied index at the first read since the start. Only collections after it are carried out.
-    pub collects_from: Option<Index>,
-    pub collecting: Option<Index>,
-    pub garbage: bool,
+    pub blobs: Inventory,
     pub acked: Acked,
     /// The state at the last flush, which a planted bug uses.
     pub flushed: Option<Frozen>,

@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{HardState, Index, LogId, NodeId};
-use replica::state::{self, Position};
+use replica::{
+    blobs::{Candidates, Folder},
+    state::{self, Position},
+};
 use storage::{AnchorRecord, Formation, LogImage, MemState, Pair, Scan, StateStore, Write};
 
 use crate::log_model::LogModel;
@@ -23,6 +26,10 @@ pub struct Card {
     pub unlinked: BTreeSet<Hash>,
     /// The generation of the state that allowed the blobs to be unlinked.
     pub unlinked_in: u64,
+    /// From a clean stop: the hash of the state, and the folders that lacked none of its blobs.
+    pub complete: Option<([u8; 32], BTreeSet<Folder>)>,
+    /// The garbage at the last clean stop.
+    pub released: Candidates,
     /// The index of a damaged entry. Neither it nor later entries can be read back.
     pub rotten: Option<Index>,
     /// The highest applied index at which no blob was missing.
@@ -55,6 +62,8 @@ impl Card {
             blobs: BTreeSet::new(),
             unlinked: BTreeSet::new(),
             unlinked_in: 0,
+            complete: None,
+            released: Candidates::default(),
             rotten: None,
             complete_through: 0,
             found: None,

@@ -26,7 +26,7 @@ pub enum Fault {
     ClockSkew,
     Pause,
     Membership,
-    /// A member restarts with other settings.
+    /// A member saves its state and its inventory of blobs, and restarts with other settings.
     Reconfigure,
     /// Logs are compacted, so that a lagging member needs a snapshot.
     Compact,

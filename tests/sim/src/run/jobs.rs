@@ -14,16 +14,14 @@ use storage::StateStore;
 
 use super::{
     board::{Member, Process, index_of},
-    card::{Card, Frozen, Hash},
+    card::{Card, Frozen},
     clients::Owner,
     fault::Fault,
     plan::TICK,
     world::{Event, Phase, World},
 };
-use crate::properties::{BlobsAreHeld, Broken, Property, StateMachineSafety, Verdict};
+use crate::properties::{Broken, Property, StateMachineSafety, Verdict};
 
-/// How often a board looks for blobs that it lacks.
-const PULL_TICKS: u64 = 6;
 /// Once the state has more entries than this that are not durable, it makes them durable by itself.
 const BUFFER_ENTRIES: u64 = 40;
 
@@ -39,6 +37,7 @@ pub enum Job {
     Flushed(LogId),
     Freeze,
     Fetch(Fetch),
+    /// Check some folders, and fetch missing blobs.
     Pull,
     /// Reads before it collects blobs.
     Inquire,
@@ -146,10 +145,9 @@ impl World {
         for blob in &applied.blobs {
             // A blob that is referred to again does not count as unlinked any more.
             one.card.unlinked.remove(&blob.hash);
-            if !one.card.blobs.contains(&blob.hash) {
-                member.missing.insert(blob.hash);
-            }
         }
+        member.blobs.missing.applied(&applied);
+        member.blobs.garbage.applied(&applied);
         self.note(Property::StateMachineSafety);
         self.state_machine.applied(id, &entries, &applied, &self.ledger)?;
         self.feed(board, Input::Applied(applied))?;
@@ -168,12 +166,10 @@ impl World {
         let position =
             state::position(&member.state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
         member.heard.jump(position.applied.index);
-        member.missing.clear();
+        member.blobs.missing.replaced(position.applied.index);
+        member.blobs.garbage.replaced(position.applied.index);
         for blob in state::blobs(&member.state, None, usize::MAX).unwrap_or_default() {
             one.card.unlinked.remove(&blob.hash);
-            if !one.card.blobs.contains(&blob.hash) {
-                member.missing.insert(blob.hash);
-            }
         }
         self.state_machine.hash(id, position.applied.index, position.hash)?;
         self.feed(board, Input::Switched(position))?;
@@ -230,109 +226,6 @@ impl World {
         self.feed(board, Input::Staged(snapshot))
     }
 
-    /// Called when a board's blobs have changed, or the blobs to which its state refers.
-    pub(super) fn blobs_moved(&mut self, board: usize) -> Verdict {
-        let now = self.now;
-        let one = &mut self.boards[board];
-        let boot = one.boots;
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
-        let applied = member.replica.applied();
-        let lacks = !member.missing.is_empty();
-        if lacks && !member.pulling {
-            member.pulling = true;
-            self.queue.post(now + PULL_TICKS * TICK, Event::Done { board, boot, job: Job::Pull });
-        }
-        let state = &member.state;
-        let unused = |hash: &Hash| !state::refers_to(state, hash).unwrap_or(true);
-        let garbage = one.card.blobs.iter().any(unused);
-        let changed = std::mem::replace(&mut member.garbage, garbage) != garbage;
-        if !lacks {
-            one.card.complete_through = one.card.complete_through.max(applied);
-            self.feed(board, Input::CompleteThrough(applied))?;
-        }
-        if changed { self.feed(board, Input::Garbage(garbage)) } else { Ok(()) }
-    }
-
-    fn pull(&mut self, board: usize) -> Verdict {
-        let Some(member) = self.boards[board].member_mut() else { return Ok(()) };
-        member.pulling = false;
-        let wanted: Vec<Hash> = member.missing.iter().copied().collect();
-        for hash in wanted {
-            let reachable =
-                |from: &usize| !self.network.is_cut(*from, board) && !self.network.is_cut(board, *from);
-            let sources: Vec<usize> =
-                (0..self.boards.len()).filter(|from| *from != board).filter(reachable).collect();
-            let found = sources.iter().any(|from| {
-                self.boards[*from].process.is_some() && self.boards[*from].card.blobs.contains(&hash)
-            });
-            let one = &mut self.boards[board];
-            let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
-            if found {
-                one.card.blobs.insert(hash);
-                one.card.unlinked.remove(&hash);
-            }
-            if found || !state::refers_to(&member.state, &hash).unwrap_or(true) {
-                member.missing.remove(&hash);
-            }
-        }
-        self.blobs_moved(board)
-    }
-
-    /// Called when a `collect` entry was applied. Blobs that nothing refers to may be deleted once the state
-    /// that says so is durable.
-    pub(super) fn collection(&mut self, board: usize, at: Index) -> Verdict {
-        let one = &mut self.boards[board];
-        let boot = one.boots;
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
-        if member.collects_from.is_none_or(|from| at <= from) {
-            return Ok(());
-        }
-        self.answers.collected += 1;
-        member.collecting = Some(at);
-        if is_planted(Bug::UnlinkBeforeFlush) {
-            self.unlink(board);
-            return Ok(());
-        }
-        self.begin(board, boot, Job::Collect, TICK, 10 * TICK);
-        Ok(())
-    }
-
-    fn collect(&mut self, board: usize) -> Verdict {
-        let one = &mut self.boards[board];
-        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
-        let applied = member.replica.applied();
-        flush_up_to(member, &mut one.card, applied)?;
-        self.unlink(board);
-        Ok(())
-    }
-
-    fn unlink(&mut self, board: usize) {
-        let one = &mut self.boards[board];
-        let Some(Process::Member(member)) = &mut one.process else { return };
-        let Some(at) = member.collecting.take() else { return };
-        let (state, promised) = (&member.state, &member.promised);
-        let goes = |hash: &Hash| {
-            promised.get(hash).is_none_or(|c| *c < at) && !state::refers_to(state, hash).unwrap_or(true)
-        };
-        let gone: Vec<Hash> = one.card.blobs.iter().filter(|hash| goes(hash)).copied().collect();
-        for hash in gone {
-            one.card.blobs.remove(&hash);
-            one.card.unlinked.insert(hash);
-            one.card.unlinked_in = member.generation;
-            member.missing.remove(&hash);
-        }
-        member.garbage = true;
-    }
-
-    /// Checks that every blob to which the newest state refers is on the board of a current member.
-    pub(super) fn check_all_blobs(&mut self) -> Result<(), Broken> {
-        self.note(Property::BlobsAreHeld);
-        let membership = self.ledger.membership();
-        BlobsAreHeld::recount(&self.model.blobs_at(self.ledger.end()), |hash| {
-            self.boards.iter().any(|one| membership.contains(one.id) && one.card.blobs.contains(hash))
-        })
-    }
-
     /// Cuts the power and restores it some time later.
     pub(super) fn crash(&mut self, board: usize) -> Verdict {
         let back = if self.phase == Phase::Safety { self.down_time() } else { TICK };
@@ -387,7 +280,7 @@ impl World {
 }
 
 /// Makes the state durable up to `index` at least, and returns what is durable then.
-fn flush_up_to(member: &mut Member, card: &mut Card, index: Index) -> Result<LogId, Broken> {
+pub(super) fn flush_up_to(member: &mut Member, card: &mut Card, index: Index) -> Result<LogId, Broken> {
     let flushes = member.state.applied_durable().is_ok_and(|durable| durable.index < index);
     if flushes && is_planted(Bug::AppliedNotAtomic) {
         // The planted bug: of the writes since the last flush, only the applied index is saved.

@@ -12,6 +12,7 @@
 
 mod admin;
 mod answers;
+mod blobs;
 mod board;
 mod calls;
 mod card;

@@ -80,7 +80,9 @@ impl World {
             && self.clients.iter().all(Client::is_idle)
             && members.clone().all(|board| {
                 board.member().is_some_and(|member| {
-                    member.seen.applied == end && member.seen.commit == end && member.missing.is_empty()
+                    member.seen.applied == end
+                        && member.seen.commit == end
+                        && member.blobs.missing.is_settled()
                 })
             })
     }
@@ -105,7 +107,7 @@ impl World {
                     member.replica.node().leader(),
                     member.replica.node().membership(),
                     member.applying.is_some(),
-                    member.missing.len(),
+                    member.blobs.missing.count(),
                     member.handed.len(),
                 ),
             });

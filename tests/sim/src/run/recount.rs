@@ -58,6 +58,7 @@ impl World {
             let references = state::blobs(&member.state, None, usize::MAX);
             let references = references.map_err(|error| Property::BlobsAreHeld.broken(error.to_string()))?;
             BlobsAreHeld::referred(id, &self.model.blobs_at(applied.index), &references)?;
+            self.check_garbage(board)?;
             ages_are_right(id, &member.state, &listed)?;
             let next = state::next_expiry(&member.state)
                 .map_err(|error| Property::StateMachineSafety.broken(error.to_string()))?;

@@ -76,12 +76,12 @@ impl World {
             if !volatile {
                 one.card.blobs.insert(hash);
                 one.card.unlinked.remove(&hash);
-                member.missing.remove(&hash);
+                member.blobs.garbage.arrived(hash);
             }
             // A leader may ask about a collection that is not committed yet, and keeps its own copy then.
             if to == asker || state::collect(&member.state).is_ok_and(|applied| applied >= acks.collect) {
                 // A delayed request, or one from a deposed leader, must not reduce what was confirmed before.
-                let promised = member.promised.entry(hash).or_default();
+                let promised = member.blobs.promised.entry(hash).or_default();
                 *promised = acks.collect.max(*promised);
                 acks.nodes.insert(one.id);
             }

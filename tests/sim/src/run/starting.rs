@@ -1,7 +1,7 @@
 //! Starting boards: those that still form a cluster, and members, which continue from what their card holds.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeSet, VecDeque},
     sync::Arc,
 };
 
@@ -10,6 +10,7 @@ use replica::{Input, Replica, state::Applier};
 use storage::Started;
 
 use super::{
+    blobs::Inventory,
     board::{Member, Process, Seen},
     forming::Forming,
     jobs::Job,
@@ -77,6 +78,7 @@ impl World {
         let started = one.card.formation.started.as_ref().expect("only members are started here");
         view.set_base(position.membership.clone().or(Some((0, started.membership.clone()))));
         let config = one.settings.config(one.id, seed, boot);
+        let blobs = Inventory::open(&mut one.card, &position, seed);
         let opened = Replica::open(config, self.limits, image, position);
         let mut replica = opened
             .map_err(|error| Property::HonestDisks.broken(format!("{:?} does not start: {error}", one.id)))?;
@@ -107,12 +109,7 @@ impl World {
             staged: None,
             fetching: None,
             seen,
-            missing,
-            pulling: false,
-            promised: BTreeMap::new(),
-            collects_from: None,
-            collecting: None,
-            garbage: false,
+            blobs,
             acked: Acked::default(),
             flushed: None,
         };

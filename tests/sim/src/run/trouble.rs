@@ -160,6 +160,7 @@ impl World {
             }
             Fault::Reconfigure if up => {
                 self.boards[board].settings = Settings::any(&mut self.trouble_rng);
+                self.save_inventory(board)?;
                 return self.crash_noted(fault, board);
             }
             _ => false,

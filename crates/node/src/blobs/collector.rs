@@ -1,0 +1,297 @@
+//! Removes the blobs that nothing refers to. It looks only at those on the list of garbage.
+//!
+//! Invariants:
+//! - A blob is removed only on the basis of a `collect` entry that the *flushed* state has applied. That state
+//!   must not refer to the blob, and this node must not have confirmed since that entry that it has the blob.
+//!   Confirmations given before a restart are forgotten, so after a restart the entry must also be later than a
+//!   read index taken since.
+//! - A blob that a backup's snapshot needs stays until the snapshot ends.
+//! - The list is saved at a clean stop, and soon after the state has flushed a release. Until that flush, a restart
+//!   would apply the entry again. So a cluster that collects at once, as a full one does, never writes the list.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use raft::Index;
+use replica::{
+    Input,
+    blobs::{Candidates, Hash},
+    state,
+};
+use storage::{BlobHash, Released, StateStore};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep, sleep_until},
+};
+
+use crate::{Node, requests::read_barrier, shared::inventory::GARBAGE_MAX};
+
+/// A blob counts as garbage if it has no key after one to two periods.
+const PERIOD: Duration = Duration::from_secs(5);
+const BARRIER_PAUSE: Duration = Duration::from_millis(200);
+/// A longer list is saved before it is collected, because a power cut undoes the removals.
+const UNSAVED_COLLECTION_MAX_BLOBS: usize = 1_024;
+
+struct Collector {
+    node: Arc<Node>,
+    reported_garbage: bool,
+    /// The newest `collect` entry that was acted on, or that is too old for that.
+    collected: Index,
+    /// That collection had to keep blobs for a backup.
+    is_held_up: bool,
+    /// The file with the list may exist.
+    has_file: bool,
+}
+
+/// Runs until the inventory is closed.
+pub async fn collect_garbage(node: Arc<Node>) {
+    let inventory = node.blobs.inventory.clone();
+    let mut closing = inventory.closing.subscribe();
+    let mut collector = Collector {
+        node: node.clone(),
+        reported_garbage: false,
+        collected: 0,
+        is_held_up: false,
+        has_file: true,
+    };
+    tokio::select! {
+        applied = applied_after_barrier(&node) => collector.collected = applied,
+        _ = closing.wait_for(|closing| *closing) => {}
+    }
+    let mut period_ends = Instant::now() + PERIOD;
+    let mut has_snapshot_ended = false;
+    while !*closing.borrow() {
+        let is_period_over = Instant::now() >= period_ends;
+        if is_period_over {
+            period_ends = Instant::now() + PERIOD;
+        }
+        let newest = inventory.newest_collect();
+        let collects = newest > collector.collected || has_snapshot_ended && collector.is_held_up;
+        collector.collected = collector.collected.max(newest);
+        if collects || is_period_over {
+            let work = move || {
+                if collects {
+                    collector.collect();
+                }
+                if is_period_over {
+                    collector.end_period();
+                }
+                collector
+            };
+            let Ok(done) = spawn_blocking(work).await else { return };
+            collector = done;
+        }
+        collector.report();
+        let is_unsaved = collector.reported_garbage && inventory.unsaved.load(Ordering::Relaxed) > 0;
+        let is_waiting = is_unsaved || inventory.garbage().has_arrivals();
+        has_snapshot_ended = tokio::select! {
+            _ = closing.changed() => false,
+            () = inventory.wakes_collector.notified() => false,
+            () = sleep_until(period_ends), if is_waiting => false,
+            () = node.backup_snapshots.ended.notified() => true,
+        };
+    }
+    let _ = spawn_blocking(move || collector.save()).await;
+}
+
+/// An index at or after every `collect` entry with which an earlier process confirmed a blob.
+async fn applied_after_barrier(node: &Arc<Node>) -> Index {
+    loop {
+        // Read from the state itself, because the engine's status lags. With an index that is too low, an old
+        // `collect` entry would pass for a newer one, and blobs would be lost.
+        if read_barrier(node).await.is_ok()
+            && let state = node.state.get()
+            && let Ok(Ok(applied)) = spawn_blocking(move || state.applied()).await
+        {
+            return applied.index;
+        }
+        sleep(BARRIER_PAUSE).await;
+    }
+}
+
+impl Collector {
+    fn end_period(&mut self) {
+        let inventory = self.node.blobs.inventory.clone();
+        let state = self.node.state.get();
+        let overdue = inventory.garbage().take_overdue();
+        for hash in overdue.into_iter().filter(|hash| !matches!(state::refers_to(&*state, hash), Ok(true))) {
+            inventory.garbage().add(hash);
+        }
+        let unsaved = inventory.unsaved.load(Ordering::Relaxed);
+        if unsaved > 0 && state.applied_durable().is_ok_and(|durable| durable.index >= unsaved) {
+            self.save();
+        }
+    }
+
+    fn report(&mut self) {
+        let exists = self.node.blobs.inventory.garbage().exists();
+        if let Some(member) = self.node.member()
+            && exists != self.reported_garbage
+        {
+            self.reported_garbage = exists;
+            member.engine.inbox().complete([Input::Garbage(exists)]);
+        }
+    }
+
+    fn collect(&mut self) {
+        let inventory = self.node.blobs.inventory.clone();
+        if inventory.garbage().is_longer_than(UNSAVED_COLLECTION_MAX_BLOBS) {
+            self.save();
+        }
+        // Whatever is released from here on is in the next list.
+        let unsaved = inventory.unsaved.swap(0, Ordering::Relaxed);
+        let candidates = inventory.garbage().begin_collection();
+        let mut sweep = Sweep::new(&self.node, self.collected, candidates);
+        let result = sweep.run();
+        let Sweep { mut left, kept, removed, needed, file_error, .. } = sweep;
+        if let Some(error) = result.err().or(file_error) {
+            log::warn!(error:%; "blobs that nothing refers to could not be collected");
+        }
+        if removed > 0 {
+            log::debug!(removed, left = kept.len(); "blobs that nothing refers to are unlinked");
+        }
+        // The space does not count as reclaimed until all garbage is deleted.
+        self.is_held_up = needed > 0;
+        let swept = (left.is_empty() && !self.is_held_up).then_some(self.collected);
+        left.blobs.extend(kept);
+        let is_done = left.is_empty();
+        inventory.garbage().end_collection(left, swept);
+        if is_done && self.has_file {
+            self.save();
+        } else if !is_done && unsaved > 0 {
+            inventory.unsaved.store(unsaved, Ordering::Relaxed);
+        }
+    }
+
+    fn save(&mut self) {
+        let blobs = &self.node.blobs;
+        blobs.inventory.unsaved.store(0, Ordering::Relaxed);
+        let garbage = blobs.inventory.garbage();
+        // Uploads in progress are worth a write only if this process will not see them end.
+        let is_needed = garbage.exists() || self.node.is_stopping() && garbage.has_arrivals();
+        let Candidates { blobs: hashes, folders } =
+            if is_needed { garbage.to_save() } else { Candidates::default() };
+        drop(garbage);
+        self.has_file = is_needed;
+        if let Err(error) = blobs.files.save_released(&Released { blobs: hashes, folders }) {
+            log::warn!(error:%; "the list of deleted blobs cannot be saved; after a restart, their space is freed later");
+            self.node.fatal.judge_blob(&error);
+        }
+    }
+}
+
+/// The work for one `collect` entry.
+struct Sweep<'a> {
+    node: &'a Node,
+    state: Arc<dyn StateStore>,
+    collect: Index,
+    /// What has not been decided yet.
+    left: Candidates,
+    /// Blobs that are unreferenced, and promised, held, needed by a backup, or cannot be removed.
+    kept: BTreeSet<Hash>,
+    removed: u64,
+    /// How many of them a backup needs.
+    needed: u64,
+    /// A damaged file or folder must not keep the others from being collected.
+    file_error: Option<replica::Error>,
+}
+
+impl<'a> Sweep<'a> {
+    fn new(node: &'a Node, collect: Index, left: Candidates) -> Sweep<'a> {
+        Sweep {
+            node,
+            state: node.state.get(),
+            collect,
+            left,
+            kept: BTreeSet::new(),
+            removed: 0,
+            needed: 0,
+            file_error: None,
+        }
+    }
+
+    fn run(&mut self) -> Result<(), replica::Error> {
+        while !self.left.is_empty() && !self.must_end() {
+            self.drop_referenced()?;
+            self.list_folders()?;
+            if self.left.blobs.is_empty() {
+                continue;
+            }
+            // A power cut must not restore the last reference to a blob that is removed here.
+            self.state.flush()?;
+            while let Some(&hash) = self.left.blobs.first().filter(|_| !self.must_end()) {
+                if let Err(error) = self.remove(hash) {
+                    self.file_error = Some(error);
+                    self.kept.insert(hash);
+                }
+                self.left.blobs.remove(&hash);
+            }
+        }
+        Ok(())
+    }
+
+    /// A backup may keep any number of blobs. The rest waits until it has ended, or until the next collection.
+    fn must_end(&self) -> bool {
+        self.node.is_stopping() || self.is_state_replaced() || self.kept.len() >= GARBAGE_MAX
+    }
+
+    fn is_state_replaced(&self) -> bool {
+        !Arc::ptr_eq(&self.state, &self.node.state.get())
+    }
+
+    fn drop_referenced(&mut self) -> Result<(), replica::Error> {
+        for hash in self.left.blobs.clone() {
+            if state::refers_to(&*self.state, &hash)? {
+                self.left.blobs.remove(&hash);
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces folders by their unreferenced blobs, as long as there is memory for them.
+    fn list_folders(&mut self) -> Result<(), replica::Error> {
+        while let Some(&folder) = self.left.folders.first()
+            && self.left.blobs.len() <= GARBAGE_MAX
+            && !self.must_end()
+        {
+            let files = self.node.blobs.files.files_in(folder).unwrap_or_else(|error| {
+                self.file_error = Some(error.into());
+                Vec::new()
+            });
+            let referenced = state::blobs_in(&*self.state, folder)?;
+            let is_garbage = |hash: &Hash| referenced.binary_search_by_key(hash, |blob| blob.hash).is_err();
+            self.left.blobs.extend(files.into_iter().map(|file| file.0).filter(is_garbage));
+            self.left.folders.remove(&folder);
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, hash: Hash) -> Result<(), replica::Error> {
+        // Stays unknown for a blob that is promised or held.
+        let (mut is_referenced, mut is_needed) = (None, false);
+        let mut stays = || {
+            if self.is_state_replaced() {
+                return Ok(true);
+            }
+            let refers = *is_referenced.insert(state::refers_to(&*self.state, &hash)?);
+            is_needed = !refers && self.node.backup_snapshots.need(&hash)?;
+            Ok(refers || is_needed)
+        };
+        let stays = || {
+            stays().map_err(|error| match error {
+                replica::Error::Storage(error) => error,
+                other => storage::Error::Corrupt { what: "the state".into(), detail: other.to_string() },
+            })
+        };
+        let is_removed = self.node.blobs.files.collect(&BlobHash(hash), self.collect, stays)?;
+        self.removed += u64::from(is_removed);
+        self.needed += u64::from(is_needed);
+        if is_referenced.is_none() || is_needed {
+            self.kept.insert(hash);
+        }
+        Ok(())
+    }
+}

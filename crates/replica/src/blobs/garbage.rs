@@ -1,0 +1,195 @@
+//! Blobs on this disk that nothing may refer to any more.
+//!
+//! A blob that apply has released, or that has arrived and got no key, stays on this list until a collection has
+//! removed it or found a reference. The list only says where to look: it never permits a removal (safety rule 18).
+
+use std::{collections::BTreeSet, mem};
+
+use raft::{
+    Index,
+    planted::{Bug, is_planted},
+};
+
+use super::{Folder, Hash, all_folders};
+use crate::state::Applied;
+
+/// What a collection looks at.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Candidates {
+    pub blobs: BTreeSet<Hash>,
+    /// Any blob in these folders may be garbage.
+    pub folders: BTreeSet<Folder>,
+}
+
+#[derive(Debug, Default)]
+pub struct Garbage {
+    /// The limit on the candidates, and that on the arrivals.
+    blobs_max: usize,
+    candidates: Candidates,
+    /// Blobs that were stored since the last [`take_overdue`](Garbage::take_overdue), and in the period before.
+    arrivals: [BTreeSet<Hash>; 2],
+    is_collecting: bool,
+    applied: Index,
+    swept: Index,
+}
+
+impl Candidates {
+    pub fn is_empty(&self) -> bool {
+        self.blobs.is_empty() && self.folders.is_empty()
+    }
+
+    pub fn contains(&self, hash: &Hash) -> bool {
+        self.blobs.contains(hash) || self.folders.contains(&hash[0])
+    }
+}
+
+impl Garbage {
+    /// For a state that is applied up to `applied`.
+    pub fn new(blobs_max: usize, applied: Index) -> Garbage {
+        Garbage { blobs_max, applied, ..Garbage::default() }
+    }
+
+    pub fn applied(&mut self, applied: &Applied) {
+        self.swept = self.swept();
+        // In this order, because a run of entries may refer to a blob and then release it.
+        for blob in &applied.blobs {
+            self.candidates.blobs.remove(&blob.hash);
+            for arrivals in &mut self.arrivals {
+                arrivals.remove(&blob.hash);
+            }
+        }
+        applied.released.iter().for_each(|hash| self.add(*hash));
+        self.applied = applied.through.index;
+    }
+
+    /// A snapshot has replaced the state, and nobody knows which blobs the skipped entries released.
+    pub fn replaced(&mut self, applied: Index) {
+        if !is_planted(Bug::SnapshotHidesGarbage) {
+            self.candidates = Candidates { blobs: BTreeSet::new(), folders: all_folders() };
+        }
+        self.applied = applied;
+    }
+
+    /// Leaves the blob to the next collection.
+    pub fn add(&mut self, hash: Hash) {
+        if self.candidates.contains(&hash) {
+            return;
+        }
+        if self.candidates.blobs.len() < self.blobs_max {
+            self.candidates.blobs.insert(hash);
+        } else if !is_planted(Bug::GarbageOverflowForgotten) {
+            self.candidates.folders.insert(hash[0]);
+        }
+    }
+
+    pub fn add_all(&mut self, candidates: Candidates) {
+        self.candidates.folders.extend(candidates.folders);
+        candidates.blobs.into_iter().for_each(|hash| self.add(hash));
+    }
+
+    /// Notes a blob on this disk whose key may still be on its way. It does not ask for a collection yet, because
+    /// each one makes the uploads in progress ask for their acknowledgements again.
+    pub fn arrived(&mut self, hash: Hash) {
+        if is_planted(Bug::ArrivalForgotten) {
+            return;
+        }
+        match self.arrivals.iter().map(BTreeSet::len).sum::<usize>() < self.blobs_max {
+            true => drop(self.arrivals[0].insert(hash)),
+            false => self.add(hash),
+        }
+    }
+
+    pub fn has_arrivals(&self) -> bool {
+        self.arrivals.iter().any(|arrivals| !arrivals.is_empty())
+    }
+
+    /// The blobs that arrived before the previous call, and that no entry has referred to since. The caller
+    /// [`add`](Garbage::add)s those that the state does not refer to.
+    pub fn take_overdue(&mut self) -> BTreeSet<Hash> {
+        self.arrivals.swap(0, 1);
+        mem::take(&mut self.arrivals[0])
+    }
+
+    /// Whether a collection has anything to look at.
+    pub fn exists(&self) -> bool {
+        !self.candidates.is_empty()
+    }
+
+    pub fn is_longer_than(&self, blobs: usize) -> bool {
+        self.candidates.blobs.len() > blobs || !self.candidates.folders.is_empty()
+    }
+
+    pub fn begin_collection(&mut self) -> Candidates {
+        self.is_collecting = true;
+        mem::take(&mut self.candidates)
+    }
+
+    /// `kept`: what is still on the disk and may be unreferenced. `swept`: the `collect` entry, if its space is free.
+    pub fn end_collection(&mut self, kept: Candidates, swept: Option<Index>) {
+        if !is_planted(Bug::KeptGarbageForgotten) {
+            self.add_all(kept);
+        }
+        self.swept = self.swept.max(swept.unwrap_or(0));
+        self.is_collecting = false;
+    }
+
+    /// The blobs that the entries up to this index released have been removed.
+    pub fn swept(&self) -> Index {
+        if self.exists() || self.is_collecting { self.swept } else { self.applied }
+    }
+
+    /// What the next process must know.
+    pub fn to_save(&self) -> Candidates {
+        let mut all = self.candidates.clone();
+        all.blobs.extend(self.arrivals.iter().flatten());
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::BlobRef;
+
+    fn applied(through: Index, named: &[u8], released: &[u8]) -> Applied {
+        Applied {
+            through: raft::LogId::new(raft::Term(1), through),
+            blobs: named.iter().map(|byte| BlobRef { hash: [*byte; 32], size: 1 }).collect(),
+            released: released.iter().map(|byte| [*byte; 32]).collect(),
+            ..Applied::default()
+        }
+    }
+
+    #[test]
+    fn space_counts_as_free_only_after_its_collection() {
+        let mut garbage = Garbage::new(8, 3);
+        garbage.applied(&applied(4, &[1], &[]));
+        assert_eq!((garbage.exists(), garbage.swept()), (false, 4));
+        garbage.applied(&applied(6, &[2], &[2]));
+        assert_eq!((garbage.exists(), garbage.swept()), (true, 4));
+        assert_eq!(garbage.begin_collection().blobs, [[2; 32]].into());
+        assert_eq!(garbage.swept(), 4);
+        garbage.applied(&applied(7, &[], &[1]));
+        garbage.end_collection(Candidates::default(), Some(6));
+        assert_eq!((garbage.exists(), garbage.swept()), (true, 6));
+    }
+
+    #[test]
+    fn an_upload_that_gets_its_key_in_time_is_never_garbage() {
+        let mut garbage = Garbage::new(8, 0);
+        garbage.arrived([1; 32]);
+        garbage.arrived([2; 32]);
+        assert!(garbage.take_overdue().is_empty() && !garbage.exists());
+        garbage.applied(&applied(1, &[1], &[]));
+        assert_eq!(garbage.take_overdue(), [[2; 32]].into());
+        assert!(!garbage.has_arrivals());
+    }
+
+    #[test]
+    fn what_does_not_fit_is_remembered_by_its_folder() {
+        let mut garbage = Garbage::new(2, 0);
+        garbage.applied(&applied(1, &[], &[1, 2, 3, 1]));
+        let expected = Candidates { blobs: [[1; 32], [2; 32]].into(), folders: [3].into() };
+        assert_eq!(garbage.begin_collection(), expected);
+    }
+}

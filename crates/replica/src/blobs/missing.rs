@@ -1,0 +1,212 @@
+//! Blobs that the state refers to but this disk lacks, and the index through which the blobs are complete.
+//!
+//! That index advances only while every folder has been checked and nothing is missing. So it may be too low but
+//! never too high: others rely on it when a voter leaves the cluster.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
+
+use raft::{
+    Index,
+    planted::{Bug, is_planted},
+};
+
+use super::{Folder, all_folders};
+use crate::state::{Applied, BlobRef};
+
+#[derive(Debug, Default)]
+pub struct Missing {
+    /// The limit on `named`, and that on `lacking`.
+    blobs_max: usize,
+    /// Referenced blobs that have not been looked for on the disk yet.
+    named: BTreeSet<BlobRef>,
+    lacking: BTreeMap<BlobRef, Fetch>,
+    /// Folders whose files have not been compared with the references.
+    unchecked: BTreeSet<Folder>,
+    /// How many missing blobs of a folder did not fit into `lacking`.
+    overflow: BTreeMap<Folder, u64>,
+    applied: Index,
+    complete_through: Index,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fetch {
+    /// At this time of the caller's clock.
+    Due(u64),
+    Running,
+    /// The blob was found missing again meanwhile, so a success may be out of date.
+    Repeat,
+}
+
+impl Missing {
+    /// For a state that is applied up to `applied`. The folders in `complete` are known to lack none of its blobs.
+    pub fn new(blobs_max: usize, applied: Index, complete: &BTreeSet<Folder>) -> Missing {
+        let unchecked = &all_folders::<BTreeSet<Folder>>() - complete;
+        Missing { blobs_max, unchecked, applied, ..Missing::default() }
+    }
+
+    pub fn applied(&mut self, applied: &Applied) {
+        applied.blobs.iter().for_each(|blob| self.look_for(*blob));
+        self.applied = applied.through.index;
+    }
+
+    /// A snapshot has replaced the state.
+    pub fn replaced(&mut self, applied: Index) {
+        if !is_planted(Bug::SnapshotKeepsChecks) {
+            self.unchecked = all_folders();
+        }
+        self.applied = applied;
+    }
+
+    pub fn look_for(&mut self, blob: BlobRef) {
+        match self.named.len() < self.blobs_max {
+            true => drop(self.named.insert(blob)),
+            false => self.check_again(blob.hash[0]),
+        }
+    }
+
+    pub fn check_again(&mut self, folder: Folder) {
+        self.unchecked.insert(folder);
+    }
+
+    /// The caller reports those that are not on the disk with [`lacks`](Missing::lacks).
+    pub fn take_named(&mut self) -> BTreeSet<BlobRef> {
+        mem::take(&mut self.named)
+    }
+
+    /// The next folder to compare with the references. The caller reports its missing blobs with
+    /// [`lacks`](Missing::lacks), or a failure with [`check_again`](Missing::check_again).
+    pub fn take_folder(&mut self) -> Option<Folder> {
+        let folder = self.next_folder()?;
+        self.unchecked.remove(&folder);
+        self.overflow.remove(&folder);
+        Some(folder)
+    }
+
+    pub fn next_folder(&self) -> Option<Folder> {
+        let has_space = 2 * self.lacking.len() <= self.blobs_max;
+        self.unchecked.first().or(self.overflow.keys().next().filter(|_| has_space)).copied()
+    }
+
+    /// `due`: when to fetch the blob, unless that is planned already.
+    pub fn lacks(&mut self, blob: BlobRef, due: u64) {
+        let has_space = self.lacking.len() < self.blobs_max;
+        match self.lacking.get_mut(&blob) {
+            Some(Fetch::Due(_)) => {}
+            Some(running) => *running = Fetch::Repeat,
+            None if has_space => drop(self.lacking.insert(blob, Fetch::Due(due))),
+            None if is_planted(Bug::MissingOverflowForgotten) => {}
+            None => *self.overflow.entry(blob.hash[0]).or_default() += 1,
+        }
+    }
+
+    /// The first blob that is due, if the caller `accepts` it. The caller reports the result with
+    /// [`end_fetch`](Missing::end_fetch).
+    pub fn begin_fetch(&mut self, now: u64, accepts: impl FnOnce(&BlobRef) -> bool) -> Option<BlobRef> {
+        let is_due = |fetch: &Fetch| matches!(fetch, Fetch::Due(due) if *due <= now);
+        let (blob, fetch) = self.lacking.iter_mut().find(|(_, fetch)| is_due(fetch))?;
+        accepts(blob).then(|| {
+            *fetch = Fetch::Running;
+            *blob
+        })
+    }
+
+    /// `retry`: when to try again. `None` if the blob is durable here now, or nothing refers to it any more.
+    pub fn end_fetch(&mut self, blob: BlobRef, retry: Option<u64>) {
+        let repeat = (self.lacking.remove(&blob) == Some(Fetch::Repeat)).then_some(0);
+        self.lacking.extend(retry.or(repeat).map(|due| (blob, Fetch::Due(due))));
+    }
+
+    /// The applied index up to which nothing is missing. Everything that was taken must have been reported on.
+    pub fn complete_through(&mut self) -> Index {
+        if self.is_settled() {
+            self.complete_through = self.applied;
+        }
+        self.complete_through
+    }
+
+    /// The folders that lack no blob of the state as it is now, under the same condition.
+    pub fn complete_folders(&self) -> BTreeSet<Folder> {
+        let mut folders = &all_folders::<BTreeSet<Folder>>() - &self.unchecked;
+        if !is_planted(Bug::StopHidesMissing) {
+            let blobs = self.named.iter().chain(self.lacking.keys());
+            for folder in blobs.map(|blob| &blob.hash[0]).chain(self.overflow.keys()) {
+                folders.remove(folder);
+            }
+        }
+        folders
+    }
+
+    pub fn applied_through(&self) -> Index {
+        self.applied
+    }
+
+    /// How many blobs are known to be missing.
+    pub fn count(&self) -> u64 {
+        self.lacking.len() as u64 + self.overflow.values().sum::<u64>()
+    }
+
+    pub fn unchecked(&self) -> &BTreeSet<Folder> {
+        &self.unchecked
+    }
+
+    /// Whether nothing is missing, and nothing is left to check.
+    pub fn is_settled(&self) -> bool {
+        let is_checked = self.unchecked.is_empty() || is_planted(Bug::CompleteBeforeCheck);
+        is_checked && self.named.is_empty() && self.lacking.is_empty() && self.overflow.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn blob(byte: u8) -> BlobRef {
+        BlobRef { hash: [byte; 32], size: 1 }
+    }
+
+    #[test]
+    fn complete_only_as_far_as_checked() {
+        let mut missing = Missing::new(8, 7, &(1..=Folder::MAX).collect());
+        assert_eq!(missing.complete_through(), 0);
+        assert_eq!((missing.take_folder(), missing.take_folder()), (Some(0), None));
+        assert_eq!(missing.complete_through(), 7);
+
+        let through = raft::LogId::new(raft::Term(1), 9);
+        missing.applied(&Applied { through, blobs: vec![blob(1)], ..Applied::default() });
+        assert_eq!(missing.complete_through(), 7);
+        assert_eq!(missing.take_named(), [blob(1)].into());
+        missing.lacks(blob(1), 20);
+        assert!(!missing.complete_folders().contains(&1));
+        assert_eq!(missing.begin_fetch(19, |_| true), None);
+        assert_eq!(missing.begin_fetch(20, |_| true), Some(blob(1)));
+        assert_eq!((missing.begin_fetch(20, |_| true), missing.complete_through()), (None, 7));
+        missing.end_fetch(blob(1), None);
+        assert_eq!(missing.complete_through(), 9);
+    }
+
+    #[test]
+    fn a_blob_found_missing_during_its_fetch_is_looked_for_again() {
+        let mut missing = Missing::new(8, 1, &all_folders());
+        missing.lacks(blob(1), 0);
+        missing.begin_fetch(0, |_| true).unwrap();
+        missing.lacks(blob(1), 0);
+        missing.end_fetch(blob(1), None);
+        assert_eq!(missing.begin_fetch(0, |_| true), Some(blob(1)));
+    }
+
+    #[test]
+    fn what_does_not_fit_is_counted_and_found_again() {
+        let mut missing = Missing::new(1, 1, &all_folders());
+        missing.lacks(blob(1), 0);
+        missing.lacks(blob(2), 0);
+        assert_eq!((missing.count(), missing.take_folder()), (2, None));
+        missing.check_again(9);
+        assert_eq!(missing.take_folder(), Some(9), "a full list must not hide the garbage of a full disk");
+        missing.begin_fetch(0, |_| true).unwrap();
+        missing.end_fetch(blob(1), None);
+        assert_eq!((missing.complete_through(), missing.take_folder()), (0, Some(2)));
+    }
+}

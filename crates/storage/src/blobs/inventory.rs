@@ -1,0 +1,173 @@
+//! Two files that spare the next process from listing every blob. Losing either one costs only time.
+//!
+//! - `blobs/released` names blobs that may be garbage. It never permits a removal.
+//! - `blobs/complete` is written by a clean stop, and removed by the next start. It names the folders that lacked no
+//!   blob. That counts only for the same state, and for a folder that nobody has changed or copied since.
+
+use std::{collections::BTreeSet, fs, io, os::unix::fs::MetadataExt as _, path::Path};
+
+use serde::{Deserialize, Serialize};
+
+use super::Blobs;
+use crate::{
+    Error,
+    codec::{self, Sealed},
+    durable,
+};
+
+const RELEASED: &str = "released";
+const COMPLETE: &str = "complete";
+
+/// Blobs that may be garbage.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Released {
+    pub blobs: BTreeSet<[u8; 32]>,
+    /// Folders in which any blob may be.
+    pub folders: BTreeSet<u8>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Complete {
+    state_hash: [u8; 32],
+    /// A folder that does not exist has no stamp.
+    folders: Vec<(u8, Option<Stamp>)>,
+}
+
+/// Changes whenever a file is added to a folder or removed from it. It is only compared, so the clock may be wrong.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Stamp {
+    inode: u64,
+    changed_s: i64,
+    changed_ns: i64,
+}
+
+impl Blobs {
+    pub fn save_released(&self, released: &Released) -> Result<(), Error> {
+        let path = self.0.dir.join(RELEASED);
+        match released.blobs.is_empty() && released.folders.is_empty() {
+            true => durable::unlink(&path),
+            false => durable::replace_file(&path, &codec::seal(released)),
+        }
+    }
+
+    /// Nothing, if the file is missing or damaged.
+    pub fn released(&self) -> Released {
+        read(&self.0.dir.join(RELEASED)).unwrap_or_default()
+    }
+
+    /// Records that these folders hold every blob that the state with this hash refers to.
+    pub fn save_complete(&self, state_hash: [u8; 32], folders: &BTreeSet<u8>) -> Result<(), Error> {
+        let stamped = folders.iter().filter_map(|folder| Some((*folder, self.stamp(*folder).ok()?)));
+        let complete = Complete { state_hash, folders: stamped.collect() };
+        durable::replace_file(&self.0.dir.join(COMPLETE), &codec::seal(&complete))
+    }
+
+    /// The folders for which that still holds. The record is removed, so that a power cut leaves none.
+    pub fn take_complete(&self, state_hash: [u8; 32]) -> Result<BTreeSet<u8>, Error> {
+        let path = self.0.dir.join(COMPLETE);
+        let complete = read::<Complete>(&path).filter(|complete| complete.state_hash == state_hash);
+        durable::unlink(&path)?;
+        let damaged: BTreeSet<u8> = self.0.doubted().iter().map(|hash| hash.0[0]).collect();
+        let holds = |(folder, stamp): &(u8, Option<Stamp>)| {
+            !damaged.contains(folder) && self.stamp(*folder).is_ok_and(|now| now == *stamp)
+        };
+        Ok(complete
+            .into_iter()
+            .flat_map(|complete| complete.folders)
+            .filter(holds)
+            .map(|(folder, _)| folder)
+            .collect())
+    }
+
+    fn stamp(&self, folder: u8) -> io::Result<Option<Stamp>> {
+        match fs::metadata(self.0.folder_path(folder)) {
+            Ok(meta) => {
+                Ok(Some(Stamp { inode: meta.ino(), changed_s: meta.ctime(), changed_ns: meta.ctime_nsec() }))
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn read<R: Sealed>(path: &Path) -> Option<R> {
+    let bytes = fs::read(path).ok()?;
+    let warn =
+        |error: &Error| log::warn!(error:%; "ignoring a damaged file; the blobs will be listed instead");
+    codec::unseal(path, &bytes).inspect_err(warn).ok()
+}
+
+impl Sealed for Released {
+    const NAME: &'static str = "list of released blobs";
+    type Mirror = Released;
+
+    fn to_mirror(&self) -> Released {
+        self.clone()
+    }
+
+    fn from_mirror(mirror: Released) -> Released {
+        mirror
+    }
+}
+
+impl Sealed for Complete {
+    const NAME: &'static str = "list of complete folders";
+    type Mirror = Complete;
+
+    fn to_mirror(&self) -> Complete {
+        self.clone()
+    }
+
+    fn from_mirror(mirror: Complete) -> Complete {
+        mirror
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{blobs::tests::put, testing::Scratch};
+
+    const STATE: [u8; 32] = [7; 32];
+
+    #[test]
+    fn a_clean_stop_counts_once_and_for_its_own_state() {
+        let scratch = Scratch::create();
+        let blobs = Blobs::open(&scratch).unwrap();
+        let folder = put(&blobs, b"x").0[0];
+        let folders = BTreeSet::from([folder, !folder]);
+        blobs.save_complete(STATE, &folders).unwrap();
+        assert_eq!(Blobs::open(&scratch).unwrap().take_complete(STATE).unwrap(), folders);
+        assert_eq!(blobs.take_complete(STATE).unwrap(), [].into());
+        blobs.save_complete(STATE, &folders).unwrap();
+        assert_eq!(blobs.take_complete([8; 32]).unwrap(), [].into());
+    }
+
+    #[test]
+    fn a_folder_that_was_changed_or_has_damage_is_not_complete() {
+        let scratch = Scratch::create();
+        let blobs = Blobs::open(&scratch).unwrap();
+        let [intact, deleted, damaged] = [b"a", b"b", b"c"].map(|content| put(&blobs, content));
+        let folders = BTreeSet::from([intact, deleted, damaged].map(|hash| hash.0[0]));
+        assert_eq!(folders.len(), 3);
+        blobs.save_complete(STATE, &folders).unwrap();
+        blobs.doubt(&damaged).unwrap();
+        // The kernel's timestamps advance in ticks.
+        std::thread::sleep(std::time::Duration::from_millis(20));
+        fs::remove_file(blobs.0.path_of(&deleted)).unwrap();
+        assert_eq!(Blobs::open(&scratch).unwrap().take_complete(STATE).unwrap(), [intact.0[0]].into());
+    }
+
+    #[test]
+    fn released_blobs_survive_a_restart_unless_their_file_is_damaged() {
+        let scratch = Scratch::create();
+        let released = Released { blobs: [[1; 32]].into(), folders: [9].into() };
+        Blobs::open(&scratch).unwrap().save_released(&released).unwrap();
+        let blobs = Blobs::open(&scratch).unwrap();
+        assert_eq!(blobs.released(), released);
+        fs::write(scratch.join(RELEASED), "other bytes").unwrap();
+        assert_eq!(blobs.released(), Released::default());
+        blobs.save_released(&Released::default()).unwrap();
+        assert!(!scratch.join(RELEASED).exists());
+    }
+}

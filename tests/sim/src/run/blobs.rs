@@ -1,0 +1,215 @@
+//! The keeper and the collector of a member. They work from the product's own lists, with limits so low that
+//! these overflow.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::{
+    Index,
+    planted::{Bug, is_planted},
+};
+use replica::{
+    Input,
+    blobs::{Candidates, Garbage, Missing},
+    state::{self, BlobRef, Position},
+};
+use storage::MemState;
+
+use super::{
+    board::{Member, Process},
+    card::{Card, Hash},
+    jobs::{Job, flush_up_to},
+    plan::TICK,
+    world::{Event, World},
+};
+use crate::properties::{BlobsAreHeld, Property, Verdict};
+
+/// How often a board looks for blobs that it lacks.
+const PULL_TICKS: u64 = 6;
+/// Folders that are checked each time.
+const CHECKED_FOLDERS: usize = 160;
+const LIMITS_BLOBS: [usize; 3] = [2, 8, 1_000];
+
+/// What a process knows about its blobs.
+#[derive(Debug)]
+pub struct Inventory {
+    pub missing: Missing,
+    pub garbage: Garbage,
+    /// For each blob, the collect entry at which this member last confirmed that it has the blob.
+    pub promised: BTreeMap<Hash, Index>,
+    /// The applied index at the first read since the start. Only collections after it are carried out.
+    pub collects_from: Option<Index>,
+    collecting: Option<Index>,
+    pulling: bool,
+    reported_garbage: bool,
+    reported_complete: Index,
+}
+
+impl Inventory {
+    /// Continues from what a clean stop has left on the card.
+    pub fn open(card: &mut Card, position: &Position, seed: u64) -> Inventory {
+        let (limit, applied) = (LIMITS_BLOBS[seed as usize % LIMITS_BLOBS.len()], position.applied.index);
+        let complete = card.complete.take().filter(|(hash, _)| *hash == position.hash);
+        let mut garbage = Garbage::new(limit, applied);
+        garbage.add_all(card.released.clone());
+        Inventory {
+            missing: Missing::new(limit, applied, &complete.unwrap_or_default().1),
+            garbage,
+            promised: BTreeMap::new(),
+            collects_from: None,
+            collecting: None,
+            pulling: false,
+            reported_garbage: false,
+            reported_complete: 0,
+        }
+    }
+}
+
+impl World {
+    /// Called when a board's blobs have changed, or the blobs to which its state refers.
+    pub(super) fn blobs_moved(&mut self, board: usize) -> Verdict {
+        let now = self.now;
+        let one = &mut self.boards[board];
+        let boot = one.boots;
+        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let (blobs, files) = (&mut member.blobs, &one.card.blobs);
+        for blob in blobs.missing.take_named().into_iter().filter(|blob| !files.contains(&blob.hash)) {
+            blobs.missing.lacks(blob, 0);
+        }
+        let has_work = !blobs.missing.is_settled() || blobs.missing.next_folder().is_some();
+        if (has_work || blobs.garbage.has_arrivals()) && !std::mem::replace(&mut blobs.pulling, true) {
+            self.queue.post(now + PULL_TICKS * TICK, Event::Done { board, boot, job: Job::Pull });
+        }
+        let (garbage, complete) = (blobs.garbage.exists(), blobs.missing.complete_through());
+        let changed = std::mem::replace(&mut blobs.reported_garbage, garbage) != garbage;
+        if std::mem::replace(&mut blobs.reported_complete, complete) != complete {
+            BlobsAreHeld::complete(one.id, complete, &references(&member.state), files)?;
+            one.card.complete_through = one.card.complete_through.max(complete);
+            self.feed(board, Input::CompleteThrough(complete))?;
+        }
+        if changed { self.feed(board, Input::Garbage(garbage)) } else { Ok(()) }
+    }
+
+    pub(super) fn pull(&mut self, board: usize) -> Verdict {
+        let reachable =
+            |from: &usize| !self.network.is_cut(*from, board) && !self.network.is_cut(board, *from);
+        let sources = (0..self.boards.len()).filter(|from| *from != board).filter(reachable);
+        let sources: Vec<usize> = sources.filter(|from| self.boards[*from].process.is_some()).collect();
+        let Some(member) = self.boards[board].member() else { return Ok(()) };
+        let referenced = references(&member.state);
+        let is_offered =
+            |hash: &Hash| sources.iter().any(|from| self.boards[*from].card.blobs.contains(hash));
+        let wanted: BTreeSet<Hash> = referenced.iter().map(|blob| blob.hash).collect();
+        let offered: BTreeSet<Hash> = wanted.iter().copied().filter(is_offered).collect();
+
+        let one = &mut self.boards[board];
+        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let Inventory { missing, garbage, pulling, .. } = &mut member.blobs;
+        *pulling = false;
+        garbage.take_overdue().difference(&wanted).for_each(|hash| garbage.add(*hash));
+        let mut checked = [false; 256];
+        for folder in std::iter::from_fn(|| missing.take_folder()).take(CHECKED_FOLDERS) {
+            checked[usize::from(folder)] = true;
+        }
+        let is_checked = |hash: &Hash| checked[usize::from(hash[0])];
+        one.card
+            .blobs
+            .difference(&wanted)
+            .filter(|hash| is_checked(hash))
+            .for_each(|hash| garbage.arrived(*hash));
+        for blob in
+            referenced.iter().filter(|blob| is_checked(&blob.hash) && !one.card.blobs.contains(&blob.hash))
+        {
+            missing.lacks(*blob, 0);
+        }
+        while let Some(blob) = missing.begin_fetch(self.now, |_| true) {
+            if offered.contains(&blob.hash) {
+                one.card.blobs.insert(blob.hash);
+                one.card.unlinked.remove(&blob.hash);
+            }
+            let is_missing = wanted.contains(&blob.hash) && !one.card.blobs.contains(&blob.hash);
+            missing.end_fetch(blob, is_missing.then_some(self.now + 1));
+        }
+        self.blobs_moved(board)
+    }
+
+    /// Called when a `collect` entry was applied. Blobs that nothing refers to may be deleted once the state
+    /// that says so is durable.
+    pub(super) fn collection(&mut self, board: usize, at: Index) -> Verdict {
+        let one = &mut self.boards[board];
+        let boot = one.boots;
+        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        if member.blobs.collects_from.is_none_or(|from| at <= from) {
+            return Ok(());
+        }
+        self.answers.collected += 1;
+        member.blobs.collecting = Some(at);
+        if is_planted(Bug::UnlinkBeforeFlush) {
+            unlink(member, &mut one.card);
+            return Ok(());
+        }
+        self.begin(board, boot, Job::Collect, TICK, 10 * TICK);
+        Ok(())
+    }
+
+    pub(super) fn collect(&mut self, board: usize) -> Verdict {
+        let one = &mut self.boards[board];
+        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let applied = member.replica.applied();
+        flush_up_to(member, &mut one.card, applied)?;
+        unlink(member, &mut one.card);
+        self.check_garbage(board)?;
+        self.blobs_moved(board)
+    }
+
+    /// What a process does about its blobs before it stops cleanly.
+    pub(super) fn save_inventory(&mut self, board: usize) -> Verdict {
+        let one = &mut self.boards[board];
+        let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
+        let position =
+            state::position(&member.state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
+        flush_up_to(member, &mut one.card, position.applied.index)?;
+        one.card.complete = Some((position.hash, member.blobs.missing.complete_folders()));
+        one.card.released = member.blobs.garbage.to_save();
+        Ok(())
+    }
+
+    /// Checks that no unreferenced blob on this board is forgotten.
+    pub(super) fn check_garbage(&self, board: usize) -> Verdict {
+        let one = &self.boards[board];
+        let Some(member) = one.member() else { return Ok(()) };
+        let mut known = member.blobs.garbage.to_save();
+        known.folders.extend(member.blobs.missing.unchecked());
+        BlobsAreHeld::garbage_is_known(one.id, &references(&member.state), &one.card.blobs, &known)
+    }
+
+    /// Checks that every blob to which the newest state refers is on the board of a current member.
+    pub(super) fn check_all_blobs(&mut self) -> Verdict {
+        self.note(Property::BlobsAreHeld);
+        let membership = self.ledger.membership();
+        BlobsAreHeld::recount(&self.model.blobs_at(self.ledger.end()), |hash| {
+            self.boards.iter().any(|one| membership.contains(one.id) && one.card.blobs.contains(hash))
+        })
+    }
+}
+
+fn unlink(member: &mut Member, card: &mut Card) {
+    let Some(at) = member.blobs.collecting.take() else { return };
+    let candidates = member.blobs.garbage.begin_collection();
+    let is_garbage = |hash: &Hash| {
+        is_planted(Bug::ReleasedCountsAsUnreferenced) && candidates.blobs.contains(hash)
+            || candidates.contains(hash) && !state::refers_to(&member.state, hash).unwrap_or(true)
+    };
+    let is_promised = |hash: &Hash| member.blobs.promised.get(hash).is_some_and(|collect| *collect >= at);
+    let (kept, gone): (BTreeSet<Hash>, _) =
+        card.blobs.iter().copied().filter(is_garbage).partition(is_promised);
+    for hash in gone {
+        card.blobs.remove(&hash);
+        card.unlinked.insert(hash);
+        card.unlinked_in = member.generation;
+    }
+    member.blobs.garbage.end_collection(Candidates { blobs: kept, folders: BTreeSet::new() }, Some(at));
+}
+
+fn references(state: &MemState) -> Vec<BlobRef> {
+    state::blobs(state, None, usize::MAX).unwrap_or_default()
+}
