@@ -12,12 +12,13 @@ use bytes::{Bytes, BytesMut};
 use md5::{Digest as _, Md5};
 use proto::v1::Reason;
 use replica::{
-    BlobAcks, Etag, Failure, INLINE_VALUE_MAX_BYTES, Value,
+    BlobAcks, Etag, Failure, Value,
     state::{APART_MIN_BYTES, BlobRef},
 };
 use storage::{BlobHash, Hold};
 use tokio::{sync::OwnedSemaphorePermit, time::timeout};
 
+use super::threshold::BLOB_THRESHOLD_BYTES;
 use crate::{
     Error, Node,
     blobs::{CHUNK_BYTES, Upload, UploadError, is_here, upload_failed},
@@ -140,7 +141,7 @@ impl Intake {
             {
                 return upload.write(bytes).await.map_err(|error| upload_failed(&self.node, error));
             }
-            let capacity = if self.large.is_some() { CHUNK_BYTES } else { INLINE_VALUE_MAX_BYTES };
+            let capacity = if self.large.is_some() { CHUNK_BYTES } else { *BLOB_THRESHOLD_BYTES };
             let part = bytes.split_to(bytes.len().min(capacity - self.waiting.len()));
             if self.large.is_some() {
                 self.waiting.reserve(capacity - self.waiting.len());

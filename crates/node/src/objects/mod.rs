@@ -7,6 +7,7 @@ mod expiry;
 mod intake;
 mod outgoing;
 mod relay;
+mod threshold;
 
 pub use expiry::expire_uploads;
 pub use intake::{Confirmed, Intake, Received};
