@@ -103,6 +103,12 @@ pub struct BenchArgs {
     /// Number of failovers to measure
     #[arg(long, value_name = "N")]
     failovers: Option<u64>,
+    /// Run `size`, or its parts growth, million, catch-up and bulk, with this share of the data
+    #[arg(long, value_name = "N")]
+    percent: Option<u64>,
+    /// Keep the blobs of `--only million` in this directory, and reuse them
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<String>,
     /// Use one gRPC call for each request
     #[arg(long)]
     unary: bool,
@@ -122,6 +128,8 @@ impl BenchArgs {
             ("--clients", self.clients.clone()),
             ("--only", self.only.clone()),
             ("--failovers", self.failovers.map(|n| n.to_string())),
+            ("--percent", self.percent.map(|n| n.to_string())),
+            ("--data-dir", self.data_dir.clone()),
         ];
         let switches = switches.into_iter().filter(|(_, set)| *set).map(|(name, _)| name.to_owned());
         let options = options.into_iter().filter_map(|(name, value)| Some([name.to_owned(), value?]));

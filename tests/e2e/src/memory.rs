@@ -14,12 +14,16 @@ pub struct Memory {
 
 impl Memory {
     pub fn of(pid: u32) -> Memory {
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");
+        Memory::if_running(pid).expect("the process runs")
+    }
+
+    pub fn if_running(pid: u32) -> Option<Memory> {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
         let field = |name: &str| {
-            let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("the field exists");
+            let line = status.lines().find_map(|line| line.strip_prefix(name))?;
             let kib: u64 = line.trim_matches([':', ' ', '\t', 'k', 'B']).parse().expect("a number of kB");
-            kib * 1024
+            Some(kib * 1024)
         };
-        Memory { resident: field("VmRSS"), peak: field("VmHWM"), code: field("RssFile") }
+        Some(Memory { resident: field("VmRSS")?, peak: field("VmHWM")?, code: field("RssFile")? })
     }
 }

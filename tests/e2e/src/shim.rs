@@ -1,4 +1,4 @@
-//! Libraries that are preloaded into a node to make its disk slow or faulty.
+//! Libraries that are preloaded into a node to make its disk slow, fast or faulty.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -39,10 +39,21 @@ pub fn failing_reads(state: &Path, dir: &Path) -> [(String, String); 2] {
     [("LD_PRELOAD".into(), text(&compile("failing_reads", dir))), ("FAILING_READS".into(), text(state))]
 }
 
+/// The environment variable of a node that never waits for its disk. Compiles the library into `dir`.
+pub fn no_sync(dir: &Path) -> (String, String) {
+    // Benchmarks are not run by cargo, so they do not know where the sources are.
+    let source = dir.join("no_sync.c");
+    std::fs::write(&source, include_str!("../shim/no_sync.c")).expect("the scratch directory is writable");
+    ("LD_PRELOAD".into(), text(&compile_file(&source, dir.join("no_sync.so"))))
+}
+
 fn compile(name: &str, dir: &Path) -> PathBuf {
-    let library = dir.join(format!("{name}.so"));
     let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
     let source = Path::new(&package).join(format!("shim/{name}.c"));
+    compile_file(&source, dir.join(format!("{name}.so")))
+}
+
+fn compile_file(source: &Path, library: PathBuf) -> PathBuf {
     let mut cc = Command::new("cc");
     cc.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&library).arg(source).arg("-ldl");
     run_tool(&mut cc).expect("the shim compiles");

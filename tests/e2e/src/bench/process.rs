@@ -26,6 +26,11 @@ impl Usage {
     }
 }
 
+/// The processor time of one process, including the threads that have exited, to the last tick.
+pub(super) fn coarse_time(pid: u32) -> Duration {
+    time(ticks(&pid.to_string()))
+}
+
 fn ticks_of_self() -> u64 {
     ticks("self")
 }

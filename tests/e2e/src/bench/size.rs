@@ -37,6 +37,18 @@ pub struct Amount {
     pub images: u64,
 }
 
+/// The share of the full amounts with which to run, for a trial.
+#[derive(Clone, Copy, Debug)]
+pub struct Scale {
+    pub percent: u64,
+}
+
+impl Scale {
+    pub fn of(self, full: u64) -> u64 {
+        (full * self.percent / 100).max(1)
+    }
+}
+
 /// The results for one amount of data.
 #[derive(Clone, Copy, Debug)]
 pub struct Grown {
@@ -134,12 +146,18 @@ async fn page(cluster: &Cluster, corpus: &Corpus) -> Duration {
     times[times.len() / 2]
 }
 
+/// Whether a node has applied this entry, and has checked that it lacks no blob up to it.
+pub(super) fn is_complete_through(status: &StatusResponse, index: u64) -> bool {
+    let own = status.members.iter().find(|member| member.node_id == status.node_id);
+    status.applied_index >= index && own.is_some_and(|own| own.whole_index >= Some(index))
+}
+
 /// Waits until a node is a member that has all entries and all blobs.
 async fn caught_up(cluster: &Cluster, node: usize) {
     let is_complete = |statuses: &Vec<Option<StatusResponse>>| {
         let Some(status) = &statuses[node] else { return false };
         let newest = statuses.iter().flatten().map(|status| status.last_index).max();
-        !status.cluster_id.is_empty() && Some(status.applied_index) == newest && status.blobs_missing == 0
+        newest.is_some_and(|newest| is_complete_through(status, newest))
     };
     eventually(READY_LIMIT_S, "the node has everything", || cluster.statuses(), is_complete).await;
 }

@@ -10,8 +10,8 @@ use e2e::{
     Cluster,
     bench::{
         Amount, Api, Connections, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Kind, Load, Measured, Nats, OtherStore,
-        Pictures, RustyKv, Stats, Table, VALUE_BYTES, WRITES_MIN, failovers, files, handshakes, idle,
-        interleave, over_http, size, uploads, use_batch_scheduling,
+        Pictures, RustyKv, Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, catch_up, failovers, files, growth,
+        handshakes, idle, interleave, million, over_http, size, uploads, use_batch_scheduling,
     },
 };
 use tokio::{
@@ -24,18 +24,24 @@ const USAGE: &str =
              [--beside-etcd PROGRAM | --beside-nats PROGRAM | --beside-build PROGRAM]
        bench --only pictures [--seconds N] [--clients N,N...] [--beside-garage PROGRAM] [--beside-build PROGRAM]
        bench idle [--seconds N]
+       bench --only size [--percent N] [--data-dir DIR] [--beside-build PROGRAM]
 --tls: a closed cluster beside an open one; handshakes too
 --beside-build: writes and reads beside a cluster of another rusty-kvd
 parts: writes reads each uploads http failover; each: writes and reads again, with a connection per client
 only when named:
   pictures: S3 uploads and downloads of three sizes; five minutes and 4 GB beside Garage
   files: 10,000 pictures by one command, beside cp -r; 36 GB
-  size: ten times as much data as usual beside the usual amount; half an hour and 50 GB
+  size: these four parts; --percent scales their amounts down for a trial
+    growth: the routine work of one node with 10,000 and 100,000 pictures, also of --beside-build; 7 GB
+    million: the same with 1,000,000 tiny blobs, and the peak memory; --data-dir keeps and reuses them; 10 GB
+    catch-up: a new node beside cp -r, also of --beside-build; 4 GB
+    bulk: three nodes with ten times as much data as usual beside the usual amount; half an hour and 50 GB
 The column `expected` shows what the project aims at. A miss does not change the exit code.";
 
 const PARTS: [&str; 6] = ["writes", "reads", "each", "uploads", "http", "failover"];
 /// Takes longer than all others together.
 const SIZE: &str = "size";
+const SIZE_PARTS: [&str; 4] = ["growth", "million", "catch-up", "bulk"];
 const FILES: &str = "files";
 const PICTURES: &str = "pictures";
 const PICTURE_CLIENTS: [usize; 2] = [1, 16];
@@ -62,6 +68,9 @@ struct Plan {
     garage: Option<PathBuf>,
     idle: bool,
     tls: bool,
+    scale: Scale,
+    /// Where the million blobs are kept.
+    data_dir: Option<PathBuf>,
 }
 
 /// Another store, and where its program is.
@@ -140,8 +149,8 @@ async fn run(plan: Plan) -> ExitCode {
         idle(plan.seconds).await;
         return ExitCode::SUCCESS;
     }
-    if plan.does(SIZE) {
-        by_size().await;
+    if plan.does(SIZE) || SIZE_PARTS.iter().any(|part| plan.does(part)) {
+        by_size(&plan).await;
         return ExitCode::SUCCESS;
     }
     if plan.does(PICTURES) {
@@ -205,15 +214,33 @@ async fn run(plan: Plan) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-async fn by_size() {
-    let (usual, large) = (size(USUAL).await, size(LARGE).await);
+async fn by_size(plan: &Plan) {
+    let does = |part| plan.does(SIZE) || plan.does(part);
+    if does("growth") {
+        growth(plan.scale, plan.other_build.as_deref()).await;
+    }
+    if does("million") {
+        million(plan.scale, plan.data_dir.as_deref()).await;
+    }
+    if does("catch-up") {
+        catch_up(plan.scale, plan.other_build.as_deref()).await;
+    }
+    if does("bulk") {
+        bulk(plan.scale).await;
+    }
+}
+
+async fn bulk(scale: Scale) {
+    let [few, many] =
+        [USUAL, LARGE].map(|full| Amount { keys: scale.of(full.keys), images: scale.of(full.images) });
+    let (usual, large) = (size(few).await, size(many).await);
     let mut table = Table::new("large", "usual");
     let mut line =
         |what: &str, large: f64, usual: f64, expected| table.add(what, large, Some(usual), expected);
     let seconds = |time: Duration| time.as_secs_f64();
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
-    line("keys of 1 KiB", LARGE.keys as f64, USUAL.keys as f64, "");
-    line("images of 50 KiB", LARGE.images as f64, USUAL.images as f64, "");
+    line("keys of 1 KiB", many.keys as f64, few.keys as f64, "");
+    line("images of 50 KiB", many.images as f64, few.images as f64, "");
     line("start after a kill, s", seconds(large.start), seconds(usual.start), "<= 10x");
     line("RSS when idle, largest node, MB", megabytes(large.rss), megabytes(usual.rss), "<= 10x");
     line("list 100 keys, median, ms", 1e3 * seconds(large.page), 1e3 * seconds(usual.page), "<= 10x");
@@ -302,6 +329,8 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
         garage: None,
         idle: false,
         tls: false,
+        scale: Scale { percent: 100 },
+        data_dir: None,
     };
     while let Some(word) = words.next() {
         match word.as_str() {
@@ -330,6 +359,10 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
         let program = || std::fs::canonicalize(&value).map_err(|error| format!("{word} {value}: {error}"));
         match word.as_str() {
             "--seconds" => plan.seconds = number(&value)?,
+            "--percent" => plan.scale = Scale { percent: number(&value)? },
+            "--data-dir" => {
+                plan.data_dir = Some(std::path::absolute(&value).map_err(|error| format!("{word}: {error}"))?)
+            }
             "--failovers" => {
                 plan.failovers = value.parse().map_err(|_| format!("--failovers {value}: no number"))?
             }
@@ -370,7 +403,9 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
     if plan.seconds == 0 {
         plan.seconds = if plan.idle { IDLE_SECONDS } else { SECONDS };
     }
-    let is_known = |part: &&String| PARTS.iter().chain(&[SIZE, FILES, PICTURES]).any(|known| known == part);
+    let is_known = |part: &&String| {
+        PARTS.iter().chain(&[SIZE, FILES, PICTURES]).chain(&SIZE_PARTS).any(|known| known == part)
+    };
     match plan.parts.iter().find(|part| !is_known(part)) {
         Some(unknown) => Err(format!("no part '{unknown}'")),
         None => Ok(plan),

@@ -2,6 +2,7 @@
 //! requests.
 
 mod access;
+mod connection;
 mod program;
 mod request;
 mod response;
@@ -9,6 +10,7 @@ mod signature;
 mod utc;
 
 pub use access::{AccessKey, Endpoint};
+pub use connection::Connection;
 pub use program::{Finished, Program, Running};
 pub use request::Request;
 pub use response::Response;
