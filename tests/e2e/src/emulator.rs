@@ -41,7 +41,7 @@ impl Emulator {
         Emulator::new(QEMU_7, &["-cpu", "cortex-a72"])
     }
 
-    /// Tells programs that the processor has only the features of a Raspberry Pi 4, by a library in `dir`. It
+    /// Reports to programs that the processor has only the features of a Raspberry Pi 4, by a library in `dir`. It
     /// still executes all instructions.
     pub fn reporting_pi_4(&self, dir: &Path) -> Emulator {
         std::fs::write(dir.join("hwcap.s"), GETAUXVAL).expect("the scratch directory is writable");

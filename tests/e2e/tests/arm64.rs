@@ -214,7 +214,7 @@ async fn works_with_16k_pages() {
     }
 }
 
-/// QEMU has no processor without the crypto extension. So the programs are told that it is missing, and its
+/// QEMU has no processor without the crypto extension. So the test hides it from the programs, and its
 /// instructions are replaced by undefined ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
