@@ -50,13 +50,15 @@ struct Keeper {
     unsynced_bytes: u64,
     checks_at: Instant,
     is_check_failing: bool,
-    is_starting: bool,
+    /// How many folders were unchecked at the start, until all are checked.
+    first_check: Option<usize>,
 }
 
 /// Runs until the inventory is closed.
 pub async fn keep_complete(node: Arc<Node>) {
     let (inventory, now) = (node.blobs.inventory.clone(), Instant::now());
     let mut closing = inventory.closing.subscribe();
+    let unchecked = inventory.missing().unchecked().len();
     let mut keeper = Keeper {
         node,
         inventory: inventory.clone(),
@@ -65,7 +67,7 @@ pub async fn keep_complete(node: Arc<Node>) {
         unsynced_bytes: 0,
         checks_at: now,
         is_check_failing: false,
-        is_starting: true,
+        first_check: Some(unchecked),
     };
     while !*closing.borrow() {
         keeper.look_for_named().await;
@@ -163,8 +165,8 @@ impl Keeper {
             self.node.blobs.set_complete_through(complete_through);
             member.engine.inbox().complete([Input::CompleteThrough(complete_through)]);
         }
-        if is_checked && std::mem::take(&mut self.is_starting) {
-            log::info!(missing = count, took_ms = self.now_ms(); "checked which blobs are on this disk");
+        if let Some(folders) = self.first_check.take_if(|_| is_checked) {
+            log::info!(folders, missing = count, took_ms = self.now_ms(); "checked which blobs are on this disk");
             let node = self.node.clone();
             if let Err(error) = on_disk(move || forget_pulls(&node)).await {
                 log::warn!(error:%; "partially fetched blobs could not be removed");

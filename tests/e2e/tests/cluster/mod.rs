@@ -3,6 +3,7 @@
 mod auto_replace;
 mod bad_input;
 mod blob_gc;
+mod blob_inventory;
 mod blob_repair;
 mod catch_up;
 mod closed;
