@@ -1,11 +1,12 @@
-//! Iterates over a range of keys in either direction, and past damaged values.
+//! Iterates over a range of keys in either direction, past damaged values and over known gaps (see `gaps`).
 
-use rocksdb::{DBRawIterator, ReadOptions};
+use rocksdb::{DBRawIterator, ErrorKind, ReadOptions};
 use storage::{Error, Pair};
 
 use crate::{
     damaged_values::{View, is_of_value},
     engine_error,
+    gaps::{KeyRange, TOMBSTONES_MAX},
 };
 
 #[derive(Clone, Copy)]
@@ -14,36 +15,82 @@ pub(crate) enum Direction {
     Reverse,
 }
 
-/// The pairs of a view with keys in `start..end`. Keys have their prefix here.
+/// The pairs of a view with keys in a range. Keys have their prefix here.
 pub(crate) struct Cursor<'a> {
     view: &'a View<'a>,
+    /// Ascending ranges in which the view has no keys.
+    gaps: &'a [KeyRange],
     direction: Direction,
-    /// The range shrinks to the keys that have not been returned yet.
-    start: Vec<u8>,
-    end: Vec<u8>,
-    /// Positioned at the pair returned last. `None` at first, and after it has failed.
+    /// The keys that have not been returned yet: those up to the next gap, and the others.
+    section: KeyRange,
+    rest: KeyRange,
+    /// Positioned at the pair returned last. `None` at the beginning of a section, and after it has failed.
     iterator: Option<DBRawIterator<'a>>,
+    /// The first range with many tombstones that it has stepped through.
+    pub new_gap: Option<KeyRange>,
 }
 
 impl<'a> Cursor<'a> {
-    pub fn new(view: &'a View<'a>, direction: Direction, start: Vec<u8>, end: Vec<u8>) -> Cursor<'a> {
-        Cursor { view, direction, start, end, iterator: None }
+    pub fn new(
+        view: &'a View<'a>,
+        gaps: &'a [KeyRange],
+        direction: Direction,
+        range: KeyRange,
+    ) -> Cursor<'a> {
+        let section = KeyRange::default();
+        Cursor { view, gaps, direction, section, rest: range, iterator: None, new_gap: None }
     }
 
-    fn seek(&self) -> DBRawIterator<'a> {
+    /// The next section ends at the next gap, and the rest begins beyond that gap.
+    fn begin_section(&mut self) {
+        self.iterator = None;
+        self.section = std::mem::take(&mut self.rest);
+        let KeyRange { start, end } = &mut self.section;
+        let first = self.gaps.partition_point(|gap| gap.end <= *start);
+        let gaps = &self.gaps[first..];
+        let gaps = &gaps[..gaps.partition_point(|gap| gap.start < *end)];
+        match (self.direction, gaps) {
+            (_, []) => {}
+            (Direction::Forward, [gap, ..]) => {
+                self.rest = gap.end.clone()..std::mem::replace(end, gap.start.clone());
+            }
+            (Direction::Reverse, [.., gap]) => {
+                self.rest = std::mem::replace(start, gap.end.clone())..gap.start.clone();
+            }
+        }
+    }
+
+    /// `tombstones_max`: at more of them in a row, the iterator fails as incomplete. 0 is no limit.
+    fn seek(&self, tombstones_max: u64) -> DBRawIterator<'a> {
         let mut options = ReadOptions::default();
-        options.set_iterate_lower_bound(self.start.clone());
-        options.set_iterate_upper_bound(self.end.clone());
+        options.set_iterate_lower_bound(self.section.start.clone());
+        options.set_iterate_upper_bound(self.section.end.clone());
+        options.set_max_skippable_internal_keys(tombstones_max);
         let mut iterator = self.view.snapshot.raw_iterator_opt(options);
         match self.direction {
-            Direction::Forward => iterator.seek(&self.start),
+            Direction::Forward => iterator.seek(&self.section.start),
             Direction::Reverse => iterator.seek_to_last(),
         }
         iterator
     }
 
+    /// Seeks past any number of tombstones, and notes their range.
+    fn seek_past_tombstones(&mut self) -> DBRawIterator<'a> {
+        let iterator = self.seek(0);
+        if self.new_gap.is_none() && iterator.status().is_ok() {
+            let KeyRange { start, end } = self.section.clone();
+            self.new_gap = Some(match (iterator.key(), self.direction) {
+                (None, _) => start..end,
+                (Some(key), Direction::Forward) => start..key.to_vec(),
+                (Some(key), Direction::Reverse) => [key, &[0]].concat()..end,
+            });
+        }
+        iterator
+    }
+
+    /// The next pair of the section.
     fn advance(&mut self) -> Result<Option<Pair>, Error> {
-        let iterator = match self.iterator.take() {
+        let mut iterator = match self.iterator.take() {
             Some(mut iterator) => {
                 match self.direction {
                     Direction::Forward => iterator.next(),
@@ -51,14 +98,17 @@ impl<'a> Cursor<'a> {
                 }
                 iterator
             }
-            None => self.seek(),
+            None => self.seek(TOMBSTONES_MAX),
         };
+        if !iterator.valid() && iterator.status().is_err_and(|error| error.kind() == ErrorKind::Incomplete) {
+            iterator = self.seek_past_tombstones();
+        }
         if let Some((key, value)) = iterator.item() {
             let pair = (key.to_vec(), value.to_vec());
             self.iterator = Some(iterator);
             return Ok(Some(pair));
         }
-        // This is the end of the range or unreadable data; only the status says which.
+        // This is the end of the section or unreadable data; only the status says which.
         match iterator.status().map_err(engine_error("cannot read", self.view.path)) {
             Err(error) if is_of_value(&error) => self.read_damaged()?.map(Some).ok_or(error),
             status => status.map(|()| None),
@@ -67,9 +117,10 @@ impl<'a> Cursor<'a> {
 
     /// The pair at which the iterator has failed, with its value from the fallback.
     fn read_damaged(&self) -> Result<Option<Pair>, Error> {
+        let KeyRange { start, end } = &self.section;
         let key = match self.direction {
-            Direction::Forward => self.view.first_key(&self.start)?,
-            Direction::Reverse => self.view.last_key(&self.end)?.filter(|key| *key >= self.start),
+            Direction::Forward => self.view.first_key(start)?,
+            Direction::Reverse => self.view.last_key(end)?.filter(|key| key >= start),
         };
         let Some(key) = key else { return Ok(None) };
         Ok(self.view.get(&key)?.map(|value| (key, value)))
@@ -80,17 +131,24 @@ impl Iterator for Cursor<'_> {
     type Item = Result<Pair, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.start >= self.end {
-            return None;
-        }
-        let pair = self.advance().transpose()?;
+        let pair = loop {
+            if !self.section.is_empty()
+                && let Some(pair) = self.advance().transpose()
+            {
+                break pair;
+            }
+            if self.rest.is_empty() {
+                return None;
+            }
+            self.begin_section();
+        };
         if let Ok((key, _)) = &pair {
             match self.direction {
                 Direction::Forward => {
-                    self.start.clone_from(key);
-                    self.start.push(0);
+                    self.section.start.clone_from(key);
+                    self.section.start.push(0);
                 }
-                Direction::Reverse => self.end.clone_from(key),
+                Direction::Reverse => self.section.end.clone_from(key),
             }
         }
         Some(pair)

@@ -80,7 +80,7 @@ impl View<'_> {
         Ok(None)
     }
 
-    fn has_key(&self, start: &[u8], end: &[u8]) -> Result<bool, Error> {
+    pub fn has_key(&self, start: &[u8], end: &[u8]) -> Result<bool, Error> {
         if start >= end {
             return Ok(false);
         }

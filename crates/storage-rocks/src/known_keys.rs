@@ -4,8 +4,9 @@
 //! there may be a hundred of them. A Bloom filter of all keys in memory knows at once.
 //!
 //! Invariants:
-//! - a filter answers only once it has all keys of the database. A thread reads them after the start, and until
-//!   then RocksDB answers;
+//! - a filter answers only once it has all keys of the database. A thread reads them, and until then RocksDB answers;
+//! - it begins once the writes since the start are in proportion to the tables. So a start costs the same however much
+//!   is stored;
 //! - a key is added before it is written, and no filter begins between the two.
 
 use std::{
@@ -32,6 +33,8 @@ const KEYS_MAX: u64 = 2 << 20;
 
 /// No more is read for a filter. It would take minutes after each start.
 const READ_MAX_BYTES: u64 = 2 << 30;
+/// The tables are read after one key has been written for each so many of their bytes.
+const BYTES_PER_WRITE: u64 = 1 << 10;
 /// The tables are read in steps with a pause after each, at 20 MB/s at most: a node that starts has better uses
 /// for its disk.
 const STEP_BYTES: usize = 1 << 20;
@@ -47,6 +50,8 @@ pub(super) struct KnownKeys {
 struct Shared {
     filters: RwLock<Filters>,
     stops: AtomicBool,
+    /// Keys that have to be written before the first filter is made.
+    writes_left: AtomicU64,
 }
 
 #[derive(Default)]
@@ -72,7 +77,8 @@ struct Block([AtomicU64; BLOCK_WORDS]);
 
 impl KnownKeys {
     pub fn of(database: Arc<Database>) -> KnownKeys {
-        let shared = Arc::new(Shared::default());
+        let writes_left = AtomicU64::new(database.bytes_of(TOTAL_SST_FILES_SIZE) / BYTES_PER_WRITE);
+        let shared = Arc::new(Shared { writes_left, ..Shared::default() });
         let work = {
             let shared = shared.clone();
             move || shared.keep(&database)
@@ -91,10 +97,14 @@ impl KnownKeys {
         self.shared.filters.try_read().is_ok_and(|filters| filters.rule_out(key))
     }
 
-    /// Has a new filter made if this one is full of keys that are gone.
-    pub fn renew_if_worn(&self) {
+    /// Counts keys that were written. Has a filter made if the first one is due, or if this one is full of keys that
+    /// are gone.
+    pub fn wrote(&self, keys: u64) {
+        let count = |left: u64| (left > 0).then(|| left.saturating_sub(keys));
+        let is_due =
+            self.shared.writes_left.fetch_update(Relaxed, Relaxed, count).is_ok_and(|left| left <= keys);
         if let Some(reader) = &self.reader
-            && self.filters().are_worn()
+            && (is_due || self.filters().are_worn())
         {
             reader.thread().unpark();
         }
@@ -139,6 +149,9 @@ impl Shared {
 
     /// Makes a filter, and another whenever one is worn.
     fn keep(&self, database: &Database) {
+        while !self.stops.load(Relaxed) && self.writes_left.load(Relaxed) > 0 {
+            thread::park();
+        }
         while !self.stops.load(Relaxed) {
             self.filters_to_change().growing = Some(Filter::new());
             let read = self.read_all(database);
@@ -266,7 +279,10 @@ mod tests {
             filters.add(KeyHash::of(&key.to_be_bytes()));
             batch.put(key.to_be_bytes(), [7; 1 << 10]);
         }
+        let keys = batch.len() as u64;
         database.write(batch, &WriteOptions::default()).unwrap();
+        drop(filters);
+        known.wrote(keys);
     }
 
     fn wait_until(done: impl Fn() -> bool) {
@@ -305,6 +321,21 @@ mod tests {
     }
 
     #[test]
+    fn tables_are_read_only_after_enough_writes() {
+        let scratch = Scratch::create();
+        let database = database(&scratch);
+        write(&KnownKeys::of(database.clone()), &database, 0..500);
+        database.flush().unwrap();
+        let known = KnownKeys::of(database.clone());
+        known.wrote(database.bytes_of(TOTAL_SST_FILES_SIZE) / BYTES_PER_WRITE - 1);
+        thread::sleep(Duration::from_millis(100));
+        assert!(known.filters().complete.is_none());
+        assert!(known.filters().growing.is_none());
+        known.wrote(1);
+        wait_until(|| known.filters().complete.is_some());
+    }
+
+    #[test]
     fn pictures_are_not_read_for_their_keys() {
         let scratch = Scratch::create();
         let database = database(&scratch);
@@ -313,6 +344,7 @@ mod tests {
         database.write(batch, &WriteOptions::default()).unwrap();
         database.flush().unwrap();
         let known = KnownKeys::of(database);
+        known.wrote(u64::MAX);
         wait_until(|| known.reader.as_ref().is_some_and(JoinHandle::is_finished));
         assert!(known.filters().complete.is_none() && known.filters().growing.is_none());
     }
@@ -328,10 +360,10 @@ mod tests {
         // They are in no database, as if they had been deleted.
         let gone = |number: u64| KeyHash(number.wrapping_mul(0x9E37_79B9_7F4A_7C15));
         (0..KEYS_MAX).for_each(|number| known.filters().add(gone(number)));
-        known.renew_if_worn();
+        known.wrote(0);
         assert!(!known.filters().rule_out(gone(1)));
         (KEYS_MAX..KEYS_MAX * 5 / 4).for_each(|number| known.filters().add(gone(number)));
-        known.renew_if_worn();
+        known.wrote(0);
         wait_until(|| known.filters().rule_out(gone(1)));
         assert!((0..10u32).all(|key| !known.filters().rule_out(KeyHash::of(&key.to_be_bytes()))));
     }

@@ -17,6 +17,7 @@
 mod cursor;
 mod damaged_values;
 mod dropped;
+mod gaps;
 mod home;
 mod known_keys;
 mod separate;
@@ -31,8 +32,9 @@ use std::{
 };
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DB, DBCompressionType, DBPinnableSlice, ErrorKind, LogLevel, Options,
-    ReadOptions, WriteBatch, WriteOptions, checkpoint::Checkpoint,
+    BlockBasedIndexType, BlockBasedOptions, BlockBasedTablePinningTier, Cache, DB, DBCompressionType,
+    DBPinnableSlice, ErrorKind, LogLevel, LruCacheOptions, Options, ReadOptions, WriteBatch, WriteOptions,
+    checkpoint::Checkpoint,
 };
 use storage::{
     Error, SpaceReport,
@@ -62,6 +64,9 @@ pub struct RocksTuning {
 
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
 const BLOCK_CACHE_BYTES: usize = 16 << 20;
+/// The cache never keeps a block that is larger than one of its shards. By default those have 512 KiB, which is
+/// less than the index or the filter of a table that an earlier version wrote.
+const BLOCK_CACHE_SHARD_BITS: i32 = 2;
 /// RocksDB pins a quarter of `max_open_files`; that must exceed the number of L0 files.
 const OPEN_FILES_MAX: i32 = 512;
 /// One flush and one compaction at a time, on threads shared by all databases of the process.
@@ -91,7 +96,7 @@ impl Default for RocksTuning {
     fn default() -> RocksTuning {
         RocksTuning {
             write_buffer_bytes: WRITE_BUFFER_BYTES,
-            block_cache: Cache::new_lru_cache(BLOCK_CACHE_BYTES),
+            block_cache: block_cache(BLOCK_CACHE_BYTES),
             block_cache_bytes: BLOCK_CACHE_BYTES,
             open_files_max: OPEN_FILES_MAX,
             spare_bytes: 0,
@@ -104,7 +109,7 @@ impl RocksTuning {
     pub fn new(write_buffer_bytes: usize, block_cache_bytes: usize, spare_bytes: u64) -> RocksTuning {
         RocksTuning {
             write_buffer_bytes,
-            block_cache: Cache::new_lru_cache(block_cache_bytes),
+            block_cache: block_cache(block_cache_bytes),
             block_cache_bytes,
             spare_bytes,
             ..RocksTuning::default()
@@ -145,7 +150,12 @@ impl RocksTuning {
         table.set_block_size(BLOCK_BYTES);
         // Every write first checks whether its key exists, and usually it does not.
         table.set_bloom_filter(FILTER_BITS_PER_KEY, false);
+        // A million pictures have 12 MB of indexes and filters. In partitions, a read needs only a few KiB of them.
+        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+        table.set_partition_filters(true);
+        // Only for the tables of earlier versions. Pinned blocks displace all others, and can exceed the cache's size.
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+        table.set_partition_pinning_tier(BlockBasedTablePinningTier::None);
         options.set_block_based_table_factory(&table);
         options.set_paranoid_checks(true);
         options.set_write_buffer_size(self.write_buffer_bytes);
@@ -173,6 +183,13 @@ impl RocksTuning {
         options.set_stats_persist_period_sec(0);
         Ok(options)
     }
+}
+
+fn block_cache(bytes: usize) -> Cache {
+    let mut options = LruCacheOptions::default();
+    options.set_capacity(bytes);
+    options.set_num_shard_bits(BLOCK_CACHE_SHARD_BITS);
+    Cache::new_lru_cache_opts(&options)
 }
 
 /// Below this many low marks of free space, less garbage justifies a compaction.

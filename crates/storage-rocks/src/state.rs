@@ -24,6 +24,7 @@ use crate::{
     cursor::{Cursor, Direction},
     damaged_values::{SharedFallback, View, is_of_value, of_value},
     dropped::{Dropped, Note},
+    gaps::Gaps,
     known_keys::KnownKeys,
     separate::{self, is_worth_emptying},
 };
@@ -43,6 +44,7 @@ pub struct RocksState {
     known: Option<KnownKeys>,
     database: Arc<Database>,
     dropped: Dropped,
+    gaps: Gaps,
     /// The value of `b`. It is locked while a batch is written, so that an older value never replaces a newer one.
     noted: Mutex<Note>,
     write_buffer_bytes: u64,
@@ -70,6 +72,7 @@ impl RocksState {
             known: None,
             database,
             dropped: Dropped::new(),
+            gaps: Gaps::default(),
             noted: Mutex::default(),
             write_buffer_bytes: tuning.write_buffer_bytes as u64,
             compaction_max_bytes: tuning.compaction_max_bytes(),
@@ -90,16 +93,25 @@ impl RocksState {
     }
 
     fn scan_in(&self, direction: Direction, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
-        let view = self.view();
+        let sequence = self.database.db.latest_sequence_number();
+        let (view, gaps) = self.gaps.with_snapshot(|| self.view());
         let end = scan.end.as_ref().map_or(DATA_END.to_vec(), |end| data_key(end));
-        scan.collect(Cursor::new(&view, direction, data_key(&scan.start), end).map(|pair| {
+        let mut cursor = Cursor::new(&view, &gaps, direction, data_key(&scan.start)..end);
+        let pairs = scan.collect(cursor.by_ref().map(|pair| {
             let (mut key, mut value) = pair?;
             key.remove(0);
             if let Some(more) = rest(&value) {
                 value.extend(view.get(&data_key(&more))?.unwrap_or_default());
             }
             Ok((key, value))
-        }))
+        }));
+        if let Some(gap) = cursor.new_gap.take() {
+            self.gaps.add(gap, |gap| {
+                let is_unchanged = self.database.db.latest_sequence_number() == sequence;
+                Ok(is_unchanged || !self.view().has_key(&gap.start, &gap.end)?)
+            });
+        }
+        pairs
     }
 
     /// Moving a damaged value would fail the compaction, and with it the database.
@@ -192,7 +204,8 @@ impl StateStore for RocksState {
         batch.put(APPLIED_KEY, engine::encode_applied(applied));
         let known = self.known.as_ref().map(KnownKeys::filters);
         let expected = self.dropped.take_expected();
-        let mut prefixed = vec![DATA_PREFIX];
+        let (mut prefixed, mut puts) = (vec![DATA_PREFIX], 0);
+        let writing = self.gaps.begin_write();
         for (key, write) in last_of_each_key(&writes) {
             prefixed.truncate(1);
             prefixed.extend_from_slice(key);
@@ -202,6 +215,8 @@ impl StateStore for RocksState {
                     if let Some(known) = &known {
                         known.add(hash);
                     }
+                    puts += 1;
+                    writing.put(&prefixed);
                     self.dropped.write(&prefixed, hash, value.len());
                     batch.put(&prefixed, value);
                 }
@@ -215,9 +230,9 @@ impl StateStore for RocksState {
             }
         }
         self.write_with_note(batch)?;
-        drop(known);
+        drop((writing, known));
         if let Some(known) = &self.known {
-            known.renew_if_worn();
+            known.wrote(puts);
         }
         Ok(())
     }

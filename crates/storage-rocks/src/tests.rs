@@ -2,6 +2,7 @@
 
 mod full_disk;
 mod recover;
+mod scale;
 
 use std::{
     cell::Cell,
