@@ -55,12 +55,12 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
         match killed.filter(|_| otherwise < u64::MAX) {
             Some((seed, property)) => {
                 found += 1;
-                println!("  {name:<28}found by {property:?} in seed {seed} ({runs} runs)");
+                println!("  {name:<30}found by {property:?} in seed {seed} ({runs} runs)");
             }
             None => {
                 missed += 1;
                 println!(
-                    "  {name:<28}NOT FOUND in {runs} seeds by {:?} (failed otherwise: {otherwise})",
+                    "  {name:<30}NOT FOUND in {runs} seeds by {:?} (failed otherwise: {otherwise})",
                     mutant.found_by
                 );
             }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{
-    Index,
+    Index, NodeId,
     planted::{Bug, is_planted},
 };
 use replica::{
@@ -190,6 +190,24 @@ impl World {
             self.boards.iter().any(|one| membership.contains(one.id) && one.card.blobs.contains(hash))
         })
     }
+}
+
+/// Called when a snapshot at `applied` has replaced the state `old`.
+pub fn state_replaced(
+    id: NodeId,
+    member: &mut Member,
+    old: &MemState,
+    card: &Card,
+    applied: Index,
+) -> Verdict {
+    member.blobs.missing.replaced(applied);
+    member.blobs.garbage.replaced(applied);
+    let is_garbage =
+        |hash: &Hash| card.blobs.contains(hash) && !state::refers_to(&member.state, hash).unwrap_or(true);
+    let released = references(old).into_iter().map(|blob| blob.hash).find(is_garbage);
+    Property::BlobsAreHeld.holds(released.is_none() || member.blobs.garbage.swept() < applied, || {
+        format!("{id:?} reports the space of {released:x?} as free, and still has it")
+    })
 }
 
 fn unlink(member: &mut Member, card: &mut Card) {

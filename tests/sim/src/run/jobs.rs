@@ -13,6 +13,7 @@ use replica::{
 use storage::StateStore;
 
 use super::{
+    blobs,
     board::{Member, Process, index_of},
     card::{Card, Frozen},
     clients::Owner,
@@ -159,15 +160,14 @@ impl World {
         let id = one.id;
         let Some(Process::Member(member)) = &mut one.process else { return Ok(()) };
         assert_eq!(one.card.log.generation, generation, "the log on the disk names what is switched to");
-        member.state = one.card.state(generation);
+        let old = std::mem::replace(&mut member.state, one.card.state(generation));
         member.applier = Applier::new(self.rules, Arc::new(member.state.clone()));
         member.generation = generation;
         one.card.keep_only(generation);
         let position =
             state::position(&member.state).map_err(|error| Property::Asserts.broken(error.to_string()))?;
         member.heard.jump(position.applied.index);
-        member.blobs.missing.replaced(position.applied.index);
-        member.blobs.garbage.replaced(position.applied.index);
+        blobs::state_replaced(id, member, &old, &one.card, position.applied.index)?;
         for blob in state::blobs(&member.state, None, usize::MAX).unwrap_or_default() {
             one.card.unlinked.remove(&blob.hash);
         }
