@@ -110,17 +110,6 @@ pub(crate) fn decode_entry(path: &Path, index: Index, bytes: &[u8]) -> Result<En
     Ok(entry)
 }
 
-/// The id that an encoded entry claims to have, without verification: for callers that know from another
-/// checksum that the bytes are intact.
-pub(crate) fn peek_entry_id(path: &Path, bytes: &[u8]) -> Result<LogId, Error> {
-    let damaged = |detail: &str| corrupt(path, "log entry", detail);
-    let (version, body) = bytes.split_first().ok_or_else(|| damaged("it is empty"))?;
-    check_version(path, *version)?;
-    let ((term, index), _) =
-        postcard::take_from_bytes::<(u64, u64)>(body).map_err(|_| damaged("it cannot be decoded"))?;
-    Ok(LogId::new(Term(term), index))
-}
-
 /// A record that [`seal`] writes and [`unseal`] reads back.
 pub(crate) trait Sealed: Sized {
     /// The record's name in error messages.

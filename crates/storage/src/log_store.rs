@@ -17,7 +17,7 @@ use crate::Error;
 /// - the log has no gaps, and each entry is read back with the bytes and the CRC it was written with;
 /// - after the first failed write the engine refuses every later write (a failed sync is never retried).
 pub trait LogStore: Send + Sync + 'static {
-    /// Loads everything needed to start again. Reads and verifies the whole log (CRCs, gaps), but returns
+    /// Loads everything needed to start again. The whole log has been verified (CRCs, gaps), but this returns
     /// only the newest `tail_bytes` of entries, at least one if there is any.
     fn load(&self, tail_bytes: usize) -> Result<LogImage, Error>;
 

@@ -54,7 +54,7 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use raft::{Batch, Entry, HardState, Index, LogId, Terms};
+use raft::{Batch, Entry, HardState, Index, LogId, Membership, Payload, Terms};
 
 use self::{
     frame::{Body, Group, Head},
@@ -67,7 +67,6 @@ use crate::{
     codec::{self, LogMeta, Sealed as _},
     durable,
     latch::Latch,
-    log_image::ImageReader,
 };
 
 /// A segment that has reached this size gets a successor. Frames are never split, so a segment can exceed it
@@ -111,10 +110,19 @@ struct Writer {
     hard: HardState,
     meta: LogMeta,
     terms: Terms,
+    memberships: Memberships,
     buffer: Vec<u8>,
     /// Number of small frames since the last larger one.
     small_frames: u32,
     spares: Spares,
+}
+
+/// The configuration entries of the log, in order.
+type Memberships = Vec<(LogId, Membership)>;
+
+fn membership_of(entry: &Entry) -> Option<(LogId, Membership)> {
+    let Payload::Membership(membership) = &entry.payload else { return None };
+    Some((entry.id, membership.clone()))
 }
 
 struct Map {
@@ -157,6 +165,7 @@ impl SegmentLog {
             hard: scan.hard,
             meta: scan.meta,
             terms: scan.terms,
+            memberships: scan.memberships,
             buffer: Vec::new(),
             small_frames: 0,
             spares: Spares::open(dir, segment_bytes / 2)?,
@@ -221,6 +230,8 @@ impl SegmentLog {
         }
         writer.hard = group.hard.unwrap_or(writer.hard);
         writer.meta = group.meta;
+        writer.memberships.retain(|(id, _)| (group.meta.mark.index + 1..=group.keep).contains(&id.index));
+        writer.memberships.extend(group.entries.iter().filter_map(|entry| membership_of(entry)));
         writer.terms = group.terms;
         Ok(())
     }
@@ -348,6 +359,28 @@ impl SegmentLog {
         Ok(())
     }
 
+    /// The newest entries from `first` to `last` that fit into `max_bytes`, and at least one if there is any.
+    fn tail(&self, first: Index, last: Index, max_bytes: usize) -> Result<Vec<Entry>, Error> {
+        let runs = self.map().positions.within(first, last);
+        let (mut tail, mut bytes) = (Vec::new(), 0);
+        'runs: for run in runs.into_iter().rev() {
+            let mut entries = Vec::new();
+            self.read(run.position.first.max(first), run.last, |entry| {
+                entries.push(entry);
+                Ok(true)
+            })?;
+            for entry in entries.into_iter().rev() {
+                bytes += entry.size_bytes();
+                if bytes > max_bytes && !tail.is_empty() {
+                    break 'runs;
+                }
+                tail.push(entry);
+            }
+        }
+        tail.reverse();
+        Ok(tail)
+    }
+
     /// The error for entry `index` when its segment cannot be opened: the segment may have been removed since
     /// its name was looked up.
     fn if_removed(&self, name: &Name, index: Index, error: Error) -> Error {
@@ -379,10 +412,19 @@ impl Map {
 
 impl LogStore for SegmentLog {
     fn load(&self, tail_bytes: usize) -> Result<LogImage, Error> {
-        let meta = self.map().meta;
-        let mut image = ImageReader::new(&self.dir, tail_bytes, self.hard_state(), meta, self.formation()?);
-        self.read(meta.mark.index + 1, Index::MAX, |entry| image.push(entry).map(|()| true))?;
-        Ok(image.finish())
+        // Opening has verified all entries. Reading them twice would make a start grow with the log.
+        let writer = self.writer();
+        let LogMeta { generation, mark } = writer.meta;
+        Ok(LogImage {
+            hard: writer.hard,
+            mark,
+            generation,
+            last: writer.terms.at(writer.terms.last()).unwrap_or(mark),
+            terms: writer.terms.clone().into_runs(),
+            tail: self.tail(mark.index + 1, writer.terms.last(), tail_bytes)?,
+            memberships: writer.memberships.iter().filter(|(id, _)| id.index > mark.index).cloned().collect(),
+            formation: self.formation()?,
+        })
     }
 
     fn persist(&self, batches: &[Batch]) -> Result<(), Error> {
@@ -448,6 +490,7 @@ struct Scan {
     positions: Positions,
     meta: LogMeta,
     terms: Terms,
+    memberships: Memberships,
     hard: HardState,
     /// The sequence number of the next frame; `end` is its position in the newest segment.
     sequence: u64,
@@ -489,6 +532,7 @@ struct ScanReader<'a> {
     positions: Positions,
     meta: LogMeta,
     terms: Terms,
+    memberships: Memberships,
     hard: HardState,
     /// The sequence number of the next frame.
     sequence: u64,
@@ -508,6 +552,7 @@ impl<'a> ScanReader<'a> {
             positions: Positions::default(),
             meta,
             terms,
+            memberships: Vec::new(),
             hard,
             sequence: oldest,
         }
@@ -539,8 +584,8 @@ impl<'a> ScanReader<'a> {
         if !self.terms.is_complete() {
             return Err(self.damaged(&format!("the entries after its mark {} are missing", self.meta.mark)));
         }
-        let ScanReader { segments, positions, meta, terms, hard, sequence, .. } = self;
-        Ok(Scan { segments, newest: segment, positions, meta, terms, hard, sequence, end })
+        let ScanReader { segments, positions, meta, terms, memberships, hard, sequence, .. } = self;
+        Ok(Scan { segments, newest: segment, positions, meta, terms, memberships, hard, sequence, end })
     }
 
     fn keep(&mut self, segment: &Segment) -> Result<(), Error> {
@@ -579,6 +624,7 @@ impl<'a> ScanReader<'a> {
             self.positions.truncate(head.last);
             self.terms.truncate(head.last + 1);
         }
+        self.memberships.retain(|(id, _)| id.index <= head.last);
         self.positions.cut(after.mark.index, head.last);
         self.terms.move_mark(after.mark);
         (self.meta, self.hard) = (after, head.hard);
@@ -604,15 +650,16 @@ impl<'a> ScanReader<'a> {
             let position = Position { first: group.keep + 1, segment: segment.sequence(), offset, sequence };
             self.positions.put(position, group.count, last);
             self.terms.truncate(group.keep + 1);
+            self.memberships.retain(|(id, _)| id.index <= group.keep);
             for (index, bytes) in group.entries(self.dir) {
-                let id = codec::peek_entry_id(self.dir, bytes?)?;
-                if id.index != index {
-                    return Err(self.damaged(&format!(
-                        "frame {sequence} in {segment} holds entry {} instead of {index}",
-                        id.index
-                    )));
+                let entry = codec::decode_entry(self.dir, index, bytes?)?;
+                if let Some(before) = self.terms.at(index - 1).filter(|before| before.term > entry.id.term) {
+                    return Err(
+                        self.damaged(&format!("entry {} follows {before}, of a later term", entry.id))
+                    );
                 }
-                self.terms.push(id);
+                self.terms.push(entry.id);
+                self.memberships.extend(membership_of(&entry));
             }
             self.hard = group.hard.unwrap_or(self.hard);
             self.sequence += 1;

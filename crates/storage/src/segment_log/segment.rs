@@ -26,7 +26,8 @@ const ALLOCATE_STEP_BYTES: u64 = 1 << 20;
 /// Number of zeros that are written ahead of the frames at a time.
 const ZEROS_BYTES: u64 = 256 << 10;
 pub(super) const BLOCK_BYTES: u64 = 4 << 10;
-const READ_STEP_BYTES: usize = 256 << 10;
+/// A little more than a run of `positions`, so that reading one reads little of the next.
+const READ_STEP_BYTES: usize = 80 << 10;
 /// The head is encoded without a salt, because it has to be read before the salt is known.
 const NO_SALT: u64 = 0;
 

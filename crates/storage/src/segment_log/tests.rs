@@ -751,3 +751,16 @@ impl Model {
         self.mark = id;
     }
 }
+
+#[test]
+fn opening_verifies_every_entry_and_loading_reads_only_the_tail() {
+    let disk = SegmentLogDisk::create();
+    for index in 1..=20 {
+        disk.log().persist(&[append([large(index)])]).unwrap();
+    }
+    disk.tamper(1, |bytes| *bytes.last_mut().unwrap() ^= 1);
+    assert_eq!(disk.log().load(1).unwrap().tail, [large(20)]);
+    let copy = Scratch::create();
+    copy_as_killed(&disk.0.dir(), &copy);
+    assert!(matches!(SegmentLog::open(&copy), Err(Error::Corrupt { .. })));
+}
