@@ -17,7 +17,7 @@ const CHECKED: &str = "checked which blobs are on this disk";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn only_a_crash_or_the_scrub_makes_a_node_look_for_orphans() {
-    let mut cluster = Cluster::new("orphans", 1, Discovery::Peers);
+    let mut cluster = Cluster::new("orphans", 1, Discovery::Alone);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     let mut cluster = cluster.formed().await;
     let files = store(&cluster, 0..2).await;
@@ -42,7 +42,7 @@ async fn only_a_crash_or_the_scrub_makes_a_node_look_for_orphans() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn a_clean_stop_remembers_the_deleted_blobs() {
-    let mut cluster = Cluster::new("released", 1, Discovery::Peers).formed().await;
+    let mut cluster = Cluster::new("released", 1, Discovery::Alone).formed().await;
     let files = store(&cluster, 0..2).await;
     checked_folders(&cluster.nodes[0], 1).await;
     // The first collection is not due for ten minutes.
