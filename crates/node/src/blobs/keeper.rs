@@ -9,6 +9,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use raft::Index;
 use replica::{
     Input,
     blobs::Folder,
@@ -36,6 +37,10 @@ const PERIOD: Duration = Duration::from_millis(200);
 const BURST: Duration = Duration::from_millis(100);
 /// Blobs that are fetched at a time. Small ones then share the syncs of the file system.
 const FETCHES_MAX: usize = 16;
+/// The same while the cluster is writing. With more, its writes take several times as long.
+const FETCHES_BESIDE_WRITES_MAX: usize = 2;
+/// How long after an entry the cluster counts as writing. A camera's pictures leave pauses between them.
+const WRITING: Duration = Duration::from_millis(500);
 /// Fetched bytes that may be unsynced at a time. A sync of the log may have to wait for them.
 const UNSYNCED_MAX_BYTES: u64 = 2 * storage::SYNC_STEP_BYTES;
 /// While a sync of the log takes this long, only one blob is fetched at a time.
@@ -48,6 +53,8 @@ struct Keeper {
     /// Each task returns its blob, and the pause before the next attempt if it failed.
     fetches: JoinSet<(BlobRef, Option<Duration>)>,
     unsynced_bytes: u64,
+    /// The applied index, and when it was first seen.
+    last_entry: (Index, Instant),
     checks_at: Instant,
     is_check_failing: bool,
     /// How many folders were unchecked at the start, until all are checked.
@@ -65,6 +72,7 @@ pub async fn keep_complete(node: Arc<Node>) {
         started: now,
         fetches: JoinSet::new(),
         unsynced_bytes: 0,
+        last_entry: (0, now),
         checks_at: now,
         is_check_failing: false,
         first_check: Some(unchecked),
@@ -136,7 +144,11 @@ impl Keeper {
     }
 
     fn begin_fetches(&mut self) {
-        let fetches_max = if self.node.disk.waits_ms() < SLOW_LOG_MS { FETCHES_MAX } else { 1 };
+        let applied = self.inventory.missing().applied_through();
+        if applied != self.last_entry.0 {
+            self.last_entry = (applied, Instant::now());
+        }
+        let fetches_max = fetches_max(self.last_entry.1.elapsed(), self.node.disk.waits_ms());
         while self.fetches.len() < fetches_max && !self.node.is_stopping() {
             let fits = |blob: &BlobRef| self.unsynced_bytes + unsynced_bytes(blob) <= UNSYNCED_MAX_BYTES;
             let Some(blob) = self.inventory.missing().begin_fetch(self.now_ms(), fits) else { return };
@@ -199,6 +211,15 @@ async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
     match spawn_blocking(work).await {
         Ok(done) => done,
         Err(_) => std::future::pending().await,
+    }
+}
+
+/// The log comes first. `sync_ms`: how long its current sync has taken so far.
+fn fetches_max(since_last_entry: Duration, sync_ms: u64) -> usize {
+    match (sync_ms >= SLOW_LOG_MS, since_last_entry < WRITING) {
+        (true, _) => 1,
+        (false, true) => FETCHES_BESIDE_WRITES_MAX,
+        (false, false) => FETCHES_MAX,
     }
 }
 

@@ -29,7 +29,7 @@ const USAGE: &str =
 --beside-build: writes and reads beside a cluster of another rusty-kvd
 parts: writes reads each uploads http failover; each: writes and reads again, with a connection per client
 only when named:
-  pictures: S3 uploads and downloads of three sizes; five minutes and 4 GB beside Garage
+  pictures: S3 uploads and downloads of three sizes; six minutes and 4 GB beside Garage
   files: 10,000 pictures by one command, beside cp -r; 36 GB
   size: these four parts; --percent scales their amounts down for a trial
     growth: the routine work of one node with 10,000 and 100,000 pictures, also of --beside-build; 7 GB

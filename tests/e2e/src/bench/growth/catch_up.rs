@@ -19,7 +19,7 @@ use super::{Background, PICTURE_BYTES, cameras, ms, percentile};
 use crate::{
     Cluster, Discovery,
     bench::{Scale, Table, size::is_complete_through},
-    binary, client_command, eventually,
+    binary, client_command, eventually, is_changing,
     output::run_tool,
     shim::no_sync,
 };
@@ -42,8 +42,6 @@ async fn measure(program: &Path, pictures: u64) {
     let mut cluster = filled(program, pictures).await;
     let leader = cluster.settled().await;
     let follower = cluster.followers(leader)[0];
-    let old = cluster.kv(follower).status().await.expect("it runs").node_id;
-    cluster.nodes[follower].stop(Signal::TERM);
 
     // The old files and the copy stay: after thousands of files were deleted, ext4 takes longer to make new ones.
     let mut cp = Command::new("cp");
@@ -54,29 +52,18 @@ async fn measure(program: &Path, pictures: u64) {
     sync();
     let copied = begun.elapsed();
 
-    let empty = cluster.path().join("new");
-    cluster.nodes[follower].set_data_dir(&empty);
-    cluster.nodes[follower].start();
-    let new = cluster.wait_pending(follower).await;
     let client = cluster.client_at_node(leader, CALL_TIMEOUT).await;
+    let took = replace(&mut cluster, follower, "quiet", pictures).await.await;
     let (mut before, ()) = write_latencies(&client, sleep(BEFORE)).await;
-    let index = cluster.leader_status().await.last_index;
-    let (old, new) = (format!("{old:016x}"), format!("{new:016x}"));
-    let replace = ["--addr", &cluster.addresses(), "-q", "member", "replace", &old, &new, "--timeout", "30m"];
-    let replacing = async {
-        let begun = Instant::now();
-        let _command = Background::start(client_command(cluster.path(), &replace));
-        wait_complete(&cluster, follower, index).await;
-        begun.elapsed()
-    };
-    let (mut during, took) = write_latencies(&client, replacing).await;
-    assert_eq!(cluster.nodes[follower].blobs().len() as u64, pictures, "it has reported completeness");
+    let (mut during, beside_writes) =
+        write_latencies(&client, replace(&mut cluster, follower, "busy", pictures).await).await;
 
     println!("\na new node, {pictures} pictures of {} KB: {}", PICTURE_BYTES / 1_000, program.display());
     let speed = |took: Duration| pictures as f64 * PICTURE_BYTES as f64 / 1e6 / took.as_secs_f64();
     let mut table = Table::new("new node", "cp -r, sync");
     table.add("catches up, s", took.as_secs_f64(), Some(copied.as_secs_f64()), "");
     table.add("catches up, MB/s", speed(took), Some(speed(copied)), ">= 0.7x");
+    table.add("  while a client writes, s", beside_writes.as_secs_f64(), Some(copied.as_secs_f64()), "");
     table.print();
     let mut table = Table::new("meanwhile", "before");
     for percent in [50, 99] {
@@ -84,6 +71,36 @@ async fn measure(program: &Path, pictures: u64) {
         table.add(format!("small writes of one client, p{percent} ms"), during, Some(before), "");
     }
     table.print();
+}
+
+/// Restarts a node with an empty directory. The result replaces the old node by it, and returns how long it takes
+/// to get all pictures.
+async fn replace(
+    cluster: &mut Cluster,
+    node: usize,
+    dir: &str,
+    pictures: u64,
+) -> impl Future<Output = Duration> {
+    let is_unchanging = |status: &StatusResponse| !is_changing(status);
+    eventually(LIMIT_S, "the last change has ended", || cluster.leader_status(), is_unchanging).await;
+    let old = cluster.kv(node).status().await.expect("it runs").node_id;
+    cluster.nodes[node].stop(Signal::TERM);
+    let empty = cluster.path().join(dir);
+    cluster.nodes[node].set_data_dir(&empty);
+    cluster.nodes[node].start();
+    let new = cluster.wait_pending(node).await;
+    let index = cluster.leader_status().await.last_index;
+    async move {
+        let (old, new) = (format!("{old:016x}"), format!("{new:016x}"));
+        let replace =
+            ["--addr", &cluster.addresses(), "-q", "member", "replace", &old, &new, "--timeout", "30m"];
+        let begun = Instant::now();
+        let _command = Background::start(client_command(cluster.path(), &replace));
+        wait_complete(cluster, node, index).await;
+        let took = begun.elapsed();
+        assert_eq!(cluster.nodes[node].blobs().len() as u64, pictures, "it has reported completeness");
+        took
+    }
 }
 
 /// Three nodes that each have all pictures. They skip their syncs until then, and are restarted.
