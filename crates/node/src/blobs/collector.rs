@@ -6,7 +6,7 @@
 //!   Confirmations given before a restart are forgotten, so after a restart the entry must also be later than a
 //!   read index taken since.
 //! - A blob that a backup's snapshot needs stays until the snapshot ends.
-//! - The list is saved at a clean stop, and soon after the state has flushed a release. Until that flush, a restart
+//! - The list is saved soon after the state has flushed a release. Until that flush, a restart
 //!   would apply the entry again. So a cluster that collects at once, as a full one does, never writes the list.
 
 use std::{
@@ -94,7 +94,6 @@ pub async fn collect_garbage(node: Arc<Node>) {
             () = node.backup_snapshots.ended.notified() => true,
         };
     }
-    let _ = spawn_blocking(move || collector.save()).await;
 }
 
 /// An index at or after every `collect` entry with which an earlier process confirmed a blob.
@@ -138,7 +137,9 @@ impl Collector {
 
     fn collect(&mut self) {
         let inventory = self.node.blobs.inventory.clone();
-        if inventory.garbage().is_longer_than(UNSAVED_COLLECTION_MAX_BLOBS) {
+        let is_long =
+            |list: &Candidates| list.blobs.len() > UNSAVED_COLLECTION_MAX_BLOBS || !list.folders.is_empty();
+        if is_long(inventory.garbage().candidates()) {
             self.save();
         }
         // Whatever is released from here on is in the next list.
@@ -169,15 +170,12 @@ impl Collector {
     fn save(&mut self) {
         let blobs = &self.node.blobs;
         blobs.inventory.unsaved.store(0, Ordering::Relaxed);
-        let garbage = blobs.inventory.garbage();
-        // Uploads in progress are worth a write only if this process will not see them end.
-        let is_needed = garbage.exists() || self.node.is_stopping() && garbage.has_arrivals();
-        let Candidates { blobs: hashes, folders } =
-            if is_needed { garbage.to_save() } else { Candidates::default() };
-        drop(garbage);
-        self.has_file = is_needed;
-        if let Err(error) = blobs.files.save_released(&Released { blobs: hashes, folders }) {
-            log::warn!(error:%; "the list of deleted blobs cannot be saved; after a restart, their space is freed later");
+        let candidates = blobs.inventory.garbage().candidates().clone();
+        self.has_file = !candidates.is_empty();
+        if let Err(error) =
+            blobs.files.save_released(&Released { blobs: candidates.blobs, folders: candidates.folders })
+        {
+            log::warn!(error:%; "the list of deleted blobs cannot be saved");
             self.node.fatal.judge_blob(&error);
         }
     }

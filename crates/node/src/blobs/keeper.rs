@@ -45,6 +45,9 @@ const WRITING: Duration = Duration::from_millis(500);
 const UNSYNCED_MAX_BYTES: u64 = 2 * storage::SYNC_STEP_BYTES;
 /// While a sync of the log takes this long, only one blob is fetched at a time.
 const SLOW_LOG_MS: u64 = 100;
+/// After this many failures in a row, each further one pauses all fetches: the peers are off, or this disk is full.
+const FAILURES_MAX: u32 = 32;
+const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
 struct Keeper {
     node: Arc<Node>,
@@ -55,6 +58,8 @@ struct Keeper {
     unsynced_bytes: u64,
     /// The applied index, and when it was first seen.
     last_entry: (Index, Instant),
+    failures: u32,
+    fetches_at: Instant,
     checks_at: Instant,
     is_check_failing: bool,
     /// How many folders were unchecked at the start, until all are checked.
@@ -73,6 +78,8 @@ pub async fn keep_complete(node: Arc<Node>) {
         fetches: JoinSet::new(),
         unsynced_bytes: 0,
         last_entry: (0, now),
+        failures: 0,
+        fetches_at: now,
         checks_at: now,
         is_check_failing: false,
         first_check: Some(unchecked),
@@ -100,7 +107,6 @@ pub async fn keep_complete(node: Arc<Node>) {
             () = news => {}
         }
     }
-    keeper.save().await;
 }
 
 impl Keeper {
@@ -149,7 +155,10 @@ impl Keeper {
             self.last_entry = (applied, Instant::now());
         }
         let fetches_max = fetches_max(self.last_entry.1.elapsed(), self.node.disk.waits_ms());
-        while self.fetches.len() < fetches_max && !self.node.is_stopping() {
+        while self.fetches.len() < fetches_max
+            && Instant::now() >= self.fetches_at
+            && !self.node.is_stopping()
+        {
             let fits = |blob: &BlobRef| self.unsynced_bytes + unsynced_bytes(blob) <= UNSYNCED_MAX_BYTES;
             let Some(blob) = self.inventory.missing().begin_fetch(self.now_ms(), fits) else { return };
             self.unsynced_bytes += unsynced_bytes(&blob);
@@ -160,6 +169,9 @@ impl Keeper {
 
     fn end_fetch(&mut self, blob: BlobRef, pause: Option<Duration>) {
         self.unsynced_bytes -= unsynced_bytes(&blob);
+        self.failures = if pause.is_some() { self.failures.saturating_add(1) } else { 0 };
+        let all_pause = if self.failures > FAILURES_MAX { FAILURE_PAUSE } else { Duration::ZERO };
+        self.fetches_at = Instant::now() + all_pause;
         let retry = pause.map(|pause| self.now_ms() + pause.as_millis() as u64);
         self.inventory.missing().end_fetch(blob, retry);
     }
@@ -178,30 +190,11 @@ impl Keeper {
             member.engine.inbox().complete([Input::CompleteThrough(complete_through)]);
         }
         if let Some(folders) = self.first_check.take_if(|_| is_checked) {
-            log::info!(folders, missing = count, took_ms = self.now_ms(); "checked which blobs are on this disk");
+            log::info!(folders, took_ms = self.now_ms(); "checked which blobs are on this disk");
             let node = self.node.clone();
             if let Err(error) = on_disk(move || forget_pulls(&node)).await {
                 log::warn!(error:%; "partially fetched blobs could not be removed");
             }
-        }
-    }
-
-    /// Nothing is applied any more, so the list describes the state that the next process will find.
-    async fn save(self) {
-        let (applied, folders) = {
-            let missing = self.inventory.missing();
-            (missing.applied_through(), missing.complete_folders())
-        };
-        let node = self.node;
-        let save = move || {
-            let position = state::position(&*node.state.get())?;
-            if position.applied.index == applied {
-                node.blobs.files.save_complete(position.hash, &folders)?;
-            }
-            Ok::<_, replica::Error>(())
-        };
-        if let Err(error) = on_disk(save).await {
-            log::warn!(error:%; "the next start will check all blobs");
         }
     }
 }

@@ -2,9 +2,12 @@
 //!
 //! No lock here is held during work on the disk, so apply and the engine never wait for blobs (safety rules 5, 18).
 
-use std::sync::{
-    Mutex, MutexGuard,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use raft::Index;
@@ -43,8 +46,11 @@ impl Inventory {
         position: &Position,
     ) -> Result<(), storage::Error> {
         let applied = position.applied.index;
-        *self.missing() = Missing::new(MISSING_MAX, applied, &files.take_complete(position.hash)?);
-        let Released { mut blobs, folders } = files.released();
+        let (complete, released) = (files.take_complete(position.hash)?, files.released());
+        // Only a check of all folders can make up for a damaged list of garbage.
+        let complete = if released.is_some() { complete } else { BTreeSet::new() };
+        *self.missing() = Missing::new(MISSING_MAX, applied, &complete);
+        let Released { mut blobs, folders } = released.unwrap_or_default();
         blobs.retain(|hash| !matches!(state::refers_to(state, hash), Ok(true)));
         let mut garbage = Garbage::new(GARBAGE_MAX, applied);
         garbage.add_all(Candidates { blobs, folders });
@@ -52,10 +58,30 @@ impl Inventory {
         Ok(())
     }
 
-    /// Lets the keeper and the collector save their lists, and waits until they have. The engine must have stopped.
+    /// Ends the keeper and the collector, and waits until they have handed back what they took from the lists.
     pub async fn close(&self) {
         self.closing.send_replace(true);
         self.closing.closed().await;
+    }
+
+    /// Saves both lists for the next process, after [`close`](Inventory::close). Blocks on the disk.
+    pub fn save(&self, files: &Blobs, state: &dyn StateStore) -> Result<(), replica::Error> {
+        let Candidates { blobs, folders } = self.garbage().to_save();
+        // First, because the other file lets the next process skip the check that would find this garbage.
+        files.save_released(&Released { blobs, folders })?;
+        let (applied, mut folders) = {
+            let missing = self.missing();
+            (missing.applied_through(), missing.complete_folders())
+        };
+        // Somebody may have removed a whole folder while this process ran.
+        folders.retain(|folder| {
+            files.has_folder(*folder) || state::blobs_in(state, *folder).is_ok_and(|blobs| blobs.is_empty())
+        });
+        let position = state::position(state)?;
+        if position.applied.index == applied {
+            files.save_complete(position.hash, &folders)?;
+        }
+        Ok(())
     }
 
     pub fn missing(&self) -> MutexGuard<'_, Missing> {

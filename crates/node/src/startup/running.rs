@@ -89,16 +89,16 @@ impl Running {
         };
         let _ = timeout(DRAIN_TIMEOUT, drained).await;
         supervision::notify(&Phase::Flushing, None);
-        let inventory = node.blobs.inventory.clone();
+        let stopping = node.clone();
         let flushed = spawn_blocking(move || {
-            if let Some(member) = node.member() {
+            if let Some(member) = stopping.member() {
                 member.engine.stop();
             }
-            node.state.get().flush()
+            stopping.state.get().flush()
         });
         match timeout(FLUSH_TIMEOUT, flushed).await {
             Ok(Ok(Ok(()))) => {
-                let _ = timeout(INVENTORY_TIMEOUT, inventory.close()).await;
+                let _ = timeout(INVENTORY_TIMEOUT, save_inventory(node)).await;
                 log::info!("stopped");
             }
             Ok(Ok(Err(error))) => {
@@ -108,6 +108,18 @@ impl Running {
                 "stopped before the disk was done; nothing acknowledged is lost, the next start takes longer"
             ),
         }
+    }
+}
+
+async fn save_inventory(node: Arc<Node>) {
+    // Only a member has opened it.
+    if node.member().is_none() {
+        return;
+    }
+    node.blobs.inventory.close().await;
+    let save = move || node.blobs.inventory.save(&node.blobs.files, &*node.state.get());
+    if let Ok(Err(error)) = spawn_blocking(save).await {
+        log::warn!(error:%; "the next start will check all blobs");
     }
 }
 

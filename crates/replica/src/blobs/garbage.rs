@@ -115,8 +115,8 @@ impl Garbage {
         !self.candidates.is_empty()
     }
 
-    pub fn is_longer_than(&self, blobs: usize) -> bool {
-        self.candidates.blobs.len() > blobs || !self.candidates.folders.is_empty()
+    pub fn candidates(&self) -> &Candidates {
+        &self.candidates
     }
 
     pub fn begin_collection(&mut self) -> Candidates {
@@ -138,7 +138,7 @@ impl Garbage {
         if self.exists() || self.is_collecting { self.swept } else { self.applied }
     }
 
-    /// What the next process must know.
+    /// The candidates and the arrivals, for the next process.
     pub fn to_save(&self) -> Candidates {
         let mut all = self.candidates.clone();
         all.blobs.extend(self.arrivals.iter().flatten());

@@ -6,6 +6,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem,
+    ops::Bound::{Excluded, Unbounded},
 };
 
 use raft::{
@@ -27,6 +28,10 @@ pub struct Missing {
     unchecked: BTreeSet<Folder>,
     /// How many missing blobs of a folder did not fit into `lacking`.
     overflow: BTreeMap<Folder, u64>,
+    /// The searches for the next blob and the next overflowed folder continue after these. So blobs that nobody
+    /// can provide do not keep the others waiting.
+    last_begun: Option<BlobRef>,
+    last_listed: Folder,
     applied: Index,
     complete_through: Index,
 }
@@ -35,6 +40,8 @@ pub struct Missing {
 enum Fetch {
     /// At this time of the caller's clock.
     Due(u64),
+    /// The same after a failure.
+    Retry(u64),
     Running,
     /// The blob was found missing again meanwhile, so a success may be out of date.
     Repeat,
@@ -81,20 +88,28 @@ impl Missing {
     pub fn take_folder(&mut self) -> Option<Folder> {
         let folder = self.next_folder()?;
         self.unchecked.remove(&folder);
-        self.overflow.remove(&folder);
+        if self.overflow.remove(&folder).is_some() {
+            self.last_listed = folder;
+        }
         Some(folder)
     }
 
     pub fn next_folder(&self) -> Option<Folder> {
-        let has_space = 2 * self.lacking.len() <= self.blobs_max;
-        self.unchecked.first().or(self.overflow.keys().next().filter(|_| has_space)).copied()
+        let mut overflowed =
+            self.overflow.range((Excluded(self.last_listed), Unbounded)).chain(&self.overflow);
+        let overflowed = overflowed.next().map(|(folder, _)| folder).filter(|_| self.is_half_empty());
+        self.unchecked.first().or(overflowed).copied()
+    }
+
+    fn is_half_empty(&self) -> bool {
+        2 * self.lacking.len() <= self.blobs_max
     }
 
     /// `due`: when to fetch the blob, unless that is planned already.
     pub fn lacks(&mut self, blob: BlobRef, due: u64) {
         let has_space = self.lacking.len() < self.blobs_max;
         match self.lacking.get_mut(&blob) {
-            Some(Fetch::Due(_)) => {}
+            Some(Fetch::Due(_) | Fetch::Retry(_)) => {}
             Some(running) => *running = Fetch::Repeat,
             None if has_space => drop(self.lacking.insert(blob, Fetch::Due(due))),
             None if is_planted(Bug::MissingOverflowForgotten) => {}
@@ -102,21 +117,28 @@ impl Missing {
         }
     }
 
-    /// The first blob that is due, if the caller `accepts` it. The caller reports the result with
-    /// [`end_fetch`](Missing::end_fetch).
+    /// The next blob that is due, if the caller `accepts` it. First attempts come before retries. The caller reports
+    /// the result with [`end_fetch`](Missing::end_fetch).
     pub fn begin_fetch(&mut self, now: u64, accepts: impl FnOnce(&BlobRef) -> bool) -> Option<BlobRef> {
-        let is_due = |fetch: &Fetch| matches!(fetch, Fetch::Due(due) if *due <= now);
-        let (blob, fetch) = self.lacking.iter_mut().find(|(_, fetch)| is_due(fetch))?;
-        accepts(blob).then(|| {
-            *fetch = Fetch::Running;
-            *blob
-        })
+        let later = self.lacking.range((self.last_begun.map_or(Unbounded, Excluded), Unbounded));
+        let mut all = later.chain(&self.lacking).take(self.lacking.len());
+        let first = all.clone().find(|(_, fetch)| matches!(fetch, Fetch::Due(due) if *due <= now));
+        let next = first.or_else(|| all.find(|(_, fetch)| matches!(fetch, Fetch::Retry(due) if *due <= now)));
+        let blob = next.map(|(blob, _)| *blob).filter(accepts)?;
+        self.lacking.insert(blob, Fetch::Running);
+        self.last_begun = Some(blob);
+        Some(blob)
     }
 
     /// `retry`: when to try again. `None` if the blob is durable here now, or nothing refers to it any more.
     pub fn end_fetch(&mut self, blob: BlobRef, retry: Option<u64>) {
-        let repeat = (self.lacking.remove(&blob) == Some(Fetch::Repeat)).then_some(0);
-        self.lacking.extend(retry.or(repeat).map(|due| (blob, Fetch::Due(due))));
+        let makes_space = !self.overflow.is_empty() && !self.is_half_empty();
+        match (self.lacking.remove(&blob), retry) {
+            (_, Some(_)) if makes_space => *self.overflow.entry(blob.hash[0]).or_default() += 1,
+            (_, Some(due)) => drop(self.lacking.insert(blob, Fetch::Retry(due))),
+            (Some(Fetch::Repeat), None) => drop(self.lacking.insert(blob, Fetch::Due(0))),
+            _ => {}
+        }
     }
 
     /// The applied index up to which nothing is missing. Everything that was taken must have been reported on.
@@ -208,5 +230,23 @@ mod tests {
         missing.begin_fetch(0, |_| true).unwrap();
         missing.end_fetch(blob(1), None);
         assert_eq!((missing.complete_through(), missing.take_folder()), (0, Some(2)));
+    }
+
+    #[test]
+    fn blobs_that_nobody_has_do_not_starve_the_others() {
+        for limit in [4, 100] {
+            let mut missing = Missing::new(limit, 1, &all_folders());
+            let mut absent: BTreeSet<u8> = (0..40).collect();
+            absent.iter().for_each(|byte| missing.lacks(blob(*byte), 0));
+            for now in 0..200 {
+                if let Some(folder) = missing.take_folder().filter(|folder| absent.contains(folder)) {
+                    missing.lacks(blob(folder), 0);
+                }
+                let Some(next) = missing.begin_fetch(now, |_| true) else { continue };
+                let is_fetched = next.hash[0] >= 30 && absent.remove(&next.hash[0]);
+                missing.end_fetch(next, (!is_fetched).then_some(now + 2));
+            }
+            assert_eq!((absent.len(), missing.count(), missing.complete_through()), (30, 30, 0), "{limit}");
+        }
     }
 }

@@ -50,9 +50,14 @@ impl Blobs {
         }
     }
 
-    /// Nothing, if the file is missing or damaged.
-    pub fn released(&self) -> Released {
-        read(&self.0.dir.join(RELEASED)).unwrap_or_default()
+    /// `None` if the file is damaged.
+    pub fn released(&self) -> Option<Released> {
+        let path = self.0.dir.join(RELEASED);
+        if path.exists() { read(&path) } else { Some(Released::default()) }
+    }
+
+    pub fn has_folder(&self, folder: u8) -> bool {
+        self.0.folder_path(folder).is_dir()
     }
 
     /// Records that these folders hold every blob that the state with this hash refers to.
@@ -164,10 +169,10 @@ mod tests {
         let released = Released { blobs: [[1; 32]].into(), folders: [9].into() };
         Blobs::open(&scratch).unwrap().save_released(&released).unwrap();
         let blobs = Blobs::open(&scratch).unwrap();
-        assert_eq!(blobs.released(), released);
+        assert_eq!(blobs.released(), Some(released));
         fs::write(scratch.join(RELEASED), "other bytes").unwrap();
-        assert_eq!(blobs.released(), Released::default());
+        assert_eq!(blobs.released(), None);
         blobs.save_released(&Released::default()).unwrap();
-        assert!(!scratch.join(RELEASED).exists());
+        assert_eq!(blobs.released(), Some(Released::default()));
     }
 }

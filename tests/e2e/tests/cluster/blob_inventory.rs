@@ -60,6 +60,26 @@ async fn a_clean_stop_remembers_the_deleted_blobs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
+async fn a_clean_stop_hides_neither_a_removed_folder_nor_a_damaged_list() {
+    let mut cluster = Cluster::new("inventory", 1, Discovery::Alone).formed().await;
+    let files = store(&cluster, 0..2).await;
+    checked_folders(&cluster.nodes[0], 1).await;
+    fs::remove_dir_all(files[1].parent().unwrap()).unwrap();
+    cluster.cli(&["delete", "image/0"], 0);
+    cluster.nodes[0].stop(Signal::TERM);
+    cluster.start();
+    assert_eq!(checked_folders(&cluster.nodes[0], 2).await, 1);
+
+    cluster.nodes[0].stop(Signal::TERM);
+    fs::write(cluster.nodes[0].data_dir().join("blobs/released"), "damaged").unwrap();
+    cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
+    cluster.start();
+    wait_until_gone(&files[0]).await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
 async fn a_returning_node_fetches_from_all_peers_what_it_missed_or_lost() {
     const MISSED: u64 = 100;
     let mut cluster = Cluster::of_three("returning").await;
