@@ -31,9 +31,10 @@ parts: writes reads each uploads http failover; each: writes and reads again, wi
 only when named:
   pictures: S3 uploads and downloads of three sizes; six minutes and 4 GB beside Garage
   files: 10,000 pictures by one command, beside cp -r; 36 GB
-  size: these four parts; --percent scales their amounts down for a trial
+  size: these parts; --percent scales their amounts down for a trial
     growth: the routine work of one node with 10,000 and 100,000 pictures, also of --beside-build; 7 GB
     million: the same with 1,000,000 tiny blobs, and the peak memory; --data-dir keeps and reuses them; 10 GB
+    memory: only that peak memory
     catch-up: a new node beside cp -r, also of --beside-build; 4 GB
     bulk: three nodes with ten times as much data as usual beside the usual amount; half an hour and 50 GB
 The column `expected` shows what the project aims at. A miss does not change the exit code.";
@@ -41,7 +42,7 @@ The column `expected` shows what the project aims at. A miss does not change the
 const PARTS: [&str; 6] = ["writes", "reads", "each", "uploads", "http", "failover"];
 /// Takes longer than all others together.
 const SIZE: &str = "size";
-const SIZE_PARTS: [&str; 4] = ["growth", "million", "catch-up", "bulk"];
+const SIZE_PARTS: [&str; 5] = ["growth", "million", "memory", "catch-up", "bulk"];
 const FILES: &str = "files";
 const PICTURES: &str = "pictures";
 const PICTURE_CLIENTS: [usize; 2] = [1, 16];
@@ -219,8 +220,8 @@ async fn by_size(plan: &Plan) {
     if does("growth") {
         growth(plan.scale, plan.other_build.as_deref()).await;
     }
-    if does("million") {
-        million(plan.scale, plan.data_dir.as_deref()).await;
+    if does("million") || does("memory") {
+        million(plan.scale, plan.data_dir.as_deref(), does("million")).await;
     }
     if does("catch-up") {
         catch_up(plan.scale, plan.other_build.as_deref()).await;

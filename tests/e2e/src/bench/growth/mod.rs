@@ -56,16 +56,18 @@ pub async fn growth(scale: Scale, other_build: Option<&Path>) {
 }
 
 /// Prints the same costs with a million tiny blobs, and the peak memory. The data in `kept` stays for the next run.
-pub async fn million(scale: Scale, kept: Option<&Path>) {
+pub async fn million(scale: Scale, kept: Option<&Path>, with_costs: bool) {
     let mut node = CameraNode::open(&binary("server"), TINY_BYTES, kept).await;
     node.fill(scale.of(TINY_PICTURES)).await;
-    let figures = costs::measure(&mut node).await;
-    println!("\none node, blobs of {TINY_BYTES} bytes");
-    let mut table = Table::new("rusty-kv", "-");
-    for figure in figures {
-        table.add(figure.what, figure.value, None, "");
+    if with_costs {
+        let figures = costs::measure(&mut node).await;
+        println!("\none node, blobs of {TINY_BYTES} bytes");
+        let mut table = Table::new("rusty-kv", "-");
+        for figure in figures {
+            table.add(figure.what, figure.value, None, "");
+        }
+        table.print();
     }
-    table.print();
     busy::measure(&mut node, Duration::from_secs(scale.of(BUSY_S).max(BUSY_S / 10))).await;
 }
 
