@@ -10,5 +10,6 @@ pub mod owner;
 pub mod reload;
 pub mod run;
 
+mod allocator;
 mod describe_config;
 mod describe_data;

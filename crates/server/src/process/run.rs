@@ -14,7 +14,7 @@ use node::{
 };
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{descriptors, exit::exit, logging, reload::Reloader};
+use super::{allocator, descriptors, exit::exit, logging, reload::Reloader};
 use crate::wiring;
 
 /// Threads for blocking file work. Uploads hold one each, up to eight of this node and sixteen of each peer;
@@ -27,6 +27,7 @@ const EXIT_FAILURE: u8 = 1;
 /// kept to read the configuration again.
 pub fn run(config: Config, request: Request) -> ExitCode {
     abort_on_panic();
+    allocator::limit_arenas();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .max_blocking_threads(BLOCKING_THREADS_MAX)
