@@ -32,9 +32,8 @@ use std::{
 };
 
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, BlockBasedTablePinningTier, Cache, DB, DBCompressionType,
-    DBPinnableSlice, ErrorKind, LogLevel, LruCacheOptions, Options, ReadOptions, WriteBatch, WriteOptions,
-    checkpoint::Checkpoint,
+    BlockBasedOptions, Cache, DB, DBCompressionType, DBPinnableSlice, ErrorKind, LogLevel, LruCacheOptions,
+    Options, ReadOptions, WriteBatch, WriteOptions, checkpoint::Checkpoint,
 };
 use storage::{
     Error, SpaceReport,
@@ -67,6 +66,9 @@ const BLOCK_CACHE_BYTES: usize = 16 << 20;
 /// The cache never keeps a block that is larger than one of its shards. By default those have 512 KiB, which is
 /// less than the index or the filter of a table that an earlier version wrote.
 const BLOCK_CACHE_SHARD_BITS: i32 = 2;
+/// Of a compacted table. A read needs its whole index and filter, which must stay far below a shard of the cache.
+/// Partitioning those instead would slow down every read of a small value by a fifth or more.
+const TABLE_BYTES: u64 = 16 << 20;
 /// RocksDB pins a quarter of `max_open_files`; that must exceed the number of L0 files.
 const OPEN_FILES_MAX: i32 = 512;
 /// One flush and one compaction at a time, on threads shared by all databases of the process.
@@ -150,12 +152,7 @@ impl RocksTuning {
         table.set_block_size(BLOCK_BYTES);
         // Every write first checks whether its key exists, and usually it does not.
         table.set_bloom_filter(FILTER_BITS_PER_KEY, false);
-        // A million pictures have 12 MB of indexes and filters. In partitions, a read needs only a few KiB of them.
-        table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-        table.set_partition_filters(true);
-        // Only for the tables of earlier versions. Pinned blocks displace all others, and can exceed the cache's size.
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-        table.set_partition_pinning_tier(BlockBasedTablePinningTier::None);
         options.set_block_based_table_factory(&table);
         options.set_paranoid_checks(true);
         options.set_write_buffer_size(self.write_buffer_bytes);
@@ -166,6 +163,7 @@ impl RocksTuning {
         options.set_level_zero_file_num_compaction_trigger(l0_tables);
         options.set_level_zero_slowdown_writes_trigger(2 * l0_tables);
         options.set_level_zero_stop_writes_trigger(3 * l0_tables);
+        options.set_target_file_size_base(TABLE_BYTES);
         options.set_max_bytes_for_level_base(level_bytes);
         options.set_max_compaction_bytes(self.compaction_max_bytes());
         options.set_max_open_files(self.open_files_max);

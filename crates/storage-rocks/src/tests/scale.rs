@@ -38,21 +38,6 @@ fn scan(state: &RocksState, range: Range<u32>, max_items: usize, is_reverse: boo
     pairs.unwrap().into_iter().map(|(key, _)| u32::from_be_bytes(key.try_into().unwrap())).collect()
 }
 
-/// The filter of this table has 150 KB.
-#[test]
-fn reads_need_only_parts_of_indexes_and_filters() {
-    let (scratch, tuning) = (Scratch::create(), RocksTuning::default());
-    let state = RocksState::open(&scratch, &tuning).unwrap();
-    put(&state, 0..100_000);
-    state.flush().unwrap();
-    tuning.empty_block_cache();
-    let (found, bytes) = counted(PerfMetric::BlockReadByte, || state.get(&key(50_000)).unwrap());
-    assert!(found.is_some());
-    assert!((1..40_000).contains(&bytes), "{bytes} bytes were read");
-    let pinned = tuning.block_cache.get_pinned_usage();
-    assert!(pinned < 75_000, "{pinned} bytes are pinned");
-}
-
 #[test]
 fn cache_keeps_the_large_filter_of_an_old_table() {
     let scratch = Scratch::create();
