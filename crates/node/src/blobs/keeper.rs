@@ -107,6 +107,8 @@ pub async fn keep_complete(node: Arc<Node>) {
             () = news => {}
         }
     }
+    // Otherwise the next start would list the folders of the last uploads.
+    keeper.look_for_named().await;
 }
 
 impl Keeper {

@@ -45,9 +45,7 @@ async fn a_clean_stop_remembers_the_deleted_blobs() {
     let mut cluster = Cluster::new("released", 1, Discovery::Alone).formed().await;
     let files = store(&cluster, 0..2).await;
     checked_folders(&cluster.nodes[0], 1).await;
-    // The first collection is not due for ten minutes.
-    cluster.cli(&["delete", "image/0"], 0);
-    cluster.nodes[0].stop(Signal::TERM);
+    delete_and_stop_before_collection(&mut cluster, "image/0").await;
     assert!(files[0].exists());
 
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
@@ -65,12 +63,12 @@ async fn a_clean_stop_hides_neither_a_removed_folder_nor_a_damaged_list() {
     let files = store(&cluster, 0..2).await;
     checked_folders(&cluster.nodes[0], 1).await;
     fs::remove_dir_all(files[1].parent().unwrap()).unwrap();
-    cluster.cli(&["delete", "image/0"], 0);
     cluster.nodes[0].stop(Signal::TERM);
     cluster.start();
     assert_eq!(checked_folders(&cluster.nodes[0], 2).await, 1);
 
-    cluster.nodes[0].stop(Signal::TERM);
+    delete_and_stop_before_collection(&mut cluster, "image/0").await;
+    assert!(files[0].exists());
     fs::write(cluster.nodes[0].data_dir().join("blobs/released"), "damaged").unwrap();
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
     cluster.start();
@@ -112,6 +110,16 @@ async fn store(cluster: &Cluster, numbers: std::ops::Range<u64>) -> Vec<PathBuf>
         files.push(cluster.nodes[0].blob_file(&Noise::new(number, BLOB_BYTES).hash()));
     }
     files
+}
+
+/// A node's first collection comes at once, and the next one ten minutes later.
+async fn delete_and_stop_before_collection(cluster: &mut Cluster, key: &str) {
+    let first = store(cluster, 9..10).await;
+    cluster.cli(&["delete", "image/9"], 0);
+    wait_until_gone(&first[0]).await;
+    cluster.cli(&["delete", key], 0);
+    store(cluster, 10..11).await;
+    cluster.nodes[0].stop(Signal::TERM);
 }
 
 /// A blob that the node knows nothing about.
