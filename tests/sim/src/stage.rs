@@ -41,8 +41,8 @@ pub fn mutants(seeds: u64, only: Option<&str>) -> (u64, u64) {
                         killed.get_or_insert((seed, broken.property));
                     }
                     Some(_) => otherwise += 1,
-                    // The canary must be detected in every run.
-                    None if wants_all => {
+                    // The canary must be detected in every run that has a read for it to falsify.
+                    None if wants_all && ended.report.answers.read > 0 => {
                         otherwise = u64::MAX;
                         return false;
                     }

@@ -59,7 +59,6 @@ pub use snapshot_requests::{SnapshotRequests, Wanted};
 
 pub use inbox::{Full, Inbox, ReplyTo, Request};
 pub use status::{EngineStatus, PeerStatus};
-pub use waiting::SPACE_TIMEOUT;
 pub use watchdog::Watchdog;
 
 /// Length of the core's tick.

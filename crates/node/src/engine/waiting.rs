@@ -14,13 +14,12 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use super::Request;
+use crate::shared::disk::SPACE_TIMEOUT;
 
-/// Shorter than the time after which the outcome of a write is unknown.
-pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Each is at most 64 KiB.
 const WRITES_MAX: usize = 512;
 
@@ -68,6 +67,8 @@ impl Waiting {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use replica::{Command, Condition, Key, Operation, Value};
     use tokio::sync::mpsc::unbounded_channel;
 

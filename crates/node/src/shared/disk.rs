@@ -17,7 +17,9 @@ use tokio::{
 };
 
 use super::forecast::Forecast;
-use crate::engine::SPACE_TIMEOUT;
+
+/// How long new data waits for space. Shorter than the time after which the outcome of a write is unknown.
+pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Disk {
     pub space: watch::Sender<SpaceReport>,

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use storage::{Scan, StateStore};
 
 use super::{BlobRef, PART_REFERENCES, REFERENCES, Upload, end_of_prefix, upload, uploads};
-use crate::{Error, Malformed, blobs::Folder};
+use crate::{Error, Malformed};
 
 /// References to one blob among which open uploads are looked for.
 const PARTS_LOOKED_AT_MAX: usize = 1_000;
@@ -87,8 +87,8 @@ pub fn blobs(
     merge(store, range, max_items)
 }
 
-/// Like [`blobs`], for all blobs of one folder.
-pub fn blobs_in(store: &dyn StateStore, folder: Folder) -> Result<Vec<BlobRef>, Error> {
+/// Like [`blobs`], for all blobs whose hashes begin with the byte `folder`.
+pub fn blobs_in(store: &dyn StateStore, folder: u8) -> Result<Vec<BlobRef>, Error> {
     let range = |kind| {
         let end = end_of_prefix(&[kind, folder]).expect("a kind is a letter");
         Cursor::new(kind, Some(vec![kind, folder]), end)
