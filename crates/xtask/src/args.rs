@@ -11,6 +11,8 @@ use crate::stage::{self, Stage};
 use crate::workspace::Profile;
 
 pub const PROFILE_VARIABLE: &str = "RUSTY_KV_TEST_PROFILE";
+/// Tells the steps of a stage the directory of `--from`.
+pub const RELEASE_VARIABLE: &str = "RUSTY_KV_TEST_RELEASE";
 
 /// Developer commands of rusty-kv
 #[derive(Debug, Parser, PartialEq)]
@@ -40,6 +42,8 @@ pub enum Command {
     },
     /// Make a signed apt repository of the Debian packages
     Repo(RepoArgs),
+    /// Build and sign everything that is published for this version
+    Release(ReleaseArgs),
 }
 
 #[derive(Args, Debug, PartialEq)]
@@ -56,6 +60,9 @@ pub struct TestArgs {
     /// The cargo profile of the programs and tests
     #[arg(long, env = PROFILE_VARIABLE, default_value = "dev")]
     profile: Profile,
+    /// Test the packages, archives and images of this release directory, instead of making them
+    #[arg(long, value_name = "DIR", value_parser = release_dir)]
+    pub from: Option<PathBuf>,
 }
 
 impl TestArgs {
@@ -170,6 +177,25 @@ pub struct RepoArgs {
     pub out: Option<PathBuf>,
 }
 
+#[derive(Args, Debug, PartialEq)]
+pub struct ReleaseArgs {
+    /// The URL at which the apt repository will be published [default: its path]
+    #[arg(long)]
+    pub url: Option<String>,
+    /// The directory of the signing key [default: ~/.config/rusty-kv/repo-key]
+    #[arg(long, value_name = "DIR", value_parser = absolute)]
+    pub keys: Option<PathBuf>,
+    /// Create a signing key if that directory has none
+    #[arg(long)]
+    pub new_key: bool,
+    /// The directory to create [default: target/releases/VERSION]
+    #[arg(long, value_name = "DIR", value_parser = absolute)]
+    pub out: Option<PathBuf>,
+    /// Refuse to build unless this git tag names the version
+    #[arg(long, value_name = "vVERSION")]
+    pub tag: Option<String>,
+}
+
 fn stage_names() -> PossibleValuesParser {
     let stages = stage::ALL.iter().map(|stage| PossibleValue::new(stage.name).help(stage.about));
     PossibleValuesParser::new(stages.chain([PossibleValue::new("all").help("every test")]))
@@ -178,6 +204,11 @@ fn stage_names() -> PossibleValuesParser {
 /// Paths are passed to programs that run in another directory.
 fn absolute(path: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(path)
+}
+
+fn release_dir(path: &str) -> Result<PathBuf, &'static str> {
+    let dir = absolute(path).ok().filter(|dir| dir.join("SHA256SUMS").is_file());
+    dir.ok_or("it has no SHA256SUMS; `cargo xtask release` makes such a directory")
 }
 
 fn parse_time(text: &str) -> Result<Duration, &'static str> {
@@ -271,6 +302,7 @@ mod tests {
             ("test --deadline 80", "'80'"),
             ("test --deadline", "--deadline"),
             ("test --deadline 99999999999999999999m", "m'"),
+            ("test package --from /nowhere", "SHA256SUMS"),
             ("demo now", "'now'"),
             ("cross armhf", "'armhf'"),
             ("bench --beside redis", "'redis'"),

@@ -1,5 +1,5 @@
 //! `cargo xtask cross`: builds the programs for the boards (arm64, Debian 12 or newer) on a machine of
-//! another architecture.
+//! another architecture. A release builds those for amd64 in the same way, so that they too run on Debian 12.
 //!
 //! With docker, `cross` builds them in an image that is made once on this machine from Debian's packages.
 //! Without docker, on Debian 12, the same packages are installed on the machine itself
@@ -15,14 +15,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::dist::Arch;
 use crate::engine::Engine;
 use crate::packages;
 use crate::shell;
 use crate::workspace;
 
-pub const TRIPLE: &str = "aarch64-unknown-linux-gnu";
-const BUILD: [&str; 9] =
-    ["build", "--release", "--locked", "--target", TRIPLE, "--package", "rusty-kvd", "--package", "rusty-kv"];
+const BUILD: [&str; 7] =
+    ["build", "--release", "--locked", "--package", "rusty-kvd", "--package", "rusty-kv"];
 /// The newest release. `packaging/cross/shim` is written for it.
 const CROSS_VERSION: &str = "0.2.5";
 /// Time to compile the programs and RocksDB for the boards on two cores, once the image and `cross` itself are
@@ -30,12 +30,12 @@ const CROSS_VERSION: &str = "0.2.5";
 const FIRST_BUILD_MINUTES: u64 = 30;
 
 pub fn run() -> Result<(), String> {
-    println!("the programs for the boards are in {}", build()?.display());
+    println!("the programs for the boards are in {}", build(Arch::Arm64)?.display());
     Ok(())
 }
 
 /// Builds `rusty-kvd` and `rusty-kv` with their symbols, and returns the directory that contains them.
-pub fn build() -> Result<PathBuf, String> {
+pub fn build(arch: Arch) -> Result<PathBuf, String> {
     if ARCH != "x86_64" {
         return Err("it works on amd64 only; on arm64, `cargo build --release` does the same".into());
     }
@@ -45,25 +45,25 @@ pub fn build() -> Result<PathBuf, String> {
         false => return Err("it needs docker, or Debian 12".into()),
     };
     shell::run(workspace::cargo().args(["fetch", "--locked"]))?;
-    build()?;
-    Ok(release_dir())
+    build(arch)?;
+    Ok(release_dir(arch))
 }
 
-/// Like cargo's target directory, but only for the boards' programs.
+/// Like cargo's target directory, but only for these builds.
 pub fn target_dir() -> PathBuf {
     workspace::target_dir().join("cross")
 }
 
 /// How many minutes longer the first build takes than later ones.
 pub fn first_build_minutes() -> u64 {
-    if release_dir().join("rusty-kvd").is_file() { 0 } else { FIRST_BUILD_MINUTES }
+    if release_dir(Arch::Arm64).join("rusty-kvd").is_file() { 0 } else { FIRST_BUILD_MINUTES }
 }
 
-fn release_dir() -> PathBuf {
-    target_dir().join(TRIPLE).join("release")
+fn release_dir(arch: Arch) -> PathBuf {
+    target_dir().join(arch.triple()).join("release")
 }
 
-fn build_in_container() -> Result<(), String> {
+fn build_in_container(arch: Arch) -> Result<(), String> {
     packages::install_missing(packages::IMAGES)?;
     let container = format!("rusty-kv-cross-{}", std::process::id());
     let engine = Engine::find_or_start(&container)?;
@@ -82,6 +82,7 @@ fn build_in_container() -> Result<(), String> {
     let mut cross = workspace::cargo_like(tools.join("bin/cross"));
     cross
         .args(BUILD)
+        .args(["--target", arch.triple()])
         .args(workspace::AS_SHIPPED)
         .env("CARGO_TARGET_DIR", target_dir())
         .env("CARGO_NET_OFFLINE", "true");
@@ -93,13 +94,14 @@ fn build_in_container() -> Result<(), String> {
     shell::run(engine.attach(&mut cross))
 }
 
-fn build_on_this_machine() -> Result<(), String> {
-    if !Path::new("/usr/lib/rustlib").join(TRIPLE).is_dir() {
+fn build_on_this_machine(arch: Arch) -> Result<(), String> {
+    if !Path::new("/usr/lib/rustlib").join(Arch::Arm64.triple()).is_dir() {
         packages::as_root(&[&folder().join("install").to_string_lossy()])?;
     }
     let mut cargo = workspace::cargo_like("/usr/bin/cargo");
     cargo
         .args(BUILD)
+        .args(["--target", arch.triple()])
         .args(workspace::AS_SHIPPED)
         .env("CARGO_TARGET_DIR", target_dir())
         .env("CARGO_NET_OFFLINE", "true");

@@ -36,6 +36,14 @@ impl Arch {
         }
     }
 
+    /// Rust's name for it.
+    pub fn triple(self) -> &'static str {
+        match self {
+            Arch::Amd64 => "x86_64-unknown-linux-gnu",
+            Arch::Arm64 => "aarch64-unknown-linux-gnu",
+        }
+    }
+
     pub fn host() -> Arch {
         if consts::ARCH == "aarch64" { Arch::Arm64 } else { Arch::Amd64 }
     }
@@ -48,39 +56,45 @@ impl Arch {
 /// With `for_tests`, packs the programs of that profile into [`test_dir`], where `cargo xtask repo` does not
 /// look: unoptimized programs must not reach a board.
 pub fn run(arch: Arch, for_tests: Option<Profile>) -> Result<(), String> {
+    if arch.is_foreign() {
+        return with_cross(arch, &dir());
+    }
     packages::install_missing(packages::BUILD)?;
-    // The profile of the programs that are built for this machine. For another one, only the generators are.
-    let profile = for_tests.unwrap_or(if arch.is_foreign() { Profile::Dev } else { Profile::Release });
-    let (target_dir, programs) = if arch.is_foreign() {
-        packages::install_missing(packages::ARM64)?;
-        (cross::target_dir(), cross::build()?)
-    } else {
-        if !cross::is_debian_12() {
-            println!("These packages need a C library that is at least as new as this machine's.");
-        }
-        profile.build(&SHIPPED)?;
-        collect_programs(profile)?
-    };
+    if !cross::is_debian_12() {
+        println!("These packages need a C library that is at least as new as this machine's.");
+    }
+    let profile = for_tests.unwrap_or(Profile::Release);
+    profile.build(&SHIPPED)?;
+    let (target_dir, programs) = collect_programs(profile)?;
     write_manual(&programs.join("manual"), profile)?;
+    pack(arch, &target_dir, for_tests.map(|_| "--fast").as_slice(), &for_tests.map_or_else(dir, test_dir))
+}
 
-    let dist = for_tests.map_or_else(dir, test_dir);
-    fs::create_dir_all(&dist).map_err(|error| format!("{}: {error}", dist.display()))?;
-    for old in packages_in(&dist)?.iter().filter(|path| is_of(path, arch)) {
+/// Builds the programs with Debian 12's compilers and libraries, and packs them into `dist`.
+pub fn with_cross(arch: Arch, dist: &Path) -> Result<(), String> {
+    packages::install_missing(packages::BUILD)?;
+    packages::install_missing(packages::ARM64)?;
+    let programs = cross::build(arch)?;
+    write_manual(&programs.join("manual"), Profile::Dev)?;
+    pack(arch, &cross::target_dir(), &["--target", arch.triple()], dist)
+}
+
+/// Runs cargo-deb with these options on the programs in `target_dir`. The packages replace those of the same
+/// architecture in `dist`.
+fn pack(arch: Arch, target_dir: &Path, options: &[&str], dist: &Path) -> Result<(), String> {
+    fs::create_dir_all(dist).map_err(|error| format!("{}: {error}", dist.display()))?;
+    for old in packages_in(dist)?.iter().filter(|path| is_of(path, arch)) {
         fs::remove_file(old).map_err(|error| format!("{}: {error}", old.display()))?;
     }
     let cargo_deb = cargo_deb::installed()?;
     for package in SHIPPED {
         let mut pack = Command::new(&cargo_deb);
-        pack.current_dir(workspace::root()).env("CARGO_TARGET_DIR", &target_dir);
+        pack.current_dir(workspace::root()).env("CARGO_TARGET_DIR", target_dir);
         pack.args(["--no-build", "--locked", "--dbgsym", "--compress-debug-symbols", "--package", package]);
-        pack.arg("--output").arg(&dist).args(for_tests.map(|_| "--fast"));
-        if arch.is_foreign() {
-            pack.args(["--target", cross::TRIPLE]);
-        }
-        shell::run(&mut pack)?;
+        shell::run(pack.arg("--output").arg(dist).args(options))?;
     }
-    shell::run(Command::new(workspace::root().join("packaging/complete-symbols")).arg(&dist))?;
-    for package in packages_in(&dist)?.iter().filter(|path| is_of(path, arch)) {
+    shell::run(Command::new(workspace::root().join("packaging/complete-symbols")).arg(dist))?;
+    for package in packages_in(dist)?.iter().filter(|path| is_of(path, arch)) {
         let size = fs::metadata(package).map_or(0, |meta| meta.len());
         println!("{:>7.1} MiB  {}", size as f64 / f64::from(1 << 20), package.display());
     }

@@ -1,4 +1,4 @@
-//! Developer commands: `cargo xtask` with `test`, `demo`, `bench`, `soak`, `cross`, `dist` or `repo`.
+//! Developer commands: `cargo xtask --help` lists them.
 //!
 //! Each command works on a Debian machine that has only git, rustup and gcc: it installs what it needs,
 //! prints every command that installs something, and leaves no process running, however it ends. This crate
@@ -8,6 +8,7 @@ mod apt;
 mod args;
 mod bench;
 mod cargo_deb;
+mod collection;
 mod cross;
 mod demo;
 mod dist;
@@ -16,6 +17,7 @@ mod engine;
 mod failures;
 mod http_clients;
 mod janitor;
+mod key;
 mod lint;
 mod nodes;
 mod notices;
@@ -24,6 +26,7 @@ mod ntfy;
 mod packages;
 mod pictures;
 mod python;
+mod release;
 mod repo;
 mod shell;
 mod soak;
@@ -50,6 +53,7 @@ fn main() -> ExitCode {
         Command::Cross => cross::run(),
         Command::Dist { arch, for_tests } => dist::run(arch, for_tests),
         Command::Repo(args) => repo::run(&args),
+        Command::Release(args) => release::run(&args),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -187,7 +187,20 @@ const ARM64_BINUTILS: Package = Package {
 pub const ARM64: &[Package] = &[ARM64_BINUTILS];
 
 /// Needed to test those packages.
-pub const ARM64_TESTS: &[Package] = &[ENGINE, MMDEBSTRAP, LINTIAN, ARM64_BINUTILS];
+pub const ARM64_TESTS: &[Package] = &[
+    ENGINE,
+    MMDEBSTRAP,
+    LINTIAN,
+    ARM64_BINUTILS,
+    Package {
+        name: "elfutils",
+        why: "joins programs with their symbols",
+        present: || has_tool("eu-unstrip"),
+    },
+];
+
+/// Needed for a release, beside those for packages, images and the repository.
+pub const RELEASE: &[Package] = &[ENGINE, PYTHON_VENV];
 
 /// Installs the packages of `needed` that are missing.
 pub fn install_missing(needed: &[Package]) -> Result<(), String> {

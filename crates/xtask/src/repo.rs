@@ -6,19 +6,19 @@
 //!   boards that trust it accept every new version.
 //! - Its file `rusty-kv.sources` is all that a board needs: it contains the address and the public key.
 
-use std::env;
 use std::fs;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::args::RepoArgs;
 use crate::dist;
+use crate::key::Key;
 use crate::packages;
 use crate::shell;
 use crate::workspace;
 
 const SUITE: &str = "stable";
+const CONTENTS: [&str; 4] = ["dists", "pool", "rusty-kv.asc", "rusty-kv.sources"];
 const DISTRIBUTIONS: &str = "\
 Origin: rusty-kv
 Label: rusty-kv
@@ -41,22 +41,7 @@ pub fn run(args: &RepoArgs) -> Result<(), String> {
     packages::install_missing(packages::REPOSITORY)?;
     let repo = args.out.clone().unwrap_or_else(|| workspace::target_dir().join("repo"));
     let url = args.url.clone().unwrap_or_else(|| format!("file://{}", repo.display()));
-    let key = Key::in_dir(args.keys.clone().map_or_else(keys_of_user, Ok)?)?;
-
-    let notes = repo.with_extension("notes");
-    remove(&repo)?;
-    remove(&notes)?;
-    write(&notes.join("conf/distributions"), DISTRIBUTIONS)?;
-    let mut include = Command::new("reprepro");
-    include.env("GNUPGHOME", &key.dir).arg("--basedir").arg(&notes).arg("--outdir").arg(&repo);
-    shell::run(include.args(["includedeb", SUITE]).args(&packages))?;
-    // These files would only be needed to add packages later.
-    remove(&notes)?;
-
-    let public = key.public()?;
-    let sources = sources(&url, &public);
-    write(&repo.join("rusty-kv.asc"), &public)?;
-    write(&repo.join("rusty-kv.sources"), &sources)?;
+    let sources = build(&packages, &Key::open_or_create(args.keys.as_deref())?, &url, &repo)?;
     let repo = repo.display();
     println!(
         "\n{sources}\n\
@@ -68,13 +53,35 @@ pub fn run(args: &RepoArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Unlike build products, the key must survive a `cargo clean`, because boards trust no other key.
-fn keys_of_user() -> Result<PathBuf, String> {
-    let absolute = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let config = absolute("XDG_CONFIG_HOME").or_else(|| absolute("HOME").map(|home| home.join(".config")));
-    config
-        .map(|config| config.join("rusty-kv/repo-key"))
-        .ok_or_else(|| "there is no home directory; say where the key is with --keys".into())
+/// Makes the repository in `repo`, in place of an earlier one. Returns the text of `rusty-kv.sources`.
+pub fn build(packages: &[PathBuf], key: &Key, url: &str, repo: &Path) -> Result<String, String> {
+    check_replaceable(repo)?;
+    remove(repo)?;
+    // reprepro's database would only be needed to add packages later.
+    let database = tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
+    write(&database.path().join("conf/distributions"), DISTRIBUTIONS)?;
+    let mut include = Command::new("reprepro");
+    include.env("GNUPGHOME", key.dir()).arg("--basedir").arg(database.path()).arg("--outdir").arg(repo);
+    shell::run(include.args(["includedeb", SUITE]).args(packages))?;
+
+    let public = key.public()?;
+    let sources = sources(url, &public);
+    write(&repo.join("rusty-kv.asc"), &public)?;
+    write(&repo.join("rusty-kv.sources"), &sources)?;
+    Ok(sources)
+}
+
+/// `--out` may name a web server's directory, whose other contents must not be deleted.
+fn check_replaceable(repo: &Path) -> Result<(), String> {
+    let mut names = fs::read_dir(repo).into_iter().flatten().flatten().map(|entry| entry.file_name());
+    match names.find(|name| !CONTENTS.iter().any(|own| name == own)) {
+        Some(name) => Err(format!(
+            "{} contains {}; give the repository a directory of its own",
+            repo.display(),
+            name.display()
+        )),
+        None => Ok(()),
+    }
 }
 
 fn sources(url: &str, public_key: &str) -> String {
@@ -96,49 +103,17 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
         .map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// The signing key. It has no passphrase, so anybody who can read its directory can sign.
-struct Key {
-    dir: PathBuf,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl Key {
-    /// Opens the key in this directory, or creates it if there is none.
-    fn in_dir(dir: PathBuf) -> Result<Key, String> {
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&dir)
-            .map_err(|error| format!("{}: {error}", dir.display()))?;
-        let key = Key { dir };
-        if key.gpg(&["--list-secret-keys", "--with-colons"])?.is_empty() {
-            println!("making a key to sign with, in {}: keep it, boards trust no other", key.dir.display());
-            key.gpg(&[
-                "--passphrase",
-                "",
-                "--quick-generate-key",
-                "rusty-kv packages",
-                "ed25519",
-                "sign",
-                "never",
-            ])?;
-        }
-        Ok(key)
-    }
-
-    fn public(&self) -> Result<String, String> {
-        self.gpg(&["--armor", "--export"])
-    }
-
-    fn gpg(&self, args: &[&str]) -> Result<String, String> {
-        shell::output(
-            Command::new("gpg").arg("--homedir").arg(&self.dir).args(["--batch", "--quiet"]).args(args),
-        )
-    }
-}
-
-impl Drop for Key {
-    /// Stops the agent that gpg leaves running.
-    fn drop(&mut self) {
-        let _ = Command::new("gpgconf").arg("--homedir").arg(&self.dir).args(["--kill", "all"]).status();
+    #[test]
+    fn only_a_repository_is_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(check_replaceable(&dir.path().join("new")), Ok(()));
+        write(&dir.path().join("dists/stable/InRelease"), "").unwrap();
+        assert_eq!(check_replaceable(dir.path()), Ok(()));
+        write(&dir.path().join("index.html"), "").unwrap();
+        assert!(check_replaceable(dir.path()).unwrap_err().contains("index.html"));
     }
 }

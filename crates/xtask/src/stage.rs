@@ -7,6 +7,8 @@ use std::env::consts::ARCH;
 use std::path::Path;
 use std::process::Command;
 
+use crate::args::RELEASE_VARIABLE;
+use crate::collection;
 use crate::cross;
 use crate::dist::{self, Arch};
 use crate::emulators;
@@ -321,29 +323,35 @@ fn lintian(dir: &Path, arch: Arch, profile: Profile) -> Step {
     // The dev profile has no debug information.
     let except =
         if profile == Profile::Dev { "--suppress-tags debug-file-with-no-debug-symbols" } else { "" };
-    let mut lintian = Command::new("sh");
     let script =
         format!("lintian --allow-root --info --fail-on error,warning {except} *_{}.deb", arch.name());
-    lintian.args(["-c", &script]).current_dir(dir);
-    Step { name: "lintian", command: lintian, kind: Kind::Check }
+    Step { name: "lintian", command: among_packages(dir, &script), kind: Kind::Check }
+}
+
+/// Runs the script in the release directory under test, or else in `dir`.
+fn among_packages(dir: &Path, script: &str) -> Command {
+    let mut command = Command::new("sh");
+    command.args(["-c", &format!(r#"cd "${{{RELEASE_VARIABLE}:-$0}}" && {script}"#)]).arg(dir);
+    command
 }
 
 fn board(profile: Profile) -> Vec<Step> {
     vec![build(profile), pack(profile), e2e_tests(profile, &["board::"])]
 }
 
-/// The latest versions that the collection is known to work with.
-const PYTHON_PACKAGES: &str = "ansible-core==2.19.15 ansible-lint==26.11.0 yamllint==1.38.0";
+/// Pinned, because each version enables more rules.
+const ANSIBLE_LINTERS: &str = "ansible-lint==26.11.0 yamllint==1.38.0";
 
 fn ansible(profile: Profile) -> Vec<Step> {
-    let dir = workspace::target_dir().join("ansible");
+    let dir = collection::tools_dir();
     // Installs the collection as its users do. The linter looks there for the roles that playbooks name.
     let install = format!(
         "set -e; test -d \"$DIR/venv\" || python3 -m venv \"$DIR/venv\"; pip install --quiet \
-         {PYTHON_PACKAGES}; \
+         {} {ANSIBLE_LINTERS}; rm -f \"$DIR\"/*.tar.gz; \
          ansible-galaxy collection build --force --output-path \"$DIR\"; \
          ansible-galaxy collection install --force --collections-path \"$ANSIBLE_COLLECTIONS_PATH\" \
-         \"$DIR\"/rusty_kv-cluster-*.tar.gz"
+         \"${{{RELEASE_VARIABLE}:-$DIR}}\"/rusty_kv-cluster-*.tar.gz",
+        collection::ANSIBLE
     );
     let step = |name, line: &str, kind| {
         let mut command = Command::new("sh");
@@ -375,7 +383,7 @@ fn pack(profile: Profile) -> Step {
 fn dist_step(profile: Profile, args: [&str; 2]) -> Step {
     let mut command = Command::new(profile.dir().join("xtask"));
     command.arg("dist").args(args);
-    Step { name: "dist", command, kind: Kind::Preparation }
+    Step { name: "dist", command, kind: Kind::Packaging }
 }
 
 fn arm64(profile: Profile) -> Vec<Step> {
@@ -392,9 +400,15 @@ fn arm64(profile: Profile) -> Vec<Step> {
         // The tests that need the emulators report that they were skipped.
         println!("{message}");
     }
+    // The tests run what is packaged, and need its symbols.
+    let mut unpack = among_packages(&dist::dir(), r#""$1" . arm64 "$2""#);
+    unpack
+        .arg(workspace::root().join("packaging/unpack-with-symbols"))
+        .arg(workspace::target_dir().join("arm64"));
     vec![
         build(profile),
         dist,
+        Step { name: "unpack", command: unpack, kind: Kind::Preparation },
         lintian(&dist::dir(), Arch::Arm64, Profile::Release),
         e2e_tests(profile, &["arm64::"]),
     ]

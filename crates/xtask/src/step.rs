@@ -16,6 +16,8 @@ pub enum Kind {
     Check,
     /// Is counted only if it fails.
     Preparation,
+    /// A preparation that makes packages. It is left out if those of a release are tested.
+    Packaging,
     /// Cannot run on this machine, for the given reason.
     Missing(&'static str),
 }

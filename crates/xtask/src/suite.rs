@@ -13,7 +13,7 @@ use std::process::{ExitCode, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::args::{PROFILE_VARIABLE, TestArgs};
+use crate::args::{PROFILE_VARIABLE, RELEASE_VARIABLE, TestArgs};
 use crate::failures::Failures;
 use crate::janitor::{self, Janitor};
 use crate::packages;
@@ -22,7 +22,6 @@ use crate::stage::Stage;
 use crate::step::{Kind, Step};
 use crate::tally::Tally;
 use crate::times::Times;
-use crate::workspace::Profile;
 
 const POLL_MS: u64 = 50;
 
@@ -37,7 +36,7 @@ pub fn run(args: &TestArgs) -> ExitCode {
         report.push(format!("install   FAILED: {message}"));
     } else {
         for stage in args.stages() {
-            let (tally, lines) = run_stage(stage, args.profile(), deadline, &mut times);
+            let (tally, lines) = run_stage(stage, args, deadline, &mut times);
             total.add(tally);
             report.extend(lines);
         }
@@ -57,10 +56,11 @@ pub fn run(args: &TestArgs) -> ExitCode {
 /// Returns the counts of the stage and its lines in the report.
 fn run_stage(
     stage: &Stage,
-    profile: Profile,
+    args: &TestArgs,
     deadline: Option<Instant>,
     times: &mut Times,
 ) -> (Tally, Vec<String>) {
+    let profile = args.profile();
     let needed = stage.budget_minutes(profile);
     if let Some(left) = deadline.map(minutes_left).filter(|left| *left < needed as f64) {
         let line = format!("{:<10}skipped: needs {needed} min, {left:.1} min left", stage.name);
@@ -76,7 +76,12 @@ fn run_stage(
         println!("{message}");
         notes.push(format!("          install: {message}"));
     }
-    for step in stage.steps(profile) {
+    for mut step in stage.steps(profile) {
+        match &args.from {
+            Some(_) if step.kind == Kind::Packaging => continue,
+            Some(release) => step.command.env(RELEASE_VARIABLE, release),
+            None => step.command.env_remove(RELEASE_VARIABLE),
+        };
         let name = step.name;
         let outcome = run_step(step, deadline);
         tally.add(outcome.tally);
@@ -136,7 +141,7 @@ fn run_step(mut step: Step, deadline: Option<Instant>) -> Outcome {
         (_, false) => {
             outcome.tally.failed += 1;
             outcome.notes.push("FAILED".into());
-            outcome.blocks_the_rest = step.kind == Kind::Preparation;
+            outcome.blocks_the_rest = matches!(step.kind, Kind::Preparation | Kind::Packaging);
         }
         _ => {}
     }

@@ -44,10 +44,10 @@ pub fn http_client(name: &str) -> Option<PathBuf> {
     dirs.map(|dir| target_dir().join(dir).join(name)).into_iter().find(|program| program.is_file())
 }
 
-/// `server` or `client` for arm64, built by `cargo xtask cross`.
+/// `rusty-kvd` or `rusty-kv` from the arm64 packages, with symbols.
 pub fn board_binary(name: &str) -> PathBuf {
-    let path = target_dir().join("cross/aarch64-unknown-linux-gnu/release").join(name);
-    assert!(path.is_file(), "{} is missing; build it first: cargo xtask cross", path.display());
+    let path = target_dir().join("arm64").join(name);
+    assert!(path.is_file(), "{} is missing; `cargo xtask test arm64` unpacks it", path.display());
     path
 }
 
@@ -77,9 +77,14 @@ pub fn packages() -> Vec<PathBuf> {
         .collect()
 }
 
-/// Where the stages put the packages that they make for the tests.
+/// The directory of the packages under test: a release, or those that the stage has made.
 pub fn dist_dir() -> PathBuf {
-    profile_dir().join("dist")
+    release_dir().unwrap_or_else(|| profile_dir().join("dist"))
+}
+
+/// The directory that was given to `cargo xtask test --from`.
+pub fn release_dir() -> Option<PathBuf> {
+    std::env::var_os("RUSTY_KV_TEST_RELEASE").map(PathBuf::from)
 }
 
 pub fn target_dir() -> PathBuf {

@@ -50,7 +50,9 @@ mod small_disk;
 mod tls;
 
 pub use admission::{admit_request, connect_with, fake_identity};
-pub use binaries::{binary, board_binary, control_server, installed, packages, promtool, target_dir};
+pub use binaries::{
+    binary, board_binary, control_server, installed, packages, promtool, release_dir, target_dir,
+};
 pub use card::Card;
 pub use churn::{Accepted, MemberChurn};
 pub use cluster::{Cluster, Discovery, is_changing};

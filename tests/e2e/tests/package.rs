@@ -112,7 +112,7 @@ async fn upgrade_remove_and_purge() {
         install(board);
     }
     let [pi1, pi2, pi3] = &boards;
-    testbed.publish_as("0.2.1");
+    testbed.publish_as("99.0.1");
     let before = process(pi1);
     upgrade(pi1);
     assert_ne!(process(pi1), before, "nobody relies on a board without a cluster");
@@ -139,7 +139,7 @@ async fn leaders_upgrade(testbed: &Testbed, leader: &Board<'_>) {
     leader.exec(&["rusty-kv", "leader", "transfer", &leader.name], 0);
     leader.write("/etc/rusty-kv/conf.d/own.toml", OWN_SETTINGS);
     let (before, id) = (process(leader), node_id(leader));
-    testbed.publish_as("0.2.2");
+    testbed.publish_as("99.0.2");
     upgrade(leader);
     assert_ne!(process(leader), before);
     let journal = leader.exec(&["journalctl", "--no-pager", "--unit", UNIT], 0);
@@ -155,7 +155,7 @@ async fn leaders_upgrade(testbed: &Testbed, leader: &Board<'_>) {
 async fn upgrade_with_a_board_down(testbed: &Testbed, needed: &Board<'_>, down: &Board<'_>) {
     down.cut_power();
     let before = process(needed);
-    testbed.publish_as("0.2.3");
+    testbed.publish_as("99.0.3");
     let by_apt = upgrade(needed);
     let by_needrestart = needed.exec(&["needrestart", "-r", "a"], 0);
     for printed in [by_apt, by_needrestart] {

@@ -167,7 +167,7 @@ fn verify_on_sundays(board: &Board<'_>) {
 fn end_with_the_package(testbed: &Testbed, board: &Board<'_>) {
     let timer = || (board.property(TIMER, "ActiveState"), board.property(TIMER, "UnitFileState"));
     let is_on = ("active".to_owned(), "enabled".to_owned());
-    testbed.publish_as("0.2.1");
+    testbed.publish_as("99.0.1");
     upgrade(board);
     assert_eq!(timer(), is_on);
     board.exec(&["apt-get", "remove", "--yes", "rusty-kv"], 0);

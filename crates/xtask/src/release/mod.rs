@@ -1,0 +1,117 @@
+//! `cargo xtask release`: builds everything that is published for a version into one directory.
+//!
+//! - The files are made from one commit, and all carry the same version.
+//! - Whatever can be refused is refused before the long builds begin.
+//! - The directory gets its name only when it is complete and signed. An existing one is never replaced.
+
+mod checkout;
+mod versions;
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::args::ReleaseArgs;
+use crate::collection;
+use crate::dist::{self, Arch};
+use crate::key::Key;
+use crate::packages;
+use crate::repo;
+use crate::shell;
+use crate::workspace;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const CHECKSUMS: &str = "SHA256SUMS";
+
+pub fn run(args: &ReleaseArgs) -> Result<(), String> {
+    let root = workspace::root();
+    let commit = checkout::clean_commit(&root)?;
+    versions::check(&root, VERSION, args.tag.as_deref())?;
+    let out = args.out.clone().unwrap_or_else(|| workspace::target_dir().join("releases").join(VERSION));
+    if out.exists() {
+        return Err(format!("{} exists; remove it, or name a new directory with --out", out.display()));
+    }
+    packages::install_missing(packages::REPOSITORY)?;
+    packages::install_missing(packages::RELEASE)?;
+    let open = if args.new_key { Key::open_or_create } else { Key::open };
+    let key = open(args.keys.as_deref())?;
+    // An expired or locked key is noticed now, not an hour later.
+    key.sign(&root.join("Cargo.toml"))?;
+
+    let dir = out.with_added_extension("unfinished");
+    let removed = if dir.exists() { fs::remove_dir_all(&dir) } else { Ok(()) };
+    removed.and_then(|()| fs::create_dir_all(&dir)).map_err(|error| format!("{}: {error}", dir.display()))?;
+    println!("The first release takes about an hour and a half on two cores.");
+    collection::build(&dir)?;
+    for arch in [Arch::Arm64, Arch::Amd64] {
+        dist::with_cross(arch, &dir)?;
+        let mut archive = Command::new(root.join("packaging/make-archive"));
+        shell::run(archive.arg(&dir).args([VERSION, arch.name()]))?;
+    }
+    let url = args.url.clone().unwrap_or_else(|| format!("file://{}/apt", out.display()));
+    repo::build(&dist::packages_in(&dir)?, &key, &url, &dir.join("apt"))?;
+    write(&dir.join("compose.yaml"), &read(&root.join("compose.yaml"))?)?;
+    write(&dir.join("NOTES.md"), &notes(&read(&root.join("CHANGELOG.md"))?, &commit))?;
+    write(&dir.join("rusty-kv.asc"), &key.public()?)?;
+
+    if checkout::commit_without_changes(&root)? != commit {
+        return Err("another commit was checked out during the build; run it again".into());
+    }
+    sign(&dir, &key)?;
+    fs::rename(&dir, &out).map_err(|error| format!("{}: {error}", out.display()))?;
+    println!("\nrusty-kv {VERSION} is in {}; its apt repository expects to be at {url}", out.display());
+    Ok(())
+}
+
+/// Writes the checksums of all files, and their signature.
+fn sign(dir: &Path, key: &Key) -> Result<(), String> {
+    let script = "find . -type f -printf '%P\\0' | LC_ALL=C sort -z | xargs -0 sha256sum";
+    let checksums = shell::output(Command::new("sh").args(["-c", script]).current_dir(dir))?;
+    let file = dir.join(CHECKSUMS);
+    write(&file, &checksums)?;
+    write(&file.with_extension("asc"), &key.sign(&file)?)
+}
+
+/// The newest section of the changelog. Its links lead to the manual of this commit, because the notes are read
+/// outside the repository.
+fn notes(changelog: &str, commit: &str) -> String {
+    let section = changelog.split("\n## ").nth(1).and_then(|section| section.split_once('\n'));
+    let mut parts = section.map_or("", |(_, text)| text.trim()).split("](");
+    let mut notes = parts.next().unwrap_or_default().to_owned();
+    let base = format!("{}/blob/{commit}/", repository());
+    for link in parts {
+        notes.extend(["](", if link.starts_with("https://") { "" } else { &base }, link]);
+    }
+    format!("{notes}\n\nBuilt from commit {commit}.\n")
+}
+
+/// A fork's workflow links to the fork.
+fn repository() -> String {
+    match (std::env::var("GITHUB_SERVER_URL"), std::env::var("GITHUB_REPOSITORY")) {
+        (Ok(server), Ok(name)) => format!("{server}/{name}"),
+        _ => env!("CARGO_PKG_REPOSITORY").into(),
+    }
+}
+
+fn read(path: &Path) -> Result<String, String> {
+    fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn write(path: &Path, text: &str) -> Result<(), String> {
+    fs::write(path, text).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notes_are_the_newest_section_with_absolute_links() {
+        let changelog = "# Changelog\n\n## 2.0.0\n\n### New\n\n- [A](docs/a.md#b), [C](https://c.example)\n\n## 1.0.0\n\n- Old\n";
+        let link = format!("{}/blob/abc/docs/a.md#b", repository());
+        assert_eq!(
+            notes(changelog, "abc"),
+            format!("### New\n\n- [A]({link}), [C](https://c.example)\n\nBuilt from commit abc.\n")
+        );
+    }
+}

@@ -1,0 +1,90 @@
+//! Makes sure that the tag, and every file that names a version, agree with the workspace's version.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::shell;
+use crate::workspace;
+
+/// Each file, and the text in front of the version. Its first occurrence counts: in a changelog, the newest entry.
+const FILES: [(&str, &str); 5] = [
+    ("CHANGELOG.md", "\n## "),
+    ("ansible/CHANGELOG.md", "\n## "),
+    ("ansible/galaxy.yml", "\nversion: "),
+    ("compose.yaml", "-rusty-kv:"),
+    ("packaging/deb/changelog", "rusty-kv ("),
+];
+
+/// Where a version was found, and the version.
+type Named = (String, String);
+
+pub fn check(root: &Path, version: &str, tag: Option<&str>) -> Result<(), String> {
+    compare(version, tag, &[in_files(root)?, of_crates()?].concat())
+}
+
+fn compare(version: &str, tag: Option<&str>, found: &[Named]) -> Result<(), String> {
+    let others = found.iter().filter(|(_, other)| other != version);
+    let mut wrong: Vec<String> = others.map(|(place, other)| format!("{place} has \"{other}\"")).collect();
+    let tag = tag.filter(|tag| tag.strip_prefix('v') != Some(version));
+    wrong.extend(tag.map(|tag| format!("the tag is {tag} instead of v{version}")));
+    if wrong.is_empty() {
+        return Ok(());
+    }
+    Err(format!("the version in Cargo.toml is {version}, but:\n  {}", wrong.join("\n  ")))
+}
+
+fn in_files(root: &Path) -> Result<Vec<Named>, String> {
+    let in_file = |(file, before): (&str, &str)| {
+        Ok((file.to_owned(), version_after(before, &super::read(&root.join(file))?).to_owned()))
+    };
+    FILES.into_iter().map(in_file).collect()
+}
+
+fn version_after<'a>(before: &str, text: &'a str) -> &'a str {
+    let rest = text.split_once(before).map_or("", |(_, rest)| rest);
+    rest.split(|c: char| !c.is_ascii_alphanumeric() && !".-+".contains(c)).next().unwrap_or_default()
+}
+
+fn of_crates() -> Result<Vec<Named>, String> {
+    let metadata =
+        shell::output(workspace::cargo().args(["metadata", "--no-deps", "--format-version", "1"]))?;
+    let metadata: Value =
+        serde_json::from_str(&metadata).map_err(|error| format!("cargo metadata: {error}"))?;
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let crates = metadata["packages"].as_array().into_iter().flatten();
+    Ok(crates.map(|found| (text(&found["manifest_path"]), text(&found["version"]))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_disagreement_is_named() {
+        let found = |pairs: [(&str, &str); 2]| pairs.map(|(place, version)| (place.into(), version.into()));
+        let same = found([("a", "1.2.3"), ("b", "1.2.3")]);
+        assert_eq!(compare("1.2.3", None, &same), Ok(()));
+        assert_eq!(compare("1.2.3", Some("v1.2.3"), &same), Ok(()));
+        assert!(compare("1.2.3", Some("1.2.3"), &same).is_err());
+        assert_eq!(
+            compare("1.2.3", Some("v1.2.4"), &found([("a", "1.2.3"), ("b", "1.2.30")])).unwrap_err(),
+            "the version in Cargo.toml is 1.2.3, but:\n  b has \"1.2.30\"\n  the tag is v1.2.4 instead of v1.2.3"
+        );
+    }
+
+    #[test]
+    fn the_newest_entry_of_a_changelog_counts() {
+        assert_eq!(version_after("\n## ", "# Changelog\n\n## Unreleased\n\n## 1.2.3\n"), "Unreleased");
+        assert_eq!(version_after("kv (", "kv (1.2.3-rc.1) stable\n\nkv (1.0.0) stable"), "1.2.3-rc.1");
+        assert_eq!(version_after("\nversion: ", "name: cluster\n"), "");
+    }
+
+    /// A file that has changed its form would otherwise be noticed only on the day of a release.
+    #[test]
+    fn each_file_names_a_version() {
+        for (file, version) in in_files(&workspace::root()).unwrap() {
+            assert!(version == "Unreleased" || version.split('.').count() >= 3, "{file}: {version:?}");
+        }
+    }
+}
