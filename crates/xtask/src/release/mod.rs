@@ -41,7 +41,7 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     let dir = out.with_added_extension("unfinished");
     let removed = if dir.exists() { fs::remove_dir_all(&dir) } else { Ok(()) };
     removed.and_then(|()| fs::create_dir_all(&dir)).map_err(|error| format!("{}: {error}", dir.display()))?;
-    println!("The first release takes about an hour and a half on two cores.");
+    println!("The first release takes over an hour on two cores.");
     collection::build(&dir)?;
     for arch in [Arch::Arm64, Arch::Amd64] {
         dist::with_cross(arch, &dir)?;
