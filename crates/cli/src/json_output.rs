@@ -67,6 +67,7 @@
 //! | `ca export` | one `{"certificate"}`, in PEM |
 //! | `powertest run` | one [`PowertestRun`], at its end |
 //! | `powertest verify` | one [`Verified`]; with `--delete` and if nothing is lost, followed by what `delete --prefix` prints |
+//! | `benchmark` | one [`Measurement`] per line, at its end |
 //! | `cluster recover` | one [`Recovery`], before anything is done; followed by what `rusty-kvd` prints |
 //!
 //! `result` of a [`Write`] is `done`, `condition_false` (the revisions are those of the unchanged key, and
@@ -103,8 +104,8 @@ pub use self::{
     },
     logins::{Login, client_role, login_id},
     maintenance::{
-        Backup, BackupContents, Check, Examination, ListedBackup, PowertestRun, Recovery, Restored, Scrubbed,
-        Survivor, Verified, VerifiedBackup, WrongKey,
+        Backup, BackupContents, Check, Examination, ListedBackup, Measurement, PowertestRun, Recovery,
+        Restored, Scrubbed, Survivor, Verified, VerifiedBackup, WrongKey,
     },
     notifications::Receiver,
     objects::{AccessKey, Bucket, BucketUsage, NewKey, RotatedKey, access_role},

@@ -117,6 +117,7 @@ fn explain_stopped_node(error: Error, settings: &Settings) -> Error {
 fn ends_itself(verb: &Verb) -> bool {
     match verb {
         Verb::Powertest(Powertest::Run(_))
+        | Verb::Benchmark(_)
         | Verb::Sync(_)
         | Verb::Capture(_)
         | Verb::Watch(_)
@@ -187,6 +188,7 @@ async fn run(verb: Verb, settings: &Settings, console: &Console) -> Result<Exit,
         Verb::Token(Token::Revoke(args)) => token::revoke(args, settings, console).await,
         Verb::Powertest(Powertest::Run(args)) => powertest::run(args, settings, console).await,
         Verb::Powertest(Powertest::Verify(args)) => powertest::verify(args, settings, console).await,
+        Verb::Benchmark(args) => commands::benchmark::benchmark(args, settings, console).await,
         Verb::Cluster(Cluster::Create(args)) => cluster::create(args, settings, console).await,
         Verb::Cluster(Cluster::Join(args)) => cluster::join(args, settings, console).await,
         Verb::Cluster(Cluster::Recover(args)) => recover::recover(args, settings, console).await,

@@ -5,6 +5,7 @@ mod access;
 mod ages;
 mod alerts;
 mod backup;
+mod benchmark;
 mod capture;
 mod common;
 mod files;

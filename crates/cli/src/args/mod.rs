@@ -1,6 +1,7 @@
 //! The command-line arguments.
 
 mod backup;
+mod benchmark;
 mod camera;
 mod capture;
 mod completion;
@@ -28,6 +29,7 @@ use crate::{
     terminal::console::{Console, Format},
 };
 pub use backup::{Backup, Restore};
+pub use benchmark::Benchmark;
 pub use camera::{AddCamera, Camera, RemoveCamera};
 pub use capture::Capture;
 use client::{Condition, Error, standard};
@@ -202,6 +204,15 @@ pub enum Verb {
     /// Find out whether acknowledged writes get lost when you unplug boards
     #[command(subcommand)]
     Powertest(Powertest),
+    /// Measure the rates and latencies of writes, reads, uploads and downloads
+    ///
+    /// It writes up to 32 MiB of pictures and 100,000 small values to 96 keys under a random prefix that begins
+    /// with _benchmark/, and deletes them at the end, also after an error or Ctrl+C. Other clients are slower
+    /// meanwhile.
+    ///
+    /// It refuses to start unless every member answers and has 512 MiB available, or 3 GiB if a bucket deletes
+    /// its oldest files when the disks are full.
+    Benchmark(Benchmark),
     #[command(flatten)]
     Inspect(Inspect),
 }

@@ -2,6 +2,7 @@
 
 pub mod alerts;
 pub mod backup;
+pub mod benchmark;
 pub mod bucket;
 pub mod ca;
 pub mod camera;

@@ -115,6 +115,20 @@ pub struct Scrubbed {
     pub error: Option<String>,
 }
 
+/// One measurement of `benchmark`.
+#[derive(Serialize)]
+pub struct Measurement {
+    /// `write`, `read` (linearizable), `upload` or `download`.
+    pub operation: &'static str,
+    pub value_bytes: usize,
+    /// Number of requests in flight.
+    pub clients: usize,
+    pub requests: usize,
+    pub requests_per_s: f64,
+    pub median_ms: f64,
+    pub p99_ms: f64,
+}
+
 /// What happened while boards were unplugged.
 #[derive(Serialize)]
 pub struct PowertestRun {

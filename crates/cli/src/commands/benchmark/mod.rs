@@ -1,0 +1,99 @@
+//! `benchmark`: measures the rates and latencies of a cluster that may be in use.
+//!
+//! It writes a bounded amount under a random prefix outside all buckets, and only if the disks have space for
+//! it. It deletes its keys after an error or Ctrl+C too; where that fails, it prints the command that does.
+
+mod load;
+mod space;
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use client::{Client, Error, Kind};
+
+use self::load::Load;
+use crate::{
+    args::Benchmark,
+    connect::connect,
+    exit::Exit,
+    interrupt::{interrupted, unless_interrupted},
+    json_output::Measurement,
+    settings::Settings,
+    terminal::{
+        console::Console,
+        text::{size, table},
+    },
+};
+
+pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let mut client = connect(settings).await?;
+    client.options.timeout = settings.options().timeout;
+    space::check(&client).await?;
+    let prefix = unused_prefix(&client).await?;
+    let delete = format!("`rusty-kv delete --prefix {prefix} --yes` deletes what is left of the benchmark");
+    console.message(&format!("measuring, with temporary keys under {prefix}"));
+
+    let load = Arc::new(Load::new(client.clone(), prefix.clone(), args.time));
+    let mut work = pin!(async {
+        let measured = load.measure_all().await;
+        (measured, delete_keys(&client, &prefix).await)
+    });
+    let (measured, deleted) = tokio::select! {
+        done = &mut work => done,
+        signal = interrupted() => {
+            signal?;
+            // A write that is abandoned could take effect after the deletion, so those in flight finish.
+            load.stop();
+            console.warn("rusty-kv: interrupted; deleting the keys of the benchmark");
+            if !matches!(unless_interrupted(work).await?, Some((Ok(_), Ok(())))) {
+                console.warn(&format!("  {delete}"));
+            }
+            return Ok(Exit::Interrupted);
+        }
+    };
+    let may_remain = deleted.is_err() || measured.as_ref().is_err_and(|error| error.kind == Kind::Unknown);
+    let done = measured.and_then(|measurements| print(&measurements, console)).and(deleted);
+    done.map(|()| Exit::Done)
+        .map_err(|error| if may_remain { Error { next: delete, ..error } } else { error })
+}
+
+/// No bucket's name has an underscore, so no bucket's rules apply to these keys.
+async fn unused_prefix(client: &Client) -> Result<String, Error> {
+    let id = getrandom::u64()
+        .map_err(|error| Error::file("cannot choose a prefix", std::io::Error::other(error.to_string())))?;
+    let prefix = format!("_benchmark/{id:016x}/");
+    match client.list(prefix.as_bytes(), b"", Some(1)).next_page().await? {
+        None => Ok(prefix),
+        Some(_) => Err(Error::new(Kind::NotExecuted, format!("there are keys under {prefix}"), "try again")),
+    }
+}
+
+async fn delete_keys(client: &Client, prefix: &str) -> Result<(), Error> {
+    let mut listing = client.list(prefix.as_bytes(), b"", None);
+    while let Some(page) = listing.next_page().await? {
+        for item in page {
+            client.delete(&item.key, None).await?;
+        }
+    }
+    Ok(())
+}
+
+fn print(measurements: &[Measurement], console: &Console) -> Result<(), Error> {
+    if console.is_json() {
+        return measurements.iter().try_for_each(|measurement| console.object(measurement));
+    }
+    let row = |measurement: &Measurement| {
+        [
+            measurement.operation.to_string(),
+            size(measurement.value_bytes as u64),
+            measurement.clients.to_string(),
+            measurement.requests.to_string(),
+            format!("{:.1}", measurement.requests_per_s),
+            format!("{:.2}", measurement.requests_per_s * measurement.value_bytes as f64 / 1e6),
+            format!("{:.1} ms", measurement.median_ms),
+            format!("{:.1} ms", measurement.p99_ms),
+        ]
+    };
+    let head = ["OPERATION", "SIZE", "CLIENTS", "REQUESTS", "PER SECOND", "MB/S", "MEDIAN", "P99"];
+    console.data(table(head, measurements.iter().map(row).collect()).as_bytes())
+}

@@ -1,0 +1,49 @@
+//! Refuses a benchmark that could fill a disk, or make a bucket evict files.
+
+use client::{Client, Error, Kind};
+use proto::v1::{Reason, WhenFull};
+
+use crate::{
+    survey::formed,
+    terminal::text::{clean, size},
+};
+
+/// Free space above the low mark that every member needs.
+const AVAILABLE_MIN_BYTES: u64 = 512 << 20;
+/// The same if a bucket deletes its oldest files for space. The leader starts to evict up to 512 MiB above the
+/// low mark, plus up to 182 s of the highest rate over 3 s (`node::retention::space`). The burst of 32 MiB
+/// makes that 2.4 GiB at worst.
+const AVAILABLE_MIN_EVICTING_BYTES: u64 = 3 << 30;
+
+pub async fn check(client: &Client) -> Result<(), Error> {
+    let view = formed(client).await?;
+    let buckets = client.list_buckets().await?;
+    let mut rules = buckets.iter().filter_map(|bucket| bucket.rules);
+    let (needed, risk) = match rules.any(|rules| rules.when_full() == WhenFull::DeleteOldest) {
+        true => (AVAILABLE_MIN_EVICTING_BYTES, "no bucket deletes its oldest files"),
+        false => (AVAILABLE_MIN_BYTES, "no disk fills up"),
+    };
+    for member in &view.members {
+        let name = clean(&member.label);
+        let Some(status) = &member.status else {
+            let message =
+                format!("{name} does not answer, so its free space is unknown; nothing was written");
+            return Err(Error::new(
+                Kind::NotExecuted,
+                message,
+                "try again when `rusty-kv status` is healthy",
+            ));
+        };
+        let available = status.free_bytes.saturating_sub(status.low_mark_bytes);
+        if available < needed {
+            let message = format!(
+                "{name} has {} available, and the benchmark needs {} so that {risk}; nothing was written",
+                size(available),
+                size(needed)
+            );
+            let next = "free some space first; `rusty-kv df` shows the disks";
+            return Err(Error::new(Kind::NotExecuted, message, next).because(Reason::NoRoom));
+        }
+    }
+    Ok(())
+}
