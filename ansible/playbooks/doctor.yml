@@ -6,14 +6,8 @@
   gather_facts: false
   ignore_unreachable: true
   tasks:
-    - name: Run rusty-kv doctor
-      ansible.builtin.command:
-        argv: [rusty-kv, doctor]
-      register: doctor_found
-      changed_when: false
-      check_mode: false
-      # 10: something needs attention, 11: something is broken.
-      failed_when: false
+    - name: Examine the board
+      ansible.builtin.import_tasks: tasks/doctor.yml
 
     - name: Show its findings
       ansible.builtin.debug:

@@ -371,7 +371,7 @@ fn ansible(profile: Profile) -> Vec<Step> {
         step("ansible-lint", "ansible-lint --strict --offline", Kind::Check),
         build(profile),
         pack(profile),
-        e2e_tests(profile, &["ansible::", "ansible_boards::", "ansible_disks::"]),
+        e2e_tests(profile, &["ansible::", "ansible_boards::", "ansible_check::", "ansible_disks::"]),
     ]
 }
 

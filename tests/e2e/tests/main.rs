@@ -4,6 +4,7 @@
 mod alerts;
 mod ansible;
 mod ansible_boards;
+mod ansible_check;
 mod ansible_disks;
 mod arm64;
 mod board;
