@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser};
-use clap::{Args, Parser, ValueEnum};
+use clap::{ArgAction, Args, Parser, ValueEnum};
 
 use crate::dist::Arch;
 use crate::stage::{self, Stage};
@@ -30,6 +30,10 @@ pub enum Command {
     Bench(BenchArgs),
     /// Simulate one seed after another; shrink and print those that fail
     Soak(SoakArgs),
+    /// Check the dependencies for known vulnerabilities, licences and sources
+    Deny,
+    /// Push the container images of a release to a registry, as one image for both architectures
+    PushImages(PushImagesArgs),
     /// Build server and client for the boards (arm64)
     Cross,
     /// Build the Debian packages
@@ -54,6 +58,9 @@ pub struct TestArgs {
     /// Time limit for all stages together, as in 90s, 80m or 2h
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub deadline: Option<Duration>,
+    /// Fail if a test or a stage is skipped
+    #[arg(long)]
+    pub no_skips: bool,
     /// Test optimized programs; the same as `--profile release`
     #[arg(long)]
     release: bool,
@@ -161,6 +168,19 @@ pub struct SoakArgs {
     pub seed: Option<u64>,
 }
 
+#[derive(Args, Debug, PartialEq)]
+pub struct PushImagesArgs {
+    /// The release directory
+    #[arg(long, value_name = "DIR", value_parser = release_dir)]
+    pub from: PathBuf,
+    /// The image, without a tag; it gets the version as its tag
+    #[arg(long, value_name = "REGISTRY/NAME", value_parser = image_name)]
+    pub to: String,
+    /// Whether it also gets the tag `latest`
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, default_value_t = true)]
+    pub latest: bool,
+}
+
 #[derive(Args, Debug, Default, PartialEq)]
 pub struct RepoArgs {
     /// The URL at which the boards reach the repository [default: its path]
@@ -199,6 +219,17 @@ pub struct ReleaseArgs {
 fn stage_names() -> PossibleValuesParser {
     let stages = stage::ALL.iter().map(|stage| PossibleValue::new(stage.name).help(stage.about));
     PossibleValuesParser::new(stages.chain([PossibleValue::new("all").help("every test")]))
+}
+
+/// Registries accept only lower case, whereas the name of a repository on GitHub may have capitals.
+fn image_name(text: &str) -> Result<String, &'static str> {
+    // Without a host, the image would go to Docker Hub.
+    let is_host = |host: &str| host.contains(['.', ':']) || host == "localhost";
+    let is_name = |name: &str| !name.is_empty() && !name.starts_with('/') && !name.contains([':', '@']);
+    match text.split_once('/') {
+        Some((host, name)) if is_host(host) && is_name(name) => Ok(text.to_lowercase()),
+        _ => Err("write the registry's host and a name without a tag, as in ghcr.io/owner/rusty-kv"),
+    }
 }
 
 /// Paths are passed to programs that run in another directory.
@@ -281,6 +312,15 @@ mod tests {
             parse("repo --url http://pi1:8000"),
             Ok(Command::Repo(RepoArgs { url, ..RepoArgs::default() }))
         );
+    }
+
+    #[test]
+    fn image_name_has_a_host_and_no_tag() {
+        assert_eq!(image_name("ghcr.io/Owner/KV").as_deref(), Ok("ghcr.io/owner/kv"));
+        assert_eq!(image_name("localhost:5000/kv").as_deref(), Ok("localhost:5000/kv"));
+        for wrong in ["kv", "owner/kv", "ghcr.io/", "ghcr.io/kv:1", "https://ghcr.io/kv"] {
+            assert!(image_name(wrong).is_err(), "{wrong}");
+        }
     }
 
     #[test]

@@ -9,8 +9,10 @@ mod args;
 mod bench;
 mod cargo_deb;
 mod collection;
+mod conda;
 mod cross;
 mod demo;
+mod deny;
 mod dist;
 mod emulators;
 mod engine;
@@ -22,9 +24,9 @@ mod lint;
 mod nodes;
 mod notices;
 mod npm;
-mod ntfy;
 mod packages;
 mod pictures;
+mod push_images;
 mod python;
 mod release;
 mod repo;
@@ -36,6 +38,8 @@ mod suite;
 mod tally;
 mod times;
 mod unpacked;
+#[cfg(test)]
+mod workflows;
 mod workspace;
 
 use std::process::ExitCode;
@@ -50,6 +54,8 @@ fn main() -> ExitCode {
         Command::Demo { keep } => demo::run(keep),
         Command::Bench(args) => bench::run(&args),
         Command::Soak(args) => soak::run(&args),
+        Command::Deny => deny::run(),
+        Command::PushImages(args) => push_images::run(&args),
         Command::Cross => cross::run(),
         Command::Dist { arch, for_tests } => dist::run(arch, for_tests),
         Command::Repo(args) => repo::run(&args),

@@ -174,6 +174,10 @@ pub const REPOSITORY: &[Package] = &[
     Package { name: "gpg", why: "signs them", present: || has_tool("gpg") },
 ];
 
+/// Needed to push container images.
+pub const REGISTRY: &[Package] =
+    &[Package { name: "skopeo", why: "copies images to a registry", present: || has_tool("skopeo") }];
+
 /// Needed to build programs for the boards in a container.
 pub const IMAGES: &[Package] = &[MMDEBSTRAP];
 

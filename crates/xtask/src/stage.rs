@@ -9,6 +9,7 @@ use std::process::Command;
 
 use crate::args::RELEASE_VARIABLE;
 use crate::collection;
+use crate::conda;
 use crate::cross;
 use crate::dist::{self, Arch};
 use crate::emulators;
@@ -16,7 +17,6 @@ use crate::engine::Engine;
 use crate::http_clients;
 use crate::lint;
 use crate::npm;
-use crate::ntfy;
 use crate::packages::{self, Package};
 use crate::pictures;
 use crate::step::{Kind, Step};
@@ -47,7 +47,7 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "lint",
-        about: "rustdoc, ShellCheck and Ruff",
+        about: "rustdoc, ShellCheck, actionlint and Ruff",
         packages: packages::LINT,
         minutes: 2,
         steps: lint::steps,
@@ -291,7 +291,8 @@ fn cameras(profile: Profile) -> Vec<Step> {
 }
 
 fn alerts(profile: Profile) -> Vec<Step> {
-    ntfy::fetch();
+    // Without it, the test that needs it reports that it was skipped.
+    conda::program("ntfy", None);
     vec![build(profile), e2e_tests(profile, &["alerts::"])]
 }
 

@@ -4,6 +4,7 @@
 //!   test.
 //! - A stage that is still running at the deadline is killed and counts as failed.
 //! - A stage fails if it names a test that does not exist.
+//! - With `--no-skips`, the run fails if anything was skipped.
 //! - The output ends with a report: each stage with its time and, below it, the tests that were skipped or
 //!   failed; then the slowest tests. The very last line contains only the totals: `N passed, N failed, N
 //!   skipped`.
@@ -49,8 +50,11 @@ pub fn run(args: &TestArgs) -> ExitCode {
     for line in times.lines() {
         println!("slowest   {line}");
     }
+    if args.no_skips && total.skipped > 0 {
+        println!("FAILED: --no-skips allows no skipped test");
+    }
     println!("{} passed, {} failed, {} skipped", total.passed, total.failed, total.skipped);
-    if total.failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if total.is_success(args.no_skips) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Returns the counts of the stage and its lines in the report.

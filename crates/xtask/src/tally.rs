@@ -42,6 +42,10 @@ impl Tally {
         (self.passed, self.failed, self.skipped) == (0, 0, 0)
     }
 
+    pub fn is_success(&self, no_skips: bool) -> bool {
+        self.failed == 0 && !(no_skips && self.skipped > 0)
+    }
+
     pub fn add(&mut self, other: Tally) {
         self.passed += other.passed;
         self.failed += other.failed;
@@ -88,5 +92,6 @@ mod tests {
             "test result: ok. 2 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out",
         ]);
         assert_eq!(tally, Tally { passed: 1, skipped: 1, ..Tally::default() });
+        assert!(tally.is_success(false) && !tally.is_success(true));
     }
 }

@@ -1,0 +1,31 @@
+# Every stage, the check of dependencies, and new seeds for the simulator.
+name: Weekly
+
+on:
+  schedule:
+    - cron: "23 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  stage:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [unit, lint, sim, cluster, keys, http, pictures, alerts, power, lan, package, board, ansible, arm64]
+    uses: ./.github/workflows/xtask.yml
+    with:
+      xtask: test ${{ matrix.stage }} --no-skips --deadline 5h
+
+  deny:
+    uses: ./.github/workflows/xtask.yml
+    with:
+      xtask: deny
+
+  soak:
+    uses: ./.github/workflows/xtask.yml
+    with:
+      # Each run has its own range of seeds.
+      xtask: soak --minutes 120 --seed ${{ github.run_number }}000000000

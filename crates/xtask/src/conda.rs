@@ -1,0 +1,28 @@
+//! Programs that Debian 12 has no package of, from conda-forge. Nothing is installed outside the target directory.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::packages;
+use crate::shell;
+use crate::workspace;
+
+/// The program of the package `name`, which is fetched into `TARGET/name` if micromamba is there. Otherwise it is
+/// the one on the path, in whatever version, or `None`.
+pub fn program(name: &str, version: Option<&str>) -> Option<PathBuf> {
+    let dir = workspace::target_dir().join(name);
+    let program = dir.join("bin").join(name);
+    // Each installed package has a file `NAME-VERSION-BUILD.json` there.
+    let record = format!("{name}-{}", version.map(|version| format!("{version}-")).unwrap_or_default());
+    let mut records = std::fs::read_dir(dir.join("conda-meta")).into_iter().flatten().flatten();
+    let is_current = records.any(|entry| entry.file_name().to_string_lossy().starts_with(&record));
+    if !(is_current && program.is_file()) && packages::has_tool("micromamba") {
+        let mut create = Command::new("micromamba");
+        create.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);
+        create.arg(version.map_or_else(|| name.to_owned(), |version| format!("{name}=={version}")));
+        if let Err(message) = shell::run(create.arg("--prefix").arg(&dir)) {
+            println!("{message}");
+        }
+    }
+    if program.is_file() { Some(program) } else { packages::has_tool(name).then(|| name.into()) }
+}
