@@ -54,7 +54,7 @@
 //! | `can-stop` | one `{"can_stop", "why", "node_id", "name"}`; `why` is a list of sentences, empty if the node can be stopped; `node_id` is absent if no node has this name |
 //! | `cluster create` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id", "token", "token_id"}`; the token, for other boards, is present only with `done` |
 //! | `cluster join` | one `{"result": "done" or "unchanged", "cluster_name", "cluster_id"}` |
-//! | `token new` | one `{"token", "id"}` |
+//! | `token new` | one `{"token", "id"}`; with `--cloud-init` also `"user_data"`, the text of the file |
 //! | `token show` | one `{"id", "for", "prefix" or "prefix_b64", "left_s", "uses_left", "name"}` per line; `name` is absent unless one was given; `for` is `board`, `read`, `write` or `admin` |
 //! | `login` | one `{"result": "done", "cluster_name", "cluster_id", "role", "path"}` |
 //! | `login list` | one [`Login`] per line |

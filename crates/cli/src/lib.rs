@@ -8,7 +8,7 @@
 //! - `commands`: one file per command; `operands`: which key, node or token an argument refers to;
 //! - `backup`: backup directories; `files`: bulk transfers between folders and the cluster;
 //! - `bucket_rules`: what new rules would delete; `membership`: the progress of a membership change;
-//! - `folders`: keys seen as a tree of folders;
+//! - `folders`: keys seen as a tree of folders; `first_boot`: the `user-data` file for a blank card;
 //! - `alerts`: the list that `alerts`, `status` and `doctor` show;
 //! - `lost`: blobs without an intact copy; `encoding`: text files as editors save them;
 //! - `terminal`: all output and prompts; `json_output`: the schema of `-o json`.
@@ -22,6 +22,7 @@ mod connect;
 mod encoding;
 mod exit;
 mod files;
+mod first_boot;
 mod folders;
 mod interrupt;
 pub mod json_output;

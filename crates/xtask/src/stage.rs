@@ -131,7 +131,7 @@ pub const ALL: &[Stage] = &[
     Stage {
         name: "board",
         about: "flashed boards, each a container with systemd: apt install, mDNS, power, addresses, \
-                the shared address, watchdog; needs root and a container engine",
+                the shared address, watchdog, cloud-init; needs root and a container engine",
         packages: packages::BOARDS,
         minutes: 9,
         steps: board,

@@ -2,6 +2,7 @@
 //! power, all addresses change, and a node hangs.
 
 mod address;
+mod cloud_init;
 mod failover;
 
 use std::fs;

@@ -6,6 +6,7 @@ mod camera;
 mod capture;
 mod completion;
 mod files;
+mod first_boot;
 mod habits;
 mod http;
 mod inspect;
@@ -35,6 +36,7 @@ pub use capture::Capture;
 use client::{Condition, Error, standard};
 pub use completion::script as completion_script;
 pub use files::{Copy, Download, Sync, Upload};
+pub use first_boot::FirstBoot;
 pub use http::{
     Bucket, BucketName, Key, KeyRole, Limit, NewKey, Page, RevokeKey, RotateKey, SetBucket, WhenFull,
 };
@@ -292,6 +294,8 @@ pub struct NewToken {
     /// How often the token can be used [default: any number of times]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub uses: Option<u32>,
+    #[command(flatten)]
+    pub first_boot: FirstBoot,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -1,24 +1,34 @@
 //! `token new|show|revoke`: manages the tokens that admit boards and users.
 
+use std::path::Path;
+
 use proto::v1::{self, Reason};
 use serde_json::json;
 use trust::Token;
 
 use crate::{
-    args::{NewToken, RevokeToken, Role},
+    args::{self, NewToken, RevokeToken, Role},
     commands::login::named,
     connect::connect,
     exit::Exit,
+    first_boot::{
+        Admission, FirstBoot,
+        repository::{self, Key, Repository},
+    },
     json_output,
     settings::Settings,
     terminal::{
         console::Console,
-        text::{age, clean, counted},
+        text::{age, clean, counted, span},
     },
 };
 use client::{Client, Error, Kind};
 
 pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let ttl_s = args.ttl.map_or(0, |ttl| ttl.as_secs().max(1));
+    if args.first_boot.cloud_init {
+        return for_blank_card(args.first_boot, ttl_s, settings, console).await;
+    }
     let role = match (args.client, args.role) {
         (false, _) => v1::ClientRole::Unspecified,
         (true, Role::Read) => v1::ClientRole::Read,
@@ -28,7 +38,7 @@ pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Resu
     let request = v1::NewTokenRequest {
         role: role.into(),
         prefix: args.prefix.map(|prefix| prefix.0).unwrap_or_default().into(),
-        ttl_s: args.ttl.map_or(0, |ttl| ttl.as_secs().max(1)),
+        ttl_s,
         uses: args.uses.unwrap_or(0),
     };
     let client = connect(settings).await?;
@@ -52,6 +62,45 @@ pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Resu
     };
     console.data(line.as_bytes())?;
     console.message(&format!("`rusty-kv token revoke {id}` revokes it"));
+    Ok(Exit::Done)
+}
+
+/// Prints the `user-data` file. The token is made last, so that a mistake leaves none behind.
+async fn for_blank_card(
+    args: args::FirstBoot,
+    ttl_s: u64,
+    settings: &Settings,
+    console: &Console,
+) -> Result<Exit, Error> {
+    let url = args.repo.expect("--cloud-init requires it");
+    let repository = Repository::find(&url, args.repo_key.as_deref(), Path::new(repository::SOURCES))?;
+    let first_boot = FirstBoot { repository, hostname: args.hostname, members: args.join_addr };
+    let client = connect(settings).await?;
+    let Some(cluster_name) = client.options.login.as_ref().map(|login| login.cluster_name.clone()) else {
+        let next = "run this with sudo and without --addr on a board, after `sudo rusty-kv cluster create`";
+        return Err(Error::new(Kind::Rejected, "this needs a login to a closed cluster", next));
+    };
+    let token = client.new_token(v1::NewTokenRequest { ttl_s, uses: 1, ..Default::default() }).await?.token;
+    let id = id_of(&token);
+    let user_data =
+        first_boot.user_data(&Admission { cluster_name: &cluster_name, token: &token, token_id: &id, ttl_s });
+    if console.is_json() {
+        console.object(&json!({"token": token, "id": id, "user_data": user_data}))?;
+        return Ok(Exit::Done);
+    }
+    console.data(user_data.as_bytes())?;
+    console.message(
+        "append this to the file user-data on the card's boot partition, before its first boot; replacing \
+         that file would drop the user and the SSH keys that Raspberry Pi Imager has put there",
+    );
+    if first_boot.repository.key == Key::Fetched {
+        console.message(&format!("the board will trust the key at {url}/rusty-kv.asc; --repo-key pins one"));
+    }
+    console.message(&format!(
+        "the token admits one board within {}, and lies on the card until it expires; `rusty-kv token revoke \
+         {id}` revokes it",
+        span(ttl_s)
+    ));
     Ok(Exit::Done)
 }
 

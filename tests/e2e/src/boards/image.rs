@@ -14,13 +14,23 @@ use crate::scratch::Scratch;
 pub enum Debian {
     Bookworm,
     Trixie,
+    /// Reads `user-data` from `/boot/firmware`, as Raspberry Pi OS 13 does.
+    TrixieWithCloudInit,
 }
 
 impl Debian {
     fn codename(self) -> &'static str {
         match self {
             Debian::Bookworm => "bookworm",
-            Debian::Trixie => "trixie",
+            Debian::Trixie | Debian::TrixieWithCloudInit => "trixie",
+        }
+    }
+
+    /// The packages, and the script that runs on the new file system.
+    fn recipe(self) -> (&'static str, String) {
+        match self {
+            Debian::Bookworm | Debian::Trixie => (PACKAGES, CUSTOMIZE.into()),
+            Debian::TrixieWithCloudInit => (CLOUD_INIT_PACKAGES, [CUSTOMIZE, CLOUD_INIT].concat()),
         }
     }
 }
@@ -47,6 +57,34 @@ chroot . useradd --create-home --shell /bin/bash --groups sudo pi
 printf 'pi ALL=(ALL) NOPASSWD: ALL\n' >etc/sudoers.d/pi
 "#;
 
+const CLOUD_INIT_PACKAGES: &str =
+    "systemd,systemd-sysv,dbus,openssh-server,sudo,ca-certificates,iproute2,procps,cloud-init";
+
+/// NoCloud is the only data source, so that cloud-init asks no metadata service. Network and disks are the
+/// engine's. The boot partition is a link to the board's own directory among the given files.
+const CLOUD_INIT: &str = r#"
+cat >etc/cloud/cloud.cfg.d/99_board.cfg <<END
+datasource_list: [NoCloud]
+datasource: {NoCloud: {seedfrom: "file:///boot/firmware/"}}
+network: {config: disabled}
+growpart: {mode: "off"}
+resize_rootfs: false
+apt: {preserve_sources_list: true}
+ssh_genkeytypes: [ed25519]
+END
+cat >etc/systemd/system/boot-partition.service <<'END'
+[Unit]
+DefaultDependencies=no
+Before=cloud-init-main.service cloud-init-local.service
+[Service]
+Type=oneshot
+ExecStart=-ln -sT /srv/given/%H /boot/firmware
+[Install]
+WantedBy=sysinit.target
+END
+chroot . systemctl enable boot-partition.service
+"#;
+
 /// The engine mounts the control groups read-only, in the layout that this machine uses. They are mounted
 /// again in the layout with which Debian boots.
 const START: &str = r#"CMD ["sh", "-c", "umount -R /sys/fs/cgroup; mount -t cgroup2 cgroup2 /sys/fs/cgroup; exec /sbin/init"]"#;
@@ -54,7 +92,8 @@ const START: &str = r#"CMD ["sh", "-c", "umount -R /sys/fs/cgroup; mount -t cgro
 /// Returns the name of the image and makes the image if it does not exist. Returns the reason if this machine
 /// cannot make it.
 pub fn flashed(engine: &Engine, debian: Debian) -> Result<String, String> {
-    let recipe = blake3::hash([PACKAGES, CUSTOMIZE, START].concat().as_bytes()).to_hex();
+    let (packages, script) = debian.recipe();
+    let recipe = blake3::hash([packages, &script, START].concat().as_bytes()).to_hex();
     let name = format!("rusty-kv-board-{}:{}", debian.codename(), &recipe[..12]);
     if engine.ask(&["image", "inspect", &name]).is_ok() {
         return Ok(name);
@@ -63,11 +102,11 @@ pub fn flashed(engine: &Engine, debian: Debian) -> Result<String, String> {
     let scratch = Scratch::new("board-image");
     let file = |name: &str| scratch.path().join(name).to_string_lossy().into_owned();
     let (customize, listed, tar) = (file("customize"), file("sources"), file("card.tar"));
-    fs::write(&customize, CUSTOMIZE)
+    fs::write(&customize, script)
         .and_then(|()| fs::write(&listed, sources))
         .expect("the scratch directory is writable");
     let mut make = Command::new("mmdebstrap");
-    make.args(["--quiet", "--variant=apt", "--dpkgopt=force-unsafe-io"]).arg(format!("--include={PACKAGES}"));
+    make.args(["--quiet", "--variant=apt", "--dpkgopt=force-unsafe-io"]).arg(format!("--include={packages}"));
     make.args(apt_options()?).arg(format!("--customize-hook=sh {customize} \"$1\"")).args([
         debian.codename(),
         &tar,

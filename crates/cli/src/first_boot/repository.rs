@@ -1,0 +1,178 @@
+//! The apt repository that a new board installs from, and the key that it trusts for it.
+//!
+//! Whoever chooses that key is root on the board, so the board fetches it only over https. Of a key file,
+//! nothing but public keys is passed on.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+
+use crate::encoding::decode;
+use client::{Error, Kind};
+
+/// Where a board has the repository, whether it was added by hand, by Ansible or at the first boot.
+pub const SOURCES: &str = "/etc/apt/sources.list.d/rusty-kv.sources";
+const KEY_FILE_BYTES: u64 = 64 * 1024;
+const BEGIN: &str = "-----BEGIN PGP PUBLIC KEY BLOCK-----";
+const END: &str = "-----END PGP PUBLIC KEY BLOCK-----";
+/// The first byte of a public key packet, in each of its encodings.
+const PUBLIC_KEY_TAGS: [u8; 4] = [0x98, 0x99, 0x9a, 0xc6];
+
+pub struct Repository {
+    /// Without a slash at the end.
+    pub url: String,
+    pub key: Key,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum Key {
+    /// In ASCII armor.
+    Pinned(String),
+    /// The board downloads it from the repository.
+    Fetched,
+}
+
+impl Repository {
+    /// Takes the key from `key_file`, or else from `own_sources` if that names the same repository.
+    pub fn find(url: &str, key_file: Option<&Path>, own_sources: &Path) -> Result<Repository, Error> {
+        let is_own = || -> Result<bool, Error> {
+            let sources = if own_sources.exists() { read(own_sources)? } else { String::new() };
+            let mut urls = field(&sources, "URIs").unwrap_or_default().split_whitespace();
+            Ok(urls.any(|own| own.trim_end_matches('/') == url))
+        };
+        let key = match key_file {
+            Some(path) => Key::Pinned(key_in(path)?),
+            None if is_own()? => Key::Pinned(key_in(own_sources)?),
+            None if url.starts_with("https://") => Key::Fetched,
+            None => {
+                let message = format!(
+                    "the key of {url} is unknown: {} does not name that repository, and a board fetches a \
+                     key only over https",
+                    own_sources.display()
+                );
+                return Err(no_key(message));
+            }
+        };
+        Ok(Repository { url: url.into(), key })
+    }
+}
+
+/// The keys in a file, or in the file that its field `Signed-By` names.
+fn key_in(path: &Path) -> Result<String, Error> {
+    let text = read(path)?;
+    let named = field(&text, "Signed-By").filter(|value| value.starts_with('/')).map(Path::new);
+    let keys = match named {
+        Some(named) => public_keys(&read(named)?),
+        None => public_keys(&text),
+    };
+    keys.ok_or_else(|| {
+        no_key(format!("{} has no intact public key in ASCII armor", named.unwrap_or(path).display()))
+    })
+}
+
+fn no_key(message: String) -> Error {
+    let next = "name the repository's rusty-kv.asc or rusty-kv.sources with --repo-key FILE";
+    Error::new(Kind::Usage, message, next)
+}
+
+fn read(path: &Path) -> Result<String, Error> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(KEY_FILE_BYTES + 1).read_to_end(&mut bytes))
+        .map_err(|error| Error::file(format!("cannot read {}", path.display()), error))?;
+    if bytes.len() as u64 > KEY_FILE_BYTES {
+        return Err(no_key(format!("{} has more than {KEY_FILE_BYTES} bytes", path.display())));
+    }
+    let bytes = decode(bytes).map_err(|why| no_key(format!("{} {why}", path.display())))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// The first line of a field of a `.sources` file.
+fn field<'a>(sources: &'a str, name: &str) -> Option<&'a str> {
+    let mut fields = sources.lines().filter_map(|line| line.split_once(':'));
+    fields.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+}
+
+/// All blocks of public keys, without their headers. `None` if there is none, or if one is malformed.
+fn public_keys(text: &str) -> Option<String> {
+    let mut keys = String::new();
+    for block in text.split(BEGIN).skip(1) {
+        // A `.sources` file indents the lines, and has a dot for the empty one.
+        let lines = block.split_once(END)?.0.lines().map(str::trim);
+        let lines: Vec<&str> =
+            lines.filter(|line| !["", "."].contains(line) && !line.contains(':')).collect();
+        let (data, checksum) = match lines.split_last()? {
+            (last, data) if last.len() == "=AAAA".len() && last.starts_with('=') => (data, &last[1..]),
+            _ => (&lines[..], ""),
+        };
+        BASE64_STANDARD.decode(checksum).ok()?;
+        let packets = BASE64_STANDARD.decode(data.concat()).ok()?;
+        if !PUBLIC_KEY_TAGS.contains(packets.first()?) {
+            return None;
+        }
+        keys += &format!("{BEGIN}\n\n{}\n{END}\n", lines.join("\n"));
+    }
+    (!keys.is_empty()).then_some(keys)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    const URL: &str = "http://pi1:8000";
+
+    fn armor(body: &str) -> String {
+        format!("{BEGIN}\n\n{body}\n{END}\n")
+    }
+
+    fn key() -> String {
+        armor("mDMEAAAA\nAAAA\n=abcd")
+    }
+
+    #[test]
+    fn only_public_keys_are_passed_on() {
+        let secret = armor("lFgEAAAA").replace("PUBLIC", "PRIVATE");
+        let commented = key().replacen('\n', "\nComment: é\u{2028}\n", 1).replace('\n', "\r\n");
+        assert_eq!(public_keys(&format!("{secret}{commented}more")), Some(key()));
+        assert_eq!(public_keys(&key().repeat(2)), Some(key().repeat(2)));
+        let cut = key().replace(END, "");
+        for bad in [secret, cut, armor(""), armor("lFgEAAAA"), armor("mDME\u{85}AAA"), armor("mDME\n=a\rbc")]
+        {
+            assert_eq!(public_keys(&bad), None, "{bad}");
+        }
+    }
+
+    #[test]
+    fn own_key_is_used_for_the_same_url_only() {
+        let dir = tempfile::tempdir().unwrap();
+        let (sources, keyring) = (dir.path().join("own.sources"), dir.path().join("key.asc"));
+        fs::write(&keyring, key()).unwrap();
+        let find = |url, file| Repository::find(url, file, &sources).map(|found| found.key);
+        assert_eq!(find(URL, None).unwrap_err().kind, Kind::Usage);
+        let embedded = format!("\n {}", key().replace("\n\n", "\n.\n").replace('\n', "\n "));
+        for signed_by in [embedded, keyring.display().to_string()] {
+            fs::write(&sources, format!("Types: deb\nURIs: {URL}/\nSigned-By: {signed_by}")).unwrap();
+            assert_eq!(find(URL, None).unwrap(), Key::Pinned(key()));
+            assert!(find("http://other", None).unwrap_err().next.contains("--repo-key"));
+            assert_eq!(find("https://other", None).unwrap(), Key::Fetched);
+            assert_eq!(find("https://other", Some(&sources)).unwrap(), Key::Pinned(key()));
+        }
+    }
+
+    #[test]
+    fn bad_key_file_is_no_reason_to_fetch() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key.asc");
+        let error = || Repository::find("https://other", Some(&path), &path).err().unwrap();
+        assert_eq!(error().kind, Kind::File);
+        fs::write(&path, "<html>").unwrap();
+        assert!(error().message.contains("no intact public key"));
+        fs::write(&path, key().repeat(1_000)).unwrap();
+        assert!(error().message.contains("more than"));
+    }
+}

@@ -1,0 +1,114 @@
+//! Blank cards with the file of `token new --cloud-init`, which Debian's cloud-init reads.
+
+use std::fs;
+
+use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::{eventually, skip, token_in};
+
+use super::{LIMIT_S, install};
+
+const FIRST_BOOT: &str = "rusty-kv-first-boot";
+/// Like the file of Raspberry Pi Imager, to which ours is appended. Containers share this machine's clock and
+/// disk, so a file says whether the clock is synchronized, and the disk must not count as nearly full.
+const IMAGER: &str = r#"#cloud-config
+hostname: raspberrypi
+manage_etc_hosts: true
+runcmd:
+- touch /etc/imager-was-here
+bootcmd:
+- mkdir -p /etc/rusty-kv/conf.d
+- echo 'storage.low_mark_mib = 64' >/etc/rusty-kv/conf.d/disk.toml
+- printf '#!/bin/sh\ncat /srv/given/synchronized\n' >/usr/local/bin/timedatectl
+- chmod +x /usr/local/bin/timedatectl
+"#;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs boards"]
+async fn blank_card_joins_once() {
+    let testbed = match Testbed::set_up("cloud-init", Debian::TrixieWithCloudInit) {
+        Ok(testbed) => testbed,
+        Err(reason) => return skip(&reason),
+    };
+    testbed.publish();
+    let first = flash(&testbed, "pi1", "#cloud-config\n{}\n");
+    first.booted().await;
+    first.exec(&["mkdir", "-p", "/etc/rusty-kv/conf.d"], 0);
+    first.write("/etc/rusty-kv/conf.d/name.toml", b"cluster.name = 'attic'\n");
+    install(&first);
+    first.exec(&["rusty-kv", "cluster", "create"], 0);
+
+    let new =
+        |options: &[&str]| first.run(&[&["rusty-kv", "token", "new", "--cloud-init"], options].concat());
+    let tokens = || first.exec(&["rusty-kv", "token", "show"], 0).lines().count();
+    let before = tokens();
+    assert_eq!(new(&["--repo", "http://pi1/without-key"]).status.code(), Some(2));
+    assert_eq!(tokens(), before, "a refused command makes no token");
+    let made = new(&["--repo", &format!("file://{GIVEN}/apt"), "--hostname", "pi2"]);
+    let (user_data, hints) =
+        (String::from_utf8(made.stdout).unwrap(), String::from_utf8(made.stderr).unwrap());
+    assert!(made.status.success() && hints.contains("lies on the card until it expires"), "{hints}");
+    first.write("/root/user-data", user_data.as_bytes());
+    first.exec(&["cloud-init", "schema", "--config-file", "/root/user-data"], 0);
+
+    let (clock, repository) = (testbed.given().join("synchronized"), testbed.given().join("apt"));
+    let away = repository.with_extension("away");
+    fs::write(&clock, "no\n").unwrap();
+    fs::rename(&repository, &away).unwrap();
+    let card = [IMAGER, &user_data].concat();
+    let second = flash(&testbed, "card2", &card);
+    logged(&second, "waiting for the clock").await;
+    second.booted().await;
+    second.exec(&["test", "-e", "/etc/imager-was-here"], 0);
+    assert!(!log(&second).contains("file:"), "apt has not waited: {}", log(&second));
+
+    fs::write(&clock, "yes\n").unwrap();
+    logged(&second, "Failed with result").await;
+    // What a power cut during the installation leaves behind.
+    let unpack = format!("dpkg --unpack $(find {GIVEN}/apt.away -name 'rusty-kv_*.deb')");
+    second.exec(&["systemctl", "stop", FIRST_BOOT], 0);
+    second.exec(&["sh", "-c", &unpack], 0);
+    second.cut_power();
+    fs::rename(&away, &repository).unwrap();
+    second.restore_power();
+    logged(&second, "belongs to cluster \"attic\" now").await;
+    ended(&second, "inactive", &token_in(&user_data)).await;
+    let members = async || first.exec(&["rusty-kv", "member", "list"], 0);
+    eventually(LIMIT_S, "it is listed by its name", members, |list| list.contains("pi2")).await;
+
+    let third = flash(&testbed, "card3", &card);
+    logged(&third, "will not try again").await;
+    assert!(log(&third).contains("this token is used up"), "{}", log(&third));
+    ended(&third, "failed", &token_in(&user_data)).await;
+    let members = first.exec(&["rusty-kv", "member", "list"], 0);
+    assert_eq!(members.lines().filter(|line| line.starts_with("pi")).count(), 2, "{members}");
+}
+
+/// Starts a board with this file on its boot partition.
+fn flash<'a>(testbed: &'a Testbed, name: &str, user_data: &str) -> Board<'a> {
+    let partition = testbed.given().join(name);
+    fs::create_dir(&partition).unwrap();
+    fs::write(partition.join("meta-data"), "dsmode: local\ninstance-id: flashed\n").unwrap();
+    fs::write(partition.join("user-data"), user_data).unwrap();
+    testbed.board(name)
+}
+
+fn log(board: &Board) -> String {
+    String::from_utf8_lossy(&board.run(&["journalctl", "--output=cat", "--unit", FIRST_BOOT]).stdout).into()
+}
+
+async fn logged(board: &Board<'_>, text: &str) {
+    eventually(LIMIT_S, text, async || log(board), |log| log.contains(text)).await;
+}
+
+/// The service has ended for good. Only cloud-init's private copies of the file still have the token.
+async fn ended(board: &Board<'_>, state: &str, token: &str) {
+    let current = async || board.property(FIRST_BOOT, "ActiveState");
+    eventually(LIMIT_S, "the service ends", current, |current| current == state).await;
+    board.exec(&["test", "-e", &format!("/var/lib/cloud/scripts/per-boot/{FIRST_BOOT}")], 1);
+    let files = board.exec(&["grep", "-rlF", "--devices=skip", "-e", token, "/etc", "/var", "/run"], 0);
+    for file in files.lines() {
+        assert!(file.starts_with("/var/lib/cloud/") || file.starts_with("/run/cloud-init/"), "{file}");
+        board.exec(&["runuser", "--user", "pi", "--", "test", "-r", file], 1);
+    }
+    assert!(!board.exec(&["journalctl"], 0).contains(token));
+}
