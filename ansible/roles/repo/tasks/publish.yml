@@ -4,7 +4,8 @@
     that: repo_files | length > 0
     quiet: true
     fail_msg: >-
-      There is no .deb in {{ repo_packages or 'nowhere' }} on this machine. A release directory has them, and `cargo xtask dist` builds them; give their directory with -e repo_packages=/ABSOLUTE/PATH
+      There is no .deb in {{ repo_packages or 'nowhere' }} on this machine. A release directory has them, and `cargo xtask dist` builds them;
+      give their directory with -e repo_packages=/ABSOLUTE/PATH
 
 - name: Install the repository tools
   ansible.builtin.apt:
