@@ -59,6 +59,8 @@ async fn blank_card_joins_once() {
     logged(&second, "waiting for the clock").await;
     second.booted().await;
     second.exec(&["test", "-e", "/etc/imager-was-here"], 0);
+    // Checked before the power cut, because the engine resets the name at each start.
+    assert_eq!(second.exec(&["hostname"], 0), "pi2\n");
     assert!(!log(&second).contains("file:"), "apt has not waited: {}", log(&second));
 
     fs::write(&clock, "yes\n").unwrap();
@@ -73,14 +75,14 @@ async fn blank_card_joins_once() {
     logged(&second, "belongs to cluster \"attic\" now").await;
     ended(&second, "inactive", &token_in(&user_data)).await;
     let members = async || first.exec(&["rusty-kv", "member", "list"], 0);
-    eventually(LIMIT_S, "it is listed by its name", members, |list| list.contains("pi2")).await;
+    eventually(LIMIT_S, "it is a voter", members, |list| list.matches("  voter").count() == 2).await;
 
     let third = flash(&testbed, "card3", &card);
     logged(&third, "will not try again").await;
     assert!(log(&third).contains("this token is used up"), "{}", log(&third));
     ended(&third, "failed", &token_in(&user_data)).await;
     let members = first.exec(&["rusty-kv", "member", "list"], 0);
-    assert_eq!(members.lines().filter(|line| line.starts_with("pi")).count(), 2, "{members}");
+    assert_eq!(members.matches(":50051").count(), 2, "{members}");
 }
 
 /// Starts a board with this file on its boot partition.
