@@ -44,6 +44,8 @@ pub enum Command {
         #[arg(long, value_name = "PROFILE", conflicts_with = "arch", hide = true)]
         for_tests: Option<Profile>,
     },
+    /// Make a container image of the Debian packages
+    Image(ImageArgs),
     /// Make a signed apt repository of the Debian packages
     Repo(RepoArgs),
     /// Build and sign everything that is published for this version
@@ -181,6 +183,18 @@ pub struct PushImagesArgs {
     pub latest: bool,
 }
 
+#[derive(Args, Debug, PartialEq)]
+pub struct ImageArgs {
+    #[arg(long, value_enum, default_value_t = Arch::host())]
+    pub arch: Arch,
+    /// The directory of the packages [default: target/dist]
+    #[arg(long, value_name = "DIR")]
+    pub packages: Option<PathBuf>,
+    /// The OCI archive to write [default: rusty-kv-VERSION-ARCH.oci.tar beside the packages]
+    #[arg(long, value_name = "FILE")]
+    pub out: Option<PathBuf>,
+}
+
 #[derive(Args, Debug, Default, PartialEq)]
 pub struct RepoArgs {
     /// The URL at which the boards reach the repository [default: its path]
@@ -271,8 +285,21 @@ mod tests {
         assert_eq!(
             stages("test all"),
             [
-                "unit", "lint", "sim", "cluster", "keys", "http", "pictures", "alerts", "power", "lan",
-                "package", "board", "ansible", "arm64"
+                "unit",
+                "lint",
+                "sim",
+                "cluster",
+                "keys",
+                "http",
+                "pictures",
+                "alerts",
+                "power",
+                "lan",
+                "package",
+                "board",
+                "container",
+                "ansible",
+                "arm64"
             ]
         );
     }

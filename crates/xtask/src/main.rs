@@ -18,6 +18,7 @@ mod emulators;
 mod engine;
 mod failures;
 mod http_clients;
+mod image;
 mod janitor;
 mod key;
 mod lint;
@@ -58,6 +59,7 @@ fn main() -> ExitCode {
         Command::PushImages(args) => push_images::run(&args),
         Command::Cross => cross::run(),
         Command::Dist { arch, for_tests } => dist::run(arch, for_tests),
+        Command::Image(args) => image::run(args),
         Command::Repo(args) => repo::run(&args),
         Command::Release(args) => release::run(&args),
     };

@@ -81,6 +81,18 @@ const MMDEBSTRAP: Package = Package {
 /// Needed by tests that run boards as containers.
 pub const BOARDS: &[Package] = &[ENGINE, MMDEBSTRAP, CURL];
 
+const DEBIAN_KEYRING: Package = Package {
+    name: "debian-archive-keyring",
+    why: "verifies Debian's packages",
+    present: || Path::new("/usr/share/keyrings/debian-archive-keyring.gpg").exists(),
+};
+
+/// Needed to make the container image.
+pub const CONTAINER_IMAGE: &[Package] = &[MMDEBSTRAP, DEBIAN_KEYRING];
+
+/// Needed to test it.
+pub const CONTAINER: &[Package] = &[ENGINE];
+
 const LINTIAN: Package = Package {
     name: "lintian",
     why: "checks packages against Debian's policy",

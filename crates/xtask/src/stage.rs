@@ -137,6 +137,14 @@ pub const ALL: &[Stage] = &[
         steps: board,
     },
     Stage {
+        name: "container",
+        about: "the container image and compose.yaml: health, stopping, volumes, one node growing to three; \
+                needs root and a container engine",
+        packages: packages::CONTAINER,
+        minutes: 4,
+        steps: container,
+    },
+    Stage {
         name: "ansible",
         about: "the Ansible collection: lints, then blank boards in containers to a cluster, changes and \
                 upgrades under load; needs root and a container engine",
@@ -338,6 +346,19 @@ fn among_packages(dir: &Path, script: &str) -> Command {
 
 fn board(profile: Profile) -> Vec<Step> {
     vec![build(profile), pack(profile), e2e_tests(profile, &["board::"])]
+}
+
+fn container(profile: Profile) -> Vec<Step> {
+    // Without it, the test tries Docker's own plugin.
+    conda::program("docker-compose", None);
+    let mut image = Command::new(profile.dir().join("xtask"));
+    image.args(["image", "--packages"]).arg(dist::test_dir(profile));
+    vec![
+        build(profile),
+        pack(profile),
+        Step { name: "image", command: image, kind: Kind::Packaging },
+        e2e_tests(profile, &["container::"]),
+    ]
 }
 
 /// Pinned, because each version enables more rules.

@@ -9,6 +9,7 @@ mod ansible_disks;
 mod arm64;
 mod board;
 mod cluster;
+mod container;
 mod http;
 mod keys;
 mod lan;

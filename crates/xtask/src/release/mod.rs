@@ -14,6 +14,7 @@ use std::process::Command;
 use crate::args::ReleaseArgs;
 use crate::collection;
 use crate::dist::{self, Arch};
+use crate::image;
 use crate::key::Key;
 use crate::packages;
 use crate::repo;
@@ -47,6 +48,7 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
         dist::with_cross(arch, &dir)?;
         let mut archive = Command::new(root.join("packaging/make-archive"));
         shell::run(archive.arg(&dir).args([VERSION, arch.name()]))?;
+        image::build(arch, &dir, &image::path_in(&dir, arch))?;
     }
     let url = args.url.clone().unwrap_or_else(|| format!("file://{}/apt", out.display()));
     repo::build(&dist::packages_in(&dir)?, &key, &url, &dir.join("apt"))?;

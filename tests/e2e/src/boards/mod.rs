@@ -15,6 +15,7 @@
 
 mod board;
 mod cleanup;
+mod containers;
 mod engine;
 mod image;
 mod release;
@@ -29,6 +30,7 @@ use crate::output::{output_text, run_tool};
 use crate::scratch::Scratch;
 
 pub use board::Board;
+pub use containers::Containers;
 pub use image::Debian;
 pub use release::repack;
 
