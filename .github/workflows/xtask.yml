@@ -43,8 +43,10 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The stage `install` lets cargo clone this checkout, so it must not be shallow.
+          fetch-depth: 0
       - run: .github/prepare-container
-      # xtask fetches actionlint, cargo-deny and ntfy from conda-forge with it.
+      # xtask fetches actionlint, cargo-deny, docker-compose and ntfy from conda-forge with it.
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
