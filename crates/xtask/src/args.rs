@@ -6,13 +6,11 @@ use std::time::Duration;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{ArgAction, Args, Parser, ValueEnum};
 
-use crate::dist::Arch;
+use crate::arch::Arch;
 use crate::stage::{self, Stage};
 use crate::workspace::Profile;
 
 pub const PROFILE_VARIABLE: &str = "RUSTY_KV_TEST_PROFILE";
-/// Tells the steps of a stage the directory of `--from`.
-pub const RELEASE_VARIABLE: &str = "RUSTY_KV_TEST_RELEASE";
 
 /// Developer commands of rusty-kv
 #[derive(Debug, Parser, PartialEq)]

@@ -15,7 +15,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::dist::Arch;
+use crate::arch::Arch;
 use crate::engine::Engine;
 use crate::packages;
 use crate::shell;

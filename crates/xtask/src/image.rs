@@ -5,8 +5,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::arch::Arch;
 use crate::args::ImageArgs;
-use crate::dist::{self, Arch};
+use crate::dist;
 use crate::packages;
 use crate::shell;
 use crate::workspace;

@@ -5,6 +5,7 @@
 //! is compiled before anything is installed, so its dependencies must need neither clang nor protoc.
 
 mod apt;
+mod arch;
 mod args;
 mod bench;
 mod cargo_deb;

@@ -10,8 +10,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::arch::Arch;
 use crate::args::PushImagesArgs;
-use crate::dist::Arch;
 use crate::packages;
 use crate::shell;
 

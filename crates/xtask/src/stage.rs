@@ -7,11 +7,11 @@ use std::env::consts::ARCH;
 use std::path::Path;
 use std::process::Command;
 
-use crate::args::RELEASE_VARIABLE;
+use crate::arch::Arch;
 use crate::collection;
 use crate::conda;
 use crate::cross;
-use crate::dist::{self, Arch};
+use crate::dist;
 use crate::emulators;
 use crate::engine::Engine;
 use crate::http_clients;
@@ -19,7 +19,7 @@ use crate::lint;
 use crate::npm;
 use crate::packages::{self, Package};
 use crate::pictures;
-use crate::step::{Kind, Step};
+use crate::step::{Kind, RELEASE_VARIABLE, Step};
 use crate::unpacked::Unpacked;
 use crate::workspace::{self, Profile};
 

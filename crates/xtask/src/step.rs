@@ -2,6 +2,9 @@
 
 use std::process::Command;
 
+/// Tells the steps of a stage the directory of `--from`.
+pub const RELEASE_VARIABLE: &str = "RUSTY_KV_TEST_RELEASE";
+
 pub struct Step {
     pub name: &'static str,
     pub command: Command,

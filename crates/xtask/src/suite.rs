@@ -14,13 +14,13 @@ use std::process::{ExitCode, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::args::{PROFILE_VARIABLE, RELEASE_VARIABLE, TestArgs};
+use crate::args::{PROFILE_VARIABLE, TestArgs};
 use crate::failures::Failures;
 use crate::janitor::{self, Janitor};
 use crate::packages;
 use crate::shell;
 use crate::stage::Stage;
-use crate::step::{Kind, Step};
+use crate::step::{Kind, RELEASE_VARIABLE, Step};
 use crate::tally::Tally;
 use crate::times::Times;
 

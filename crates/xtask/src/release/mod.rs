@@ -11,9 +11,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use crate::arch::Arch;
 use crate::args::ReleaseArgs;
 use crate::collection;
-use crate::dist::{self, Arch};
+use crate::dist;
 use crate::image;
 use crate::key::Key;
 use crate::packages;
