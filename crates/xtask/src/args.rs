@@ -297,6 +297,7 @@ mod tests {
                 "board",
                 "container",
                 "ansible",
+                "install",
                 "arm64"
             ]
         );

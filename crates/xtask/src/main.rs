@@ -20,6 +20,7 @@ mod engine;
 mod failures;
 mod http_clients;
 mod image;
+mod install;
 mod janitor;
 mod key;
 mod lint;

@@ -180,6 +180,15 @@ pub const ANSIBLE: &[Package] = &[
     PYTHON_VENV,
 ];
 
+/// Needed by tests of the programs without packages.
+pub const INSTALL: &[Package] = &[
+    ENGINE,
+    MMDEBSTRAP,
+    CURL,
+    Package { name: "gpg", why: "converts a release's public key", present: || has_tool("gpg") },
+    Package { name: "gpgv", why: "verifies a release's signature", present: || has_tool("gpgv") },
+];
+
 /// Needed to make an apt repository.
 pub const REPOSITORY: &[Package] = &[
     Package { name: "reprepro", why: "makes apt repositories", present: || has_tool("reprepro") },

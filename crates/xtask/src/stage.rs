@@ -15,6 +15,7 @@ use crate::dist;
 use crate::emulators;
 use crate::engine::Engine;
 use crate::http_clients;
+use crate::install;
 use crate::lint;
 use crate::npm;
 use crate::packages::{self, Package};
@@ -151,6 +152,14 @@ pub const ALL: &[Stage] = &[
         packages: packages::ANSIBLE,
         minutes: 25,
         steps: ansible,
+    },
+    Stage {
+        name: "install",
+        about: "the archive and `cargo install --git`, each with the README's example on a minimal Debian 12; \
+                compiles both programs again; needs root and a container engine",
+        packages: packages::INSTALL,
+        minutes: 20,
+        steps: without_packages,
     },
     Stage {
         name: "arm64",
@@ -387,13 +396,25 @@ fn ansible(profile: Profile) -> Vec<Step> {
             .env("ANSIBLE_COLLECTIONS_PATH", dir.join("collections"));
         Step { name, command, kind }
     };
-    vec![
+    let mut steps = vec![
         step("install", &install, Kind::Preparation),
         step("yamllint", "yamllint --strict .", Kind::Check),
         step("ansible-lint", "ansible-lint --strict --offline", Kind::Check),
         build(profile),
         pack(profile),
         e2e_tests(profile, &["ansible::", "ansible_boards::", "ansible_check::", "ansible_disks::"]),
+    ];
+    steps.extend(install::with_previous(e2e_tests(profile, &["ansible_upgrade::"])));
+    steps
+}
+
+fn without_packages(profile: Profile) -> Vec<Step> {
+    vec![
+        build(profile),
+        pack(profile),
+        install::archive(profile),
+        install::with_cargo(profile),
+        e2e_tests(profile, &["install::"]),
     ]
 }
 

@@ -16,7 +16,7 @@ pub const AS_SHIPPED: [&str; 4] =
     ["--config", "profile.release.lto=true", "--config", "profile.release.codegen-units=1"];
 
 /// Overrides where `crates/xtask/compiler/cxx` caches RocksDB.
-const ROCKSDB_CACHE_VARIABLE: &str = "RUSTY_KV_ROCKSDB_CACHE";
+pub const ROCKSDB_CACHE_VARIABLE: &str = "RUSTY_KV_ROCKSDB_CACHE";
 /// Time to compile RocksDB on two cores.
 const ROCKSDB_MINUTES: u64 = 4;
 
@@ -119,7 +119,7 @@ fn bin_args<'a>(programs: &[&'a str]) -> impl Iterator<Item = &'a str> {
     programs.iter().flat_map(|program| ["--bin", program])
 }
 
-fn rocksdb_cache() -> PathBuf {
+pub fn rocksdb_cache() -> PathBuf {
     env::var_os(ROCKSDB_CACHE_VARIABLE).map_or_else(|| target_dir().join("rocksdb"), PathBuf::from)
 }
 

@@ -70,6 +70,12 @@ impl<'a> Board<'a> {
         printed
     }
 
+    /// Runs a script as the user `pi` in a login shell, and returns all its output. Every command must succeed.
+    #[track_caller]
+    pub fn shell(&self, script: &str) -> String {
+        self.exec(&["runuser", "--login", "pi", "--shell", "/bin/sh", "-c", &format!("set -e\n{script}")], 0)
+    }
+
     /// Creates or overwrites a file as root.
     pub fn write(&self, path: &str, content: &[u8]) {
         let mut command = self.testbed.engine.command(&[

@@ -16,12 +16,14 @@ pub enum Debian {
     Trixie,
     /// Reads `user-data` from `/boot/firmware`, as Raspberry Pi OS 13 does.
     TrixieWithCloudInit,
+    /// Only the essential packages, apt and the user `pi`. It has no systemd, and does not boot.
+    MinimalBookworm,
 }
 
 impl Debian {
     fn codename(self) -> &'static str {
         match self {
-            Debian::Bookworm => "bookworm",
+            Debian::Bookworm | Debian::MinimalBookworm => "bookworm",
             Debian::Trixie | Debian::TrixieWithCloudInit => "trixie",
         }
     }
@@ -30,6 +32,7 @@ impl Debian {
     fn recipe(self) -> (&'static str, String) {
         match self {
             Debian::Bookworm | Debian::Trixie => (PACKAGES, CUSTOMIZE.into()),
+            Debian::MinimalBookworm => ("apt", MINIMAL.into()),
             Debian::TrixieWithCloudInit => (CLOUD_INIT_PACKAGES, [CUSTOMIZE, CLOUD_INIT].concat()),
         }
     }
@@ -83,6 +86,15 @@ ExecStart=-ln -sT /srv/given/%H /boot/firmware
 WantedBy=sysinit.target
 END
 chroot . systemctl enable boot-partition.service
+"#;
+
+/// The first process only keeps the container running.
+const MINIMAL: &str = r#"
+set -eu
+cd "$1"
+chroot . useradd --create-home pi
+printf '#!/bin/sh\nexec sleep infinity\n' >sbin/init
+chmod +x sbin/init
 "#;
 
 /// The engine mounts the control groups read-only, in the layout that this machine uses. They are mounted

@@ -28,6 +28,7 @@ struct Journal {
     start: Instant,
     history: History,
     acknowledged: u64,
+    failures: Vec<String>,
     longest_gap: Duration,
 }
 
@@ -47,7 +48,8 @@ impl Recorder {
     }
 
     /// Stops, reads every key once more to detect lost writes, and checks that all answers are linearizable.
-    pub async fn verify(self) {
+    /// Returns the errors of the writes that were not acknowledged.
+    pub async fn verify(self) -> Vec<String> {
         self.stop.store(true, Ordering::Relaxed);
         let mut journal = self.writing.await.expect("nothing was refused");
         for key in 0..KEYS {
@@ -60,6 +62,7 @@ impl Recorder {
         );
         let verdict = check(&journal.history, STEPS_MAX);
         assert!(matches!(verdict, Verdict::Ok), "{verdict:?}");
+        journal.failures
     }
 }
 
@@ -69,6 +72,7 @@ async fn write(during: &'static str, client: Client, stop: Arc<AtomicBool>) -> J
         start: Instant::now(),
         history: History::new(),
         acknowledged: 0,
+        failures: Vec::new(),
         longest_gap: Duration::ZERO,
     };
     let mut last = Instant::now();
@@ -85,8 +89,11 @@ async fn write(during: &'static str, client: Client, stop: Arc<AtomicBool>) -> J
                 journal.longest_gap = journal.longest_gap.max(last.elapsed());
                 last = Instant::now();
             }
-            Err(error) if error.kind == Kind::NotExecuted => {}
-            Err(error) if error.kind == Kind::Unknown => journal.history.unknown(call),
+            Err(error) if error.kind == Kind::NotExecuted => journal.failures.push(error.to_string()),
+            Err(error) if error.kind == Kind::Unknown => {
+                journal.history.unknown(call);
+                journal.failures.push(error.to_string());
+            }
             Err(error) => panic!("{error}"),
         }
         journal.read(&client, key).await;

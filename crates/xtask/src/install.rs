@@ -1,0 +1,62 @@
+//! Prepares what the tests install besides the packages under test: an archive, the result of `cargo install`, and
+//! the packages of the previous release.
+
+use std::env;
+use std::process::Command;
+
+use crate::arch::Arch;
+use crate::cargo_deb;
+use crate::dist;
+use crate::step::{Kind, Step};
+use crate::workspace::{self, Profile};
+
+/// The commit of the previous release.
+const PREVIOUS: &str = "0b6cbaa";
+/// Names a directory with its packages.
+const PREVIOUS_VARIABLE: &str = "RUSTY_KV_TEST_PREVIOUS";
+
+/// Makes an archive next to the packages under test.
+pub fn archive(profile: Profile) -> Step {
+    let mut command = Command::new(workspace::root().join("packaging/make-archive"));
+    command.arg(dist::test_dir(profile)).args([env!("CARGO_PKG_VERSION"), Arch::host().name()]);
+    Step { name: "archive", command, kind: Kind::Packaging }
+}
+
+/// Installs HEAD, without uncommitted changes, into `install/root` in the target directory.
+pub fn with_cargo(profile: Profile) -> Step {
+    let (root, dir) = (workspace::root(), workspace::target_dir().join("install"));
+    let mut command = workspace::cargo();
+    command.current_dir("/").args(["install", "--locked", "--force", "--git"]);
+    command.arg(format!("file://{}", root.display())).args(["rusty-kv", "rusty-kvd"]);
+    command.arg("--root").arg(dir.join("root")).arg("--target-dir").arg(dir.join("build"));
+    command.args((profile == Profile::Dev).then_some("--debug"));
+    // As in .cargo/config.toml, which this command does not read. It saves compiling RocksDB again.
+    let compiler = format!("CXX_{}_unknown_linux_gnu", env::consts::ARCH);
+    command.env(compiler, root.join("crates/xtask/compiler/cxx"));
+    command.env(workspace::ROCKSDB_CACHE_VARIABLE, workspace::rocksdb_cache());
+    Step { name: "install", command, kind: Kind::Preparation }
+}
+
+/// The steps that run `tests` with the previous release's packages: those that the user has named, or else ones that
+/// are made from its programs next to the checkout. Without either, there are no steps.
+pub fn with_previous(mut tests: Step) -> Vec<Step> {
+    if let Some(named) = env::var_os(PREVIOUS_VARIABLE).and_then(|dir| std::path::absolute(dir).ok()) {
+        // Tests run in another directory.
+        tests.command.env(PREVIOUS_VARIABLE, named);
+        return vec![tests];
+    }
+    let programs = workspace::root().join("../shared/released").join(PREVIOUS);
+    if !programs.is_dir() || Arch::host() != Arch::Amd64 {
+        println!(
+            "To also test the upgrade from the previous release, set {PREVIOUS_VARIABLE} to its packages."
+        );
+        return Vec::new();
+    }
+    // If it cannot be installed, the step fails.
+    let cargo_deb = cargo_deb::installed().inspect_err(|message| println!("{message}")).unwrap_or_default();
+    let packages = workspace::target_dir().join("previous").join(PREVIOUS);
+    tests.command.env(PREVIOUS_VARIABLE, &packages);
+    let mut command = Command::new(workspace::root().join("tests/released/make-packages"));
+    command.arg(PREVIOUS).args([programs, cargo_deb, packages]);
+    vec![Step { name: "previous", command, kind: Kind::Preparation }, tests]
+}
