@@ -53,28 +53,33 @@ pub fn run(args: &RepoArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Makes the repository in `repo`, in place of an earlier one. Returns the text of `rusty-kv.sources`.
+/// Makes the repository in `repo`, and removes an earlier one only when it is complete. Returns the text of
+/// `rusty-kv.sources`.
 pub fn build(packages: &[PathBuf], key: &Key, url: &str, repo: &Path) -> Result<String, String> {
     check_replaceable(repo)?;
-    remove(repo)?;
+    let new = repo.with_added_extension("unfinished");
+    remove(&new)?;
     // reprepro's database would only be needed to add packages later.
     let database = tempfile::tempdir().map_err(|error| format!("no temporary directory: {error}"))?;
     write(&database.path().join("conf/distributions"), DISTRIBUTIONS)?;
     let mut include = Command::new("reprepro");
-    include.env("GNUPGHOME", key.dir()).arg("--basedir").arg(database.path()).arg("--outdir").arg(repo);
+    include.env("GNUPGHOME", key.dir()).arg("--basedir").arg(database.path()).arg("--outdir").arg(&new);
     shell::run(include.args(["includedeb", SUITE]).args(packages))?;
 
     let public = key.public()?;
     let sources = sources(url, &public);
-    write(&repo.join("rusty-kv.asc"), &public)?;
-    write(&repo.join("rusty-kv.sources"), &sources)?;
+    write(&new.join("rusty-kv.asc"), &public)?;
+    write(&new.join("rusty-kv.sources"), &sources)?;
+    remove(repo)?;
+    fs::rename(&new, repo).map_err(|error| format!("{}: {error}", repo.display()))?;
     Ok(sources)
 }
 
-/// `--out` may name a web server's directory, whose other contents must not be deleted.
+/// `--out` may name a web server's directory or another project's repository, which must not be deleted.
 fn check_replaceable(repo: &Path) -> Result<(), String> {
+    let is_ours = repo.join("rusty-kv.sources").is_file();
     let mut names = fs::read_dir(repo).into_iter().flatten().flatten().map(|entry| entry.file_name());
-    match names.find(|name| !CONTENTS.iter().any(|own| name == own)) {
+    match names.find(|name| !is_ours || !CONTENTS.iter().any(|own| name == own)) {
         Some(name) => Err(format!(
             "{} contains {}; give the repository a directory of its own",
             repo.display(),
@@ -112,6 +117,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(check_replaceable(&dir.path().join("new")), Ok(()));
         write(&dir.path().join("dists/stable/InRelease"), "").unwrap();
+        assert!(check_replaceable(dir.path()).unwrap_err().contains("dists"));
+        write(&dir.path().join("rusty-kv.sources"), "").unwrap();
         assert_eq!(check_replaceable(dir.path()), Ok(()));
         write(&dir.path().join("index.html"), "").unwrap();
         assert!(check_replaceable(dir.path()).unwrap_err().contains("index.html"));

@@ -43,7 +43,8 @@ fn in_files(root: &Path) -> Result<Vec<Named>, String> {
 
 fn version_after<'a>(before: &str, text: &'a str) -> &'a str {
     let rest = text.split_once(before).map_or("", |(_, rest)| rest);
-    rest.split(|c: char| !c.is_ascii_alphanumeric() && !".-+".contains(c)).next().unwrap_or_default()
+    // Not up to a space: "1.2.3 (unreleased)" is no version.
+    rest.split(['\n', ')', '}']).next().unwrap_or_default().trim()
 }
 
 fn of_crates() -> Result<Vec<Named>, String> {
@@ -77,6 +78,7 @@ mod tests {
     fn the_newest_entry_of_a_changelog_counts() {
         assert_eq!(version_after("\n## ", "# Changelog\n\n## Unreleased\n\n## 1.2.3\n"), "Unreleased");
         assert_eq!(version_after("kv (", "kv (1.2.3-rc.1) stable\n\nkv (1.0.0) stable"), "1.2.3-rc.1");
+        assert_ne!(version_after("\n## ", "\n## 1.2.3 (unreleased)\n"), "1.2.3");
         assert_eq!(version_after("\nversion: ", "name: cluster\n"), "");
     }
 
