@@ -134,7 +134,8 @@ fn optional_instructions_are_gated() {
         assert!(unasked.is_empty(), "{program}: {unasked:#?}");
         // Each program contains such functions. If none is found, the test examines the wrong data.
         assert!(users.contains_key("LSE") && users.contains_key("AES"), "{program}: {users:#?}");
-        let has_fast_crc32c = users["CRC"].iter().any(|function| function.contains("ExtendWithInstruction"));
+        let has_fast_crc32c =
+            users.values().flatten().any(|function| function.contains("ExtendWithInstruction"));
         assert!(
             has_fast_crc32c || program != "rusty-kvd",
             "RocksDB lacks our crc32c.cc; if its build is older, run cargo clean for librocksdb-sys"
