@@ -66,7 +66,8 @@ async fn blank_card_joins_once() {
     fs::write(&clock, "yes\n").unwrap();
     logged(&second, "Failed with result").await;
     // What a power cut during the installation leaves behind.
-    let unpack = format!("dpkg --unpack $(find {GIVEN}/apt.away -name 'rusty-kv_*.deb')");
+    let package = "rusty-kv_*_$(dpkg --print-architecture).deb";
+    let unpack = format!("dpkg --unpack {GIVEN}/apt.away/pool/main/r/rusty-kv/{package}");
     second.exec(&["systemctl", "stop", FIRST_BOOT], 0);
     second.exec(&["sh", "-c", &unpack], 0);
     second.cut_power();
