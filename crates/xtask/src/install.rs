@@ -22,13 +22,13 @@ pub fn archive(profile: Profile) -> Step {
     Step { name: "archive", command, kind: Kind::Packaging }
 }
 
-/// Installs HEAD, without uncommitted changes, into `install/root` in the target directory.
+/// Installs HEAD, without uncommitted changes, into `install/dest` in the target directory.
 pub fn with_cargo(profile: Profile) -> Step {
     let (root, dir) = (workspace::root(), workspace::target_dir().join("install"));
     let mut command = workspace::cargo();
     command.current_dir("/").args(["install", "--locked", "--force", "--git"]);
     command.arg(format!("file://{}", root.display())).args(["rusty-kv", "rusty-kvd"]);
-    command.arg("--root").arg(dir.join("root")).arg("--target-dir").arg(dir.join("build"));
+    command.arg("--root").arg(dir.join("dest")).arg("--target-dir").arg(dir.join("build"));
     command.args((profile == Profile::Dev).then_some("--debug"));
     // As in .cargo/config.toml, which this command does not read. It saves compiling RocksDB again.
     let compiler = format!("CXX_{}_unknown_linux_gnu", env::consts::ARCH);

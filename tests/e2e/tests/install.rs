@@ -47,7 +47,7 @@ async fn cargo_install_runs_the_example() {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    let programs = target_dir().join("install/root/bin");
+    let programs = target_dir().join("install/dest/bin");
     assert!(programs.is_dir(), "{} is missing; `cargo xtask test install` makes it", programs.display());
     copy_dir(&programs, &testbed.given().join("bin"));
     run_example(&testbed, &format!("ln -s {GIVEN}/bin bin"), "bin").await;

@@ -47,8 +47,8 @@ async fn blank_card_joins_once() {
     let (user_data, hints) =
         (String::from_utf8(made.stdout).unwrap(), String::from_utf8(made.stderr).unwrap());
     assert!(made.status.success() && hints.contains("lies on the card until it expires"), "{hints}");
-    first.write("/root/user-data", user_data.as_bytes());
-    first.exec(&["cloud-init", "schema", "--config-file", "/root/user-data"], 0);
+    first.write("/srv/user-data", user_data.as_bytes());
+    first.exec(&["cloud-init", "schema", "--config-file", "/srv/user-data"], 0);
 
     let (clock, repository) = (testbed.given().join("synchronized"), testbed.given().join("apt"));
     let away = repository.with_extension("away");
