@@ -105,17 +105,26 @@ fn public_keys(text: &str) -> Option<String> {
         let lines: Vec<&str> =
             lines.filter(|line| !["", "."].contains(line) && !line.contains(':')).collect();
         let (data, checksum) = match lines.split_last()? {
-            (last, data) if last.len() == "=AAAA".len() && last.starts_with('=') => (data, &last[1..]),
-            _ => (&lines[..], ""),
+            (last, data) if last.len() == "=AAAA".len() && last.starts_with('=') => (data, Some(&last[1..])),
+            _ => (&lines[..], None),
         };
-        BASE64_STANDARD.decode(checksum).ok()?;
         let packets = BASE64_STANDARD.decode(data.concat()).ok()?;
-        if !PUBLIC_KEY_TAGS.contains(packets.first()?) {
+        // The checksum is optional since RFC 9580.
+        let is_intact = checksum.is_none_or(|checksum| checksum == BASE64_STANDARD.encode(crc24(&packets)));
+        if !is_intact || !PUBLIC_KEY_TAGS.contains(packets.first()?) {
             return None;
         }
         keys += &format!("{BEGIN}\n\n{}\n{END}\n", lines.join("\n"));
     }
     (!keys.is_empty()).then_some(keys)
+}
+
+/// The checksum of ASCII armor (RFC 4880, section 6.1).
+fn crc24(bytes: &[u8]) -> [u8; 3] {
+    let shift = |crc: u32, _| if crc & 0x80_0000 == 0 { crc << 1 } else { crc << 1 ^ 0x186_4cfb };
+    let crc = bytes.iter().fold(0xb7_04ce, |crc, byte| (0..8).fold(crc ^ u32::from(*byte) << 16, shift));
+    let [_, checksum @ ..] = crc.to_be_bytes();
+    checksum
 }
 
 #[cfg(test)]
@@ -125,13 +134,29 @@ mod tests {
     use super::*;
 
     const URL: &str = "http://pi1:8000";
+    /// A throwaway key, as gpg exports it.
+    const EXPORTED: [&str; 6] = [
+        "mDMEazBRNxYJKwYBBAHaRw8BAQdAoxqR5F0WN2KcQ+GJpEAinbXY0HAGU3J77oS7",
+        "BF3Ew2K0EXJ1c3R5LWt2IHBhY2thZ2VziJAEExYIADgWIQSPZroHqLYqDXlC4FRu",
+        "ZZS0ncJERgUCazBRNwIbAwULCQgHAgYVCgkICwIEFgIDAQIeAQIXgAAKCRBuZZS0",
+        "ncJERu0IAP9le8hnzuOjbD+mV8DJh2MA7CAX0ET/8uiTGQbxZetoPwD/YZ0Am9zd",
+        "FQ3mKmehmkUTHoIHNfoNUWiAdADjmNiZzwk=",
+        "=Wi8h",
+    ];
 
     fn armor(body: &str) -> String {
         format!("{BEGIN}\n\n{body}\n{END}\n")
     }
 
     fn key() -> String {
-        armor("mDMEAAAA\nAAAA\n=abcd")
+        armor(&EXPORTED.join("\n"))
+    }
+
+    #[test]
+    fn key_that_has_lost_a_line_is_refused() {
+        assert_eq!(public_keys(&key().replace(&format!("{}\n", EXPORTED[2]), "")), None);
+        let without_checksum = armor(&EXPORTED[..5].join("\n"));
+        assert_eq!(public_keys(&without_checksum), Some(without_checksum));
     }
 
     #[test]
