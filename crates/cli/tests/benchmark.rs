@@ -1,5 +1,7 @@
 //! `benchmark`: it measures, leaves only the user's keys, and writes nothing when space is short.
 
+use std::process::{Child, Command, Stdio};
+
 use proto::v1::{BucketRules, Outcome, Reason, WhenFull};
 use serde_json::Value;
 
@@ -76,11 +78,37 @@ fn deletes_its_keys_after_an_error() {
 
 #[test]
 fn deletes_its_keys_when_interrupted() {
-    let (user, node) = (User::new("benchmark-interrupt"), node(512 * MIB));
-    let running = user.spawn(&mut user.command(&["benchmark", "--time", "1m", "--addr", &node.addr]));
-    until("it writes", || keys(&node).len() > 2);
-    expect(user.shell(&node.addr, &format!("kill -INT {}", running.id())), 0);
-    let (stdout, stderr) = expect(running.wait_with_output().unwrap(), 130);
-    assert!(stdout.is_empty() && !stderr.contains("--prefix"), "{stderr}");
-    assert_eq!(keys(&node), [OWN_KEY]);
+    for signal in ["INT", "TERM", "HUP"] {
+        let (user, node) = (User::new("benchmark-interrupt"), node(512 * MIB));
+        let running = start(&user, &node, "--default-signal=HUP", "1m");
+        expect(user.shell(&node.addr, &format!("kill -{signal} {}", running.id())), 0);
+        let (stdout, stderr) = expect(running.wait_with_output().unwrap(), 130);
+        assert!(stdout.is_empty() && !stderr.contains("--prefix"), "{stderr}");
+        assert_eq!(keys(&node), [OWN_KEY]);
+    }
+}
+
+#[test]
+fn goes_on_under_nohup() {
+    let (user, node) = (User::new("benchmark-nohup"), node(512 * MIB));
+    let running = start(&user, &node, "--ignore-signal=HUP", "200ms");
+    expect(user.shell(&node.addr, &format!("kill -HUP {}", running.id())), 0);
+    expect(running.wait_with_output().unwrap(), 0);
+}
+
+/// Returns once it has sent a write. `signals` is an option of `env`.
+fn start(user: &User, node: &Fake, signals: &str, time: &str) -> Child {
+    let mut command = Command::new("env");
+    command.args([
+        signals,
+        env!("CARGO_BIN_EXE_rusty-kv"),
+        "benchmark",
+        "--time",
+        time,
+        "--addr",
+        &node.addr,
+    ]);
+    let running = user.spawn(command.env("HOME", &user.home).stdin(Stdio::null()));
+    until("it writes", || node.calls().len() > 4);
+    running
 }

@@ -1,7 +1,7 @@
 //! `benchmark`: measures the rates and latencies of a cluster that may be in use.
 //!
 //! It writes a bounded amount under a random prefix outside all buckets, and only if the disks have space for
-//! it. It deletes its keys after an error or Ctrl+C too; where that fails, it prints the command that does.
+//! it. It deletes its keys after an error or a signal too; where that fails, it prints the command that does.
 
 mod load;
 mod space;
@@ -16,7 +16,7 @@ use crate::{
     args::Benchmark,
     connect::connect,
     exit::Exit,
-    interrupt::{interrupted, unless_interrupted},
+    interrupt::{interrupted_or_hung_up, unless_interrupted},
     json_output::Measurement,
     settings::Settings,
     terminal::{
@@ -40,7 +40,7 @@ pub async fn benchmark(args: Benchmark, settings: &Settings, console: &Console) 
     });
     let (measured, deleted) = tokio::select! {
         done = &mut work => done,
-        signal = interrupted() => {
+        signal = interrupted_or_hung_up() => {
             signal?;
             // A write that is abandoned could take effect after the deletion, so those in flight finish.
             load.stop();

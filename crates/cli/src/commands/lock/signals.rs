@@ -1,10 +1,11 @@
 //! The signals that this program receives while the command runs.
 
-use std::{fs, future::poll_fn, task::Poll};
+use std::{future::poll_fn, task::Poll};
 
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind, signal};
 
+use crate::interrupt::{cannot_wait, is_ignored};
 use client::Error;
 
 /// Signals for the command that reach this program.
@@ -29,13 +30,11 @@ pub fn means_end(signal: Signal) -> bool {
 
 impl Signals {
     pub fn new() -> Result<Signals, Error> {
-        let failed = |error| Error::file("cannot wait for signals", error);
-        let ignored = ignored(&fs::read_to_string("/proc/self/status").unwrap_or_default());
-        let child = signal(SignalKind::child()).map_err(failed)?;
+        let child = signal(SignalKind::child()).map_err(cannot_wait)?;
         let mut streams = Vec::new();
-        // What `nohup` or a shell had this program ignore, the command ignores, too. Listening would end that.
-        for each in PASSED_ON.into_iter().filter(|each| ignored >> (each.as_raw() - 1) & 1 == 0) {
-            streams.push((each, signal(SignalKind::from_raw(each.as_raw())).map_err(failed)?));
+        // What `nohup` or a shell had this program ignore, the command ignores, too.
+        for each in PASSED_ON.into_iter().filter(|each| !is_ignored(*each)) {
+            streams.push((each, signal(SignalKind::from_raw(each.as_raw())).map_err(cannot_wait)?));
         }
         Ok(Signals { child, streams })
     }
@@ -61,25 +60,5 @@ impl Signals {
                 return signal;
             }
         }
-    }
-}
-
-/// The set of ignored signals in `/proc/self/status`; the lowest bit is signal 1.
-fn ignored(status: &str) -> u64 {
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_nohup_ignores_is_found() {
-        let status =
-            "Name:\tclient\nSigBlk:\t0000000000000000\nSigIgn:\t0000000000001001\nSigCgt:\t00000000\n";
-        let of = |signal: Signal| ignored(status) >> (signal.as_raw() - 1) & 1 == 1;
-        assert!(of(Signal::HUP) && of(Signal::PIPE) && !of(Signal::INT) && !of(Signal::TERM));
-        assert_eq!(ignored(""), 0);
     }
 }
