@@ -53,14 +53,14 @@ pub async fn new(args: NewToken, settings: &Settings, console: &Console) -> Resu
     };
     let id = id_of(&made.token);
     if console.is_json() {
-        console.object(&json!({"token": made.token, "id": id}))?;
+        console.object(&json!({"token": made.token, "id": id})).map_err(unprinted(&id))?;
         return Ok(Exit::Done);
     }
     let line = match args.client {
         true => format!("rusty-kv login {}\n", made.token),
         false => join_line(&made.token, console),
     };
-    console.data(line.as_bytes())?;
+    console.data(line.as_bytes()).map_err(unprinted(&id))?;
     console.message(&format!("`rusty-kv token revoke {id}` revokes it"));
     Ok(Exit::Done)
 }
@@ -85,10 +85,10 @@ async fn for_blank_card(
     let user_data =
         first_boot.user_data(&Admission { cluster_name: &cluster_name, token: &token, token_id: &id, ttl_s });
     if console.is_json() {
-        console.object(&json!({"token": token, "id": id, "user_data": user_data}))?;
+        console.object(&json!({"token": token, "id": id, "user_data": user_data})).map_err(unprinted(&id))?;
         return Ok(Exit::Done);
     }
-    console.data(user_data.as_bytes())?;
+    console.data(user_data.as_bytes()).map_err(unprinted(&id))?;
     console.message(
         "append this to the file user-data on the card's boot partition, before its first boot; replacing \
          that file would drop the user and the SSH keys that Raspberry Pi Imager has put there",
@@ -102,6 +102,14 @@ async fn for_blank_card(
         span(ttl_s)
     ));
     Ok(Exit::Done)
+}
+
+/// A part of the output may have reached a card or a file, so the user must learn how to revoke the token.
+fn unprinted(id: &str) -> impl Fn(Error) -> Error {
+    move |error| Error {
+        next: format!("the token was created; `rusty-kv token revoke {id}` revokes it"),
+        ..error
+    }
 }
 
 /// The command with which another board joins. On a terminal it begins with `sudo`, because people copy it to

@@ -43,6 +43,10 @@ async fn blank_card_joins_once() {
     let before = tokens();
     assert_eq!(new(&["--repo", "http://pi1/without-key"]).status.code(), Some(2));
     assert_eq!(tokens(), before, "a refused command makes no token");
+    let command = format!("rusty-kv token new --cloud-init --repo file://{GIVEN}/apt >/dev/full");
+    let error = first.exec(&["sh", "-c", &command], 7);
+    first.exec(&["sh", "-c", error.split('`').nth(1).expect("it says how to revoke the token")], 0);
+    assert_eq!(tokens(), before);
     let made = new(&["--repo", &format!("file://{GIVEN}/apt"), "--hostname", "pi2"]);
     let (user_data, hints) =
         (String::from_utf8(made.stdout).unwrap(), String::from_utf8(made.stderr).unwrap());
