@@ -27,6 +27,8 @@ async fn data_outlives_the_container() {
     assert!(process.contains("rusty-kvd") && process.contains("Uid:\t50051\t50051"), "{process}");
     let roots = run(&mut containers.exec("pi1", &["cat", "/etc/ssl/certs/ca-certificates.crt"]));
     assert!(roots.contains("BEGIN CERTIFICATE"));
+    let doctor = output_text(&containers.exec("pi1", &["rusty-kv", "doctor"]).output().unwrap());
+    assert!(doctor.lines().any(|line| line.contains("page size") && line.contains("KiB")), "{doctor}");
 
     containers.docker(&["kill", "--signal=STOP"], "pi1");
     health_becomes(&containers, "pi1", "unhealthy").await;

@@ -52,7 +52,7 @@ pub struct Machine {
     pub packages: Option<String>,
     /// The features of the processor, as the kernel names them.
     pub features: BTreeSet<String>,
-    pub page_bytes: Option<u64>,
+    pub page_bytes: u64,
     pub clock: Clock,
     /// As `vcgencmd get_throttled` reports it: bits 0 and 16 mean under-voltage now and since the start, bits
     /// 3 and 19 the same for heat.

@@ -31,7 +31,7 @@ pub fn look() -> Machine {
         kernel: answer("uname", &["-m"]),
         packages: answer("dpkg", &["--print-architecture"]),
         features: read(PROCESSOR).map(|text| features(&text)).unwrap_or_default(),
-        page_bytes: answer("getconf", &["PAGESIZE"]).and_then(|bytes| bytes.parse().ok()),
+        page_bytes: rustix::param::page_size() as u64,
         clock: clock(),
         wifi: wifi(),
         has_firewall: read(FIREWALL).is_some_and(|text| is_set(&text, "ENABLED", "yes")),

@@ -150,21 +150,12 @@ fn processor(machine: &Machine) -> Finding {
 
 fn pages(machine: &Machine) -> Finding {
     const CHECK: &str = "page size";
-    match machine.page_bytes {
-        None => Finding::unknown(CHECK, "the system does not report it", "getconf PAGESIZE"),
-        Some(bytes) if TESTED_PAGES_BYTES.contains(&bytes) => {
-            Finding::ok(CHECK, format!("{} KiB", bytes >> 10))
-        }
-        Some(bytes) => {
-            let advice = "rusty-kv is tested with pages of 4 and of 16 KiB, and with no others.";
-            Finding::attention(
-                CHECK,
-                format!("{} KiB", bytes >> 10),
-                advice,
-                "boot a kernel with pages of 4 or 16 KiB",
-            )
-        }
+    let size = format!("{} KiB", machine.page_bytes >> 10);
+    if TESTED_PAGES_BYTES.contains(&machine.page_bytes) {
+        return Finding::ok(CHECK, size);
     }
+    let advice = "rusty-kv is tested with pages of 4 and of 16 KiB, and with no others.";
+    Finding::attention(CHECK, size, advice, "boot a kernel with pages of 4 or 16 KiB")
 }
 
 /// Only Raspberry Pis report this.
@@ -363,6 +354,6 @@ mod tests {
 
     #[test]
     fn reports_untested_page_size() {
-        assert_eq!(only(Machine { page_bytes: Some(65_536), ..pi5() }).detail, "64 KiB");
+        assert_eq!(only(Machine { page_bytes: 65_536, ..pi5() }).detail, "64 KiB");
     }
 }

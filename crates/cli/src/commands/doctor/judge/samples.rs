@@ -16,7 +16,7 @@ fn pi(board: &str, features: &str, page_bytes: u64) -> Machine {
         kernel: Some("aarch64".into()),
         packages: Some("arm64".into()),
         features: features.split(' ').map(str::to_owned).collect(),
-        page_bytes: Some(page_bytes),
+        page_bytes,
         clock: Clock { now_s: NOW_S, is_synchronised: Some(true), is_kept: Some(true) },
         throttled: Some(0),
         journal_is_kept: Some(true),
