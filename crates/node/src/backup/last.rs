@@ -23,8 +23,8 @@ pub async fn follow_backups(node: Arc<Node>) {
     while !node.is_stopping() {
         let state = node.state.get();
         // Read errors are left for other readers of the state to report.
-        if let Ok(note) = blocking(move || state::last_backup(&*state)).await {
-            node.last_backup.set(note);
+        if let Ok(Some(note)) = blocking(move || state::last_backup(&*state)).await {
+            node.last_backup.update(note);
         }
         sleep(Duration::from_secs(PERIOD_S)).await;
     }
@@ -42,5 +42,6 @@ pub async fn complete(node: &Arc<Node>, revision: u64, keys: u64, bytes: u64) ->
     }
     let note = BackupNote { at: clock::now(), revision, keys, bytes };
     objects::write(node, Operation::Backup(note), None).await?;
+    node.last_backup.update(note);
     Ok(())
 }

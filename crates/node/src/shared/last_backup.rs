@@ -16,7 +16,11 @@ impl LastBackup {
         Some(clock::now().ms.saturating_sub(note.at.ms) / 1_000)
     }
 
-    pub fn set(&self, note: Option<BackupNote>) {
-        *self.0.lock().unwrap() = note;
+    /// Keeps the newer backup, because this node's state may be behind what it has acknowledged.
+    pub fn update(&self, note: BackupNote) {
+        let mut last = self.0.lock().unwrap();
+        if last.is_none_or(|last| last.revision <= note.revision) {
+            *last = Some(note);
+        }
     }
 }

@@ -209,6 +209,19 @@ async fn unplugged_disk_keeps_earlier_backup() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `keys`"]
+async fn status_shows_a_backup_at_once() {
+    let cluster = Cluster::of_three("backup-age").await;
+    cluster.cli(&["set", "key", "value"], 0);
+    cluster.cli(&["backup", cluster.path().join("disk").to_str().unwrap()], 0);
+    let mut ages = Vec::new();
+    for node in 0..cluster.nodes.len() {
+        ages.extend(cluster.kv(node).status().await.unwrap().backup_age_s);
+    }
+    assert!(!ages.is_empty(), "doctor would ask for a backup");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
 async fn backup_pins_deleted_blobs() {
     let mut cluster = Cluster::new("backup-pins", 3, Discovery::Peers);
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
