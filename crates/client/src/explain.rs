@@ -99,7 +99,8 @@ fn trouble(view: &ClusterView) -> Option<Trouble> {
         let waits: Vec<&str> = view.waits.iter().map(|wait| wait.text.as_str()).collect();
         let waits = if waits.is_empty() { String::new() } else { format!(": {}", waits.join("; ")) };
         let found = format!("no cluster is formed yet{waits}");
-        return Some(Trouble { found, next: "start the missing nodes".into(), reason: Reason::Unformed });
+        let next = "`rusty-kv status` shows what each node waits for".into();
+        return Some(Trouble { found, next, reason: Reason::Unformed });
     }
     let found = format!(
         "found {all} node{}, {answering} answer{}",

@@ -460,8 +460,7 @@ pub static COLLECT_MINUTES: Key = Key {
     default: Default::Fixed("10"),
     packaged: None,
     flag: None,
-    doc: "Interval between garbage collections of unreferenced large values. An upload that overlaps one \
-          has to be sent again. 0: one second.",
+    doc: "Interval between garbage collections of unreferenced large values. 0: one second.",
 };
 
 pub static LOG_LEVEL: Key = Key {
