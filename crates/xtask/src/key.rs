@@ -54,7 +54,12 @@ impl Key {
 
     /// A detached signature of the file, as text.
     pub fn sign(&self, file: &Path) -> Result<String, String> {
-        shell::output(self.gpg().args(["--armor", "--output", "-", "--detach-sign"]).arg(file))
+        let signature =
+            shell::output(self.gpg().args(["--armor", "--output", "-", "--detach-sign"]).arg(file));
+        // gpg reports an expired key as "No secret key".
+        let list = format!("gpg --homedir {} --list-keys", self.dir.display());
+        signature
+            .map_err(|error| format!("{error}\nIf the key has expired or is revoked, `{list}` shows it."))
     }
 
     /// Of the keys that can sign.

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-/// Tells the steps of a stage the directory of `--from`.
+/// Passes the directory of `--from` to the steps of a stage.
 pub const RELEASE_VARIABLE: &str = "RUSTY_KV_TEST_RELEASE";
 
 pub struct Step {

@@ -7,13 +7,14 @@
 mod checkout;
 mod versions;
 
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::path::Path;
 use std::process::Command;
 
 use crate::arch::Arch;
 use crate::args::ReleaseArgs;
 use crate::collection;
+use crate::cross;
 use crate::dist;
 use crate::image;
 use crate::key::Key;
@@ -33,6 +34,7 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     if out.exists() {
         return Err(format!("{} exists; remove it, or name a new directory with --out", out.display()));
     }
+    let _lock = lock(&workspace::target_dir())?;
     packages::install_missing(packages::REPOSITORY)?;
     packages::install_missing(packages::RELEASE)?;
     let open = if args.new_key { Key::open_or_create } else { Key::open };
@@ -43,7 +45,9 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     let dir = out.with_added_extension("unfinished");
     let removed = if dir.exists() { fs::remove_dir_all(&dir) } else { Ok(()) };
     removed.and_then(|()| fs::create_dir_all(&dir)).map_err(|error| format!("{}: {error}", dir.display()))?;
-    println!("The first release takes over an hour on two cores.");
+    if cross::first_build_minutes() > 0 {
+        println!("The first release takes over an hour on two cores.");
+    }
     collection::build(&dir)?;
     for arch in [Arch::Arm64, Arch::Amd64] {
         dist::with_cross(arch, &dir)?;
@@ -64,6 +68,17 @@ pub fn run(args: &ReleaseArgs) -> Result<(), String> {
     fs::rename(&dir, &out).map_err(|error| format!("{}: {error}", out.display()))?;
     println!("\nrusty-kv {VERSION} is in {}; its apt repository expects to be at {url}", out.display());
     Ok(())
+}
+
+/// Releases share their build directories, and each begins by deleting an unfinished one.
+fn lock(target_dir: &Path) -> Result<File, String> {
+    let path = target_dir.join("release.lock");
+    let file = File::create(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err("another `cargo xtask release` is running; wait for it".into()),
+        Err(TryLockError::Error(error)) => Err(format!("{}: {error}", path.display())),
+    }
 }
 
 /// Writes the checksums of all files, and their signature.
@@ -107,6 +122,14 @@ fn write(path: &Path, text: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_one_runs_at_a_time() {
+        let dir = tempfile::tempdir().unwrap();
+        lock(dir.path()).unwrap().unlock().unwrap();
+        let _running = lock(dir.path()).unwrap();
+        assert!(lock(dir.path()).unwrap_err().contains("is running"));
+    }
 
     #[test]
     fn notes_are_the_newest_section_with_absolute_links() {

@@ -25,7 +25,7 @@ pub fn check(root: &Path, version: &str, tag: Option<&str>) -> Result<(), String
 
 fn compare(version: &str, tag: Option<&str>, found: &[Named]) -> Result<(), String> {
     let others = found.iter().filter(|(_, other)| other != version);
-    let mut wrong: Vec<String> = others.map(|(place, other)| format!("{place} has \"{other}\"")).collect();
+    let mut wrong: Vec<String> = others.map(|(file, other)| format!("{file} has \"{other}\"")).collect();
     let tag = tag.filter(|tag| tag.strip_prefix('v') != Some(version));
     wrong.extend(tag.map(|tag| format!("the tag is {tag} instead of v{version}")));
     if wrong.is_empty() {
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn every_disagreement_is_named() {
-        let found = |pairs: [(&str, &str); 2]| pairs.map(|(place, version)| (place.into(), version.into()));
+        let found = |pairs: [(&str, &str); 2]| pairs.map(|(file, version)| (file.into(), version.into()));
         let same = found([("a", "1.2.3"), ("b", "1.2.3")]);
         assert_eq!(compare("1.2.3", None, &same), Ok(()));
         assert_eq!(compare("1.2.3", Some("v1.2.3"), &same), Ok(()));
