@@ -10,7 +10,7 @@ use std::process::Command;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::boards::{Board, Debian, Testbed};
 use e2e::controller::{Controller, Recorder, Run};
 use e2e::{eventually, skip, target_dir, token_in};
 use serde_json::{Map, Value as Json};
@@ -67,10 +67,7 @@ async fn add_replace_and_remove_boards() {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    let mut controller = Controller::new(&testbed);
-    controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
-    controller.laptop = controller.flash(&["laptop"]).await.pop();
-    controller.write_inventory();
+    let mut controller = Controller::with_three_boards_and_laptop(&testbed).await;
     form(&controller).await;
 
     refuse(&controller);
@@ -86,24 +83,17 @@ async fn add_replace_and_remove_boards() {
 /// Forms the cluster by hand, as the documentation describes: the first two boards are members, and the
 /// laptop is logged in.
 async fn form(controller: &Controller<'_>) {
-    let install = |board: &Board<'_>, package: &str| {
-        let script = format!(
-            "cp {GIVEN}/apt/rusty-kv.sources /etc/apt/sources.list.d/ && apt-get update && apt-get install \
-             --yes {package}"
-        );
-        board.exec(&["sh", "-c", &script], 0);
-    };
     let [first, second] = [&controller.boards[0], &controller.boards[1]];
     scope(|scope| {
         [first, second]
-            .map(|board| scope.spawn(move || install(board, "rusty-kv")))
+            .map(|board| scope.spawn(move || board.install("rusty-kv")))
             .map(|done| done.join().unwrap())
     });
     let token = token_in(&first.exec(&["rusty-kv", "cluster", "create"], 0));
     second.exec(&["rusty-kv", "cluster", "join", &token], 0);
     eventually(LIMIT_S, "both vote", async || voters(first), |voters| voters == &["pi1", "pi2"]).await;
     let laptop = controller.laptop.as_ref().unwrap();
-    install(laptop, "rusty-kv-cli");
+    laptop.install("rusty-kv-cli");
     let token = token_in(&first.exec(&["rusty-kv", "token", "new", "--client"], 0));
     laptop.exec(&["runuser", "-u", "pi", "--", "rusty-kv", "login", &token], 0);
 }

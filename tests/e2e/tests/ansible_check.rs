@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use e2e::boards::{Board, Debian, GIVEN, Testbed};
+use e2e::boards::{Board, Debian, Testbed};
 use e2e::controller::Controller;
 use e2e::{skip, token_in};
 
@@ -15,10 +15,7 @@ async fn check_reports_and_cleans_up() {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
-    let mut controller = Controller::new(&testbed);
-    controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
-    controller.laptop = controller.flash(&["laptop"]).await.pop();
-    controller.write_inventory();
+    let controller = Controller::with_three_boards_and_laptop(&testbed).await;
     form(&controller.boards, controller.laptop.as_ref().unwrap());
     let first = &controller.boards[0];
     sh(first, "for key in private-key _benchmark/private powertest/private; do rusty-kv set $key 1; done");
@@ -81,11 +78,8 @@ fn assert_report(controller: &Controller<'_>, expected: &[&str]) {
 }
 
 fn form(boards: &[Board<'_>], laptop: &Board<'_>) {
-    let install = format!(
-        "cp {GIVEN}/apt/rusty-kv.sources /etc/apt/sources.list.d/ && apt-get update && apt-get install --yes"
-    );
     for board in boards {
-        sh(board, &format!("{install} rusty-kv"));
+        board.install("rusty-kv");
     }
     let token = token_in(&sh(&boards[0], "rusty-kv cluster create"));
     for board in &boards[1..] {
@@ -93,7 +87,8 @@ fn form(boards: &[Board<'_>], laptop: &Board<'_>) {
     }
     sh(&boards[0], "timeout 120 sh -c 'until rusty-kv can-stop; do sleep 1; done'");
     let token = token_in(&sh(&boards[0], "rusty-kv token new --client"));
-    sh(laptop, &format!("{install} rusty-kv-cli && su pi -c 'rusty-kv login {token}'"));
+    laptop.install("rusty-kv-cli");
+    laptop.shell(&format!("rusty-kv login {token}"));
 }
 
 #[track_caller]

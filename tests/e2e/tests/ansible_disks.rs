@@ -45,12 +45,9 @@ async fn move_to_disks() {
 }
 
 fn form(boards: &[Board<'_>]) {
-    let install = format!(
-        "{GIVEN}/without_udev && cp {GIVEN}/apt/rusty-kv.sources /etc/apt/sources.list.d/ && apt-get update && \
-         apt-get install --yes rusty-kv"
-    );
     for board in boards {
-        sh(board, &install, 0);
+        sh(board, &format!("{GIVEN}/without_udev"), 0);
+        board.install("rusty-kv");
     }
     let token = token_in(&sh(&boards[0], "rusty-kv cluster create", 0));
     for board in &boards[1..] {

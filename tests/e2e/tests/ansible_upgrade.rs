@@ -58,10 +58,7 @@ async fn previous_release_is_upgraded_under_load() {
     };
     copy_dir(Path::new(&previous), &testbed.given().join("previous"));
     fs::copy(PHOTO, testbed.given().join("photo.png")).unwrap();
-    let mut controller = Controller::new(&testbed);
-    controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
-    controller.laptop = controller.flash(&["laptop"]).await.pop();
-    controller.write_inventory();
+    let controller = Controller::with_three_boards_and_laptop(&testbed).await;
     let (boards, laptop) = (&controller.boards, controller.laptop.as_ref().unwrap());
 
     form(boards, laptop);

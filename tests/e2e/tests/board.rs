@@ -63,11 +63,7 @@ fn install(board: &Board) {
     // The boards share this machine's disk, which must not count as nearly full.
     board.exec(&["mkdir", "-p", "/etc/rusty-kv/conf.d"], 0);
     board.write("/etc/rusty-kv/conf.d/disk.toml", b"[storage]\nlow_mark_mib = 64\n");
-    let script = format!(
-        "cp {GIVEN}/apt/rusty-kv.sources /etc/apt/sources.list.d/ && apt-get update && apt-get install --yes \
-         rusty-kv"
-    );
-    board.exec(&["sh", "-c", &script], 0);
+    board.install("rusty-kv");
     assert_eq!(board.property(UNIT, "ActiveState"), "active", "{}", board.name);
 }
 

@@ -76,6 +76,14 @@ impl<'a> Board<'a> {
         self.exec(&["runuser", "--login", "pi", "--shell", "/bin/sh", "-c", &format!("set -e\n{script}")], 0)
     }
 
+    /// Installs a package from the repository that the testbed has published.
+    #[track_caller]
+    pub fn install(&self, package: &str) {
+        self.exec(&["cp", &format!("{GIVEN}/apt/rusty-kv.sources"), "/etc/apt/sources.list.d"], 0);
+        self.exec(&["apt-get", "update"], 0);
+        self.exec(&["apt-get", "install", "--yes", package], 0);
+    }
+
     /// Creates or overwrites a file as root.
     pub fn write(&self, path: &str, content: &[u8]) {
         let mut command = self.testbed.engine.command(&[

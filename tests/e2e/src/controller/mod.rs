@@ -57,6 +57,15 @@ impl<'a> Controller<'a> {
         }
     }
 
+    /// Starts with the blank boards `pi1` to `pi3` and a laptop, all in the inventory.
+    pub async fn with_three_boards_and_laptop(testbed: &'a Testbed) -> Controller<'a> {
+        let mut controller = Controller::new(testbed);
+        controller.boards = controller.flash(&["pi1", "pi2", "pi3"]).await;
+        controller.laptop = controller.flash(&["laptop"]).await.pop();
+        controller.write_inventory();
+        controller
+    }
+
     /// Starts boards with newly flashed cards, to which the owner of this controller can log in as `pi`.
     pub async fn flash(&self, names: &[&str]) -> Vec<Board<'a>> {
         let boards: Vec<Board<'a>> = names.iter().map(|name| self.testbed.board(name)).collect();
