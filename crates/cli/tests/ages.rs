@@ -126,6 +126,16 @@ fn rules_are_set_one_by_one_and_nobody_loses_objects_unasked() {
 }
 
 #[test]
+fn new_bucket_is_reported_when_its_rules_are_declined() {
+    let (user, node) = (User::new("rules-declined"), Fake::start());
+    let decline = || user.terminal(&node.addr, "bucket create cams --keep 6m", "n\n", 0);
+    let shown = decline();
+    assert!(shown.contains("not months") && shown.contains("created cams without rules"), "{shown}");
+    assert_eq!(node.state.objects.lock().unwrap().buckets["cams"], BucketRules::default());
+    assert!(decline().contains("cams keeps its rules"));
+}
+
+#[test]
 fn changed_or_unknown_rules_stay() {
     let (user, node) = (User::new("rules-stay"), Fake::start());
     run(&user, &node, &["bucket", "create", "cams", "--keep", "1500ms"], 0);

@@ -44,7 +44,10 @@ pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> 
         match set_rules(&client, &buckets, &args).await? {
             Some(has_changed) => has_changed,
             None => {
-                console.message(&format!("{name} keeps its rules"));
+                console.message(&match is_new {
+                    true => format!("created {name} without rules; `rusty-kv bucket set` adds them"),
+                    false => format!("{name} keeps its rules"),
+                });
                 return Ok(Exit::Done);
             }
         }
