@@ -52,7 +52,7 @@ impl Profile {
         if self.dir().join("server").is_file() {
             return 0;
         }
-        let crates = if self == Profile::Dev { 7 } else { 18 };
+        let crates = if self == Profile::Dev { 6 } else { 18 };
         crates + if rocksdb_is_cached() { 0 } else { ROCKSDB_MINUTES }
     }
 
