@@ -109,14 +109,15 @@ fn public_keys(text: &str) -> Option<String> {
             _ => (&lines[..], None),
         };
         let packets = BASE64_STANDARD.decode(data.concat()).ok()?;
-        // The checksum is optional since RFC 9580.
-        let is_intact = checksum.is_none_or(|checksum| checksum == BASE64_STANDARD.encode(crc24(&packets)));
-        if !is_intact || !PUBLIC_KEY_TAGS.contains(packets.first()?) {
+        let crc = BASE64_STANDARD.encode(crc24(&packets));
+        if checksum.is_some_and(|given| given != crc) || !PUBLIC_KEY_TAGS.contains(packets.first()?) {
             return None;
         }
-        keys += &format!("{BEGIN}\n\n{}\n{END}\n", lines.join("\n"));
+        // The checksum is optional since RFC 9580, but GnuPG 2.2 fails on some keys without it.
+        keys += &format!("{BEGIN}\n\n{}\n={crc}\n{END}\n", data.join("\n"));
     }
-    (!keys.is_empty()).then_some(keys)
+    let is_complete = keys.matches(END).count() == text.matches(END).count();
+    (is_complete && !keys.is_empty()).then_some(keys)
 }
 
 /// The checksum of ASCII armor (RFC 4880, section 6.1).
@@ -155,8 +156,12 @@ mod tests {
     #[test]
     fn key_that_has_lost_a_line_is_refused() {
         assert_eq!(public_keys(&key().replace(&format!("{}\n", EXPORTED[2]), "")), None);
-        let without_checksum = armor(&EXPORTED[..5].join("\n"));
-        assert_eq!(public_keys(&without_checksum), Some(without_checksum));
+        assert_eq!(public_keys(&(key() + &key().replace(BEGIN, ""))), None);
+    }
+
+    #[test]
+    fn missing_checksum_is_added() {
+        assert_eq!(public_keys(&armor(&EXPORTED[..5].join("\n"))), Some(key()));
     }
 
     #[test]
