@@ -133,6 +133,11 @@ fn new_bucket_is_reported_when_its_rules_are_declined() {
     assert!(shown.contains("not months") && shown.contains("created cams without rules"), "{shown}");
     assert_eq!(node.state.objects.lock().unwrap().buckets["cams"], BucketRules::default());
     assert!(decline().contains("cams keeps its rules"));
+
+    node.state.objects.lock().unwrap().buckets.clear();
+    ten_days(&node);
+    let (_, stderr) = run(&user, &node, &["bucket", "create", "cams", "--keep", "7d"], 2);
+    assert!(stderr.contains("created cams without rules") && stderr.contains("--yes"), "{stderr}");
 }
 
 #[test]

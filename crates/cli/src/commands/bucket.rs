@@ -41,7 +41,11 @@ pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> 
     let has_rules = args.has_rules();
     let has_changed = has_rules && {
         let buckets = client.list_buckets().await?;
-        match set_rules(&client, &buckets, &args).await? {
+        let unconfirmed = |error: Error| match is_new && error.kind == Kind::Usage {
+            true => Error { message: format!("created {name} without rules: {}", error.message), ..error },
+            false => error,
+        };
+        match set_rules(&client, &buckets, &args).await.map_err(unconfirmed)? {
             Some(has_changed) => has_changed,
             None => {
                 console.message(&match is_new {
