@@ -47,7 +47,9 @@ async fn blank_card_joins_once() {
     let error = first.exec(&["sh", "-c", &command], 7);
     first.exec(&["sh", "-c", error.split('`').nth(1).expect("it says how to revoke the token")], 0);
     assert_eq!(tokens(), before);
-    let made = new(&["--repo", &format!("file://{GIVEN}/apt"), "--hostname", "pi2"]);
+    first.exec(&["systemd-run", "python3", "-m", "http.server", "--directory", GIVEN, "8000"], 0);
+    let (url, key) = (format!("http://{}:8000/apt", first.address()), format!("{GIVEN}/apt/rusty-kv.asc"));
+    let made = new(&["--repo", &url, "--repo-key", &key, "--hostname", "pi2"]);
     let (user_data, hints) =
         (String::from_utf8(made.stdout).unwrap(), String::from_utf8(made.stderr).unwrap());
     assert!(made.status.success() && hints.contains("lies on the card until it expires"), "{hints}");
@@ -65,10 +67,11 @@ async fn blank_card_joins_once() {
     second.exec(&["test", "-e", "/etc/imager-was-here"], 0);
     // Checked before the power cut, because the engine resets the name at each start.
     assert_eq!(second.exec(&["hostname"], 0), "pi2\n");
-    assert!(!log(&second).contains("file:"), "apt has not waited: {}", log(&second));
+    assert!(!log(&second).contains(&url), "apt has not waited: {}", log(&second));
 
     fs::write(&clock, "yes\n").unwrap();
     logged(&second, "Failed with result").await;
+    assert!(log(&second).contains(&url), "{}", log(&second));
     // What a power cut during the installation leaves behind.
     let package = "rusty-kv_*_$(dpkg --print-architecture).deb";
     let unpack = format!("dpkg --unpack {GIVEN}/apt.away/pool/main/r/rusty-kv/{package}");
