@@ -45,7 +45,10 @@ async fn a_clean_stop_remembers_the_deleted_blobs() {
     let mut cluster = Cluster::new("released", 1, Discovery::Alone).formed().await;
     let files = store(&cluster, 0..2).await;
     checked_folders(&cluster.nodes[0], 1).await;
-    delete_and_stop_before_collection(&mut cluster, "image/0").await;
+    delete_between_collections(&cluster, "image/0").await;
+    // A node that stops before it has checked an upload lists that folder at its next start.
+    wait_until_complete(&cluster, 0, 3).await;
+    cluster.nodes[0].stop(Signal::TERM);
     assert!(files[0].exists());
 
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
@@ -67,7 +70,8 @@ async fn a_clean_stop_hides_neither_a_removed_folder_nor_a_damaged_list() {
     cluster.start();
     assert_eq!(checked_folders(&cluster.nodes[0], 2).await, 1);
 
-    delete_and_stop_before_collection(&mut cluster, "image/0").await;
+    delete_between_collections(&cluster, "image/0").await;
+    cluster.nodes[0].stop(Signal::TERM);
     assert!(files[0].exists());
     fs::write(cluster.nodes[0].data_dir().join("blobs/released"), "damaged").unwrap();
     cluster.set("RUSTY_KV_LIMITS_COLLECT_MINUTES", "0");
@@ -113,13 +117,12 @@ async fn store(cluster: &Cluster, numbers: std::ops::Range<u64>) -> Vec<PathBuf>
 }
 
 /// A node's first collection comes at once, and the next one ten minutes later.
-async fn delete_and_stop_before_collection(cluster: &mut Cluster, key: &str) {
+async fn delete_between_collections(cluster: &Cluster, key: &str) {
     let first = store(cluster, 9..10).await;
     cluster.cli(&["delete", "image/9"], 0);
     wait_until_gone(&first[0]).await;
     cluster.cli(&["delete", key], 0);
     store(cluster, 10..11).await;
-    cluster.nodes[0].stop(Signal::TERM);
 }
 
 /// A blob that the node knows nothing about.
