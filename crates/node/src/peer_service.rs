@@ -365,7 +365,7 @@ impl raft_server::Raft for RaftService {
             not_executed(Reason::UnknownNode, format!("there is no snapshot at {mark} here (any more)"))
         })?;
         let (pages, read) = mpsc::channel(PAGES_QUEUED);
-        tokio::spawn(snapshots::give(copy, request.after.to_vec(), pages));
+        tokio::spawn(snapshots::give_offered(self.node.clone(), copy, request.after.to_vec(), pages));
         let (parts, stream) = response_stream();
         tokio::spawn(async move { parts.give_all(read, |page| page).await });
         Ok(Response::new(stream))

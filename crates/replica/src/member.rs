@@ -165,10 +165,14 @@ pub enum Input {
     },
     /// The entries of an [`ApplyJob::FromLog`] are no longer in the log: a snapshot has replaced them.
     NothingApplied,
+    /// The first entry of the job needs a damaged value, and no copy was available. The job is given again.
+    ApplyPostponed,
     /// The state is durable up to this entry and would survive a power cut.
     Flushed(LogId),
     /// A frozen copy of the state at this position can be fetched from this node.
     Checkpointed(LogId),
+    /// The frozen copy cannot be read to its end. A newer one is made for the peers that need it.
+    CheckpointUnreadable,
     /// A fetched snapshot is verified, and durable under its generation.
     Staged(Snapshot),
     /// The state of the staged generation is active.
@@ -260,6 +264,8 @@ pub enum Failure {
     Overloaded,
     /// The leader or a quorum is short of disk space.
     NoSpace,
+    /// The remaining disk space is for the buckets that delete their oldest values. The driver decides that.
+    SpaceReserved,
     /// Another leader's entry replaced it in the log.
     Overwritten,
     /// No quorum has reported, in this term and since the last collection, that it holds the blob.
@@ -353,6 +359,9 @@ impl Replica {
                 assert!(self.installing.is_some(), "committed entries are missing in the log");
                 self.applying = false;
             }
+            Input::ApplyPostponed => self.applying = false,
+            Input::CheckpointUnreadable if self.checkpointing => {}
+            Input::CheckpointUnreadable => self.drop_checkpoint(),
             Input::Flushed(flushed) => self.cut_log(flushed),
             Input::Checkpointed(mark) => {
                 self.checkpointing = false;
@@ -620,10 +629,14 @@ impl Replica {
         if self.node.offer_in_use().is_some() {
             self.checkpoint = Some(self.ticks);
         } else if !self.node.is_leader() || self.ticks - used > CHECKPOINT_IDLE_TICKS {
-            self.checkpoint = None;
-            self.release_checkpoint = true;
-            self.node.snapshot_gone();
+            self.drop_checkpoint();
         }
+    }
+
+    fn drop_checkpoint(&mut self) {
+        self.checkpoint = None;
+        self.release_checkpoint = true;
+        self.node.snapshot_gone();
     }
 
     /// The last position at which the log may be cut: after a later cut, a peer could not continue from the

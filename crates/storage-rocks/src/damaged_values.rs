@@ -9,10 +9,7 @@ use raft::LogId;
 use rocksdb::{ReadOptions, Snapshot};
 use storage::{Error, Fallback, Fetched, engine};
 
-use crate::{APPLIED_KEY, engine_error};
-
-/// Longer than any key of the state.
-const KEY_MAX_BYTES: usize = 16 << 10;
+use crate::{APPLIED_KEY, KEY_MAX_BYTES, engine_error};
 
 /// Shared by the states of one home. It is set when the node can reach its peers, which is after they are opened.
 pub(super) type SharedFallback = Arc<OnceLock<Arc<dyn Fallback>>>;
@@ -103,7 +100,9 @@ impl View<'_> {
 /// Whether RocksDB blames one of its blob files. It says so only in words, and the path may have any word in it.
 pub(super) fn is_of_value(error: &Error) -> bool {
     let Error::DamagedTables { path, detail } = error else { return false };
-    detail.replace(&*path.to_string_lossy(), "").to_lowercase().contains("blob")
+    let detail = detail.replace(&*path.to_string_lossy(), "").to_lowercase();
+    // The second is what it says about one field in the header of such a file.
+    detail.contains("blob") || detail.contains("column family id mismatch")
 }
 
 /// Narrows damage that was found at `key` down to its value, if that is where it is.
@@ -154,10 +153,6 @@ mod tests {
             assert_eq!(applied, APPLIED);
             let (_, value) = pairs().into_iter().find(|(known, _)| known == key).unwrap();
             if self.0.load(Ordering::Relaxed) { Fetched::Copy(value) } else { Fetched::NoCopy }
-        }
-
-        fn has_damage(&self) -> bool {
-            true
         }
     }
 

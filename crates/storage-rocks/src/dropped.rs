@@ -30,8 +30,7 @@ const SIZE_BITS: u32 = 24;
 /// would write more than it frees.
 const PART_DIVISOR: u64 = 4;
 const BUFFERS_MIN: u64 = 4;
-/// The same where the disk is short of space.
-const SHORT_PART_DIVISOR: u64 = 16;
+/// The number of write buffers where the disk is short of space.
 const SHORT_BUFFERS_MIN: u64 = 1;
 
 pub(super) struct Dropped {
@@ -162,15 +161,13 @@ impl Dropped {
             bytes >= (sizes.table_bytes / divisor).max(buffers * sizes.write_buffer_bytes)
         };
         let is_enough = match is_short(space) {
-            true => is_much(sum.bytes, SHORT_PART_DIVISOR, SHORT_BUFFERS_MIN),
+            true => sum.bytes >= sizes.short_threshold_bytes(SHORT_BUFFERS_MIN, space),
             false => {
                 is_much(sum.unmatched_in_tables_bytes, PART_DIVISOR, BUFFERS_MIN)
                     || is_much(sum.unmatched_bytes, 1, BUFFERS_MIN)
             }
         };
-        // A database that runs into a full disk ends the process.
-        let fits = sizes.table_bytes.min(sizes.compaction_max_bytes) + space.floor_bytes <= space.free_bytes;
-        is_enough && fits
+        is_enough && sizes.compaction_fits(0, space)
     }
 
     /// The unmatched bytes, unless the disk is short of space, or would be while the tables are rewritten.
@@ -245,6 +242,7 @@ mod tests {
             table_bytes: 400 * MIB,
             value_bytes: 0,
             garbage_bytes: 0,
+            buffered_bytes: 0,
             write_buffer_bytes: 16 * MIB,
             compaction_max_bytes: 512 * MIB,
         };

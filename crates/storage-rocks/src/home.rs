@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `state.<g>/` | generation `g` |
 //! | `state.<g>/DAMAGED` | RocksDB has found damage in generation `g`; the text says which |
+//! | `state.<g>/DISCARDED` | its other files were deleted to make space for its replacement |
 //! | `state.<g>.checkpoint.<n>/` | a frozen copy of it; its tables are hard links, so it takes little space until the original changes |
 //!
 //! The mark of damage lies among the files that it is about, because it has to go with them. Whoever meets
@@ -33,6 +34,7 @@ use crate::{RocksState, RocksTuning, damaged_values::SharedFallback};
 const CHECKPOINT_INFIX: &str = ".checkpoint.";
 /// No name that RocksDB gives to a file, so it leaves this one alone.
 const DAMAGED: &str = "DAMAGED";
+const DISCARDED: &str = "DISCARDED";
 
 /// See [`StateHome`]. All clones share one home.
 #[derive(Clone)]
@@ -84,6 +86,12 @@ impl RocksHome {
             }
         }
         let path = state_path(&home.dir, generation);
+        if path.join(DISCARDED).exists() {
+            // A crash may have interrupted that.
+            remove_database_files(&path)?;
+            let detail = "it was deleted to make space for a new copy".into();
+            return Err(Error::DamagedTables { path, detail });
+        }
         if generation > 0 && !is_there(&path) {
             return Err(missing_generation(&home.dir, generation));
         }
@@ -97,7 +105,10 @@ impl RocksHome {
         staged: bool,
     ) -> Result<Arc<Open>, Error> {
         let home = &self.0;
-        let mut state = RocksState::open(&state_path(&home.dir, generation), &home.tuning)?;
+        let path = state_path(&home.dir, generation);
+        let damage = fs::read_to_string(path.join(DAMAGED)).unwrap_or_default();
+        let has_corrupt_table = damage.starts_with("Corruption") && damage.contains(".sst");
+        let mut state = RocksState::open_with(&path, &home.tuning, !has_corrupt_table)?;
         state.fallback = home.fallback.clone();
         let given = Arc::new(Open { home: home.clone(), generation, staged, state: Some(state) });
         open.insert(generation, Arc::downgrade(&given));
@@ -184,14 +195,37 @@ impl StateHome for RocksHome {
         }
     }
 
+    fn size_bytes(&self, generation: u64) -> u64 {
+        let files = fs::read_dir(state_path(&self.0.dir, generation)).into_iter().flatten().flatten();
+        files.filter_map(|file| file.metadata().ok()).map(|meta| meta.len()).sum()
+    }
+
+    fn discard(&self, generation: u64) -> Result<(), Error> {
+        let _open = self.0.until_closed(generation);
+        let path = state_path(&self.0.dir, generation);
+        engine::replace_file(&path.join(DISCARDED), b"")?;
+        remove_database_files(&path)
+    }
+
     fn set_fallback(&self, fallback: Arc<dyn Fallback>) {
         assert!(self.0.fallback.set(fallback).is_ok(), "a home has one fallback");
     }
 }
 
-/// Whether `path` holds a database. Opening an empty directory would create a new one.
+/// Whether `path` holds a database, or the mark of a discarded one. Opening an empty directory would create a new one.
 fn is_there(path: &Path) -> bool {
-    path.join("CURRENT").is_file()
+    path.join("CURRENT").is_file() || path.join(DISCARDED).is_file()
+}
+
+/// Leaves only the marks in `dir`.
+fn remove_database_files(dir: &Path) -> Result<(), Error> {
+    for item in fs::read_dir(dir).map_err(Error::io("cannot read", dir))? {
+        let path = item.map_err(Error::io("cannot read", dir))?.path();
+        if !path.ends_with(DAMAGED) && !path.ends_with(DISCARDED) {
+            fs::remove_file(&path).map_err(Error::io("cannot remove", &path))?;
+        }
+    }
+    engine::sync_dir(dir)
 }
 
 /// The removal is not synced: a directory that reappears after a power cut is removed again.
@@ -287,6 +321,10 @@ impl StateStore for Open {
 
     fn mark_damaged(&self, detail: &str) {
         self.home.mark_damaged(self.generation, detail);
+    }
+
+    fn lost_files(&self) -> Vec<u64> {
+        self.state().lost_files()
     }
 
     fn drop_caches(&self) {

@@ -21,6 +21,7 @@ mod gaps;
 mod home;
 mod known_keys;
 mod separate;
+mod sparse_files;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -46,6 +47,9 @@ pub use state::RocksState;
 
 /// The key of the applied position; see `state` for the others.
 const APPLIED_KEY: &[u8] = b"a";
+const DATA_PREFIX: u8 = b'd';
+/// Longer than any key of the state.
+const KEY_MAX_BYTES: usize = 16 << 10;
 
 /// The memory and file descriptors that a database may use.
 #[derive(Clone)]
@@ -204,9 +208,32 @@ struct Sizes {
     /// Of the files with separate values, and of the garbage in them.
     value_bytes: u64,
     garbage_bytes: u64,
+    /// What is not flushed yet.
+    buffered_bytes: u64,
     write_buffer_bytes: u64,
     /// What one compaction may write before it removes anything.
     compaction_max_bytes: u64,
+}
+
+/// On a disk that is short of space, garbage is reclaimed when it is this fraction of the tables.
+const SHORT_TABLES_DIVISOR: u64 = 16;
+/// Write buffers can be large for a small disk. It does not wait for more garbage than this fraction of its low mark.
+const SHORT_LOW_MARK_DIVISOR: u64 = 4;
+
+impl Sizes {
+    /// The garbage that justifies a compaction on a disk that is short of space: usually so many write buffers.
+    fn short_threshold_bytes(&self, buffers: u64, space: &SpaceReport) -> u64 {
+        let bytes = (buffers * self.write_buffer_bytes).min(space.low_mark_bytes / SHORT_LOW_MARK_DIVISOR);
+        bytes.max(self.table_bytes / SHORT_TABLES_DIVISOR).max(1)
+    }
+
+    /// Whether a compaction and `more_bytes` fit. A database that runs into a full disk ends the process.
+    fn compaction_fits(&self, more_bytes: u64, space: &SpaceReport) -> bool {
+        let bytes = self.table_bytes.min(self.compaction_max_bytes) + more_bytes;
+        // New data stops at the floor, so a small job can use part of that. Otherwise deleting would not help there.
+        bytes + space.floor_bytes <= space.free_bytes
+            || bytes + self.buffered_bytes <= space.free_bytes.min(space.floor_bytes) / 2
+    }
 }
 
 /// What stands for a key where an error now and then does no harm.
@@ -242,6 +269,7 @@ impl Database {
     /// Makes a copy of the visible data in `dir`, which must not exist. Data in memory is flushed first.
     fn checkpoint(&self, dir: &Path) -> Result<(), Error> {
         self.latch.run(|| {
+            self.fill_in_missing_files()?;
             let checkpoint =
                 Checkpoint::new(&self.db).and_then(|checkpoint| checkpoint.create_checkpoint(dir));
             checkpoint.map_err(engine_error("cannot copy", self.db.path()))?;
@@ -347,11 +375,17 @@ fn engine_error(what: &'static str, path: &Path) -> impl FnOnce(rocksdb::Error) 
 }
 
 /// Whether a disk could not return what it has stored. Many cards answer like this where they are worn out.
-/// RocksDB reports only as text what it tried, and what the system said: `EIO`, `EBADMSG` or `EUCLEAN`. A failed
-/// write or sync is something else.
+/// RocksDB reports only as text what it tried, and what the system said: `EIO`, `EBADMSG`, `EUCLEAN`, or that a file
+/// which the database refers to is gone. A failed write or sync is something else.
 fn is_unreadable(message: &str) -> bool {
-    const READS: [&str; 4] =
-        ["While pread", "While reading file", "While open a file for random read", "While opening"];
-    const ANSWERS: [&str; 3] = ["Input/output error", "Bad message", "Structure needs cleaning"];
+    const READS: [&str; 5] = [
+        "While pread",
+        "While reading file",
+        "While open a file for random read",
+        "While opening",
+        "while stat a file for size",
+    ];
+    const ANSWERS: [&str; 4] =
+        ["Input/output error", "Bad message", "Structure needs cleaning", "No such file or directory"];
     READS.iter().any(|read| message.contains(read)) && ANSWERS.iter().any(|answer| message.contains(answer))
 }

@@ -1,71 +1,144 @@
 //! Values that lie in files of their own, which RocksDB calls blob files.
 //!
 //! A table has only the keys of such values, and where each value is. So compacting tables costs little, however
-//! much the pictures take, and needs hardly any free space. A file goes as a whole once no table refers to it
-//! any more. A camera's pictures are written and deleted in the same order, so that is soon after they are
-//! deleted.
-//!
-//! A few values that stay would keep their files for ever. So when much of all files is garbage, the values that
-//! are left in the oldest files move to new ones.
+//! much the pictures take, needs hardly any free space, and never reads a value. A file goes as a whole once no table
+//! refers to it any more. A camera's pictures are written and deleted in the same order, so that is soon after they
+//! are deleted. `sparse_files` handles the files that a few values would keep for ever.
 //!
 //! Tables of older versions have all values in them. RocksDB reads those as before, and takes the values out of
 //! a table when it compacts it.
 
-use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, DBCompressionType, Options};
-use storage::{Error, SpaceReport};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io,
+    path::PathBuf,
+};
 
-use crate::{Database, Sizes, engine_error, is_short};
+use rocksdb::{DBCompressionType, Options, properties::SSTABLES};
+use storage::Error;
+
+use crate::Database;
 
 /// Smaller values stay in the tables: each value outside needs a second read.
 pub(super) const SEPARATE_MIN_BYTES: u64 = 4 << 10;
-/// Values move when one part in so many of all files is garbage, and so many write buffers.
-const GARBAGE_DIVISOR: u64 = 2;
-const GARBAGE_BUFFERS_MIN: u64 = 4;
-/// The same where the disk is short of space.
-const SHORT_GARBAGE_DIVISOR: u64 = 4;
-/// Of all files, one part in so many is emptied at a time. It is the free space that this takes.
-const EMPTIED_DIVISOR: u64 = 4;
 
-const AGE_CUTOFF: &str = "blob_garbage_collection_age_cutoff";
 /// Properties of the database.
 pub(super) const FILE_BYTES: &str = "rocksdb.live-blob-file-size";
 pub(super) const GARBAGE_BYTES: &str = "rocksdb.live-blob-file-garbage-size";
+
+/// The file format, from RocksDB's `blob_log_format.h`. A record's header begins with the lengths of its key and its
+/// value and an expiry time, which is always 0 here. The key and the value follow the header.
+const FILE_HEADER_BYTES: usize = 30;
+const FILE_FOOTER_BYTES: usize = 32;
+const RECORD_HEADER_BYTES: usize = 32;
 
 pub(super) fn configure(options: &mut Options, write_buffer_bytes: u64) {
     options.set_enable_blob_files(true);
     options.set_min_blob_size(SEPARATE_MIN_BYTES);
     options.set_blob_file_size(write_buffer_bytes);
     options.set_blob_compression_type(DBCompressionType::Lz4);
-    // RocksDB would move values in every compaction, however little garbage there is. So we decide when.
-    options.set_enable_blob_gc(true);
-    options.set_blob_gc_age_cutoff(0.0);
+    // RocksDB's own collector picks files by age instead of garbage, and fails the database at one damaged value.
+    options.set_enable_blob_gc(false);
 }
 
-/// Whether it is worth the writing to move the values that are left in the oldest files.
-pub(super) fn is_worth_emptying(sizes: &Sizes, space: &SpaceReport) -> bool {
-    let divisor = if is_short(space) { SHORT_GARBAGE_DIVISOR } else { GARBAGE_DIVISOR };
-    let least_bytes = (sizes.value_bytes / divisor).max(GARBAGE_BUFFERS_MIN * sizes.write_buffer_bytes);
-    // A database that runs into a full disk ends the process.
-    let fits =
-        sizes.value_bytes / EMPTIED_DIVISOR + sizes.table_bytes + space.floor_bytes <= space.free_bytes;
-    sizes.garbage_bytes >= least_bytes && fits
+/// A file that the tables refer to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ValueFile {
+    pub number: u64,
+    /// Of all its records, and of those that compactions have found deleted or replaced.
+    pub bytes: u64,
+    pub garbage_bytes: u64,
 }
 
-impl Database {
-    /// Moves what is left in the oldest files.
-    pub(super) fn empty_oldest_files(&self) -> Result<(), Error> {
-        self.latch.run(|| {
-            let mut all = CompactOptions::default();
-            all.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-            set_age_cutoff(&self.db, 1.0 / EMPTIED_DIVISOR as f64)?;
-            self.db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &all);
-            set_age_cutoff(&self.db, 0.0)?;
-            self.check_background()
+impl ValueFile {
+    pub fn live_bytes(&self) -> u64 {
+        self.bytes.saturating_sub(self.garbage_bytes)
+    }
+
+    fn parse(line: &str) -> Option<ValueFile> {
+        let field = |name: &str| line.split_once(name)?.1.split_whitespace().next()?.parse().ok();
+        Some(ValueFile {
+            number: field("blob_file_number:")?,
+            bytes: field("total_blob_bytes:")?,
+            garbage_bytes: field("garbage_blob_bytes:")?,
         })
     }
 }
 
-/// Values in files that are older than this part of all files move in the next compaction.
-fn set_age_cutoff(db: &DB, part: f64) -> Result<(), Error> {
-    db.set_options(&[(AGE_CUTOFF, &part.to_string())]).map_err(engine_error("cannot configure", db.path()))
+impl Database {
+    /// The binding offers this list only as text.
+    pub(super) fn value_files(&self) -> Vec<ValueFile> {
+        let text = self.db.property_value(SSTABLES).ok().flatten().unwrap_or_default();
+        text.lines().filter_map(ValueFile::parse).collect()
+    }
+
+    fn path_of(&self, file: &ValueFile) -> PathBuf {
+        self.db.path().join(format!("{:06}.blob", file.number))
+    }
+
+    /// The keys that were written to a file, each with the size of its record. Damage may hide or change some.
+    pub(super) fn keys_in(&self, file: &ValueFile) -> io::Result<BTreeMap<Vec<u8>, u64>> {
+        Ok(keys_of(&fs::read(self.path_of(file))?))
+    }
+
+    /// The files that are missing or too short.
+    pub(super) fn lost_value_files(&self) -> Vec<ValueFile> {
+        let is_lost = |file: &ValueFile| match fs::metadata(self.path_of(file)) {
+            Ok(meta) => meta.len() < file.bytes + (FILE_HEADER_BYTES + FILE_FOOTER_BYTES) as u64,
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        };
+        let mut lost = self.value_files();
+        lost.retain(is_lost);
+        if !lost.is_empty() {
+            // A compaction may have removed some in the meantime.
+            let current = self.value_files();
+            lost.retain(|file| current.iter().any(|other| other.number == file.number));
+        }
+        lost
+    }
+
+    /// Creates an empty file for each missing one, because a checkpoint links to all of them. Their values stay damaged.
+    pub(super) fn fill_in_missing_files(&self) -> Result<(), Error> {
+        for path in self.lost_value_files().iter().map(|file| self.path_of(file)) {
+            File::options()
+                .append(true)
+                .create(true)
+                .open(&path)
+                .map_err(Error::io("cannot create", &path))?;
+        }
+        Ok(())
+    }
+}
+
+fn keys_of(file: &[u8]) -> BTreeMap<Vec<u8>, u64> {
+    let mut keys = BTreeMap::new();
+    let mut rest =
+        file.get(FILE_HEADER_BYTES..file.len().saturating_sub(FILE_FOOTER_BYTES)).unwrap_or_default();
+    while !rest.is_empty() {
+        // After a damaged header, the search for the next one advances byte by byte.
+        let mut step = 1;
+        if let Some((key, bytes)) = record_at(rest) {
+            keys.insert(key.to_vec(), bytes as u64);
+            // A damaged length does not lead to another record.
+            if bytes == rest.len() || record_at(&rest[bytes..]).is_some() {
+                step = bytes;
+            }
+        }
+        rest = &rest[step..];
+    }
+    keys
+}
+
+/// The key and the size of the record with which `bytes` seem to begin.
+fn record_at(bytes: &[u8]) -> Option<(&[u8], usize)> {
+    let (header, body) = bytes.split_first_chunk::<RECORD_HEADER_BYTES>()?;
+    let field = |number: usize| usize::try_from(u64::from_le_bytes(header.as_chunks().0[number])).ok();
+    let (key_bytes, value_bytes, expiry) = (field(0)?, field(1)?, field(2)?);
+    let (key, after_key) = body.split_at_checked(key_bytes)?;
+    let is_plausible = expiry == 0
+        && key.len() <= crate::KEY_MAX_BYTES
+        && key.first() == Some(&crate::DATA_PREFIX)
+        && (1..=after_key.len()).contains(&value_bytes);
+    is_plausible.then(|| (key, RECORD_HEADER_BYTES + key_bytes + value_bytes))
 }

@@ -11,32 +11,38 @@
 //! | `d` + key | the caller's value |
 
 use std::{
+    collections::BTreeSet,
     path::Path,
     sync::{Arc, Mutex, PoisonError},
 };
 
 use raft::LogId;
-use rocksdb::{ReadOptions, ReadTier, WriteBatch, WriteOptions, properties::TOTAL_SST_FILES_SIZE};
-use storage::{Error, Pair, Rest, Scan, SpaceReport, StateStore, Write, engine};
+use rocksdb::{
+    ReadOptions, ReadTier, WriteBatch, WriteOptions,
+    properties::{CUR_SIZE_ALL_MEM_TABLES, TOTAL_SST_FILES_SIZE},
+};
+use storage::{Error, Pair, Rest, Scan, SpaceMonitor, SpaceReport, StateStore, Write, engine};
 
 use crate::{
-    APPLIED_KEY, Database, KeyHash, RocksTuning, Sizes,
+    APPLIED_KEY, DATA_PREFIX, Database, KeyHash, RocksTuning, Sizes,
     cursor::{Cursor, Direction},
     damaged_values::{SharedFallback, View, is_of_value, of_value},
     dropped::{Dropped, Note},
     gaps::Gaps,
     known_keys::KnownKeys,
-    separate::{self, is_worth_emptying},
+    separate::{self, SEPARATE_MIN_BYTES, ValueFile},
+    sparse_files,
 };
 
 const DROPPED_KEY: &[u8] = b"b";
-const DATA_PREFIX: u8 = b'd';
 /// Sorts after every data key.
 const DATA_END: &[u8] = b"e";
 
 /// What a batch needs besides the keys and values: at most so much for each write, and for the keys `a` and `b`.
 const WRITE_EXTRA_BYTES: usize = 12;
 const OWN_KEYS_BYTES: usize = 96;
+/// Steps of `sparse_files` in one call, which a stop of the node waits for.
+const MOVE_STEPS_MAX: usize = 8;
 
 /// `state.<g>/`: see [`StateStore`].
 pub struct RocksState {
@@ -47,6 +53,10 @@ pub struct RocksState {
     gaps: Gaps,
     /// The value of `b`. It is locked while a batch is written, so that an older value never replaces a newer one.
     noted: Mutex<Note>,
+    /// The value files from which everything readable was moved. Only a damaged value keeps such a file.
+    emptied: Mutex<BTreeSet<u64>>,
+    /// False if the tables are known to be damaged.
+    compacts: bool,
     write_buffer_bytes: u64,
     compaction_max_bytes: u64,
     pub(super) fallback: SharedFallback,
@@ -55,14 +65,21 @@ pub struct RocksState {
 impl RocksState {
     /// Opens the database in `dir` and creates it if missing: the log is then applied from its beginning.
     pub fn open(dir: &Path, tuning: &RocksTuning) -> Result<RocksState, Error> {
+        RocksState::open_with(dir, tuning, true)
+    }
+
+    /// A compaction that meets a damaged table fails the whole database. Without any, the other tables stay usable.
+    pub(super) fn open_with(dir: &Path, tuning: &RocksTuning, compacts: bool) -> Result<RocksState, Error> {
         engine::create_dirs(dir)?;
         let mut options = tuning.options()?;
+        options.set_disable_auto_compactions(!compacts);
         options.create_if_missing(true);
         let database = Arc::new(Database::open(&options, dir)?);
         let known = Some(KnownKeys::of(database.clone()));
         let note = database.get(DROPPED_KEY, &ReadOptions::default())?;
         let note = note.map_or_else(Note::default, |bytes| Note::decode(&bytes));
-        let state = RocksState { known, noted: Mutex::new(note), ..RocksState::of(database, tuning) };
+        let state =
+            RocksState { known, compacts, noted: Mutex::new(note), ..RocksState::of(database, tuning) };
         state.dropped.resume(note, &[DATA_PREFIX], DATA_END);
         Ok(state)
     }
@@ -74,6 +91,8 @@ impl RocksState {
             dropped: Dropped::new(),
             gaps: Gaps::default(),
             noted: Mutex::default(),
+            emptied: Mutex::default(),
+            compacts: false,
             write_buffer_bytes: tuning.write_buffer_bytes as u64,
             compaction_max_bytes: tuning.compaction_max_bytes(),
             fallback: SharedFallback::default(),
@@ -114,10 +133,61 @@ impl RocksState {
         pairs
     }
 
-    /// Moving a damaged value would fail the compaction, and with it the database.
-    fn should_move_values(&self, space: &SpaceReport) -> bool {
-        is_worth_emptying(&self.sizes(), space)
-            && !self.fallback.get().is_some_and(|known| known.has_damage())
+    /// The value files to empty next.
+    fn sparse_files(&self, space: &SpaceReport) -> Vec<ValueFile> {
+        let sizes = self.sizes();
+        if sizes.garbage_bytes < sparse_files::tolerated_bytes(&sizes, space) {
+            return Vec::new();
+        }
+        let mut files = self.database.value_files();
+        let mut emptied = self.emptied.lock().unwrap_or_else(PoisonError::into_inner);
+        emptied.retain(|number| files.iter().any(|file| file.number == *number));
+        files.retain(|file| !emptied.contains(&file.number));
+        sparse_files::choose(files, &sizes, space)
+    }
+
+    /// Writes the values that are left in these files again. The compaction then drops the last references to the files.
+    fn empty_files(&self, files: &[ValueFile]) -> Result<(), Error> {
+        // A key may have a newer value elsewhere, which is moved for nothing. That must not fill the disk.
+        let mut allowed_bytes =
+            files.iter().map(ValueFile::live_bytes).sum::<u64>() + self.write_buffer_bytes;
+        let mut range: Option<(Vec<u8>, Vec<u8>)> = None;
+        for file in files {
+            let keys = self.database.keys_in(file).unwrap_or_else(|error| {
+                log::warn!(file = file.number, error:%; "cannot read a file of the database to reclaim its space");
+                Default::default()
+            });
+            for (key, bytes) in keys {
+                if bytes <= allowed_bytes && self.move_value(&key)? {
+                    allowed_bytes -= bytes;
+                    let (first, last) = range.unwrap_or_else(|| (key.clone(), key.clone()));
+                    range = Some((first.min(key.clone()), last.max(key)));
+                }
+            }
+            self.emptied.lock().unwrap_or_else(PoisonError::into_inner).insert(file.number);
+        }
+        range.map_or(Ok(()), |(first, last)| self.database.compact(&first, &last))
+    }
+
+    /// Writes a key's current value again, which no reader can notice. Returns false if it has none in a value file,
+    /// or a damaged one.
+    fn move_value(&self, key: &[u8]) -> Result<bool, Error> {
+        // This read waits for the disk, and for the fallback, which then has a damaged value repaired.
+        match self.view().get(key) {
+            Ok(Some(value)) if value.len() as u64 >= SEPARATE_MIN_BYTES => {}
+            Err(error) if !matches!(error, Error::DamagedValue { .. }) => return Err(error),
+            _ => return Ok(false),
+        }
+        // No batch may change the key between the second read and the write.
+        let _writing = self.noted.lock().unwrap_or_else(PoisonError::into_inner);
+        let value = match self.database.get(key, &ReadOptions::default()) {
+            Err(error) if is_of_value(&error) => None,
+            read => read?,
+        };
+        let Some(value) = value else { return Ok(false) };
+        let mut batch = WriteBatch::default();
+        batch.put(key, value);
+        self.database.write(batch, &unlogged()).map(|()| true)
     }
 
     /// Flushes the database and also makes the names of its files and of its directory durable.
@@ -131,6 +201,7 @@ impl RocksState {
             table_bytes: database.bytes_of(TOTAL_SST_FILES_SIZE),
             value_bytes: database.bytes_of(separate::FILE_BYTES),
             garbage_bytes: database.bytes_of(separate::GARBAGE_BYTES),
+            buffered_bytes: database.bytes_of(CUR_SIZE_ALL_MEM_TABLES),
             write_buffer_bytes: self.write_buffer_bytes,
             compaction_max_bytes: self.compaction_max_bytes,
         }
@@ -143,9 +214,7 @@ impl RocksState {
         if std::mem::replace(&mut *noted, note) != note {
             batch.put(DROPPED_KEY, note.encode());
         }
-        let mut options = WriteOptions::default();
-        options.disable_wal(true);
-        self.database.write(batch, &options)
+        self.database.write(batch, &unlogged())
     }
 
     fn applied_from(&self, tier: ReadTier) -> Result<LogId, Error> {
@@ -249,8 +318,14 @@ impl StateStore for RocksState {
         self.database.check()
     }
 
+    fn lost_files(&self) -> Vec<u64> {
+        self.database.lost_value_files().iter().map(|file| file.number).collect()
+    }
+
     fn has_reclaimable_space(&self, space: &SpaceReport) -> bool {
-        self.dropped.is_worth_compacting(&self.sizes(), space) || self.should_move_values(space)
+        self.compacts
+            && (self.dropped.is_worth_compacting(&self.sizes(), space)
+                || !self.sparse_files(space).is_empty())
     }
 
     fn deferrable_bytes(&self, space: &SpaceReport) -> Option<u64> {
@@ -266,11 +341,24 @@ impl StateStore for RocksState {
             self.database.flush()?;
         }
         // Only a compaction shows which values are garbage.
-        match self.should_move_values(space) {
-            true => self.database.empty_oldest_files(),
-            false => Ok(()),
+        let disk = SpaceMonitor::new(self.database.db.path(), Some(space.low_mark_bytes));
+        for _ in 0..MOVE_STEPS_MAX {
+            // A checkpoint keeps the emptied files, so a step may also take space.
+            let free_bytes = disk.read()?.free_bytes.min(space.free_bytes);
+            let files = self.sparse_files(&SpaceReport { free_bytes, ..*space });
+            if files.is_empty() {
+                break;
+            }
+            self.empty_files(&files)?;
         }
+        Ok(())
     }
+}
+
+fn unlogged() -> WriteOptions {
+    let mut options = WriteOptions::default();
+    options.disable_wal(true);
+    options
 }
 
 /// The writes that count, in the order of their keys. A busy client's session is written many times in a batch, and

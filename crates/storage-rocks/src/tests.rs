@@ -1,8 +1,10 @@
 //! Runs the contract tests on RocksDB, and tests faults that only a database on a disk can have.
 
+mod any_damage;
 mod full_disk;
 mod recover;
 mod scale;
+mod sparse;
 
 use std::{
     cell::Cell,
@@ -134,6 +136,25 @@ fn emptied_generation_is_not_recreated() {
     }
     for lost in [home.open(1).map(|_| ()), home.keep_only(1)] {
         assert!(matches!(lost, Err(Error::Corrupt { .. })), "{lost:?}");
+    }
+}
+
+#[test]
+fn discarded_generation_takes_no_space_and_stays_damaged() {
+    for generation in [0, 1] {
+        let scratch = Scratch::create();
+        let home = RocksHome::new(&scratch, tuning());
+        let state = home.stage(generation).unwrap();
+        state.write(vec![Write::Put(key(1), noise(1, PICTURE_BYTES))], raft::LogId::ZERO).unwrap();
+        state.flush().unwrap();
+        drop(state);
+        assert!(home.size_bytes(generation) > PICTURE_BYTES as u64);
+        home.discard(generation).unwrap();
+        assert_eq!(home.size_bytes(generation), 0);
+
+        let restarted = RocksHome::new(&scratch, tuning());
+        restarted.keep_only(generation).unwrap();
+        assert!(matches!(restarted.open(generation).map(drop), Err(Error::DamagedTables { .. })));
     }
 }
 

@@ -9,9 +9,6 @@ use raft::Index;
 pub trait Fallback: Send + Sync + 'static {
     /// The value that `key` has in a state that has applied the log up to `applied`.
     fn fetch(&self, key: &[u8], applied: Index) -> Fetched;
-
-    /// Whether some value is known to be damaged and not repaired yet. Cheap.
-    fn has_damage(&self) -> bool;
 }
 
 /// The result of [`Fallback::fetch`].

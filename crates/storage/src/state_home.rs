@@ -44,6 +44,17 @@ pub trait StateHome: Send + Sync + 'static {
     /// is open.
     fn keep_only(&self, generation: u64) -> Result<(), Error>;
 
+    /// The disk space that a generation takes.
+    fn size_bytes(&self, _generation: u64) -> u64 {
+        0
+    }
+
+    /// Frees the space of a generation that the log still names. It must not be open. From then on, opening it fails
+    /// with [`Error::DamagedTables`], also after a crash, so the node waits for another state and keeps its id.
+    fn discard(&self, generation: u64) -> Result<(), Error> {
+        self.remove(generation)
+    }
+
     /// Sets the fallback of all generations and checkpoints, once. Without one, a damaged value counts as damage
     /// of the whole state.
     fn set_fallback(&self, _fallback: Arc<dyn Fallback>) {}

@@ -84,6 +84,12 @@ pub trait StateStore: Send + Sync + 'static {
     /// Marks the whole state as damaged, so that the next start replaces it.
     fn mark_damaged(&self, _detail: &str) {}
 
+    /// The numbers of the files with values that are missing or truncated. Only reading all records shows which values
+    /// those are.
+    fn lost_files(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
     /// Makes the following reads come from the disk instead of a cache.
     fn drop_caches(&self) {}
 

@@ -4,8 +4,8 @@
 //!
 //! Invariants:
 //! - This node reports its blobs as complete only through an index up to which every blob is durable here.
-//! - A folder is listed only if a clean stop does not vouch for it, after a snapshot, and when the scrub or a reader
-//!   asks. That also finds the blobs that a crash has left without a reference.
+//! - A folder is listed only if a clean stop does not vouch for it, after a snapshot, when a joint phase begins, when
+//!   a referenced file vanishes from it, and when the scrub or a reader asks. That also finds the blobs that a crash has left without a reference.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -21,7 +21,10 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::fetch::{is_held, obtain};
+use super::{
+    fetch::{is_held, obtain},
+    removals::Removals,
+};
 use crate::{Node, shared::inventory::Inventory};
 
 /// How long to wait before fetching a blob that an entry has just named: usually its upload delivers it.
@@ -52,6 +55,7 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 struct Keeper {
     node: Arc<Node>,
     inventory: Arc<Inventory>,
+    removals: Option<Arc<Removals>>,
     started: Instant,
     /// Each task returns its blob, and the pause before the next attempt if it failed.
     fetches: JoinSet<(BlobRef, Option<Duration>)>,
@@ -71,8 +75,14 @@ pub async fn keep_complete(node: Arc<Node>) {
     let (inventory, now) = (node.blobs.inventory.clone(), Instant::now());
     let mut closing = inventory.closing.subscribe();
     let unchecked = inventory.missing().unchecked().len();
+    let files = node.blobs.files.clone();
+    let removals = on_disk(move || Removals::watch(files)).await.map(Arc::new).inspect_err(|error| {
+        log::warn!(error:%; "cannot watch the blobs; only the scrub will find files that vanish");
+    });
+    let removals = removals.ok();
     let mut keeper = Keeper {
         node,
+        removals: removals.clone(),
         inventory: inventory.clone(),
         started: now,
         fetches: JoinSet::new(),
@@ -85,6 +95,7 @@ pub async fn keep_complete(node: Arc<Node>) {
         first_check: Some(unchecked),
     };
     while !*closing.borrow() {
+        keeper.look_for_removed().await;
         keeper.look_for_named().await;
         keeper.check_folders().await;
         keeper.begin_fetches();
@@ -96,7 +107,10 @@ pub async fn keep_complete(node: Arc<Node>) {
         let next_burst = Instant::now() + BURST;
         let news = async {
             sleep_until(next_burst).await;
-            inventory.wakes_keeper.notified().await;
+            tokio::select! {
+                () = inventory.wakes_keeper.notified() => {}
+                Some(()) = async { removals.as_ref()?.changed().await; Some(()) } => {}
+            }
         };
         tokio::select! {
             biased;
@@ -109,11 +123,31 @@ pub async fn keep_complete(node: Arc<Node>) {
     }
     // Otherwise the next start would list the folders of the last uploads.
     keeper.look_for_named().await;
+    while keeper.look_for_removed().await {}
 }
 
 impl Keeper {
     fn now_ms(&self) -> u64 {
         self.started.elapsed().as_millis() as u64
+    }
+
+    /// Has the folders checked from which a referenced file is gone. Returns whether any file was removed.
+    async fn look_for_removed(&self) -> bool {
+        let Some(removals) = self.removals.clone().filter(|removals| removals.has_events()) else {
+            return false;
+        };
+        let node = self.node.clone();
+        on_disk(move || {
+            let (mut removed, state) = (removals.take(), node.state.get());
+            for BlobHash(hash) in &removed.files {
+                if !removed.folders.contains(&hash[0]) && state::refers_to(&*state, hash).unwrap_or(true) {
+                    removed.folders.insert(hash[0]);
+                }
+            }
+            removed.folders.into_iter().for_each(|folder| node.blobs.inventory.check(folder));
+            !removed.files.is_empty()
+        })
+        .await
     }
 
     async fn look_for_named(&self) {
@@ -185,6 +219,8 @@ impl Keeper {
             (missing.count(), missing.complete_through(), missing.unchecked().is_empty())
         };
         self.node.blobs.set_missing(count);
+        // Smaller values are copies too, which a leaving voter may be the last to have.
+        let complete_through = if self.node.damage.is_repair_pending() { 0 } else { complete_through };
         if let Some(member) = self.node.member()
             && complete_through != self.node.blobs.complete_through()
         {
@@ -222,11 +258,15 @@ fn unsynced_bytes(blob: &BlobRef) -> u64 {
     blob.size.min(storage::SYNC_STEP_BYTES)
 }
 
-fn note_lacking(node: &Node, blobs: impl IntoIterator<Item = BlobRef>, due_ms: u64) {
+/// Returns whether any of the blobs is missing.
+fn note_lacking(node: &Node, blobs: impl IntoIterator<Item = BlobRef>, due_ms: u64) -> bool {
     node.blobs.files.wait_for_removal();
+    let mut lacks_any = false;
     for blob in blobs.into_iter().filter(|blob| !is_held(&node.blobs.files, blob)) {
         node.blobs.inventory.missing().lacks(blob, due_ms);
+        lacks_any = true;
     }
+    lacks_any
 }
 
 /// Compares the files of a folder with the references, in both directions.
@@ -238,7 +278,9 @@ fn check_folder(node: &Node, folder: Folder) -> Result<(), replica::Error> {
         files.remove(&BlobHash(blob.hash));
     }
     files.into_iter().for_each(|hash| node.blobs.inventory.arrived(hash));
-    note_lacking(node, referenced, 0);
+    if note_lacking(node, referenced, 0) {
+        node.blobs.inventory.missing().withdraw_complete();
+    }
     Ok(())
 }
 

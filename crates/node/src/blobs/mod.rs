@@ -8,6 +8,7 @@ mod collector;
 mod fetch;
 mod keeper;
 mod push;
+mod removals;
 mod serve;
 mod sink;
 mod upload;

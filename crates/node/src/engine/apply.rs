@@ -1,23 +1,35 @@
 //! The thread that applies committed entries to the state, and replaces the state with a fetched snapshot. It is
 //! the only one that writes to the state, so it also repairs damaged values.
+//!
+//! An entry that needs a damaged value never ends the process: the peers may depend on this node's vote and on its
+//! copies of other values. The entry waits for a copy, and the node is then *blocked* until it gets one or a new state.
 
 use std::{
-    sync::{Arc, mpsc},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+        mpsc,
+    },
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
+use raft::{Entry, Payload};
 use replica::{
     ApplyJob, Input,
     state::{self, Applier, Rules},
 };
 use storage::{Error, LogStore, StateHome, StateStore};
+use tokio::sync::{oneshot, watch};
 
-use super::{Inbox, Worker, active_state::ActiveState};
-use crate::{changes::Changes, fatal::Fatal, revocations::Revocations, shared::inventory::Inventory};
+use super::{EngineStatus, Inbox, ReplyTo, Request, Worker, active_state::ActiveState};
+use crate::{changes::Changes, events, fatal::Fatal, revocations::Revocations, shared::inventory::Inventory};
 
 /// Interval between two checks whether the last reader of a replaced state is done.
 const OLD_READERS_PERIOD_MS: u64 = 100;
+/// How long an entry waits for the copy of a damaged value until the whole state counts as damaged.
+const COPY_TIMEOUT: Duration = Duration::from_secs(10);
+const COPY_RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 pub enum Job {
     Replica(ApplyJob),
@@ -40,6 +52,13 @@ pub struct Apply {
     pub blobs: Arc<Inventory>,
     pub changes: Arc<Changes>,
     pub revocations: Arc<Revocations>,
+    pub status: watch::Receiver<Arc<EngineStatus>>,
+    /// Since when the next entry has been waiting for a damaged value.
+    pub waiting_since: Option<Instant>,
+    /// Whether that has lasted for [`COPY_TIMEOUT`].
+    pub is_blocked: Arc<AtomicBool>,
+    /// Whether the log has yet to be compacted past an entry that was skipped.
+    pub has_skipped: bool,
 }
 
 pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
@@ -76,21 +95,56 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
                 ApplyJob::Switch { generation } => apply.switch(generation),
             };
             match done {
-                Ok(input) => apply.inbox.complete([input]),
-                Err(error) => {
-                    // The entry needs a value that no peer has any more, and would fail again after a restart.
-                    if let replica::Error::Storage(Error::DamagedValue { detail, .. }) = &error {
-                        apply.state.get().mark_damaged(detail);
+                Ok(input) => {
+                    apply.inbox.complete([input]);
+                    // A node that joins later must get a snapshot: from the log it would execute the skipped entry.
+                    if std::mem::take(&mut apply.has_skipped) {
+                        let reply = ReplyTo::Once(oneshot::channel().0);
+                        apply.has_skipped = apply.inbox.request(Request::Compact { reply }).is_err();
                     }
-                    return fatal.report("the state", &error);
                 }
+                Err(error) => return fatal.report("the state", &error),
             }
         }
     })
 }
 
 impl Apply {
-    fn entries(&mut self, entries: &[raft::Entry]) -> Result<Input, replica::Error> {
+    fn entries(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
+        let detail = match self.try_entries(entries) {
+            Err(replica::Error::Storage(Error::DamagedValue { detail, .. })) => detail,
+            done => return done.inspect(|_| self.unblock()),
+        };
+        if self.status.borrow().membership.members().count() == 1 {
+            return self.skip(&entries[0]);
+        }
+        if self.waiting_since.get_or_insert_with(Instant::now).elapsed() >= COPY_TIMEOUT {
+            self.state.get().mark_damaged(&detail);
+            self.is_blocked.store(true, Ordering::Relaxed);
+        }
+        thread::sleep(COPY_RETRY_PAUSE);
+        Ok(Input::ApplyPostponed)
+    }
+
+    fn unblock(&mut self) {
+        if self.waiting_since.take().is_some() {
+            self.is_blocked.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// A sole member cannot get a copy, and no other state has to equal its own. So it loses only this entry's value.
+    fn skip(&mut self, entry: &Entry) -> Result<Input, replica::Error> {
+        log::error!(
+            message_id = events::VALUES_DAMAGED, revision = entry.id.index;
+            "a value on this disk is damaged, so its copy or move has no effect; the value is lost"
+        );
+        let applied = self.try_entries(&[Entry { id: entry.id, payload: Payload::Noop }])?;
+        self.unblock();
+        self.has_skipped = true;
+        Ok(applied)
+    }
+
+    fn try_entries(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
         let mut applied = self.applier.apply(entries)?;
         if !applied.revoked_logins.is_empty() || applied.changes_access {
             self.revocations.add(applied.revoked_logins.iter().copied());
@@ -114,6 +168,7 @@ impl Apply {
         let before = std::mem::replace(&mut self.generation, generation);
         forget(old, before, self.home.clone());
         self.blobs.replaced(position.applied.index);
+        self.unblock();
         log::info!(generation, applied:% = position.applied; "a snapshot is installed");
         Ok(Input::Switched(position))
     }

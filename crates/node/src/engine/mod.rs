@@ -27,7 +27,11 @@ mod watchdog;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, atomic::AtomicBool, mpsc},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+        mpsc,
+    },
     thread,
     time::{Duration, Instant},
 };
@@ -50,7 +54,11 @@ use self::{
     waiting::Waiting,
 };
 use crate::{
-    changes::Changes, counters::Counts, fatal::Fatal, revocations::Revocations, shared::inventory::Inventory,
+    changes::Changes,
+    counters::Counts,
+    fatal::Fatal,
+    revocations::Revocations,
+    shared::{allowance::Allowance, inventory::Inventory},
 };
 
 pub use offered::OfferedSnapshot;
@@ -80,6 +88,7 @@ pub struct Engine {
     status: watch::Receiver<Arc<EngineStatus>>,
     watchdog: Arc<Watchdog>,
     sync_watchdog: Arc<Watchdog>,
+    is_blocked: Arc<AtomicBool>,
     /// The queue of the apply thread. It is dropped to let that thread end.
     repairs: Mutex<Option<mpsc::Sender<apply::Job>>>,
     thread: Mutex<Option<thread::JoinHandle<()>>>,
@@ -107,6 +116,7 @@ pub struct Surroundings {
     pub requests_max: usize,
     /// Whether full disks will regain space without intervention, in which case writes wait for it.
     pub is_reclaiming: Arc<AtomicBool>,
+    pub allowance: Arc<Allowance>,
 }
 
 impl Engine {
@@ -116,6 +126,7 @@ impl Engine {
         let (publish, status) = watch::channel(Arc::new(EngineStatus::of(&replica)));
         let Stores { log, home, state, generation, anchor } = stores;
         let fatal = around.fatal;
+        let is_blocked = Arc::new(AtomicBool::new(false));
         let apply = apply::Apply {
             log: log.clone(),
             home: home.clone(),
@@ -126,6 +137,10 @@ impl Engine {
             blobs: around.blobs.clone(),
             changes: around.changes,
             revocations: around.revocations,
+            status: status.clone(),
+            waiting_since: None,
+            is_blocked: is_blocked.clone(),
+            has_skipped: false,
         };
         let (watchdog, sync_watchdog) = (Arc::new(Watchdog::default()), Arc::new(Watchdog::default()));
         let settled = Arc::new(Mutex::new(replica.settled()));
@@ -160,6 +175,7 @@ impl Engine {
             tickets: BTreeMap::new(),
             next_ticket: 1,
             waiting: Waiting::new(around.is_reclaiming),
+            allowance: around.allowance,
             generation,
             blobs: around.blobs,
             offered: around.offered,
@@ -176,7 +192,15 @@ impl Engine {
                 move || inbox.run(run, &watchdog)
             })
             .expect("the system has threads left");
-        Engine { inbox, status, watchdog, sync_watchdog, repairs, thread: Mutex::new(Some(thread)) }
+        Engine {
+            inbox,
+            status,
+            watchdog,
+            sync_watchdog,
+            is_blocked,
+            repairs,
+            thread: Mutex::new(Some(thread)),
+        }
     }
 
     pub fn inbox(&self) -> &Arc<Inbox> {
@@ -201,6 +225,11 @@ impl Engine {
     /// Progress of the thread that syncs the log.
     pub fn sync_watchdog(&self) -> &Watchdog {
         &self.sync_watchdog
+    }
+
+    /// Whether apply needs a damaged value, and has waited in vain for a peer's copy.
+    pub fn is_blocked(&self) -> bool {
+        self.is_blocked.load(Ordering::Relaxed)
     }
 
     pub fn set_disk_space(&self, space: DiskSpace) {

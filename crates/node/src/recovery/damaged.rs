@@ -5,7 +5,7 @@ use std::time::Duration;
 use config::{Config, Formation};
 use proto::v1 as wire;
 use raft::LogId;
-use storage::{DataDir, LogImage, LogStore as _, SegmentLog, SpaceMonitor, StateHome};
+use storage::{DataDir, LogImage, LogStore as _, SegmentLog, StateHome};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
@@ -69,6 +69,8 @@ enum Obstacle {
     Passing(String),
     /// The copy does not fit on the disk.
     Full,
+    /// The copy did not fit beside the old state, which is deleted now.
+    Discarded,
     /// This disk fails.
     Disk(String),
 }
@@ -82,7 +84,7 @@ struct Reach {
 
 impl Damaged {
     /// Returns when the state is replaced, or when it is time to try the old one again.
-    pub async fn recover(self, config: &Config) -> Result<Recovered, String> {
+    pub async fn recover(mut self, config: &Config) -> Result<Recovered, String> {
         log::error!(
             message_id = events::STATE_DAMAGED, reason = self.detail.as_str();
             "the database on this disk is damaged, and the log is sound: fetching a new copy of the state from the \
@@ -115,6 +117,11 @@ impl Damaged {
                     return Ok(Recovered::Replaced);
                 }
                 Err(Obstacle::Disk(reason)) => return Err(reason),
+                Err(Obstacle::Discarded) => {
+                    log::warn!("deleted the old database, because the leader's copy fits only in its place");
+                    self.opens = false;
+                    continue;
+                }
                 Err(Obstacle::Full) => (
                     "the disk has no space for another copy; free some".to_owned(),
                     Duration::from_secs(FULL_PAUSE_S),
@@ -186,8 +193,7 @@ impl Damaged {
         let batch = batch(&self.image, self.reached, offer, generation).map_err(Obstacle::Passing)?;
         let home = self.home.clone();
         let staged = on_disk(move || home.stage(generation)).await?;
-        let disk = SpaceMonitor::new(self.dir.path(), config.storage.low_mark_bytes);
-        let mut arriving = SnapshotReceiver::new(staged, disk);
+        let mut arriving = SnapshotReceiver::new(staged, config);
         let position = loop {
             let part = timeout(Duration::from_millis(PAGE_TIMEOUT_MS), parts.message()).await;
             let part = part
@@ -200,11 +206,9 @@ impl Damaged {
                 Ok(None) => {}
                 Ok(Some(position)) => break position,
                 Err(Untaken::Wrong(why)) => return Err(Obstacle::Passing(why.into())),
-                Err(Untaken::NoSpace { .. }) => {
+                Err(Untaken::NoSpace(shortage)) => {
                     drop(arriving);
-                    let home = self.home.clone();
-                    on_disk(move || home.remove(generation)).await?;
-                    return Err(Obstacle::Full);
+                    return Err(self.make_space(shortage.missing_bytes).await?);
                 }
                 Err(Untaken::Disk(error)) => return Err(Obstacle::Disk(error.to_string())),
             }
@@ -213,6 +217,21 @@ impl Damaged {
         // From here on the new state is active. The next opening removes the damaged one.
         self.log.persist(&[batch]).map_err(|error| Obstacle::Disk(error.to_string()))?;
         Ok(offer.mark)
+    }
+
+    /// Removes a copy that did not fit, and the old state too if the next copy then fits. The leader has just proven
+    /// that it can read all of its state, and that a majority does without this node.
+    async fn make_space(&self, missing_bytes: u64) -> Result<Obstacle, Obstacle> {
+        let (home, old) = (self.home.clone(), self.image.generation);
+        on_disk(move || {
+            home.remove(old + 1)?;
+            if home.size_bytes(old) < missing_bytes {
+                return Ok(Obstacle::Full);
+            }
+            home.discard(old)?;
+            Ok(Obstacle::Discarded)
+        })
+        .await
     }
 }
 

@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 
 use raft::RoleName;
 use storage::Error;
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
 
 use super::request::{Asker, ask};
 use crate::{Node, events};
@@ -20,7 +23,11 @@ const HAND_OVER_TIMEOUT_MS: u64 = 2_000;
 /// Runs until the node stops.
 pub async fn watch_for_damage(node: Arc<Node>) {
     if damage(&node).await.is_some() {
-        sleep(Duration::from_secs(IN_VAIN_PAUSE_S)).await;
+        // A node that cannot apply its log is of no use until it is repaired.
+        let begun = Instant::now();
+        while begun.elapsed().as_secs() < IN_VAIN_PAUSE_S && !is_blocked(&node) {
+            sleep(Duration::from_millis(LOOK_MS)).await;
+        }
     }
     let (mut is_reported, mut logged) = (false, String::new());
     loop {
@@ -44,10 +51,16 @@ pub async fn watch_for_damage(node: Arc<Node>) {
                     log::info!(reason = reason.as_str(); "this node goes on with a damaged database for now");
                     logged = reason;
                 }
-                sleep(Duration::from_secs(REFUSED_PAUSE_S)).await;
+                if !is_blocked(&node) {
+                    sleep(Duration::from_secs(REFUSED_PAUSE_S)).await;
+                }
             }
         }
     }
+}
+
+fn is_blocked(node: &Node) -> bool {
+    node.member().is_some_and(|member| member.engine.is_blocked())
 }
 
 async fn damage(node: &Node) -> Option<String> {

@@ -12,8 +12,9 @@
 //! 5. The node starts again. Only then are the damaged tables removed.
 //!
 //! Invariants:
-//! - no state is removed before an intact one has replaced it. If all boards are damaged, by a common cause or by
-//!   chance, nobody has an intact copy to send, and all keep what they have;
+//! - no state is removed before an intact one has arrived completely. If that did not fit beside the old one, the old
+//!   one is discarded and the copy is fetched again. If all boards are damaged, by a common cause or by chance, nobody
+//!   has an intact copy to send, and all keep what they have;
 //! - only a leader that a quorum confirms sends its state, and this node is silent meanwhile. So a majority does
 //!   without it, and no two boards can wait for each other's state;
 //! - the copy includes everything that was in the leader's log when this node asked, and with it everything that

@@ -37,7 +37,7 @@ impl Fallback for PeerFallback {
             return Fetched::StateDamaged;
         };
         let (sender, fetched) = mpsc::channel();
-        let copy = from_any_peer(node, record_key.to_vec(), applied);
+        let copy = find_copy(node, record_key.to_vec(), applied);
         self.runtime.spawn(async move { sender.send(timeout(FETCH_TIMEOUT, copy).await.ok().flatten()) });
         match (fetched.recv_timeout(FETCH_TIMEOUT).ok().flatten(), kind) {
             (Some(record), _) => Fetched::Copy(record),
@@ -45,9 +45,20 @@ impl Fallback for PeerFallback {
             (None, ValueRecord::WithKey) => Fetched::StateDamaged,
         }
     }
+}
 
-    fn has_damage(&self) -> bool {
-        self.node.upgrade().is_some_and(|node| node.damage.values() > 0)
+async fn find_copy(node: Arc<Node>, record_key: Vec<u8>, applied: Index) -> Option<Vec<u8>> {
+    let hash = node.damage.hash_of_lost(&record_key);
+    // Apply may be waiting at a move that the peers have completed.
+    let moved = async {
+        let hash = hash?;
+        let value = from_any_peer(node.clone(), state::copy_destination(applied + 1), applied).await?;
+        (blake3::hash(&value) == hash).then_some(value)
+    };
+    tokio::select! {
+        Some(record) = from_any_peer(node.clone(), record_key, applied) => Some(record),
+        Some(value) = moved => Some(value),
+        else => None,
     }
 }
 

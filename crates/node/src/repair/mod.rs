@@ -8,12 +8,21 @@
 
 mod fetch;
 
-use std::{collections::BTreeSet, fs, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::Path,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use replica::state::{self, ValueRecord};
-use storage::Error;
-use tokio::{task::spawn_blocking, time::timeout};
+use storage::{Error, Scan};
+use tokio::{
+    task::spawn_blocking,
+    time::{sleep, timeout},
+};
 
 use crate::{Node, events};
 
@@ -22,6 +31,10 @@ pub use fetch::{PeerFallback, serve_copy};
 const FILE: &str = "damaged-values";
 /// Pause before peers are asked again for values that none of them had.
 const RETRY_S: u64 = 5;
+/// Pause between two checks that all files of the database exist.
+const FILE_CHECK_PAUSE: Duration = Duration::from_secs(60);
+const SEARCH_ITEMS: usize = 1_024;
+const SEARCH_BYTES: usize = 1 << 20;
 
 /// Runs as long as the node.
 pub async fn keep_repaired(node: Arc<Node>) {
@@ -34,7 +47,47 @@ pub async fn keep_repaired(node: Arc<Node>) {
     while !node.is_stopping() {
         let _ = timeout(Duration::from_secs(RETRY_S), node.damage.found.notified()).await;
         repair_all(&node).await;
+        // It reports this node as complete only while no repair is pending.
+        node.blobs.inventory.wakes_keeper.notify_one();
     }
+}
+
+/// Reads all records when a file with values has vanished, which records those values for repair. Runs as long as the
+/// node.
+pub async fn watch_for_lost_files(node: Arc<Node>) {
+    let mut searched = Vec::new();
+    while !node.is_stopping() {
+        let node = node.clone();
+        let check = move || {
+            let lost = node.state.get().lost_files();
+            if lost.iter().any(|file| !searched.contains(file)) {
+                log::warn!(message_id = events::VALUES_DAMAGED, files = lost.len(); "files of the database are lost");
+                node.damage.is_searching.store(true, Ordering::Relaxed);
+                node.blobs.inventory.wakes_keeper.notify_one();
+                if let Err(error) = read_all(&node) {
+                    log::warn!(error:%; "cannot find out which values were in the lost files");
+                }
+                node.damage.is_searching.store(false, Ordering::Relaxed);
+            }
+            lost
+        };
+        searched = spawn_blocking(check).await.unwrap_or_default();
+        sleep(FILE_CHECK_PAUSE).await;
+    }
+}
+
+fn read_all(node: &Node) -> Result<(), Error> {
+    let mut start = Vec::new();
+    while !node.is_stopping() {
+        let scan = Scan { start, end: None, max_items: SEARCH_ITEMS, max_bytes: SEARCH_BYTES };
+        let last = match node.state.get().scan(&scan) {
+            Err(Error::DamagedValue { key, .. }) => Some(key),
+            page => page?.pop().map(|(key, _)| key),
+        };
+        let Some(last) = last else { break };
+        start = [&last[..], &[0]].concat();
+    }
+    Ok(())
 }
 
 /// Tries once to repair each value that is known to be damaged.

@@ -33,6 +33,8 @@ pub struct Damage {
     /// Connections that have worked. Damage rarely affects one value only.
     pub(crate) peers: Mutex<BTreeMap<NodeId, RaftClient<Channel>>>,
     is_in_tables: AtomicBool,
+    /// A file of the database is lost, and not all of its values are recorded here yet.
+    pub(crate) is_searching: AtomicBool,
     /// Values repaired since the start of the process.
     pub repaired: Count,
 }
@@ -41,6 +43,16 @@ impl Damage {
     /// Number of values that are damaged and not repaired yet.
     pub fn values(&self) -> u64 {
         self.values.lock().unwrap().len() as u64
+    }
+
+    /// Whether this disk is known to lack an intact copy of some value.
+    pub(crate) fn is_repair_pending(&self) -> bool {
+        self.values() > 0 || self.is_searching.load(Ordering::Relaxed)
+    }
+
+    /// The hash of a value that no peer had under its own key.
+    pub(crate) fn hash_of_lost(&self, record_key: &[u8]) -> Option<[u8; 32]> {
+        Some(self.values.lock().unwrap().get(record_key)?.as_ref()?.hash)
     }
 
     /// Some of the values for which no reachable peer has a copy.

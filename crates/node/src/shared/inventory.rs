@@ -48,7 +48,9 @@ impl Inventory {
         let applied = position.applied.index;
         let (complete, released) = (files.take_complete(position.hash)?, files.released());
         // Only a check of all folders can make up for a damaged list of garbage.
-        let complete = if released.is_some() { complete } else { BTreeSet::new() };
+        // And a joint phase gives up copies, which the record of a clean stop must not justify.
+        let is_joint = position.membership.as_ref().is_some_and(|(_, membership)| membership.is_joint());
+        let complete = if released.is_some() && !is_joint { complete } else { BTreeSet::new() };
         *self.missing() = Missing::new(MISSING_MAX, applied, &complete);
         let Released { mut blobs, folders } = released.unwrap_or_default();
         blobs.retain(|hash| !matches!(state::refers_to(state, hash), Ok(true)));

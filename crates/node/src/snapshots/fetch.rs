@@ -1,5 +1,5 @@
 //! Fetches a snapshot from the leader that offered it. A node whose disk is nearly full does not
-//! fetch one and only lags.
+//! fetch one and only lags. If the snapshot fits only in place of the old state, `recovery` takes over.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -9,13 +9,13 @@ use std::{
 use proto::v1 as wire;
 use raft::Snapshot;
 use replica::Input;
-use storage::{SpaceMonitor, SpaceState, StateHome};
+use storage::{SpaceState, StateHome};
 use tokio::{
     task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
 
-use super::{SnapshotReceiver, Untaken, receiver::LEFT_FREE_BYTES};
+use super::{Shortage, SnapshotReceiver, Untaken, receiver::left_free_min_bytes};
 use crate::{
     Node,
     engine::{Inbox, SnapshotRequests, Wanted},
@@ -91,10 +91,10 @@ impl Fetcher {
                         log::warn!(from:% = wanted.fetch.from, reason; "received a damaged snapshot; retrying");
                         sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
                     }
-                    Err(Failure::NoSpace { left_bytes }) => {
-                        // An estimate, because the full size of the snapshot is not known.
-                        let more_bytes =
-                            (held.free_bytes.saturating_sub(left_bytes) / 4).max(*LEFT_FREE_BYTES.start());
+                    Err(Failure::NoSpace(Shortage { left_bytes, missing_bytes })) => {
+                        // An estimate, because the size of the snapshot on the disk is not known.
+                        let more_bytes = (held.free_bytes.saturating_sub(left_bytes) / 4)
+                            .max(left_free_min_bytes(&self.node.config));
                         let needed_bytes = held.free_bytes + more_bytes;
                         let low_mark_bytes = self.node.disk.space.borrow().low_mark_bytes;
                         log::warn!(
@@ -105,6 +105,7 @@ impl Fetcher {
                         if let Err(error) = self.give_up(held).await {
                             return self.node.fatal.report("a snapshot", &error);
                         }
+                        self.offer_old_state(wanted.generation - 1, missing_bytes).await;
                         self.until_free(needed_bytes).await;
                     }
                     Err(Failure::Disk(error)) => return self.node.fatal.report("a snapshot", &error),
@@ -120,8 +121,18 @@ impl Fetcher {
         let state = on_disk(move || Ok(home.stage(wanted.generation)?)).await?;
         log::info!(from:% = wanted.fetch.from, mark:% = wanted.fetch.mark; "fetching a snapshot");
         let free_bytes = self.node.disk.space.borrow().free_bytes;
-        let disk = SpaceMonitor::new(&self.node.config.data_dir, self.node.config.storage.low_mark_bytes);
-        Ok(Staging { wanted, arriving: SnapshotReceiver::new(state, disk), free_bytes })
+        Ok(Staging { wanted, arriving: SnapshotReceiver::new(state, &self.node.config), free_bytes })
+    }
+
+    /// Has the active state replaced like a damaged one, if its space is what the snapshot lacks.
+    async fn offer_old_state(&self, generation: u64, missing_bytes: u64) {
+        let (home, state) = (self.home.clone(), self.node.state.get());
+        let _ = spawn_blocking(move || {
+            if home.size_bytes(generation) >= missing_bytes {
+                state.mark_damaged("it is out of date, and the disk has no space for a second one");
+            }
+        })
+        .await;
     }
 
     /// Removes a partly fetched snapshot, to free its space.
@@ -163,7 +174,7 @@ impl Fetcher {
                     });
                 }
                 Err(Untaken::Wrong(why)) => return Err(Failure::Wrong(why)),
-                Err(Untaken::NoSpace { left_bytes }) => return Err(Failure::NoSpace { left_bytes }),
+                Err(Untaken::NoSpace(shortage)) => return Err(Failure::NoSpace(shortage)),
                 Err(Untaken::Disk(error)) => return Err(Failure::Disk(error)),
             }
         }
@@ -202,9 +213,7 @@ enum Failure {
     /// The transfer can resume where it stopped.
     Broken(String),
     /// The snapshot would fill up the disk.
-    NoSpace {
-        left_bytes: u64,
-    },
+    NoSpace(Shortage),
     Wrong(&'static str),
     Disk(replica::Error),
 }

@@ -15,5 +15,5 @@ mod serve;
 
 pub use crate::convert::page::{Digest, crc_of};
 pub use fetch::Fetcher;
-pub use receiver::{SnapshotReceiver, Untaken};
-pub use serve::give;
+pub use receiver::{Shortage, SnapshotReceiver, Untaken};
+pub use serve::{give, give_offered};

@@ -1,7 +1,8 @@
 //! A copy of the state as it arrives from another node, page by page.
 
-use std::{ops::RangeInclusive, sync::Arc};
+use std::sync::Arc;
 
+use config::Config;
 use proto::v1 as wire;
 use raft::LogId;
 use replica::state::{self, Position};
@@ -10,9 +11,14 @@ use tokio::task::spawn_blocking;
 
 use super::{Digest, crc_of};
 
-/// Free space that a copy must leave on the disk. This is the disk's floor mark, but at least what the databases
-/// still hold in memory, and at most what they need for a compaction.
-pub const LEFT_FREE_BYTES: RangeInclusive<u64> = 64 << 20..=256 << 20;
+/// Free space that a copy must leave on the disk. This is the disk's floor mark, but at least the write buffers of
+/// both databases, and at most what they need for a compaction.
+const LEFT_FREE_BUFFERS_MIN: u64 = 4;
+const LEFT_FREE_MAX_BYTES: u64 = 256 << 20;
+
+pub fn left_free_min_bytes(config: &Config) -> u64 {
+    LEFT_FREE_BUFFERS_MIN * config.storage.write_buffer_bytes as u64
+}
 
 /// The state that the pages are written to, and what has arrived so far.
 pub struct SnapshotReceiver {
@@ -20,16 +26,26 @@ pub struct SnapshotReceiver {
     disk: SpaceMonitor,
     digest: Digest,
     last: Vec<u8>,
+    left_free_min_bytes: u64,
+    /// Set once the disk is full. The remaining pages are only verified and counted.
+    shortage: Option<Shortage>,
+}
+
+/// Why a copy does not fit.
+#[derive(Clone, Copy, Debug)]
+pub struct Shortage {
+    /// The free space when writing stopped.
+    pub left_bytes: u64,
+    /// How much more the whole copy needs, if it does not compress.
+    pub missing_bytes: u64,
 }
 
 /// Why a page was rejected. The copy is then useless.
 #[derive(Debug)]
 pub enum Untaken {
     Wrong(&'static str),
-    /// The copy would fill up the disk.
-    NoSpace {
-        left_bytes: u64,
-    },
+    /// The copy would fill up the disk. It has arrived to its end with the right hash, so the sender can read all of it.
+    NoSpace(Shortage),
     Disk(replica::Error),
 }
 
@@ -40,9 +56,16 @@ impl<E: Into<replica::Error>> From<E> for Untaken {
 }
 
 impl SnapshotReceiver {
-    /// `state` must be empty. `disk`: the disk that holds it.
-    pub fn new(state: Arc<dyn StateStore>, disk: SpaceMonitor) -> SnapshotReceiver {
-        SnapshotReceiver { state, disk, digest: Digest::default(), last: Vec::new() }
+    /// `state` must be empty.
+    pub fn new(state: Arc<dyn StateStore>, config: &Config) -> SnapshotReceiver {
+        SnapshotReceiver {
+            state,
+            disk: SpaceMonitor::new(&config.data_dir, config.storage.low_mark_bytes),
+            digest: Digest::default(),
+            last: Vec::new(),
+            left_free_min_bytes: left_free_min_bytes(config),
+            shortage: None,
+        }
     }
 
     /// The last key that has arrived; empty if there is none.
@@ -77,22 +100,28 @@ impl SnapshotReceiver {
             return Err(Untaken::Wrong("the copy does not have the hash that was promised"));
         }
         let (state, disk, is_last) = (self.state.clone(), self.disk.clone(), page.end.is_some());
+        if let Some(shortage) = &mut self.shortage {
+            shortage.missing_bytes +=
+                pairs.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum::<u64>();
+            return if is_last { Err(Untaken::NoSpace(*shortage)) } else { Ok(None) };
+        }
+        let least_bytes = self.left_free_min_bytes;
         let written = spawn_blocking(move || {
             let writes = pairs.into_iter().map(|(key, value)| Write::Put(key, value)).collect();
             // Only a complete copy records its position.
             state.write(writes, if is_last { mark } else { LogId::ZERO })?;
             if is_last {
                 state.flush()?;
-                return Ok(Some(state::position(&*state)?));
+                return Ok((Some(state::position(&*state)?), None));
             }
             // A small disk can fill up within the second between two regular checks.
             let space = disk.read()?;
-            let least_bytes = space.floor_bytes.clamp(*LEFT_FREE_BYTES.start(), *LEFT_FREE_BYTES.end());
-            match space.free_bytes < least_bytes {
-                true => Err(Untaken::NoSpace { left_bytes: space.free_bytes }),
-                false => Ok(None),
-            }
+            let (left_bytes, needed_bytes) = (space.free_bytes, space.floor_bytes.min(LEFT_FREE_MAX_BYTES));
+            let missing_bytes = needed_bytes.max(least_bytes).saturating_sub(left_bytes);
+            Ok::<_, Untaken>((None, (missing_bytes > 0).then_some(Shortage { left_bytes, missing_bytes })))
         });
-        written.await.expect("work on the disk ends in a result")
+        let position;
+        (position, self.shortage) = written.await.expect("work on the disk ends in a result")?;
+        Ok(position)
     }
 }

@@ -3,26 +3,37 @@
 use std::sync::Arc;
 
 use proto::v1::{self as wire, Reason};
+use replica::Input;
 use storage::{Error, Pair, Scan, StateStore};
 use tokio::{sync::mpsc, task::spawn_blocking};
 
 use super::{Digest, crc_of};
-use crate::error::not_executed;
+use crate::{Node, error::not_executed};
 
 const PAGE_ITEMS: usize = 1_024;
 const PAGE_BYTES: usize = 256 << 10;
 
 type Pages = mpsc::Sender<Result<wire::PullSnapshotResponse, crate::Error>>;
 
-/// Sends everything after the key `after`, then the hash of the whole copy.
-pub async fn give(copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) {
+/// Sends everything after the key `after`, then the hash of the whole copy. Returns why the copy could not be read.
+pub async fn give(copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) -> Option<Error> {
     let work = move || {
-        if let Err(error) = read(&*copy, after, &pages) {
-            log::warn!(error:%; "a snapshot cannot be read");
-            let _ = pages.blocking_send(Err(not_executed(Reason::Unreadable, error.to_string())));
-        }
+        let error = read(&*copy, after, &pages).err()?;
+        log::warn!(error:%; "a snapshot cannot be read");
+        let _ = pages.blocking_send(Err(not_executed(Reason::Unreadable, error.to_string())));
+        Some(error)
     };
-    let _ = spawn_blocking(work).await;
+    spawn_blocking(work).await.ok().flatten()
+}
+
+/// The same for the copy that this node offers. If a value in it is damaged and has been deleted since, no peer will
+/// ever supply it. The offer is then withdrawn, because a newer copy does without that value.
+pub async fn give_offered(node: Arc<Node>, copy: Arc<dyn StateStore>, after: Vec<u8>, pages: Pages) {
+    let Some(Error::DamagedValue { key, .. }) = give(copy, after, pages).await else { return };
+    let state = node.state.get();
+    if let (Ok(Ok(_)), Some(member)) = (spawn_blocking(move || state.get_local(&key)).await, node.member()) {
+        member.engine.inbox().complete([Input::CheckpointUnreadable]);
+    }
 }
 
 fn read(copy: &dyn StateStore, after: Vec<u8>, pages: &Pages) -> Result<(), Error> {

@@ -20,7 +20,7 @@ use crate::{
     peers::Link,
     picture_index::build_picture_index,
     recovery::watch_for_damage,
-    repair::{PeerFallback, keep_repaired},
+    repair::{PeerFallback, keep_repaired, watch_for_lost_files},
     retention::{keep_buckets, keep_expiry_time},
     scrub::keep_verified,
     shared::disk::disk_space_of,
@@ -112,6 +112,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
         fatal,
         requests_max: node.config.limits.requests_queued,
         is_reclaiming: node.disk.is_reclaiming.clone(),
+        allowance: node.disk.allowance.clone(),
     };
     let engine = Engine::start(replica, stores, around);
     let space = node.disk.space.borrow().state;
@@ -136,6 +137,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     tokio::spawn(keep_verified(node.clone()));
     tokio::spawn(watch_for_damage(node.clone()));
     tokio::spawn(keep_repaired(node.clone()));
+    tokio::spawn(watch_for_lost_files(node.clone()));
     tokio::spawn(keep_usage_measured(node.clone()));
     tokio::spawn(watch_hardware(node.clone()));
     if node.tls.current().is_some() {

@@ -1,7 +1,8 @@
 //! Blobs that the state refers to but this disk lacks, and the index through which the blobs are complete.
 //!
 //! That index advances only while every folder has been checked and nothing is missing. So it may be too low but
-//! never too high: others rely on it when a voter leaves the cluster.
+//! never too high: others rely on it when a voter leaves the cluster. Files can vanish unnoticed, so the index
+//! reaches the entry of a joint phase only by a check of all folders that began after that entry.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -56,6 +57,9 @@ impl Missing {
 
     pub fn applied(&mut self, applied: &Applied) {
         applied.blobs.iter().for_each(|blob| self.look_for(*blob));
+        if applied.begins_joint {
+            self.unchecked = all_folders();
+        }
         self.applied = applied.through.index;
     }
 
@@ -76,6 +80,11 @@ impl Missing {
 
     pub fn check_again(&mut self, folder: Folder) {
         self.unchecked.insert(folder);
+    }
+
+    /// Data may be gone that was counted as being here. Nothing is complete until everything is again.
+    pub fn withdraw_complete(&mut self) {
+        self.complete_through = 0;
     }
 
     /// The caller reports those that are not on the disk with [`lacks`](Missing::lacks).
@@ -207,6 +216,18 @@ mod tests {
         assert_eq!((missing.begin_fetch(20, |_| true), missing.complete_through()), (None, 7));
         missing.end_fetch(blob(1), None);
         assert_eq!(missing.complete_through(), 9);
+    }
+
+    #[test]
+    fn a_joint_phase_trusts_no_earlier_check() {
+        let mut missing = Missing::new(8, 7, &all_folders());
+        assert_eq!(missing.complete_through(), 7);
+        let through = raft::LogId::new(raft::Term(1), 8);
+        missing.applied(&Applied { through, begins_joint: true, ..Applied::default() });
+        for folder in 0..=Folder::MAX {
+            assert_eq!((missing.complete_through(), missing.take_folder()), (7, Some(folder)));
+        }
+        assert_eq!(missing.complete_through(), 8);
     }
 
     #[test]

@@ -148,7 +148,7 @@ pub use record::{
 };
 use record::{Held, record_key};
 pub use references::{blobs, blobs_in, keys_of_blob, refers_to, uploads_of_blob};
-pub use repair::{Owner, ValueRecord, copy_for_peer, owners, repair};
+pub use repair::{Owner, ValueRecord, copy_destination, copy_for_peer, owners, repair};
 use sessions::{Sessions, Verdict};
 use tally::{TALLY_KEY, Tally, chain, digest};
 pub use tally::{collect, state_hash};
@@ -210,6 +210,8 @@ pub struct Applied {
     pub released: Vec<[u8; 32]>,
     /// Whether these entries may have changed an access key or the CA for https.
     pub changes_access: bool,
+    /// Whether one of these entries began a joint phase.
+    pub begins_joint: bool,
     /// The ids of the logins that these entries revoked.
     pub revoked_logins: Vec<u64>,
     /// State hashes for comparison between members.
@@ -238,6 +240,8 @@ pub struct BlobRef {
 
 /// Applies entries, which must continue from the applied position. They are written in one atomic batch, or
 /// in a few, each of which ends with an entry: a crash or an error in between leaves a state of the log.
+///
+/// It stops before an entry that needs a damaged value, and fails if that is the first one.
 pub fn apply(store: &dyn StateStore, entries: &[Entry]) -> Result<Applied, Error> {
     apply_by(&Rules::default(), store, entries)
 }
@@ -299,7 +303,12 @@ fn apply_run(
             run.commit()?;
         }
         let first = run.writes.len();
-        let outcome = run.take(entry, command)?;
+        let outcome = match run.take(entry, command) {
+            // The entries before it are written, and the caller has to learn of them. A copy reads its source before
+            // it changes anything.
+            Err(error) if error.is_damaged_value() && is_alone && !outcomes.is_empty() => break,
+            outcome => outcome?,
+        };
         run.tally.hash = chain(&run.tally.hash, entry.id, &run.writes[first..]);
         if entry.id.index.is_multiple_of(rules.hash_period) {
             hashes.push(StateHash { index: entry.id.index, digest: digest(&run.tally.hash) });
@@ -311,7 +320,9 @@ fn apply_run(
         }
     }
     run.commit()?;
+    let entries = &entries[..outcomes.len()];
     let bytes = entries.iter().map(Entry::size_bytes).sum();
+    let is_joint = |entry: &Entry| matches!(&entry.payload, Payload::Membership(next) if next.is_joint());
     let mut sessions = run.sessions;
     if sessions.len() > rules.sessions_max {
         sessions.retain(|_, session| session.is_some());
@@ -325,6 +336,7 @@ fn apply_run(
         changes: run.changes,
         released: run.released,
         changes_access: run.changes_access,
+        begins_joint: entries.iter().any(is_joint),
         revoked_logins: run.revoked_logins,
         hashes,
         bytes,

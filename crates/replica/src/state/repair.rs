@@ -11,7 +11,7 @@ use storage::{Scan, StateStore, Write};
 
 use super::{
     KEYS, Record,
-    apart::{Apart, VALUES},
+    apart::{Apart, VALUES, value_key},
 };
 use crate::Error;
 
@@ -63,6 +63,12 @@ pub fn copy_for_peer(
         }
         _ => Ok(None),
     }
+}
+
+/// The record in which the entry at `index` stores a value, if it is a copy. A peer that has applied that entry may
+/// have deleted the source since, and still has its bytes there. Only the value's hash shows that they are the same.
+pub fn copy_destination(index: Index) -> Vec<u8> {
+    value_key(index, 0)
 }
 
 /// Writes a record again as the store's fallback supplies it. Only the thread that applies entries may call this,

@@ -97,6 +97,22 @@ fn one_checkpoint_is_made_and_offered() {
     assert_eq!(offers.collect::<Vec<_>>(), [mark]);
 }
 
+#[test]
+fn unreadable_checkpoint_is_replaced_while_a_peer_wants_it() {
+    let mut stage = with_a_laggard(1_000);
+    for made in 1..=2 {
+        assert_eq!(stage.checkpoints, made);
+        stage.give(Input::Checkpointed(id(stage.term(), stage.replica.applied())));
+        lack(&mut stage);
+        assert_eq!(stage.checkpoints, made);
+        stage.give(Input::CheckpointUnreadable);
+        for _ in 0..5 {
+            stage.give(Input::Tick);
+            lack(&mut stage);
+        }
+    }
+}
+
 /// Otherwise the flush, which does not lead to a cut, would be requested again at once for as long as the
 /// fetch takes.
 #[test]

@@ -9,6 +9,7 @@ mod config;
 mod dates;
 mod failover;
 mod https;
+mod lost_blobs;
 mod metrics;
 mod receivers;
 mod sample;

@@ -4,7 +4,12 @@
 //! - `blobs/complete` is written by a clean stop, and removed by the next start. It names the folders that lacked no
 //!   blob. That counts only for the same state, and for a folder that nobody has changed or copied since.
 
-use std::{collections::BTreeSet, fs, io, os::unix::fs::MetadataExt as _, path::Path};
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +59,15 @@ impl Blobs {
     pub fn released(&self) -> Option<Released> {
         let path = self.0.dir.join(RELEASED);
         if path.exists() { read(&path) } else { Some(Released::default()) }
+    }
+
+    /// The directory that holds the folders.
+    pub fn dir(&self) -> &Path {
+        &self.0.dir
+    }
+
+    pub fn folder_path(&self, folder: u8) -> PathBuf {
+        self.0.folder_path(folder)
     }
 
     pub fn has_folder(&self, folder: u8) -> bool {

@@ -156,6 +156,46 @@ async fn snapshot_waits_for_free_space() {
     cluster.converged().await;
 }
 
+/// Small pictures that fill the disks are all in the state, so a second state never fits.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn snapshot_takes_the_place_of_the_old_state() {
+    let mut cluster = Cluster::new("snapshot-in-place", 3, Discovery::Peers);
+    cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
+    cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "20");
+    cluster.set("RUSTY_KV_STORAGE_WRITE_BUFFER_MIB", "2");
+    let disk = match SmallDisk::mount(cluster.path(), "disk", DISK_BYTES) {
+        Ok(disk) => disk,
+        Err(reason) => return skip(&reason),
+    };
+    let small = 2;
+    cluster.nodes[small].set_data_dir(&disk.path().join("data"));
+    cluster.start();
+    cluster.settled().await;
+    write_large_values(&cluster).await;
+    cluster.converged().await;
+    let before = cluster.kv(small).status().await.unwrap();
+    cluster.nodes[small].kill();
+    write_large_values(&cluster).await;
+    let leader = cluster.kv(cluster.settled().await);
+    let cut = |status: &Result<proto::v1::StatusResponse, _>| {
+        status.as_ref().is_ok_and(|status| status.mark_index > before.last_index)
+    };
+    eventually(30, "the log is cut", || leader.status(), cut).await.unwrap();
+
+    disk.fill_but(DISK_BYTES / 10);
+    cluster.nodes[small].start();
+    let node = std::cell::RefCell::new(&mut cluster.nodes[small]);
+    eventually(120, "it exits", async || node.borrow_mut().ended(), Option::is_some).await;
+    // The service manager does this on a board.
+    cluster.nodes[small].start();
+    cluster.nodes[small].logged("deleted the old database", 90).await;
+    cluster.nodes[small].logged("fetched a new copy of the state", 90).await;
+    cluster.converged().await;
+    assert_eq!(cluster.kv(small).status().await.unwrap().node_id, before.node_id);
+    cluster.assert_no_panics();
+}
+
 /// An operator who needs free space can compact the logs at once, without any effect on clients.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]

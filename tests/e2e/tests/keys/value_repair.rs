@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
 
 use bytes::Bytes;
-use e2e::{Cluster, Noise, eventually};
+use e2e::{Cluster, Discovery, Noise, eventually};
 use rustix::process::Signal;
 
 use super::ready_client;
@@ -96,8 +97,86 @@ async fn lost_value_is_reported() {
     cluster.assert_no_panics();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn apply_finds_a_damaged_source_at_its_destination() {
+    let mut cluster = filled("small-values-moved").await;
+    let late = cluster.followers(cluster.settled().await)[0];
+    assert!(cluster.nodes[late].stop(Signal::TERM).status.success());
+    flip(&cluster, late, 7);
+    cluster.cli(&["bucket", "create", "kept"], 0);
+    cluster.cli(&["set", "before", "1"], 0);
+    cluster.cli(&["move", &key(7), "kept/7.jpg"], 0);
+    cluster.nodes[late].start();
+    cluster.converged().await;
+    assert!(cluster.kv(late).get(b"kept/7.jpg").await.unwrap() == Some(value(7)));
+    assert_eq!(cluster.nodes[late].count_logged("database on this disk is damaged"), 0);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn blocked_node_stays_up_until_the_others_can_spare_it() {
+    let mut cluster = filled("small-values-blocked").await;
+    let leader = cluster.settled().await;
+    let late = cluster.followers(leader)[0];
+    assert!(cluster.nodes[late].stop(Signal::TERM).status.success());
+    flip(&cluster, late, 7);
+    cluster.cli(&["bucket", "create", "kept"], 0);
+    cluster.cli(&["move", &key(7), "kept/7.jpg"], 0);
+    cluster.cli(&["delete", "kept/7.jpg"], 0);
+    let other = cluster.followers(leader)[1];
+    cluster.nodes[other].kill();
+
+    cluster.nodes[late].start();
+    cluster.nodes[late].logged("goes on with a damaged database for now", 90).await;
+    cluster.cli(&["set", "served", "1"], 0);
+    cluster.nodes[other].start();
+    let late_node = std::cell::RefCell::new(&mut cluster.nodes[late]);
+    eventually(90, "it exits", async || late_node.borrow_mut().ended(), Option::is_some).await;
+    cluster.nodes[late].start();
+    cluster.nodes[late].logged("fetched a new copy of the state", 90).await;
+    cluster.converged().await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn single_node_replays_its_log_past_a_lost_source() {
+    let mut cluster = fill(Cluster::new("small-values-alone", 1, Discovery::Alone).formed().await).await;
+    cluster.cli(&["bucket", "create", "kept"], 0);
+    cluster.cli(&["copy", &key(7), "kept/7.jpg"], 0);
+    cluster.cli(&["copy", &key(8), "kept/8.jpg"], 0);
+    cluster.nodes[0].kill();
+    flip(&cluster, 0, 7);
+    cluster.start();
+    cluster.nodes[0].logged("its copy or move has no effect", 60).await;
+    cluster.settled().await;
+    assert!(cluster.kv(0).get(b"kept/8.jpg").await.unwrap() == Some(value(8)));
+    assert!(cluster.kv(0).get(b"kept/7.jpg").await.unwrap().is_none());
+    assert!(cluster.cli(&["scrub"], 6).contains(&key(7)));
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `keys`"]
+async fn deleted_value_file_is_restored_unasked() {
+    let mut cluster = filled("small-values-deleted").await;
+    assert!(cluster.nodes[0].stop(Signal::TERM).status.success());
+    value_files(&cluster, 0).for_each(|path| fs::remove_file(path).unwrap());
+    cluster.nodes[0].start();
+    cluster.nodes[0].logged("are repaired from other nodes", 60).await;
+    cluster.settled().await;
+    cluster.cli(&["scrub"], 0);
+    assert_eq!(cluster.nodes[0].count_logged("database on this disk is damaged"), 0);
+    cluster.assert_no_panics();
+}
+
 async fn filled(test: &str) -> Cluster {
-    let mut cluster = Cluster::of_three(test).await;
+    fill(Cluster::of_three(test).await).await
+}
+
+async fn fill(mut cluster: Cluster) -> Cluster {
     let client = ready_client(&cluster).await;
     for number in 0..VALUES {
         Noise::new(number, VALUE_BYTES).store(&client, &key(number)).await;
@@ -124,14 +203,15 @@ fn value(number: u64) -> Bytes {
     Noise::new(number, VALUE_BYTES).into_bytes()
 }
 
+fn value_files(cluster: &Cluster, node: usize) -> impl Iterator<Item = PathBuf> {
+    let files = fs::read_dir(cluster.nodes[node].data_dir().join("state.0")).unwrap();
+    files.map(|item| item.unwrap().path()).filter(|path| path.extension().is_some_and(|kind| kind == "blob"))
+}
+
 /// Changes one bit of a value on the disk of a running node.
 fn flip(cluster: &Cluster, node: usize, number: u64) {
     let chunk = value(number).slice(20_000..20_032);
-    let files = fs::read_dir(cluster.nodes[node].data_dir().join("state.0")).unwrap();
-    let files = files
-        .map(|item| item.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|kind| kind == "blob"));
-    let found = files.filter_map(|path| {
+    let found = value_files(cluster, node).filter_map(|path| {
         let at = fs::read(&path).unwrap().windows(chunk.len()).position(|bytes| bytes == chunk)?;
         Some((path, at))
     });
