@@ -15,7 +15,7 @@ jobs:
   test:
     uses: ./.github/workflows/xtask.yml
     with:
-      xtask: test lint unit sim stories --no-skips --deadline 2h
+      xtask: test lint unit sim stories robustness --no-skips --deadline 2h
 
   deny:
     uses: ./.github/workflows/xtask.yml

@@ -1,4 +1,4 @@
-# Every stage, the check of dependencies, and new seeds for the simulator.
+# Every stage, the check of dependencies, and new seeds for the stage `robustness` and the simulator.
 name: Weekly
 
 on:
@@ -18,6 +18,14 @@ jobs:
     uses: ./.github/workflows/xtask.yml
     with:
       xtask: test ${{ matrix.stage }} --no-skips --deadline 5h
+
+  robustness:
+    uses: ./.github/workflows/xtask.yml
+    with:
+      xtask: test robustness --no-skips --deadline 5h
+      # Each run has its own twelve seeds.
+      robustness-seeds: ${{ github.run_number }}00-${{ github.run_number }}11
+      robustness-seconds: "600"
 
   deny:
     uses: ./.github/workflows/xtask.yml

@@ -13,6 +13,14 @@ on:
         description: An artifact of this run, to download to target/candidate first
         type: string
         default: ""
+      robustness-seeds:
+        description: The seeds of the stage robustness, instead of its short run
+        type: string
+        default: ""
+      robustness-seconds:
+        description: How long the faults of each of these seeds go on
+        type: string
+        default: ""
       save-cache:
         description: Keep the compiled dependencies for later runs
         type: boolean
@@ -72,6 +80,8 @@ jobs:
         shell: bash
         env:
           ARGUMENTS: ${{ inputs.xtask }}
+          RUSTY_KV_ROBUSTNESS_SEEDS: ${{ inputs.robustness-seeds }}
+          RUSTY_KV_ROBUSTNESS_SECONDS: ${{ inputs.robustness-seconds }}
         run: |
           read -ra arguments <<<"$ARGUMENTS"
           cargo xtask "${arguments[@]}"

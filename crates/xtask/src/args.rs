@@ -286,6 +286,7 @@ mod tests {
                 "unit",
                 "lint",
                 "sim",
+                "robustness",
                 "cluster",
                 "keys",
                 "http",

@@ -55,17 +55,18 @@ const IPROUTE2: Package = Package {
     present: || has_system_tool("ip"),
 };
 
+/// Its own service does not start without a configuration.
+const KEEPALIVED: Package = Package {
+    name: "keepalived",
+    why: "moves the shared address",
+    present: || has_system_tool("keepalived"),
+};
+
 /// Needed by tests that give nodes their own network.
-pub const LAN: &[Package] = &[
-    IPROUTE2,
-    CURL,
-    // Its own service does not start without a configuration.
-    Package {
-        name: "keepalived",
-        why: "moves the shared address",
-        present: || has_system_tool("keepalived"),
-    },
-];
+pub const LAN: &[Package] = &[IPROUTE2, CURL, KEEPALIVED];
+
+/// Needed by tests with both such a network and cards that lose power.
+pub const ROBUSTNESS: &[Package] = &[IPROUTE2, CURL, KEEPALIVED, E2FSPROGS];
 
 const ENGINE: Package = Package {
     name: "docker.io",

@@ -36,7 +36,7 @@ pub struct Stage {
 }
 
 /// The stages that run when none is named. They test each guarantee once.
-pub const DEFAULT: [&str; 3] = ["unit", "sim", "stories"];
+pub const DEFAULT: [&str; 4] = ["unit", "sim", "stories", "robustness"];
 
 pub const ALL: &[Stage] = &[
     Stage {
@@ -67,6 +67,14 @@ pub const ALL: &[Stage] = &[
         packages: packages::POWER,
         minutes: 6,
         steps: smoke_tests,
+    },
+    Stage {
+        name: "robustness",
+        about: "cameras on three boards with full cards, under faults that a seed chooses, judged only by the \
+                outcome; needs root",
+        packages: packages::ROBUSTNESS,
+        minutes: 4,
+        steps: robustness,
     },
     Stage {
         name: "cluster",
@@ -275,6 +283,10 @@ fn smoke_tests(profile: Profile) -> Vec<Step> {
     );
     tests.command.env("RUSTY_KV_POWER_CUTS_OF_ONE", SHORT_ROUND_CUTS);
     vec![build(profile), tests]
+}
+
+fn robustness(profile: Profile) -> Vec<Step> {
+    vec![build(profile), e2e_tests(profile, &["robustness::"])]
 }
 
 fn cluster(profile: Profile) -> Vec<Step> {

@@ -34,7 +34,7 @@ pub fn run(args: &TestArgs) -> ExitCode {
     if let Err(message) = packages::install_missing(packages::BUILD) {
         println!("{message}");
         total.failed += 1;
-        report.push(format!("install   FAILED: {message}"));
+        report.push(format!("install    FAILED: {message}"));
     } else {
         for stage in args.stages() {
             let (tally, lines) = run_stage(stage, args, deadline, &mut times);
@@ -46,9 +46,9 @@ pub fn run(args: &TestArgs) -> ExitCode {
     for line in report {
         println!("{line}");
     }
-    println!("{:<10}{}", "in all", minutes_and_seconds(start.elapsed()));
+    println!("{:<11}{}", "in all", minutes_and_seconds(start.elapsed()));
     for line in times.lines() {
-        println!("slowest   {line}");
+        println!("slowest    {line}");
     }
     if args.no_skips && total.skipped > 0 {
         println!("FAILED: --no-skips allows no skipped test");
@@ -67,7 +67,7 @@ fn run_stage(
     let profile = args.profile();
     let needed = stage.budget_minutes(profile);
     if let Some(left) = deadline.map(minutes_left).filter(|left| *left < needed as f64) {
-        let line = format!("{:<10}skipped: needs {needed} min, {left:.1} min left", stage.name);
+        let line = format!("{:<11}skipped: needs {needed} min, {left:.1} min left", stage.name);
         println!("\n== {line}");
         return (Tally::one_skipped(), vec![line]);
     }
@@ -78,7 +78,7 @@ fn run_stage(
     if let Err(message) = packages::install_missing(stage.packages) {
         // The tests check for what they need themselves, and report what they had to skip.
         println!("{message}");
-        notes.push(format!("          install: {message}"));
+        notes.push(format!("           install: {message}"));
     }
     for mut step in stage.steps(profile) {
         match &args.from {
@@ -90,7 +90,7 @@ fn run_stage(
         let outcome = run_step(step, deadline);
         tally.add(outcome.tally);
         times.add(outcome.times);
-        notes.extend(outcome.notes.into_iter().map(|note| format!("          {name}: {note}")));
+        notes.extend(outcome.notes.into_iter().map(|note| format!("           {name}: {note}")));
         if outcome.blocks_the_rest {
             break;
         }
@@ -98,7 +98,7 @@ fn run_stage(
     let verdict = if tally.failed == 0 { "ok" } else { "FAILED" };
     let took = minutes_and_seconds(start.elapsed());
     let counts = format!("{} passed, {} failed, {} skipped", tally.passed, tally.failed, tally.skipped);
-    let mut lines = vec![format!("{:<10}{verdict} in {took} ({counts})", stage.name)];
+    let mut lines = vec![format!("{:<11}{verdict} in {took} ({counts})", stage.name)];
     lines.extend(notes);
     (tally, lines)
 }

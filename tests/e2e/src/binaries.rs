@@ -51,8 +51,12 @@ pub fn board_binary(name: &str) -> PathBuf {
     path
 }
 
-/// `server`, `client` or `xtask`, built with the same profile as this test.
+/// `server`, `client` or `xtask`, built with the same profile as this test. The variables
+/// `RUSTY_KV_TEST_SERVER` and `RUSTY_KV_TEST_CLIENT` name other programs, such as those of a release.
 pub fn binary(name: &str) -> PathBuf {
+    if let Some(other) = std::env::var_os(format!("RUSTY_KV_TEST_{}", name.to_uppercase())) {
+        return other.into();
+    }
     let path = profile_dir().join(name);
     assert!(
         path.is_file(),

@@ -22,7 +22,7 @@ use crate::noise::Noise;
 use crate::web::Program;
 
 /// As in the packaged configuration.
-const HTTP_PORT: u16 = 50_080;
+pub const HTTP_PORT: u16 = 50_080;
 pub const FTP_PORT: u16 = 50_021;
 /// The protocol and the picture size of each camera: a value that is stored in the log, a blob, and a blob
 /// that does not fit into the queue to a dead peer.

@@ -33,6 +33,7 @@ pub struct Card {
     mount: PathBuf,
     /// The top directory, held open so that a cut takes one call. `None` while the card has no power.
     top: Option<File>,
+    is_frozen: bool,
     /// The process that holds the namespace.
     holder: Child,
 }
@@ -45,7 +46,7 @@ const UMOUNT_LIMIT_MS: u64 = 20_000;
 const POLL_MS: u64 = 5;
 /// A process that keeps the namespace alive and ends with the test, however the test ends. It runs in its own
 /// process group, so that it survives even a SIGKILL of the test and can clean up.
-const HOLDER: &str = r#"echo ready; cat >/dev/null; umount -l "$1""#;
+const HOLDER: &str = r#"echo ready; cat >/dev/null; fsfreeze --unfreeze "$1"; umount -l "$1""#;
 
 impl Card {
     /// Creates a blank card of at most `bytes`. Returns the reason if this machine does not allow it.
@@ -65,7 +66,7 @@ impl Card {
                 .arg(&image),
         )?;
         let holder = spawn_holder(&mount)?;
-        let mut card = Card { image, mount, top: None, holder };
+        let mut card = Card { image, mount, top: None, is_frozen: false, holder };
         card.mount()?;
         Ok(card)
     }
@@ -106,6 +107,34 @@ impl Card {
     pub fn cut(&mut self) {
         let top = self.top.take().expect("a card that is in");
         shut_down(&top).unwrap_or_else(|error| panic!("{}: {error}", self.mount.display()));
+        self.thaw();
+    }
+
+    /// From now on every write waits, until [`thaw`](Card::thaw) or a cut.
+    pub fn freeze(&mut self) {
+        self.assert_is_in();
+        run_tool(self.inside("fsfreeze").arg("--freeze").arg(&self.mount)).expect("it can be frozen");
+        self.is_frozen = true;
+    }
+
+    pub fn thaw(&mut self) {
+        if std::mem::take(&mut self.is_frozen) {
+            run_tool(self.inside("fsfreeze").arg("--unfreeze").arg(&self.mount)).expect("it was frozen");
+        }
+    }
+
+    /// Reports an error to the file system, which then refuses every write until the power is cut and restored.
+    pub fn turn_read_only(&self) {
+        self.assert_is_in();
+        run_tool(self.inside("mount").args(["-o", "remount,errors=remount-ro"]).arg(&self.mount))
+            .expect("it is mounted");
+        fs::write(format!("/sys/fs/ext4/{}/trigger_fs_error", self.device()), "a test")
+            .expect("root may report an error");
+    }
+
+    /// Otherwise the mount point would stand for the machine's own disk.
+    fn assert_is_in(&self) {
+        assert!(self.top.is_some() && self.device().starts_with("loop"), "{self:?}");
     }
 
     /// Restores the power after a cut. All processes that used the card must have ended.

@@ -92,6 +92,20 @@ impl Node {
         }
     }
 
+    /// The process that `rusty-kv-address.service` runs beside this node. Does not start it.
+    pub fn address_service(&self) -> Node {
+        let mut service = Node::new(&self.home, &format!("{}-address", self.name), self.port);
+        let dir = service.data_dir().to_string_lossy().into_owned();
+        fs::create_dir(&dir).expect("the scratch directory is writable");
+        service.set_data_dir(self.data_dir());
+        service.args = [self.args.clone(), vec!["--hold-address".into(), dir]].concat();
+        (service.network, service.config) = (self.network.clone(), self.config.clone());
+        service.env = self.env.clone();
+        // In a PID namespace, keepalived ends with the service, however that ends.
+        service.launcher = ["unshare", "--pid", "--mount-proc", "--kill-child"].map(String::from).into();
+        service
+    }
+
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
@@ -290,7 +304,8 @@ impl Node {
 
     /// The control socket, which exists once the node is up.
     pub fn socket(&self) -> PathBuf {
-        self.data.join("control.sock")
+        let runtime_dir = self.env.iter().rfind(|(name, _)| name == "RUNTIME_DIRECTORY");
+        runtime_dir.map_or(self.data.as_path(), |(_, dir)| Path::new(dir)).join("control.sock")
     }
 
     /// The log is outside the data directory.

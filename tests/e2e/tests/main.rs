@@ -18,4 +18,5 @@ mod lan;
 mod package;
 mod pictures;
 mod power;
+mod robustness;
 mod stale_reads;

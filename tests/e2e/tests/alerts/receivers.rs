@@ -1,7 +1,7 @@
 //! Receivers of notifications on loopback: a small webhook, and a real ntfy server.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -29,7 +29,11 @@ struct Shared {
 
 impl Webhook {
     pub fn start(status: Option<u16>) -> Webhook {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        Webhook::start_at(Ipv4Addr::LOCALHOST, status)
+    }
+
+    pub fn start_at(address: Ipv4Addr, status: Option<u16>) -> Webhook {
+        let listener = TcpListener::bind((address, 0)).unwrap();
         let url = format!("http://user:{SECRET}@{}/{SECRET}", listener.local_addr().unwrap());
         let shared = Arc::new(Mutex::new(Shared { status, requests: Vec::new() }));
         let server = shared.clone();
@@ -70,6 +74,8 @@ impl Webhook {
 }
 
 fn read_request(stream: &TcpStream) -> Option<Value> {
+    // A board that loses power does not close its connection.
+    stream.set_read_timeout(Some(std::time::Duration::from_secs(3))).ok()?;
     let (mut reader, mut length) = (BufReader::new(stream), 0);
     loop {
         let mut line = String::new();

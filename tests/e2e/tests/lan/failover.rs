@@ -147,22 +147,9 @@ fn with_site(name: &str, test: impl AsyncFnOnce(Site) + Send) {
         cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", &SHARED.to_string());
         cluster.set("RUSTY_KV_NETWORK_FTP", &format!("0.0.0.0:{FTP_PORT}"));
         cluster.close(BOARDS).await;
-        let services = cluster.nodes.iter().map(|node| service_of(&cluster, node)).collect();
+        let services = cluster.nodes.iter().map(Node::address_service).collect();
         test(Site { services, cluster, lan }).await;
     });
-}
-
-fn service_of(cluster: &Cluster, node: &Node) -> Node {
-    let mut service = Node::new(cluster.path(), &format!("{}-address", node.name), node.port);
-    let dir = service.data_dir().to_string_lossy().into_owned();
-    fs::create_dir(&dir).unwrap();
-    service.set_data_dir(node.data_dir());
-    service.args = [node.args.clone(), vec!["--hold-address".into(), dir]].concat();
-    (service.network, service.config) = (node.network.clone(), node.config.clone());
-    service.env = node.env.clone();
-    // In a PID namespace, keepalived ends with the service, however that ends.
-    service.launcher = ["unshare", "--pid", "--mount-proc", "--kill-child"].map(String::from).into();
-    service
 }
 
 impl Site {

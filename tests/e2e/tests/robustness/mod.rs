@@ -1,0 +1,99 @@
+//! The cameras go on, or the owner is told, whatever the cause.
+//!
+//! A seed chooses a workload and faults (`plan`) for three real boards with full cards. A `run` records what can be
+//! seen from outside (`history`), and the `checks` judge only that. The harness helps the cluster as systemd
+//! would (`unit`), and types the commands that `status` names (`owner`).
+//!
+//! To add an operation, extend `plan::Operation` and `user`; to add a fault, `plan::Fault` and `faults`.
+
+mod board;
+mod checks;
+mod damage;
+mod faults;
+mod history;
+mod owner;
+mod plan;
+mod random;
+mod run;
+mod site;
+mod status;
+mod timeline;
+mod unit;
+mod user;
+mod workload;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use e2e::{Cluster, installed, on_lan, skip};
+
+use history::Recorder;
+use plan::BOARDS;
+use run::Run;
+
+/// Such as `7`, `1,4,9` or `1-10`.
+const SEEDS_VARIABLE: &str = "RUSTY_KV_ROBUSTNESS_SEEDS";
+/// How long the faults of each seed go on.
+const SECONDS_VARIABLE: &str = "RUSTY_KV_ROBUSTNESS_SECONDS";
+const DEFAULT_SEEDS: &str = "1";
+const DEFAULT_SECONDS: &str = "120";
+
+#[test]
+#[ignore = "runs the cluster"]
+fn cameras_go_on_or_the_owner_is_told() {
+    if installed("keepalived").is_none() || installed("curl").is_none() {
+        return skip("keepalived or curl is not installed");
+    }
+    let setting =
+        |name, default: &str| std::env::var(name).ok().filter(|v| !v.is_empty()).unwrap_or(default.into());
+    let seconds = setting(SECONDS_VARIABLE, DEFAULT_SECONDS).parse().expect(SECONDS_VARIABLE);
+    let mut failed = parse_seeds(&setting(SEEDS_VARIABLE, DEFAULT_SEEDS)).expect(SEEDS_VARIABLE);
+    failed.retain(|seed| catch_unwind(|| run_seed(*seed, seconds)).is_err());
+    assert!(failed.is_empty(), "these seeds failed: {failed:?}");
+}
+
+/// Panics if a check is violated, so that the logs are kept.
+fn run_seed(seed: u64, seconds: u64) {
+    println!("{SEEDS_VARIABLE}={seed} {SECONDS_VARIABLE}={seconds} cargo xtask test robustness");
+    on_lan(BOARDS as u8, async |lan| {
+        let mut cluster = Cluster::on_lan(&format!("robustness-{seed}"), &lan.boards);
+        let (site, mut boards) = match site::set_up(&mut cluster, &lan).await {
+            Ok(ready) => ready,
+            Err(reason) => return skip(&reason),
+        };
+        let recorder = Recorder::start();
+        let mut run = Run { site: &site, boards: &mut boards, recorder: &recorder };
+        let carry_out = AssertUnwindSafe(|| run.carry_out(seed, Duration::from_secs(seconds), &lan));
+        let ended = tokio::task::block_in_place(|| catch_unwind(carry_out));
+
+        let history = recorder.history();
+        let mut failures = match ended {
+            Ok(()) => checks::violations(&history),
+            Err(_) => vec!["the run could not be completed".into()],
+        };
+        let panicked = boards.iter().filter(|board| board.node.process.count_logged("panicked") > 0);
+        failures.extend(panicked.map(|board| format!("{} has panicked", board.name())));
+        println!("seed {seed}: {}", timeline::summary(&history));
+        println!("{}", timeline::timeline(&history, recorder.began));
+        assert!(
+            failures.is_empty(),
+            "seed {seed} failed:\n{}\nreplay: {SEEDS_VARIABLE}={seed} {SECONDS_VARIABLE}={seconds} cargo xtask test robustness",
+            failures.join("\n").replace("\n\n", "\n")
+        );
+    });
+}
+
+fn parse_seeds(list: &str) -> Option<Vec<u64>> {
+    let mut seeds = Vec::new();
+    for item in list.split(',') {
+        let (first, last) = item.split_once('-').unwrap_or((item, item));
+        seeds.extend(first.parse::<u64>().ok()?..=last.parse().ok()?);
+    }
+    Some(seeds).filter(|seeds| !seeds.is_empty())
+}
+
+#[test]
+fn seeds_are_listed_or_given_as_ranges() {
+    assert_eq!(parse_seeds("7,1-3"), Some(vec![7, 1, 2, 3]));
+    assert_eq!([parse_seeds("3-1"), parse_seeds("one")], [None, None]);
+}

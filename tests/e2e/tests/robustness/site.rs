@@ -1,0 +1,110 @@
+//! Sets up what an owner has: a closed cluster with a shared address, buckets, cameras, and receivers of
+//! notifications. The storage settings are scaled down with the cards; the timing is the packaged one.
+
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::Output;
+
+use e2e::cameras::FTP_PORT;
+use e2e::web::AccessKey;
+use e2e::{Cluster, Lan, Node, client, eventually, output_text, token_in};
+use serde_json::Value;
+
+use super::board::Board;
+use super::history::{Notification, Recorder};
+use super::plan::BOARDS;
+use super::workload::CAMERAS;
+use crate::alerts::receivers::Webhook;
+
+pub const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
+pub const LOW_MARK_BYTES: u64 = 16 << 20;
+/// For `notify add --after`.
+pub const NOTIFY_AFTER_S: u64 = 10;
+const LIMIT_S: u64 = 40;
+
+pub struct Site {
+    pub home: PathBuf,
+    /// For each board a node that never runs, through which root uses the command line there.
+    pub consoles: Vec<Node>,
+    pub user_key: AccessKey,
+    /// In the order of [`CAMERAS`].
+    pub camera_keys: Vec<AccessKey>,
+    addresses: String,
+    webhook: Webhook,
+    heartbeat: Webhook,
+}
+
+/// Takes the nodes out of the cluster. Returns the reason if this machine has no cards.
+pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> Result<(Site, Vec<Board>), String> {
+    cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", &SHARED.to_string());
+    cluster.set("RUSTY_KV_NETWORK_FTP", &format!("0.0.0.0:{FTP_PORT}"));
+    cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", &(LOW_MARK_BYTES >> 20).to_string());
+    cluster.set("RUSTY_KV_STORAGE_WRITE_BUFFER_MIB", "1");
+    cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "2");
+    let (home, addresses) = (cluster.path().to_owned(), cluster.addresses());
+    let cards: Vec<_> =
+        cluster.nodes.iter_mut().map(|node| Board::prepare(node, &home)).collect::<Result<_, _>>()?;
+    cluster.close(BOARDS).await;
+
+    let user_key = cluster.access_key("user", &["--allow-http"]).await;
+    let mut camera_keys = Vec::new();
+    for camera in CAMERAS {
+        let add = async || cluster.command(&["camera", "add", camera.protocol, "-o", "json"]);
+        let added = eventually(LIMIT_S, "a camera is added", add, |output| output.status.success()).await;
+        let key: Value = serde_json::from_slice(&added.stdout).unwrap();
+        let [id, secret] = ["id", "secret"].map(|field| key[field].as_str().unwrap().to_owned());
+        camera_keys.push(AccessKey { id, secret });
+    }
+    cluster.bucket("album").await;
+    cluster.bucket("values").await;
+    std::fs::write(home.join("ca.pem"), cluster.command(&["ca", "export"]).stdout).unwrap();
+    let [webhook, heartbeat] = [(); 2].map(|()| Webhook::start_at(lan.client.address, Some(200)));
+    cluster.cli(&["notify", "add", &webhook.url, "--after", &format!("{NOTIFY_AFTER_S}s")], 0);
+    cluster.cli(&["notify", "heartbeat", &heartbeat.url], 0);
+
+    // From their next start, the nodes report to the stand-in for systemd.
+    cluster
+        .nodes
+        .iter_mut()
+        .for_each(|node| assert!(node.stop(rustix::process::Signal::TERM).status.success()));
+    let consoles = cluster.nodes.iter().map(|node| console(node, &home)).collect();
+    let board = |(node, card): (Node, _)| {
+        let service = node.address_service();
+        Board::new(node, service, card, &home)
+    };
+    let boards = cluster.nodes.drain(..).zip(cards).map(board).collect();
+    Ok((Site { home, consoles, user_key, camera_keys, addresses, webhook, heartbeat }, boards))
+}
+
+fn console(node: &Node, home: &Path) -> Node {
+    let mut console = Node::new(home, &node.name, node.port);
+    (console.host, console.network, console.env) =
+        (node.host.clone(), node.network.clone(), node.env.clone());
+    console
+}
+
+impl Site {
+    /// Runs the command line on the owner's computer, as administrator.
+    pub fn command(&self, args: &[&str]) -> Output {
+        client(&self.home, &[&["--addr", &self.addresses], args].concat())
+    }
+
+    pub fn new_token(&self) -> Option<String> {
+        let output = self.command(&["token", "new"]);
+        output.status.success().then(|| token_in(&output_text(&output)))
+    }
+
+    /// Adds what the receivers got since the last call to the history.
+    pub fn record_notifications(&self, recorder: &Recorder) {
+        let (at, mut history) = (recorder.now(), recorder.history());
+        history.heartbeats.resize(self.heartbeat.attempts(), at);
+        if self.webhook.attempts() == history.notifications.len() {
+            return;
+        }
+        for body in self.webhook.accepted().split_off(history.notifications.len()) {
+            let [alert, subject] = ["alert", "subject"].map(|field| body[field].as_str().unwrap().to_owned());
+            let (is_firing, is_critical) = (body["state"] == "firing", body["severity"] == "critical");
+            history.notifications.push(Notification { at, alert, subject, is_firing, is_critical });
+        }
+    }
+}
