@@ -5,7 +5,8 @@ use node::{clock::now, requests::fate_unknown};
 use replica::{
     Operation,
     state::{
-        self, AccessKey, AccessRole, Bucket, CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, Camera, CameraChange,
+        self, ARRIVALS_LEVEL, AccessKey, AccessRole, Bucket, CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, Camera,
+        CameraChange,
     },
 };
 
@@ -46,6 +47,8 @@ pub struct CameraStatus {
     pub camera: Camera,
     pub has_key: bool,
     pub summary: Summary,
+    /// After how long it counts as silent; `None` if it is not watched.
+    pub silence_limit_s: Option<u64>,
 }
 
 impl CameraName {
@@ -87,6 +90,13 @@ impl Handle {
             Err(_) | Ok(None) if is_added => Err(Error::Node(fate_unknown())),
             found => found,
         }
+    }
+
+    /// `None` lets the cluster choose the time. Returns false if there is no such camera.
+    pub async fn set_camera(&self, name: CameraName, silent_after_s: Option<u64>) -> Result<bool> {
+        self.principal().check_admin()?;
+        self.store.require_level(ARRIVALS_LEVEL).await?;
+        self.change_cameras(CameraChange::Set { name: name.0, silent_after_s }).await
     }
 
     /// Revokes its access key and keeps its pictures. Returns false if there is no such camera.
@@ -145,8 +155,11 @@ impl View<'_> {
             if self.principal.check_admin().is_err() {
                 camera.key_id.clear();
             }
-            let summary = summary(self, camera.folder().as_bytes(), now())?;
-            Ok(CameraStatus { camera, has_key, summary })
+            let mut summary = summary(self, camera.folder().as_bytes(), now())?;
+            let watch = state::camera_watch(self.state, &camera)?;
+            let arrived = watch.last_writes.into_iter().filter(|written| written.ms > 0).max();
+            summary.last_write = summary.last_write.max(arrived);
+            Ok(CameraStatus { camera, has_key, summary, silence_limit_s: watch.limit_s.filter(|_| has_key) })
         };
         self.readable_cameras()?.into_iter().map(status).collect()
     }

@@ -76,6 +76,15 @@ impl cameras_server::Cameras for CamerasService {
         }))
     }
 
+    async fn set_camera(
+        &self,
+        request: Request<wire::SetCameraRequest>,
+    ) -> Result<Response<wire::SetCameraResponse>, Status> {
+        let (store, asked) = (self.handle(&request), request.into_inner());
+        let found = store.set_camera(name(&asked.name)?, nonzero(asked.silent_after_s)).await;
+        Ok(Response::new(wire::SetCameraResponse { found: found.map_err(failure)? }))
+    }
+
     async fn remove_camera(
         &self,
         request: Request<wire::RemoveCameraRequest>,
@@ -113,7 +122,9 @@ fn nonzero(number: u64) -> Option<u64> {
     (number > 0).then_some(number)
 }
 
-fn shown_status(CameraStatus { camera, has_key, summary }: CameraStatus) -> wire::CameraStatus {
+fn shown_status(
+    CameraStatus { camera, has_key, summary, silence_limit_s }: CameraStatus,
+) -> wire::CameraStatus {
     wire::CameraStatus {
         camera: Some(shown_camera(camera)),
         has_key,
@@ -123,6 +134,7 @@ fn shown_status(CameraStatus { camera, has_key, summary }: CameraStatus) -> wire
         bytes: summary.bytes,
         pictures_per_day: summary.pictures_per_day,
         counting: !summary.is_complete,
+        silence_limit_s: Some(silence_limit_s.unwrap_or(0)),
     }
 }
 

@@ -31,7 +31,7 @@ use crate::{
 };
 pub use backup::{Backup, Restore};
 pub use benchmark::Benchmark;
-pub use camera::{AddCamera, Camera, RemoveCamera};
+pub use camera::{AddCamera, Camera, RemoveCamera, SetCamera};
 pub use capture::Capture;
 use client::{Condition, Error, standard};
 pub use completion::script as completion_script;

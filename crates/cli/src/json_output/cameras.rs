@@ -1,5 +1,6 @@
 //! Cameras.
 
+use client::Client;
 use proto::v1;
 use serde::Serialize;
 
@@ -28,6 +29,8 @@ pub struct NewCamera {
     pub bucket_created: bool,
     /// The bucket has the rule `delete-oldest`.
     pub deletes_oldest: bool,
+    /// Its silence raises an alert.
+    pub watched: bool,
 }
 
 #[derive(Serialize)]
@@ -39,8 +42,15 @@ pub struct Camera {
     pub id: Option<String>,
     /// False if its access key was revoked, or was not restored.
     pub has_key: bool,
+    /// The time that was set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_after_s: Option<u64>,
+    /// Whether its silence raises an alert; absent if the node is too old to say.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watched: Option<bool>,
+    /// After how long, whether that was set or chosen by the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silence_limit_s: Option<u64>,
     /// Whether the alert `camera-silent` holds for it; absent if the alerts could not be listed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent: Option<bool>,
@@ -73,7 +83,10 @@ impl Camera {
             prefix: camera.prefix,
             id: Some(camera.key_id).filter(|id| !id.is_empty()),
             has_key: status.has_key,
-            silent_after_s: Some(camera.silent_after_s).filter(|seconds| *seconds > 0),
+            silent_after_s: Some(camera.silent_after_s)
+                .filter(|seconds| (1..Client::SILENT_AFTER_OFF_S).contains(seconds)),
+            watched: status.silence_limit_s.map(|seconds| seconds > 0),
+            silence_limit_s: status.silence_limit_s.filter(|seconds| *seconds > 0),
             last_picture: Some(status.last_picture).filter(|key| !key.is_empty()),
             last_write: date(status.last_write.as_ref()),
             last_write_age_ms: status.last_write.map(|time| now_ms.saturating_sub(time.ms)),

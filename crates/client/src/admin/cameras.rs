@@ -9,8 +9,11 @@ use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
 impl Client {
+    /// The `silent_after_s` of a camera that is not watched.
+    pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;
+
     /// Adds a camera with its access key, and the bucket `cams` if it is missing. A camera that has lost its access
-    /// key gets a new one. `silent_after_s`: 0 for none. Returns `None` if the name is taken.
+    /// key gets a new one. `silent_after_s`: 0 lets the cluster choose. Returns `None` if the name is taken.
     pub async fn add_camera(
         &self,
         name: &str,
@@ -34,6 +37,23 @@ impl Client {
             async |node, request| node.cameras().list_cameras(request).await,
         );
         listed.await.map_err(advise)
+    }
+
+    /// Changes when a camera counts as silent, from feature level 8 on. `silent_after_s`: 0 lets the cluster choose.
+    /// Returns false if there is no such camera.
+    pub async fn set_camera(&self, name: &str, silent_after_s: u64) -> Result<bool, Error> {
+        let advise = |error: Error| match error.reason {
+            Reason::Busy | Reason::ProtocolVersion => Error {
+                next: "this needs feature level 8: try again when all members are up and have this version"
+                    .into(),
+                ..error
+            },
+            _ => error,
+        };
+        let request = v1::SetCameraRequest { name: name.into(), silent_after_s };
+        let done =
+            self.send_change(advise, request, async |node, request| node.cameras().set_camera(request).await);
+        done.await.map(|done| done.found)
     }
 
     /// Revokes a camera's access key, and keeps its pictures. Returns whether the last attempt found the camera.

@@ -35,6 +35,8 @@ pub enum CameraChange {
     Remove { name: String },
     /// Adds the record alone, unless the name is taken or the access key was revoked.
     Restore(Camera),
+    /// Level 8: changes when the camera counts as silent. Has no effect if there is no such camera.
+    Set { name: String, silent_after_s: Option<u64> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +44,7 @@ pub struct Camera {
     pub name: String,
     /// The access key may be gone: revoked, or not restored.
     pub key_id: String,
-    /// How long the camera may go without a picture before it counts as silent.
+    /// How long the camera may go without a picture before it counts as silent; see [`super::camera_watch`].
     pub silent_after_s: Option<u64>,
     pub added: WallTime,
     /// The client's id of the request that added it, by which a retry is recognized.
@@ -90,6 +92,7 @@ impl Run<'_> {
                 let Some(known) = camera(self.store, &name)? else { return Ok(ObjectOutcome::Unchanged) };
                 self.revoke(&known.key_id)?;
                 self.writes.push(Write::Delete(camera_key(&name)));
+                self.forget_arrivals(&name)?;
                 Ok(ObjectOutcome::Changed)
             }
             CameraChange::Restore(saved) => {
@@ -98,6 +101,10 @@ impl Run<'_> {
                 }
                 self.put_camera(&saved, true)
             }
+            CameraChange::Set { name, silent_after_s } => match camera(self.store, &name)? {
+                Some(known) => self.put_camera(&Camera { silent_after_s, ..known }, false),
+                None => Ok(ObjectOutcome::Unchanged),
+            },
         }
     }
 

@@ -1,7 +1,7 @@
 //! Cameras, with their bucket and their access keys.
 
 use replica::{
-    Command, LEVEL, Operation, WallTime,
+    Command, Condition, LEVEL, Operation, WallTime,
     state::{
         self, ACCESS_KEYS_MAX, AccessChange, AccessKey, AccessRole, BUCKETS_MAX, CAMERAS_MAX, Camera,
         CameraChange,
@@ -11,7 +11,7 @@ use replica::{
 };
 use storage::MemState;
 
-use super::fixture::{audit, inline, make, pairs, put, run};
+use super::fixture::{self, about, audit, delete, inline, make, pairs, put, run};
 
 fn empty() -> MemState {
     let store = MemState::new();
@@ -146,4 +146,40 @@ fn add_beyond_a_limit_writes_nothing() {
         assert_eq!(add(&store, camera("front", "new")), TooMany);
         assert!(records() == before);
     }
+}
+
+fn send(store: &MemState, name: &str, ms: u64) {
+    let (key, value, condition) = (fixture::key(name), inline("picture"), Condition::Always);
+    run(store, Operation::Store { key, value, condition, about: about(ms), in_bucket: true });
+}
+
+fn last_arrival_ms(store: &MemState) -> Option<u64> {
+    let watch = state::camera_watch(store, &camera("yi", "1")).unwrap();
+    watch.last_writes.iter().map(|written| written.ms).max()
+}
+
+#[test]
+fn last_arrival_depends_on_neither_folders_nor_files() {
+    let store = empty();
+    add(&store, camera("yi", "1"));
+    let names: Vec<String> = (1..=1_010).map(|hour| format!("cams/yi/hour{hour:04}/1.jpg")).collect();
+    names.iter().zip(1..).for_each(|(name, ms)| send(&store, name, ms));
+    send(&store, "cams/yi2/1.jpg", 5_000);
+    assert_eq!(last_arrival_ms(&store), Some(1_010));
+    names.iter().for_each(|name| _ = run(&store, delete(name)));
+    let (key, value, condition) = (fixture::key("cams/yi/old.jpg"), inline("picture"), Condition::Always);
+    run(&store, Operation::Restore { key, value, condition, about: about(7), expires: None });
+    assert_eq!(last_arrival_ms(&store), Some(1_010));
+    remove(&store, "yi");
+    assert!(pairs(&store).iter().all(|(key, _)| !key.starts_with(b"aarrivals")));
+}
+
+#[test]
+fn arrivals_wait_for_their_level() {
+    let store = MemState::new();
+    run(&store, Operation::Level(7));
+    add(&store, camera("yi", "1"));
+    send(&store, "cams/yi/1.jpg", 9);
+    assert!(pairs(&store).iter().all(|(key, _)| !key.starts_with(b"aarrivals")));
+    assert_eq!(last_arrival_ms(&store), Some(9), "the index of pictures answers");
 }

@@ -1,6 +1,7 @@
 //! Cameras on a running cluster: retries and permissions.
 
 use node::caller::{Caller, Proven};
+use replica::state::SILENT_AFTER_OFF_S;
 use store::{CameraName, Error, NewCamera};
 use trust::{Grant, Role};
 
@@ -46,6 +47,28 @@ async fn other_users_only_list_the_cameras_they_may_read() {
 
     let name = CameraName::new("front").unwrap();
     assert!(matches!(user.remove_camera(name).await, Err(Error::Denied(_))));
+    assert!(matches!(user.set_camera(CameraName::new("front").unwrap(), None).await, Err(Error::Denied(_))));
     assert!(matches!(user.add_camera(new("front", "RK9", 1)).await, Err(Error::Denied(_))));
     assert!(matches!(user.restore_camera(front.camera.clone()).await, Err(Error::Denied(_))));
+}
+
+#[tokio::test]
+async fn silence_limit_changes_without_a_new_key() {
+    let cluster = Cluster::start().await;
+    let added =
+        retry(async || cluster.admin(0).add_camera(new("front", "RK1", 1)).await).await.unwrap().unwrap();
+    let set = async |name, seconds| {
+        retry(async || cluster.admin(1).set_camera(CameraName::new(name).unwrap(), seconds).await)
+            .await
+            .unwrap()
+    };
+    for (seconds, limit_s) in
+        [(Some(600), Some(600)), (Some(SILENT_AFTER_OFF_S), None), (None, Some(3 * 86_400))]
+    {
+        assert!(set("front", seconds).await);
+        let listed = retry(async || cluster.admin(2).cameras().await).await.unwrap();
+        assert_eq!(listed[0].silence_limit_s, limit_s);
+    }
+    assert!(!set("yard", None).await);
+    assert_eq!(retry(async || cluster.admin(2).access_keys().await).await.unwrap(), [added.key]);
 }

@@ -1,4 +1,4 @@
-//! `camera add|list|remove`.
+//! `camera add|list|set|remove`.
 
 pub(super) mod setup;
 
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::{
     alerts,
-    args::{AddCamera, RemoveCamera},
+    args::{AddCamera, RemoveCamera, SetCamera},
     connect::connect,
     exit::Exit,
     json_output,
@@ -19,7 +19,7 @@ use crate::{
         text::{age, clean, size, span, table},
     },
 };
-use client::Error;
+use client::{Client, Error};
 use setup::Setup;
 
 const BUCKET: &str = "cams";
@@ -28,12 +28,15 @@ const DAY_MS: u64 = 86_400_000;
 const SURVEY_MS: u64 = 2_000;
 
 pub async fn add(args: AddCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let silent_after_s = args.silent_after.map_or(0, |time| time.as_millis().div_ceil(1_000) as u64);
+    let silent_after_s = args.silent_after_s.unwrap_or(0);
     let name = clean(&args.name);
     let again = format!("for a new password, run `rusty-kv key rotate {name}`");
     let client = connect(settings).await?;
     let Some(added) = client.add_camera(&args.name, silent_after_s).await? else {
-        let text = format!("the camera {name} exists already, and is unchanged\n  {again}");
+        let mut text = format!("the camera {name} exists already, and is unchanged\n  {again}");
+        if args.silent_after_s.is_some() {
+            text += &format!("\n  to change its time, run `rusty-kv camera set {name} --silent-after TIME`");
+        }
         return Ok(console.no("condition_false", &text));
     };
     let setup = Setup::new(added);
@@ -105,22 +108,51 @@ fn row(camera: &json_output::Camera) -> [String; 6] {
         format!("{}{more}", camera.pictures_per_day),
         format!("{}{more}", camera.files),
         format!("{}{more}", size(camera.bytes)),
-        camera.silent_after_s.map_or_else(|| "-".into(), span),
+        match (camera.watched, camera.silent_after_s, camera.silence_limit_s) {
+            (Some(false), ..) => "off".into(),
+            (_, Some(set_s), _) => span(set_s),
+            (_, None, Some(chosen_s)) => format!("{} (auto)", span(chosen_s)),
+            (_, None, None) => "-".into(),
+        },
     ]
+}
+
+pub async fn set(args: SetCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
+    let client = connect(settings).await?;
+    let was_there = client.set_camera(&args.name, args.silent_after_s).await?;
+    if let Some(exit) = report_presence(&args.name, was_there, console)? {
+        return Ok(exit);
+    }
+    console.message(&watching(&clean(&args.name), args.silent_after_s));
+    Ok(Exit::Done)
+}
+
+/// Whether the camera is watched, in words.
+fn watching(name: &str, silent_after_s: u64) -> String {
+    let alert = format!("{name} is watched: the alert camera-silent comes");
+    match silent_after_s {
+        0 => format!("{alert} after a pause well above its usual ones, or at first after 3 days"),
+        Client::SILENT_AFTER_OFF_S.. => format!("{name} is not watched: no alert comes if it stops sending"),
+        seconds => format!("{alert} after {} without a picture", span(seconds)),
+    }
+}
+
+/// Prints the result of a change. Returns the exit code if there was no such camera.
+fn report_presence(name: &str, was_there: bool, console: &Console) -> Result<Option<Exit>, Error> {
+    if console.is_json() {
+        console.object(&json!({"result": if was_there { "done" } else { "absent" }, "name": name}))?;
+    }
+    let absent = format!("there is no camera {}; `rusty-kv camera list` shows all", clean(name));
+    Ok((!was_there).then(|| console.no("absent", &absent)))
 }
 
 pub async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let was_there = client.remove_camera(&args.name).await?;
-    if console.is_json() {
-        console.object(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;
+    if let Some(exit) = report_presence(&args.name, was_there, console)? {
+        return Ok(exit);
     }
     let name = clean(&args.name);
-    if !was_there {
-        return Ok(
-            console.no("absent", &format!("there is no camera {name}; `rusty-kv camera list` shows all"))
-        );
-    }
     let folder = format!("{BUCKET}/{name}/");
     console.message(&format!(
         "removed the camera {name} and revoked its access key; its pictures stay in {folder}"

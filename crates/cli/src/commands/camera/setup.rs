@@ -6,10 +6,10 @@
 
 use std::net::IpAddr;
 
-use client::Peer;
+use client::{Client, Peer};
 use proto::v1::{self, WhenFull};
 
-use super::BUCKET;
+use super::{BUCKET, watching};
 use crate::{
     json_output::NewCamera,
     terminal::{
@@ -109,7 +109,10 @@ impl Setup {
             (false, WhenFull::DeleteOldest) => format!("the bucket {BUCKET} keeps its rule {effect}"),
             (false, WhenFull::Refuse) => format!("the bucket {BUCKET} keeps its rules: {effect}{change}"),
         };
-        format!("{camera}\n{bucket}\n")
+        let watching = watching(&name, self.camera.silent_after_s);
+        format!(
+            "{camera}\n{bucket}\n{watching}\n  to change that: rusty-kv camera set {name} --silent-after TIME\n"
+        )
     }
 
     /// What to enter in the camera.
@@ -160,6 +163,7 @@ impl Setup {
             adopted: self.added.adopted,
             bucket_created: self.added.bucket_created,
             deletes_oldest: self.rules().when_full() == WhenFull::DeleteOldest,
+            watched: self.camera.silent_after_s < Client::SILENT_AFTER_OFF_S,
         }
     }
 

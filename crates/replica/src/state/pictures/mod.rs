@@ -192,10 +192,11 @@ impl Picture {
 impl CameraTotals {
     /// Returns the arrival of a write. An old one, from a backup or from before the index, is placed by its own
     /// time. Any other comes after all so far, whatever the clock of the board that received it says.
-    fn arrive(&mut self, written: WallTime, is_old: bool) -> u64 {
-        let arrival_ms = match is_old {
-            true => written.ms,
-            false => self.last_arrival_ms.saturating_add(written.ms.saturating_sub(self.last_write.ms)),
+    fn arrive(&mut self, written: WallTime, file: &Candidate<'_>) -> u64 {
+        let arrival_ms = match file.arrival_ms {
+            Some(kept) => kept,
+            None if file.is_old => written.ms,
+            None => self.last_arrival_ms.saturating_add(written.ms.saturating_sub(self.last_write.ms)),
         };
         if arrival_ms >= self.last_arrival_ms && written.ms > 0 {
             (self.last_write, self.last_arrival_ms) = (written, arrival_ms);
@@ -215,6 +216,8 @@ pub(super) struct Candidate<'a> {
     pub about: Option<&'a About>,
     /// It was first written before this entry.
     pub is_old: bool,
+    /// The arrival that it had under the key from which it is moved.
+    pub arrival_ms: Option<u64>,
 }
 
 impl Run<'_> {
@@ -224,6 +227,18 @@ impl Run<'_> {
             Some(kind) if features::level(self.store)? >= PICTURES_LEVEL => self.add_to_index(file, kind),
             _ => Ok(()),
         }
+    }
+
+    /// When a value arrived, if the index has it. Of a video only the time of its write is known.
+    pub(super) fn picture_arrival_ms(
+        &self,
+        key: &[u8],
+        written: Option<WallTime>,
+    ) -> Result<Option<u64>, Error> {
+        Ok(self.index_record(&[KEYS, key].concat())?.map(|indexed| match indexed {
+            Indexed::Picture(picture) => picture.arrival_ms,
+            Indexed::Video => written.unwrap_or_default().ms,
+        }))
     }
 
     /// Removes a value that is replaced or deleted.
@@ -264,7 +279,16 @@ impl Run<'_> {
             let bytes =
                 if let HeadValue::Whole(Value::Inline(bytes)) = value { Some(&bytes[..]) } else { None };
             let (revision, size, about) = (meta.modified, meta.size, about.as_ref());
-            let file = Candidate { key: &key, revision, ordinal: *ordinal, size, bytes, about, is_old: true };
+            let file = Candidate {
+                key: &key,
+                revision,
+                ordinal: *ordinal,
+                size,
+                bytes,
+                about,
+                is_old: true,
+                arrival_ms: None,
+            };
             if let Some(kind) = Kind::of(&file)
                 && self.index_record::<Indexed>(&[KEYS, &key].concat())?.is_none()
             {
@@ -283,7 +307,8 @@ impl Run<'_> {
         let written = file.about.map(|about| about.written).unwrap_or_default();
         let totals_key = [CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
-        let arrival_ms = totals.arrive(written, file.is_old);
+        self.note_arrival(file.key, written, file.is_old)?;
+        let arrival_ms = totals.arrive(written, file);
         (totals.files, totals.bytes) =
             (totals.files.saturating_add(1), totals.bytes.saturating_add(file.size));
         self.write_index(totals_key, Some(encode(&totals)));
@@ -308,7 +333,7 @@ impl Run<'_> {
     }
 
     /// A record of the index as this run has left it.
-    fn index_record<T: for<'de> Deserialize<'de>>(&self, key: &[u8]) -> Result<Option<T>, Error> {
+    pub(super) fn index_record<T: for<'de> Deserialize<'de>>(&self, key: &[u8]) -> Result<Option<T>, Error> {
         let read = |record: &[u8]| decode(record, "index of pictures");
         let found = match self.pictures.get(key) {
             Some(pending) => pending.as_deref().map(read),
@@ -317,7 +342,7 @@ impl Run<'_> {
         Ok(found.transpose()?)
     }
 
-    fn write_index(&mut self, key: Vec<u8>, record: Option<Vec<u8>>) {
+    pub(super) fn write_index(&mut self, key: Vec<u8>, record: Option<Vec<u8>>) {
         self.pictures.insert(key.clone(), record.clone());
         self.writes.push(match record {
             Some(record) => Write::Put(key, record),

@@ -1,0 +1,209 @@
+//! When each camera's pictures arrive (level 8), and after what pause it counts as silent.
+//!
+//! A camera has one record of a fixed size. It does not depend on the camera's folders, and deleting or moving files
+//! leaves it alone. What apply writes is frozen by the feature level; the choice of the limit is not.
+
+use serde::{Deserialize, Serialize};
+use storage::{StateStore, Write};
+
+use super::{CAMERA_BUCKET, Camera, Run, camera, camera_totals, decode, encode, features, pictures_per_hour};
+use crate::{Error, WallTime};
+
+pub const ARRIVALS_LEVEL: u32 = 8;
+/// A `silent_after_s` from this on means that the camera is not watched. Older nodes simply wait that long.
+pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;
+
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 24 * HOUR_S;
+/// Days with pictures whose longest pause is remembered.
+const DAYS_MAX: usize = 28;
+/// With fewer of them, the camera may not have seen a night yet.
+const DAYS_MIN: usize = 3;
+/// From this many on, the longest pause counts as an outage, and the second longest as the usual one.
+const DAYS_FOR_OUTLIER: usize = 5;
+/// A camera is silent after ten of its usual pauses, but not before the minimum.
+const SHORT_PAUSES: u64 = 10;
+const SILENT_MIN_S: u64 = 15 * 60;
+/// Longer than a weekend. Above this, three usual pauses suffice, up to the maximum.
+const SILENT_DEFAULT_S: u64 = 3 * DAY_S;
+const LONG_PAUSES: u64 = 3;
+const SILENT_MAX_S: u64 = 90 * DAY_S;
+/// Folders of one camera that are read while its record cannot answer.
+const FOLDERS_MAX: usize = 1_000;
+
+const ARRIVALS: &[u8] = b"aarrivals";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Arrivals {
+    last: WallTime,
+    /// The longest pause that ended on each day with pictures, the oldest first.
+    pauses_s: Vec<u64>,
+}
+
+/// What decides whether a camera is silent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CameraWatch {
+    /// When its last picture or video arrived. Without a record, that of each folder.
+    pub last_writes: Vec<WallTime>,
+    /// `None` if it is not watched.
+    pub limit_s: Option<u64>,
+}
+
+pub fn camera_watch(store: &dyn StateStore, camera: &Camera) -> Result<CameraWatch, Error> {
+    let record = store.peek(&arrivals_key(&camera.name), |record| decode(record, "arrivals of a camera"))?;
+    let record: Option<Arrivals> = record.transpose()?;
+    let known_s = camera.silent_after_s.or_else(|| record.as_ref()?.limit_s());
+    let mut folders = Vec::new();
+    if record.is_none() || known_s.is_none() {
+        folders = camera_totals(store, camera.folder().as_bytes(), FOLDERS_MAX)?;
+    }
+    let limit_s = match (known_s, folders.iter().max_by_key(|(_, totals)| totals.last_write)) {
+        (None, Some((folder, totals))) => {
+            steady_limit_s(&pictures_per_hour(store, folder, totals.last_write.ms)?)
+        }
+        _ => known_s,
+    };
+    let of_folders = || folders.iter().map(|(_, totals)| totals.last_write).collect();
+    Ok(CameraWatch {
+        last_writes: record.map_or_else(of_folders, |record| vec![record.last]),
+        limit_s: Some(limit_s.unwrap_or(SILENT_DEFAULT_S)).filter(|limit_s| *limit_s < SILENT_AFTER_OFF_S),
+    })
+}
+
+impl Arrivals {
+    fn note(&mut self, written: WallTime) {
+        // A clock that was set in between measures no pause.
+        let is_measured = self.last.ms > 0 && self.last.is_certain == written.is_certain;
+        let pause_s = if is_measured { written.ms.saturating_sub(self.last.ms) / 1_000 } else { 0 };
+        let day = |time: WallTime| time.ms / 1_000 / DAY_S;
+        match self.pauses_s.last_mut() {
+            Some(longest) if !is_measured || day(written) <= day(self.last) => {
+                *longest = pause_s.max(*longest);
+            }
+            _ => self.pauses_s.push(pause_s),
+        }
+        if self.pauses_s.len() > DAYS_MAX {
+            self.pauses_s.remove(0);
+        }
+        self.last = written;
+    }
+
+    /// `None` while too little is known.
+    fn limit_s(&self) -> Option<u64> {
+        let mut pauses_s = self.pauses_s.clone();
+        pauses_s.sort_unstable();
+        if pauses_s.len() >= DAYS_FOR_OUTLIER {
+            pauses_s.pop();
+        }
+        pauses_s.last().filter(|_| pauses_s.len() >= DAYS_MIN).copied().map(limit_for_pause_s)
+    }
+}
+
+/// In whole minutes.
+fn limit_for_pause_s(pause_s: u64) -> u64 {
+    let most_s = pause_s.saturating_mul(LONG_PAUSES).clamp(SILENT_DEFAULT_S, SILENT_MAX_S);
+    pause_s.saturating_mul(SHORT_PAUSES).clamp(SILENT_MIN_S, most_s).next_multiple_of(60)
+}
+
+/// One day suffices to know a camera that sent about the same number of pictures in each of its hours.
+fn steady_limit_s(per_hour: &[u64]) -> Option<u64> {
+    let mut counts: [u64; 24] = per_hour.try_into().ok()?;
+    counts.sort_unstable();
+    let (low, median, high) = (counts[3], counts[12], counts[20]);
+    (high - low <= median / 4).then(|| limit_for_pause_s(HOUR_S / median.max(1)))
+}
+
+impl Run<'_> {
+    /// Notes a picture or a video, if `key` is a camera's. An old one, restored or moved, counts only by its own time.
+    pub(super) fn note_arrival(&mut self, key: &[u8], written: WallTime, is_old: bool) -> Result<(), Error> {
+        let Some(name) = camera_name(key).filter(|_| written.ms > 0) else { return Ok(()) };
+        if features::level(self.store)? < ARRIVALS_LEVEL || camera(self.store, name)?.is_none() {
+            return Ok(());
+        }
+        let known: Option<Arrivals> = self.index_record(&arrivals_key(name))?;
+        if is_old && known.as_ref().is_none_or(|known| written.ms <= known.last.ms) {
+            return Ok(());
+        }
+        let mut arrivals = known.unwrap_or_default();
+        arrivals.note(written);
+        self.write_index(arrivals_key(name), Some(encode(&arrivals)));
+        Ok(())
+    }
+
+    pub(super) fn forget_arrivals(&mut self, name: &str) -> Result<(), Error> {
+        if features::level(self.store)? >= ARRIVALS_LEVEL {
+            self.writes.push(Write::Delete(arrivals_key(name)));
+        }
+        Ok(())
+    }
+}
+
+fn camera_name(key: &[u8]) -> Option<&str> {
+    let path = key.strip_prefix(CAMERA_BUCKET.as_bytes())?.strip_prefix(b"/")?;
+    str::from_utf8(&path[..path.iter().position(|byte| *byte == b'/')?]).ok()
+}
+
+fn arrivals_key(name: &str) -> Vec<u8> {
+    [ARRIVALS, name.as_bytes()].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A Monday, at midnight.
+    const START_S: u64 = 20_808 * DAY_S;
+
+    fn at(seconds: u64) -> WallTime {
+        WallTime { ms: (START_S + seconds) * 1_000, is_certain: true }
+    }
+
+    /// The limit after these arrivals. No pause among them may have reached the limit of its time.
+    fn learn(times_s: impl Iterator<Item = u64>) -> u64 {
+        let mut arrivals = Arrivals::default();
+        let limit_s = |arrivals: &Arrivals| arrivals.limit_s().unwrap_or(SILENT_DEFAULT_S);
+        let mut last_s = None;
+        for time_s in times_s {
+            let pause_s = time_s - last_s.replace(time_s).unwrap_or(time_s);
+            assert!(pause_s < limit_s(&arrivals), "a false alarm at {time_s} s: {arrivals:?}");
+            arrivals.note(at(time_s));
+            assert!(arrivals.pauses_s.len() <= DAYS_MAX);
+        }
+        limit_s(&arrivals)
+    }
+
+    #[test]
+    fn usual_pauses_raise_no_alarm_whenever_the_camera_was_added() {
+        for added_s in (0..7 * DAY_S).step_by(5 * HOUR_S as usize) {
+            let every = |step_s: usize| (added_s..added_s + 40 * DAY_S).step_by(step_s);
+            assert_eq!(learn(every(90)), SILENT_MIN_S);
+            assert_eq!(learn(every(3_600)), 10 * HOUR_S);
+            assert_eq!(learn(every(2 * DAY_S as usize)), 6 * DAY_S);
+            // Days are those of UTC, so daylight may span two.
+            for zone_s in [0, 10 * HOUR_S] {
+                let is_light = |time_s: &u64| (8..17).contains(&((time_s + zone_s) % DAY_S / HOUR_S));
+                assert_eq!(learn(every(600).filter(is_light)), SILENT_DEFAULT_S);
+                let is_workday = |time_s: &u64| (time_s + zone_s) / DAY_S % 7 < 5;
+                assert!(learn(every(600).filter(is_light).filter(is_workday)) > 7 * DAY_S);
+            }
+        }
+    }
+
+    #[test]
+    fn one_outage_or_jump_of_the_clock_is_no_usual_pause() {
+        let mut arrivals = Arrivals::default();
+        arrivals.note(WallTime { ms: 5_000, is_certain: false });
+        let minutes = |days: std::ops::Range<u64>| (days.start * DAY_S..days.end * DAY_S).step_by(60);
+        minutes(0..3).chain(minutes(9..12)).for_each(|time_s| arrivals.note(at(time_s)));
+        assert_eq!(arrivals.limit_s(), Some(SILENT_MIN_S));
+        assert_eq!(limit_for_pause_s(u64::MAX), SILENT_MAX_S);
+    }
+
+    #[test]
+    fn only_a_steady_camera_is_known_after_a_day() {
+        assert_eq!(steady_limit_s(&[60; 24]), Some(SILENT_MIN_S));
+        assert_eq!(steady_limit_s(&[1; 24]), Some(10 * HOUR_S));
+        assert_eq!(steady_limit_s(&[60; 14]), None, "by daylight");
+        assert_eq!(steady_limit_s(&Vec::from_iter(1..=24)), None, "motion in every hour");
+    }
+}
