@@ -191,11 +191,13 @@ impl Connection {
             Command::Rnto(path) => {
                 let user = self.user()?;
                 let from = self.state.rename_from.take();
-                match from.ok_or_else(|| FtpError::new(503, "send RNFR first"))? {
-                    (from, true) => modify::rename_folder(session, user, from, self.resolve(&path)?).await?,
-                    (from, false) => modify::rename(session, user, from, self.resolve(&path)?).await?,
-                }
-                Reply::new(250, "Renamed")
+                let (from, is_folder) = from.ok_or_else(|| FtpError::new(503, "send RNFR first"))?;
+                let to = self.resolve(&path)?;
+                let new_name = match is_folder {
+                    true => modify::rename_folder(session, user, from, to).await.map(|()| None)?,
+                    false => modify::rename(session, user, from, to).await?,
+                };
+                Reply::new(250, with_name("Renamed", new_name))
             }
             Command::Size(path) => {
                 let facts = lookup::file_facts(session, self.user()?, self.resolve(&path)?).await?;
@@ -258,8 +260,8 @@ impl Connection {
                 Reply::new(226, "No transfer is in progress")
             }
             Command::Transfer(transfer) => {
-                self.transfer(transfer).await?;
-                Reply::new(226, "Transfer complete")
+                let new_name = self.transfer(transfer).await?;
+                Reply::new(226, with_name("Transfer complete", new_name))
             }
         })
     }
@@ -315,10 +317,11 @@ impl Connection {
         Ok(port)
     }
 
-    async fn transfer(&mut self, transfer: Transfer) -> Result<(), FtpError> {
+    /// Returns the name of an uploaded file, if that is not the one that was asked for.
+    async fn transfer(&mut self, transfer: Transfer) -> Result<Option<String>, FtpError> {
         match transfer {
-            Transfer::List(format, path) => self.list(format, &path).await,
-            Transfer::Retr(path) => self.download(&path).await,
+            Transfer::List(format, path) => self.list(format, &path).await.map(|()| None),
+            Transfer::Retr(path) => self.download(&path).await.map(|()| None),
             Transfer::Stor(path) => self.upload(&path, Mode::Replace).await,
             Transfer::Appe(path) => self.upload(&path, Mode::Append).await,
             Transfer::Stou => self.upload(&unique_name()?, Mode::Unique).await,
@@ -368,7 +371,7 @@ impl Connection {
     }
 
     /// An upload uses up the data port even if it is rejected: the client may have sent bytes for it.
-    async fn upload(&mut self, path: &str, mode: Mode) -> Result<(), FtpError> {
+    async fn upload(&mut self, path: &str, mode: Mode) -> Result<Option<String>, FtpError> {
         let (session, port) = (self.session.clone(), self.state.data_port.take());
         let _in_flight = session.server.store.node().uploads().begin();
         let mode = match mem::take(&mut self.state.offset) {
@@ -380,6 +383,10 @@ impl Connection {
         let data = self.open(port, if mode == Mode::Unique { path } else { "Ready for the file" }).await?;
         upload.run(&session, data, &mut self.control, &mut self.state.unfinished).await
     }
+}
+
+fn with_name(text: &str, new_name: Option<String>) -> String {
+    new_name.map_or_else(|| text.into(), |name| format!("{text}; stored as {name}"))
 }
 
 fn no_data_port() -> FtpError {

@@ -1,6 +1,6 @@
 //! Names and folders: renaming, deleting, making and removing.
 //!
-//! A file gets another name by a copy, which moves no bytes, and the deletion of the old key.
+//! A file gets another name by a move within its bucket, or else by a copy and the deletion of the old key.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use store::{Access, Condition, Error, Handle, Key, is_same_value, visible};
 use crate::{
     error::FtpError,
     own::Right,
-    paths::Path,
+    paths::{Path, other_name},
     session::{Session, User},
 };
 
@@ -21,26 +21,39 @@ fn required_revision(session: &Session, store: &Handle, key: &Key) -> Result<Opt
     session.own_revision(key, Right::Change).map(Some).ok_or_else(FtpError::forbidden)
 }
 
-pub async fn rename(session: Arc<Session>, user: User, from: Path, to: Path) -> Result<(), FtpError> {
+/// Returns the new name, if the one that was asked for is taken by a picture or a video that must stay.
+pub async fn rename(
+    session: Arc<Session>,
+    user: User,
+    from: Path,
+    to: Path,
+) -> Result<Option<String>, FtpError> {
     let store = session.admit(&user).await?;
     let (Some(from), Some(to)) = (from.file(), to.file()) else { return Err(FtpError::bad_name()) };
     let own = required_revision(&session, &store, &from)?;
     if from == to {
-        return Ok(());
+        return Ok(None);
     }
     let store = store.owning(&from, own);
     let source = store.copy_source(&from, &to).await.map_err(no_bucket_as_no_file)?;
+    let (asked, value) = (to, &source.record.value);
+    let name = String::from_utf8_lossy(asked.as_bytes());
+    let to = match value.size() > 0 && store.needs_free_name(&name, None) {
+        true => store.name_for(&name, value).await?,
+        false => asked.clone(),
+    };
+    let new_name = other_name(&asked, to.as_bytes());
     let condition = if own.is_some() { Condition::Absent } else { Condition::Always };
     // The file keeps its time.
     let about = source.record.about.clone().unwrap_or_default();
     let written = about.written;
     // The delete needs no second read barrier. One that timed out would leave both names.
     let deleting = store.clone();
-    match store.copy(&source, to.clone(), condition, about).await {
+    match store.copy_to_move(&source, to.clone(), condition, about).await {
         // A test file that is sent again, under a temporary name first.
         Err(Error::ConditionFalse(_)) => match (store.existing(&from).await?, store.existing(&to).await?) {
             (Some(old), Some(new)) if is_same_value(&old, &new) => {
-                session.note_own(&to, new.meta, written, Right::See);
+                session.note_own(&asked, new.meta, written, Right::See);
             }
             _ => {
                 return Err(FtpError::new(
@@ -49,11 +62,13 @@ pub async fn rename(session: Arc<Session>, user: User, from: Path, to: Path) -> 
                 ));
             }
         },
+        // A camera checks the size under the name that it knows.
+        copied if new_name.is_some() => session.note_own(&asked, copied?, written, Right::See),
         copied => session.note_own(&to, copied?, written, Right::Continue),
     }
     match remove(&session, &deleting, from, Condition::Revision(source.record.modified)).await {
         // A new file that somebody has written under the old name meanwhile stays.
-        Ok(()) | Err(Error::ConditionFalse(_) | Error::NotFound | Error::NoBucket(_)) => Ok(()),
+        Ok(()) | Err(Error::ConditionFalse(_) | Error::NotFound | Error::NoBucket(_)) => Ok(new_name),
         Err(error) => Err(error.into()),
     }
 }

@@ -89,6 +89,12 @@ pub fn is_name(name: &str) -> bool {
     !matches!(name, "" | "." | "..") && !name.contains(|c: char| c.is_control() || c == '\u{fffd}')
 }
 
+/// The last part of the key that a file has got, if it is not the one that was asked for.
+pub fn other_name(asked: &Key, stored: &[u8]) -> Option<String> {
+    let name = stored.rsplit(|byte| *byte == b'/').next().filter(|_| stored != asked.as_bytes())?;
+    Some(String::from_utf8_lossy(name).into_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,8 +1,8 @@
 //! Uploads. A file is stored when its data connection has ended in order, unless the client has aborted it or
 //! its `shape` shows that it is incomplete.
 //!
-//! - A file that the access key may not replace is compared instead. Sending the same bytes again succeeds, as
-//!   cameras do with a test file, or with a picture whose reply was lost.
+//! - A file that the access key may not replace stays. Sending the same bytes again succeeds, as cameras do with a
+//!   test file, or with a picture whose reply was lost. A picture or a video with other bytes gets a free name.
 //! - Only bytes that came on this connection are continued. Interrupted uploads store nothing, so any other file
 //!   of that name is an older one, and the result would be a mix of both.
 
@@ -23,7 +23,7 @@ use crate::{
     error::FtpError,
     incoming::Incoming,
     own::{OWN_FOR_MS, Right},
-    paths::Path,
+    paths::{Path, other_name},
     session::{Session, User},
     shape::Shape,
 };
@@ -83,6 +83,8 @@ pub struct Upload {
     base: Base,
     /// Whether the existing file stays, and is only compared.
     is_protected: bool,
+    /// Whether the file gets another name if this one is taken.
+    may_rename: bool,
 }
 
 impl Upload {
@@ -107,7 +109,12 @@ impl Upload {
         }
 
         let store = session.admit(&user).await?;
-        let existing = store.existing(&key).await?;
+        let may_rename = (mode == Mode::Replace || unfinished.is_some())
+            && store.needs_free_name(&String::from_utf8_lossy(key.as_bytes()), None);
+        let is_another_file = |head: &Head| {
+            head.meta.size > 0 && session.own_revision(&key, Right::Change) != Some(head.meta.modified)
+        };
+        let existing = store.existing(&key).await?.filter(|head| !(may_rename && is_another_file(head)));
         let revision = existing.as_ref().map(|head| head.meta.modified);
         let size = existing.as_ref().map_or(0, |head| head.meta.size);
         let has = |right| session.own_revision(&key, right).is_some_and(|own| Some(own) == revision);
@@ -122,19 +129,20 @@ impl Upload {
         let is_own = has(Right::Change) || size == 0;
         let is_protected = !is_own && !store.principal().may(Access::Change, key.as_bytes());
         let store = store.owning(&key, revision.filter(|_| is_own));
-        Ok(Upload { user, store, key, mode, existing, base, is_protected })
+        Ok(Upload { user, store, key, mode, existing, base, is_protected, may_rename })
     }
 
+    /// Returns the file's name, if that is not the one that was asked for.
     pub async fn run(
         self,
         session: &Session,
         data: TcpStream,
         control: &mut Control,
         unfinished: &mut Option<Unfinished>,
-    ) -> Result<(), FtpError> {
+    ) -> Result<Option<String>, FtpError> {
         let mut incoming = Incoming::new(data);
         if let Some(existing) = self.existing.as_ref().filter(|_| self.is_protected) {
-            return control.abortable(self.compare(session, existing, incoming)).await;
+            return control.abortable(self.compare(session, existing, incoming)).await.map(|()| None);
         }
         let receiving = async {
             let received = self.receive(&mut incoming).await;
@@ -166,14 +174,22 @@ impl Upload {
         // Slow disks may have taken seconds. An ABOR after this point comes too late.
         control.check_not_aborted().await?;
         let written = now();
+        let mut new_name = None;
         match self.store.put(self.key.clone(), &mut uploaded, condition, About::written(written)).await {
+            Err(Error::ConditionFalse(_)) if self.may_rename && uploaded.size() > 0 => {
+                let name = String::from_utf8_lossy(self.key.as_bytes());
+                let added = self.store.add(&name, &mut uploaded, About::written(written)).await?;
+                // A camera checks the size under the name that it knows.
+                session.note_own(&self.key, added.meta, written, Right::See);
+                new_name = other_name(&self.key, added.key.as_bytes());
+            }
             Err(Error::ConditionFalse(_)) if condition == Condition::Absent => {
-                return Err(FtpError::new(550, "another client has stored a file of this name meanwhile"));
+                return Err(FtpError::new(550, "there is another file of this name by now"));
             }
             stored => session.note_own(&self.key, stored?, written, Right::Continue),
         }
         unfinished.take_if(|last| last.key == self.key);
-        Ok(())
+        Ok(new_name)
     }
 
     fn existing_bytes(&self) -> u64 {

@@ -1,14 +1,19 @@
-//! Adds files under the names that their senders gave them. Phones call every photograph `image.jpg`, so:
+//! Adds files under the names that their senders gave them. Phones call every photograph `image.jpg`, and cameras
+//! repeat an hour of names when summer time ends, so:
 //! - no key is replaced: a different file of the same name gets a suffix from its hash, `image-9f3c01ab.jpg`;
 //! - a file that is there already is not stored twice, so a request can be repeated when its outcome is unknown.
 
-use replica::{About, Condition, Key, state};
+use replica::{
+    About, Condition, Key, Value,
+    state::{self, Meta},
+};
 
 use crate::{
     comparison::{hash, hash_of_value},
     error::{Error, Result},
     handle::Handle,
     keys::{OBJECT_KEY_MAX_BYTES, bucket_of, split_extension},
+    media_type::{is_picture, is_video},
     principal::Access,
     upload::Uploaded,
     view::View,
@@ -22,6 +27,7 @@ pub const ADDED_NAME_MAX_BYTES: usize = OBJECT_KEY_MAX_BYTES - "-".len() - SUFFI
 #[derive(Debug, PartialEq, Eq)]
 pub struct Added {
     pub key: String,
+    pub meta: Meta,
     /// If not, the key had these bytes already.
     pub is_new: bool,
 }
@@ -50,31 +56,48 @@ impl Handle {
 
     /// Stores an uploaded value as `name`, or beside the different file that has this name.
     pub async fn add(&self, name: &str, uploaded: &mut Uploaded, about: About) -> Result<Added> {
-        self.principal().check(Access::Add, name.as_bytes())?;
         let own = hash_of_value(&uploaded.received.value);
-        let keys: Vec<(Key, String)> = names(name, own)
-            .filter(|name| self.principal().may(Access::Add, name.as_bytes()))
-            .filter_map(|name| Some((Key::new(name.as_str()).ok()?, name)))
-            .collect();
         // Each lost race leaves one name fewer.
-        for _ in 0..=keys.len() {
-            let mut free = None;
-            for (key, name) in &keys {
-                match self.existing(key).await? {
-                    Some(head) if hash(&head) == own => {
-                        return Ok(Added { key: name.clone(), is_new: false });
-                    }
-                    Some(_) => {}
-                    None => free = free.or(Some((key, name))),
-                }
+        for _ in 0..=names(name, own).count() {
+            let (key, existing) = self.free_name(name, own).await?;
+            let name = String::from_utf8_lossy(key.as_bytes()).into_owned();
+            if let Some(meta) = existing {
+                return Ok(Added { key: name, meta, is_new: false });
             }
-            let Some((key, name)) = free else { break };
-            match self.put(key.clone(), uploaded, Condition::Absent, about.clone()).await {
+            match self.put(key, uploaded, Condition::Absent, about.clone()).await {
                 Err(Error::ConditionFalse(_)) => {}
-                stored => return stored.map(|_| Added { key: name.clone(), is_new: true }),
+                stored => return stored.map(|meta| Added { key: name, meta, is_new: true }),
             }
         }
         Err(Error::ConditionFalse(None))
+    }
+
+    /// The key under which [`Handle::add`] would store this value.
+    pub async fn name_for(&self, name: &str, value: &Value) -> Result<Key> {
+        Ok(self.free_name(name, hash_of_value(value)).await?.0)
+    }
+
+    /// Whether this is a picture or a video that the principal could not store if its name were taken.
+    pub fn needs_free_name(&self, name: &str, content_type: Option<&str>) -> bool {
+        let has_space = name.split_once('/').is_some_and(|(_, path)| path.len() <= ADDED_NAME_MAX_BYTES);
+        has_space
+            && (is_picture(name, content_type) || is_video(name, content_type))
+            && !self.principal().may(Access::Change, name.as_bytes())
+    }
+
+    /// The key that has the bytes with this hash already, with their revision; otherwise the best free key.
+    async fn free_name(&self, name: &str, own: [u8; 32]) -> Result<(Key, Option<Meta>)> {
+        self.principal().check(Access::Add, name.as_bytes())?;
+        let allowed = names(name, own).filter(|name| self.principal().may(Access::Add, name.as_bytes()));
+        let mut free = None;
+        for key in allowed.filter_map(|name| Key::new(name).ok()) {
+            match self.existing(&key).await? {
+                Some(head) if hash(&head) == own => return Ok((key, Some(head.meta))),
+                Some(_) => {}
+                None => free = free.or(Some((key, None))),
+            }
+        }
+        free.ok_or(Error::ConditionFalse(None))
     }
 }
 

@@ -19,6 +19,7 @@ const TYPES: [(&str, &str); 16] = [
     ("text/csv", "csv"),
     ("text/plain", "txt"),
 ];
+const VIDEOS: [&str; 10] = ["264", "avi", "dav", "h264", "m4v", "mkv", "mov", "mp4", "ts", "webm"];
 /// What curl says of everything that it sends with `-d` or `--data-binary`.
 pub const CURL_TYPE: &str = "application/x-www-form-urlencoded";
 /// Types that say nothing.
@@ -49,6 +50,12 @@ pub fn is_picture(key: &str, content_type: Option<&str>) -> bool {
         TYPES.iter().find(|(_, known)| *known == extension).map(|(content_type, _)| *content_type)
     };
     known_type(content_type).or_else(by_name).is_some_and(is_image)
+}
+
+/// Whether a key is that of a video, including the raw streams that only cameras and their players know.
+pub fn is_video(key: &str, content_type: Option<&str>) -> bool {
+    content_type.is_some_and(|given| given.starts_with("video/"))
+        || own_extension(key).is_some_and(|extension| VIDEOS.contains(&extension.as_str()))
 }
 
 /// Whether this is a type of pictures. Types are the same in capitals (RFC 9110, section 8.3.1).

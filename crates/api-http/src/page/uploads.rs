@@ -45,7 +45,7 @@ pub async fn upload(
     let mut uploaded = upload.finish(None).await?;
     let mut about = with_mtime(About::written(now()), mtime_ns);
     about.set_header("content-type", media_type(headers));
-    let Added { key, is_new } = store.add(&name, &mut uploaded, about).await.map_err(refused)?;
+    let Added { key, is_new, .. } = store.add(&name, &mut uploaded, about).await.map_err(refused)?;
     Ok(Stored { key, is_new })
 }
 

@@ -11,12 +11,12 @@ mod post;
 
 use hyper::{
     Method, Request, Response, Uri,
-    header::{CACHE_CONTROL, CONTENT_LOCATION, HeaderValue},
+    header::{CACHE_CONTROL, CONTENT_LOCATION, HeaderValue, LOCATION},
 };
 use s3s::{Body, S3Error, s3_error, service::S3Service};
 use store::Handle;
 
-use crate::{body::RequestBody, parse::percent::encoded, s3};
+use crate::{body::RequestBody, parse::percent::encoded, responses::text_response, s3};
 
 /// Handles a request whose access key is authenticated.
 pub async fn answer(
@@ -44,7 +44,7 @@ pub async fn answer(
         }
     };
     request.extensions_mut().insert(store);
-    let Some(picture) = latest else { return s3::call(s3, request).await };
+    let Some(picture) = latest else { return s3::call(s3, request).await.map(with_new_name) };
     let path = format!("/{}", encoded(&picture));
     *request.uri_mut() = Uri::try_from(path.as_str()).expect("an encoded path is a URL");
     let mut answer = s3::call(s3, request).await?;
@@ -53,4 +53,12 @@ pub async fn answer(
     let location = HeaderValue::try_from(path).expect("an encoded path is ASCII");
     answer.headers_mut().insert(CONTENT_LOCATION, location);
     Ok(answer)
+}
+
+/// Names the file in the body too, as for a POST, if a PUT has stored it under another name.
+fn with_new_name(response: Response<Body>) -> Response<Body> {
+    let Some(Ok(path)) = response.headers().get(LOCATION).map(HeaderValue::to_str) else { return response };
+    let mut named = text_response(response.status(), &format!("stored as {path}"));
+    named.headers_mut().extend(response.into_parts().0.headers);
+    named
 }

@@ -1,8 +1,11 @@
 //! Calls that store and delete objects.
 
-use hyper::HeaderMap;
+use hyper::{
+    HeaderMap,
+    header::{CONTENT_TYPE, LOCATION},
+};
 use s3s::{
-    S3Error, S3Request, S3Response, S3Result,
+    S3Error, S3ErrorCode, S3Request, S3Response, S3Result,
     dto::{
         DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput, DeletedObject, ETag,
         ETagCondition, Error, ObjectIdentifier, PutObjectInput, PutObjectOutput,
@@ -22,7 +25,7 @@ use super::{
     payload::Payload,
     text::readable,
 };
-use crate::errors::to_s3;
+use crate::{errors::to_s3, parse::percent::encoded};
 
 /// How often a write is tried whose object changes all the time.
 pub const TRIES_MAX: usize = 5;
@@ -55,7 +58,8 @@ pub struct NewObject<'a> {
     pub size: Option<u64>,
 }
 
-/// Receives and stores an object. Returns its MD5 in hex, and the checksums that it was compared with.
+/// Receives and stores an object. Returns its MD5 in hex, and the headers of the response: the checksums that it was
+/// compared with, and its location if it got another name.
 pub async fn write(
     store: &Handle,
     object: NewObject<'_>,
@@ -66,19 +70,31 @@ pub async fn write(
     let key = object_key(bucket, name)?;
     let demand = Demand::of(headers, store, &key)?;
     let mut own = kept(headers, is_signed)?;
+    // A camera cannot choose another name, and would lose the picture.
+    let (path, content_type) = (format!("{bucket}/{name}"), headers.get(CONTENT_TYPE));
+    let may_rename = !is_signed
+        && demand == Demand::Absent(S3ErrorCode::AccessDenied)
+        && store.needs_free_name(&path, content_type.and_then(|given| given.to_str().ok()));
     // Looked at before the bytes come, so that none are sent in vain.
-    let condition = demand.condition(store, bucket, &key).await?;
+    let condition = match may_rename {
+        true => store.existing(&key).await.map(|_| Condition::Absent).map_err(to_s3)?,
+        false => demand.condition(store, bucket, &key).await?,
+    };
     let upload = store.upload(&key, size).await.map_err(to_s3)?;
-    let (mut uploaded, sums) = receive(upload, body, promise).await?;
+    let (mut uploaded, mut sums) = receive(upload, body, promise).await?;
     own.extend(sums.iter().cloned());
     let about = About { headers: own, ..About::written(now()) };
-    match store.put(key.clone(), &mut uploaded, condition, about).await {
+    match store.put(key.clone(), &mut uploaded, condition, about.clone()).await {
+        Err(store::Error::ConditionFalse(_)) if may_rename && uploaded.size() > 0 => {
+            let added = store.add(&path, &mut uploaded, about).await.map_err(to_s3)?;
+            sums.push((LOCATION.to_string(), format!("/{}", encoded(&added.key))));
+        }
         Err(store::Error::ConditionFalse(_)) => {
             demand.condition(store, bucket, &key).await?;
             return Err(conflict());
         }
-        stored => stored.map_err(to_s3)?,
-    };
+        stored => _ = stored.map_err(to_s3)?,
+    }
     Ok((hex::encode(uploaded.md5()), sums))
 }
 

@@ -35,7 +35,8 @@ async fn same_name_replaces_nothing_and_same_file_is_stored_once() {
     assert!(keys.iter().any(|key| key == NAME) && keys.iter().all(|key| key.ends_with(".jpg")));
     for (key, bytes) in keys.into_iter().zip(&files) {
         assert_eq!(&cluster.read(0, &key).await.unwrap(), bytes);
-        assert_eq!(add(&cluster, 1, bytes).await, Added { key, is_new: false });
+        let again = add(&cluster, 1, bytes).await;
+        assert_eq!((again.key, again.is_new), (key, false));
     }
 }
 

@@ -8,6 +8,7 @@ mod cluster;
 mod config;
 mod dates;
 mod failover;
+mod free_names;
 mod https;
 mod lost_blobs;
 mod metrics;

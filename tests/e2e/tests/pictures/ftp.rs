@@ -181,8 +181,9 @@ async fn busybox_ftpput_stores_and_repeats() {
     };
     put("picture.jpg").assert_success();
     put("picture.jpg").assert_success();
-    put("other.jpg").assert_failure("550");
     assert_stored(&endpoints[0], &["front/day/1.jpg"], &content).await;
+    put("other.jpg").assert_success();
+    assert_eq!(endpoints[0].list("cams", "").await.unwrap().len(), 2, "other bytes get a free name");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

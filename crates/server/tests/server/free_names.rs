@@ -1,0 +1,121 @@
+//! A camera's picture is not refused because its name exists, and replaces nothing.
+
+use std::net::SocketAddr;
+
+use store::{AccessKey, AccessRole, fixture::access_key};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::TcpStream,
+};
+
+use crate::{
+    cluster::{Cluster, retry},
+    shutdown::exchange,
+};
+
+const NAME: &str = "cams/02-30-00.jpg";
+
+/// With `summer` under [`NAME`] and as `cams/notes.txt`.
+async fn start() -> Cluster {
+    let cluster = Cluster::start_with(|config| {
+        config.network.http = Some(([127, 0, 0, 2], config.port).into());
+        config.network.ftp = Some(([127, 0, 0, 3], config.port).into());
+    })
+    .await;
+    let key = AccessKey { allow_http: true, ..access_key(AccessRole::Add, "") };
+    retry(async || cluster.admin(0).create_bucket("cams").await).await.unwrap();
+    retry(async || cluster.admin(0).add_access_key(key.clone()).await).await.unwrap();
+    for name in [NAME, "cams/notes.txt"] {
+        cluster.write(0, name, b"summer").await.unwrap();
+    }
+    cluster
+}
+
+fn free_name(bytes: &str) -> String {
+    format!("02-30-00-{}.jpg", &blake3::hash(bytes.as_bytes()).to_hex()[..8])
+}
+
+/// Checks that the bucket has what it began with, and these pictures once.
+async fn assert_stored(cluster: &Cluster, pictures: &[&str]) {
+    assert_eq!(cluster.read(1, NAME).await.unwrap(), b"summer");
+    for bytes in pictures {
+        assert_eq!(cluster.read(1, &format!("cams/{}", free_name(bytes))).await.unwrap(), bytes.as_bytes());
+    }
+    let list = async || cluster.admin(1).view(|view| view.list(b"cams/", b"", 100, usize::MAX)).await;
+    assert_eq!(retry(list).await.unwrap().len(), 2 + pictures.len());
+}
+
+#[tokio::test]
+async fn unsigned_put_gets_a_free_name() {
+    let cluster = start().await;
+    let put = async |name: &str, header: &str, body: &str| {
+        let mut http = TcpStream::connect(cluster.node(0).config().network.http.unwrap()).await.unwrap();
+        // id:secret
+        let request = format!(
+            "PUT /{name} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic aWQ6c2VjcmV0\r\n{header}\
+             Connection: close\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        http.write_all(request.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        http.read_to_string(&mut response).await.unwrap();
+        response
+    };
+    let path = format!("/cams/{}", free_name("winter"));
+    for _ in 0..2 {
+        let response = put(NAME, "", "winter").await;
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+        assert!(response.contains(&format!("location: {path}\r\n")), "{response}");
+        assert!(response.ends_with(&format!("stored as {path}\n")), "{response}");
+    }
+    for (name, header, body, status) in [
+        (NAME, "", "summer", "200"),
+        (NAME, "", "", "403"),
+        (NAME, "If-None-Match: *\r\n", "spring", "412"),
+        ("cams/notes.txt", "", "spring", "403"),
+    ] {
+        let response = put(name, header, body).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{name} {header} {body}: {response}");
+    }
+    assert_stored(&cluster, &["winter"]).await;
+}
+
+struct Ftp(BufReader<TcpStream>, SocketAddr);
+
+impl Ftp {
+    async fn command(&mut self, command: &str, code: &str) -> String {
+        exchange(&mut self.0, &format!("{command}\r\n"), code).await
+    }
+
+    async fn stor(&mut self, name: &str, bytes: &str, code: &str) -> String {
+        let port: u16 = self.command("EPSV", "229").await.split('|').nth(3).unwrap().parse().unwrap();
+        let mut data = TcpStream::connect((self.1.ip(), port)).await.unwrap();
+        self.command(&format!("STOR /{name}"), "150").await;
+        data.write_all(bytes.as_bytes()).await.unwrap();
+        data.shutdown().await.unwrap();
+        exchange(&mut self.0, "", code).await
+    }
+}
+
+#[tokio::test]
+async fn stor_and_rnto_get_a_free_name() {
+    let cluster = start().await;
+    let address = cluster.node(0).config().network.ftp.unwrap();
+    let mut ftp = Ftp(BufReader::new(TcpStream::connect(address).await.unwrap()), address);
+    exchange(&mut ftp.0, "", "220").await;
+    ftp.command("USER id", "331").await;
+    ftp.command("PASS secret", "230").await;
+    for _ in 0..2 {
+        let reply = ftp.stor(NAME, "in winter", "226").await;
+        assert!(reply.contains(&free_name("in winter")), "{reply}");
+        ftp.command(&format!("SIZE /{NAME}"), "213 9").await;
+        ftp.stor("cams/tmp", "renamed", "226").await;
+        ftp.command("RNFR /cams/tmp", "350").await;
+        let reply = ftp.command(&format!("RNTO /{NAME}"), "250").await;
+        assert!(reply.contains(&free_name("renamed")), "{reply}");
+        ftp.command(&format!("DELE /{NAME}"), "550").await;
+    }
+    assert!(!ftp.stor(NAME, "summer", "226").await.contains("stored as"));
+    ftp.stor("cams/notes.txt", "spring", "550").await;
+    assert_stored(&cluster, &["in winter", "renamed"]).await;
+}
