@@ -16,6 +16,24 @@ groups:
             More than half of the voters must be up and reach each other. `rusty-kv alerts` names those that do not answer: check
             their power and their network. If a majority is gone for good, follow docs/recovery.md.
 
+      - alert: RustyKvUploadsFailing
+        expr: max by (subject) (rusty_kv_alert{alert="uploads-failing"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Uploads to {{ $labels.subject }} keep failing or hanging"
+          description: >-
+            `rusty-kv alerts` names the board and the cause. Run `sudo rusty-kv doctor` on that board.
+
+      - alert: RustyKvAddressUnheld
+        expr: max by (subject) (rusty_kv_alert{alert="address-unheld"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No board of {{ $labels.subject }} holds the shared address, so cameras cannot upload"
+          description: >-
+            On each board, `systemctl status rusty-kv-address` says why it does not take the address.
+
       - alert: RustyKvBlobsLost
         expr: max by (subject) (rusty_kv_alert{alert="data-lost"})
         for: 2m
@@ -64,6 +82,15 @@ groups:
           description: >-
             Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, `rusty-kv alerts` shows
             the command that replaces it.
+
+      - alert: RustyKvMemberBehind
+        expr: max by (subject) (rusty_kv_alert{alert="member-behind"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subject }} stays behind the other boards"
+          description: >-
+            Its disk may be full or slow, or its network: run `sudo rusty-kv doctor` on that board.
 
       - alert: RustyKvCardWearsOut
         expr: max by (subject) (rusty_kv_alert{alert="disk-damaged"})
@@ -142,17 +169,6 @@ groups:
             Check its power and its network, then `systemctl status rusty-kv` on it. If the node runs,
             `network.metrics` of its configuration must name an address that Prometheus reaches. Prometheus must know
             the board by its address, or by a name that DNS resolves: names that end in .local do not work.
-
-      - alert: RustyKvMemberBehind
-        expr: >-
-          max by (peer, name) (rusty_kv_peer_lag_entries) > 1000
-          unless max by (peer, name) (rusty_kv_peer_silent_seconds) > 60
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.name }} lacks {{ $value }} entries and does not catch up"
-          description: >-
-            Its disk or its network is too slow, or its disk is full. `journalctl -xu rusty-kv` on it says more; `rusty-kv status` shows the free space of all.
 
       - alert: RustyKvOutside
         expr: rusty_kv_member == 0

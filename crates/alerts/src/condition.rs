@@ -5,11 +5,14 @@ use raft::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Condition {
     NoQuorum,
+    UploadsFailing,
+    AddressUnheld,
     DataLost,
     StatesDiffer,
     MemberSuspect,
     DiskFull,
     BoardDown,
+    MemberBehind,
     DiskDamaged,
     DiskNearlyFull,
     DiskSlow,
@@ -29,13 +32,16 @@ pub enum Severity {
 
 impl Condition {
     /// The most severe first.
-    pub const ALL: [Condition; 13] = [
+    pub const ALL: [Condition; 16] = [
         Condition::NoQuorum,
+        Condition::UploadsFailing,
+        Condition::AddressUnheld,
         Condition::DataLost,
         Condition::StatesDiffer,
         Condition::MemberSuspect,
         Condition::DiskFull,
         Condition::BoardDown,
+        Condition::MemberBehind,
         Condition::DiskDamaged,
         Condition::DiskNearlyFull,
         Condition::DiskSlow,
@@ -48,11 +54,14 @@ impl Condition {
     pub fn name(self) -> &'static str {
         match self {
             Condition::NoQuorum => "no-quorum",
+            Condition::UploadsFailing => "uploads-failing",
+            Condition::AddressUnheld => "address-unheld",
             Condition::DataLost => "data-lost",
             Condition::StatesDiffer => "states-differ",
             Condition::MemberSuspect => "member-suspect",
             Condition::DiskFull => "disk-full",
             Condition::BoardDown => "board-down",
+            Condition::MemberBehind => "member-behind",
             Condition::DiskDamaged => "disk-damaged",
             Condition::DiskNearlyFull => "disk-nearly-full",
             Condition::DiskSlow => "disk-slow",
@@ -71,8 +80,14 @@ impl Condition {
         use Condition::{DataLost, DiskFull, MemberSuspect, NoQuorum, StatesDiffer};
         match self {
             NoQuorum | DataLost | StatesDiffer | MemberSuspect | DiskFull => Severity::Critical,
+            _ if self.stops_uploads() => Severity::Critical,
             _ => Severity::Warning,
         }
+    }
+
+    /// Cameras store nothing, although the cluster has a quorum.
+    pub fn stops_uploads(self) -> bool {
+        matches!(self, Condition::UploadsFailing | Condition::AddressUnheld)
     }
 
     /// Commands name a board by its id, because its name may be ambiguous.
@@ -82,6 +97,18 @@ impl Condition {
             Condition::NoQuorum => {
                 "Check the power and the network of the boards. If most of them are gone for good, see \
                  `rusty-kv cluster recover --help`."
+            }
+            Condition::UploadsFailing => {
+                "Fix what `rusty-kv status` names, or run `sudo rusty-kv doctor` on that board. The alert ends when \
+                 such an upload is stored."
+            }
+            Condition::AddressUnheld => {
+                "On each board, `systemctl status rusty-kv-address` says why it does not take the address. If the \
+                 service is off: `sudo systemctl enable --now rusty-kv-address`."
+            }
+            Condition::MemberBehind => {
+                "The cluster cannot count on it. Its disk may be full or slow, or its network: run \
+                 `sudo rusty-kv doctor` on that board."
             }
             Condition::DataLost => {
                 "`rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them."

@@ -28,6 +28,10 @@ pub struct Facts {
     pub leaderless: Duration,
     /// For how long it has known one, elections aside.
     pub serving: Duration,
+    /// For how long this node has seen nobody hold the shared address.
+    pub unheld: Duration,
+    /// The members that have not been seen to catch up, with for how long.
+    pub behind: BTreeMap<NodeId, Duration>,
     /// `None` if the state could not be read.
     pub data: Option<Data>,
     /// The open incidents in the state.
@@ -53,11 +57,12 @@ pub struct Data {
 #[derive(Clone, Debug, Default)]
 pub struct CameraFacts {
     pub name: String,
-    pub silent_after_s: Option<u64>,
+    /// After how long it is silent; `None` if it is not watched.
+    pub limit_s: Option<u64>,
+    /// The owner has chosen that time.
+    pub is_limit_set: bool,
     pub added: WallTime,
     pub last_write: Option<WallTime>,
-    /// Its pictures in each of the 24 hours before the last one, without the hours that have none.
-    pub per_hour: Vec<u64>,
     /// For how long this node has watched it without seeing a new file.
     pub quiet: Duration,
     /// That time began with a new file, rather than with the watching.
@@ -98,6 +103,13 @@ impl Facts {
     pub fn ago_ms(&self, time: Duration) -> Option<u64> {
         Some(self.now()?.ms.saturating_sub(u64::try_from(time.as_millis()).ok()?))
     }
+}
+
+/// The shared address, if a board has one in its settings and none of these holds it.
+pub fn unheld_address(statuses: &BTreeMap<NodeId, StatusResponse>) -> Option<&str> {
+    let shared = || statuses.values().filter_map(|status| status.shared.as_ref());
+    let address = shared().map(|shared| shared.address.as_str()).find(|address| !address.is_empty());
+    address.filter(|_| shared().all(|shared| !shared.holds_address))
 }
 
 pub fn is_plausible(ms: u64) -> bool {

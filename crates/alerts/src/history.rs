@@ -67,7 +67,7 @@ impl History {
         let is_live = self.serving(now) >= CATCH_UP;
         let mut cameras = std::mem::take(&mut self.cameras);
         for camera in &stored.cameras {
-            let (name, writes) = (&camera.camera.name, &camera.last_writes);
+            let (name, writes) = (&camera.camera.name, &camera.watch.last_writes);
             // A folder whose files are all deleted loses its time, which is no arrival.
             let has_arrived = |before: &Vec<WallTime>| {
                 before != writes && writes.iter().any(|write| !before.contains(write))
@@ -106,10 +106,10 @@ impl History {
             let watched = &self.cameras[&stored.camera.name];
             CameraFacts {
                 name: stored.camera.name.clone(),
-                silent_after_s: stored.camera.silent_after_s,
+                limit_s: stored.watch.limit_s,
+                is_limit_set: stored.camera.silent_after_s.is_some(),
                 added: stored.camera.added,
-                last_write: stored.last_writes.iter().max().copied(),
-                per_hour: stored.per_hour.clone(),
+                last_write: stored.watch.last_writes.iter().max().copied(),
                 quiet: now - watched.since,
                 saw_arrival: watched.saw_event,
             }
@@ -137,7 +137,7 @@ fn age_s(stored: &Stored, bucket: &StoredBucket) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use replica::state::Camera;
+    use replica::state::{Camera, CameraWatch};
 
     use super::*;
     use crate::stored::StoredCamera;
@@ -152,7 +152,7 @@ mod tests {
             let (name, key_id, added) = ("front".into(), String::new(), WallTime::default());
             let camera = Camera { name, key_id, silent_after_s: None, added, request: None };
             let last_writes = writes.iter().map(|ms| WallTime { ms: *ms, is_certain: false }).collect();
-            let cameras = vec![StoredCamera { camera, last_writes, per_hour: Vec::new() }];
+            let cameras = vec![StoredCamera { camera, watch: CameraWatch { last_writes, limit_s: None } }];
             let (stored, now) = (Stored { cameras, ..Stored::default() }, start + SECOND * at_s);
             history.note_stored(&stored, now);
             let camera = history.data(&stored, now).cameras.remove(0);

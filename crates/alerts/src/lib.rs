@@ -3,7 +3,8 @@
 //! There is one list of [`Condition`]s, and one place that judges them. The command line, the page, the metrics and
 //! the notifications all show the [`Report`] of a [`Monitor`].
 //!
-//! - `facts`: what a node knows; `history`: what it has seen change; `stored`: what it reads from the state;
+//! - `facts`: what a node knows; `history`, `trends`: what it has seen change, or stay wrong; `stored`: what it reads
+//!   from the state;
 //! - `judge`: a pure function from facts to a report; `board`: what that says about each board;
 //! - `recorder`: the log entries with which the leader records incidents; `hints`: their substitute without a quorum;
 //! - [`notify`]: sends the alerts to the owner's URLs.
@@ -21,6 +22,7 @@ pub mod notify;
 mod recorder;
 mod report;
 mod stored;
+mod trends;
 
 pub use board::{Board, BoardRole, BoardState, Readings};
 pub use condition::{Condition, Severity};

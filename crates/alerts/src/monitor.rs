@@ -35,6 +35,7 @@ use crate::{
     recorder::Recorder,
     report::{Alert, Report},
     stored::Stored,
+    trends::Trends,
 };
 
 const PERIOD: Duration = Duration::from_secs(5);
@@ -55,6 +56,7 @@ pub struct Monitor {
 struct Inner {
     poller: StatusPoller,
     history: History,
+    trends: Trends,
     /// The last successful read of the state.
     stored: Stored,
     /// The applied index at that read; `None` if a later read has failed or hangs.
@@ -193,6 +195,7 @@ impl Inner {
         statuses.insert(node.id(), status::local(node));
         self.note_members(node, member, |id| statuses.contains_key(&id));
         let (status, now) = (member.engine.status(), Instant::now());
+        self.trends.note(&statuses, now);
         let suspects = status.peers.iter().filter(|peer| peer.forgot).map(|peer| peer.id);
         let facts = Facts {
             me: node.id(),
@@ -202,6 +205,8 @@ impl Inner {
             suspects: status.settled_leader.then(|| suspects.collect()),
             leaderless: self.history.leaderless(now),
             serving: self.history.serving(now),
+            unheld: self.trends.unheld(now),
+            behind: self.trends.behind(now),
             data: self.stored_at.map(|_| self.history.data(&self.stored, now)),
             recorded: self.stored.incidents.iter().filter_map(Alert::of).collect(),
             returned_ms: self.stored.returned_ms(),

@@ -40,6 +40,10 @@ pub struct Report {
     pub boards: Vec<Board>,
     /// The time since the last complete backup, as far as this node knows.
     pub backup_age_s: Option<u64>,
+    /// The boards whose disks hang.
+    pub(crate) hung: BTreeSet<NodeId>,
+    /// The time since the last outage or start, if none of the boards that respond has reported it.
+    pub(crate) unreported_outage_ms: Option<u64>,
     /// Conditions whose facts are missing, for one subject or for all.
     pub(crate) unknown: BTreeSet<(Condition, Option<String>)>,
 }

@@ -5,15 +5,12 @@ use std::collections::BTreeMap;
 
 use raft::{Index, NodeId};
 use replica::{
-    Error, WallTime,
-    state::{self, Camera, Incident, WhenFull},
+    Error,
+    state::{self, Camera, CameraWatch, Incident, WhenFull},
 };
 use storage::StateStore;
 
 use crate::condition::Condition;
-
-/// Folders of one camera that are looked at. Folders named after dates count as their parent.
-const FOLDERS_MAX: usize = 1_000;
 
 #[derive(Debug, Default)]
 pub struct Stored {
@@ -30,9 +27,7 @@ pub struct Stored {
 #[derive(Debug)]
 pub struct StoredCamera {
     pub camera: Camera,
-    /// Of each folder, because the boards that received them may have different clocks.
-    pub last_writes: Vec<WallTime>,
-    pub per_hour: Vec<u64>,
+    pub watch: CameraWatch,
 }
 
 #[derive(Clone, Debug)]
@@ -56,7 +51,7 @@ impl Stored {
         let cameras = if state::has_picture_index(state)? { state::cameras(state)? } else { Vec::new() };
         for camera in cameras {
             if state::access_key(state, &camera.key_id)?.is_some() {
-                stored.cameras.push(read_camera(state, camera)?);
+                stored.cameras.push(StoredCamera { watch: state::camera_watch(state, &camera)?, camera });
             }
         }
         for bucket in state::buckets(state)? {
@@ -93,16 +88,4 @@ impl Stored {
     pub fn oldest(&self) -> BTreeMap<String, Index> {
         self.buckets.iter().map(|bucket| (bucket.name.clone(), bucket.oldest_revision)).collect()
     }
-}
-
-fn read_camera(state: &dyn StateStore, camera: Camera) -> Result<StoredCamera, Error> {
-    let folders = state::camera_totals(state, camera.folder().as_bytes(), FOLDERS_MAX)?;
-    let per_hour = match folders.iter().max_by_key(|(_, totals)| totals.last_write) {
-        Some((folder, totals)) if camera.silent_after_s.is_none() => {
-            state::pictures_per_hour(state, folder, totals.last_write.ms)?
-        }
-        _ => Vec::new(),
-    };
-    let last_writes = folders.iter().map(|(_, totals)| totals.last_write).collect();
-    Ok(StoredCamera { camera, last_writes, per_hour })
 }

@@ -40,7 +40,7 @@ impl Login {
         let unavailable = |error: store::Error| {
             FtpError::from(error).replying(421, "The cluster is unavailable; try again later")
         };
-        let keyring = server.store.keyring().await.map_err(unavailable)?;
+        let keyring = server.store.keyring_for_upload(&id, &secret).await.map_err(unavailable)?;
         let Some(key) = keyring.verify(&id, &secret).await.map_err(unavailable)? else {
             server.store.node().tls().refused(*from, "a wrong access key or secret, over FTP");
             // An unknown user name stays out of the log: it may be the secret, entered in the wrong field.

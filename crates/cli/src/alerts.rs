@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{Client, Error, Kind, Survey, local_alerts};
+use client::{Client, Error, Kind, Survey, local_alerts, view::Verdict};
 use proto::v1::{Alert, ListAlertsResponse};
 
 use crate::{
@@ -14,6 +14,8 @@ use crate::{
 
 /// The only alert that means that the cluster does not serve.
 pub const NO_QUORUM: &str = "no-quorum";
+/// The alerts that mean that cameras store nothing, although every board may look healthy.
+const STOPPING_UPLOADS: [&str; 2] = ["uploads-failing", "address-unheld"];
 pub const TOO_OLD: &str = "the nodes that answer run a version without alerts";
 pub const UPGRADE: &str = "on each board, one at a time: sudo apt update && sudo apt install rusty-kv";
 /// Enough for a second node if the first one hangs.
@@ -46,6 +48,17 @@ pub async fn beside(
     })
 }
 
+/// The verdict on the boards, and on whether uploads get through.
+pub fn with_outcomes(verdict: Verdict, alerts: &[Alert]) -> Verdict {
+    let stopping = alerts.iter().filter(|alert| STOPPING_UPLOADS.contains(&alert.alert.as_str()));
+    let reasons: Vec<String> = stopping.map(|alert| alert.message.clone()).collect();
+    match verdict {
+        Verdict::Healthy { can_lose } if !reasons.is_empty() => Verdict::Degraded { can_lose, why: reasons },
+        Verdict::Degraded { can_lose, why } => Verdict::Degraded { can_lose, why: [reasons, why].concat() },
+        other => other,
+    }
+}
+
 /// What is wrong, and since when.
 pub fn headline(alert: &Alert) -> String {
     let since = alert.since.map(|since| format!(" (since {})", timestamp(since.ms))).unwrap_or_default();
@@ -66,4 +79,21 @@ pub fn report(listed: &ListAlertsResponse) -> String {
         text += &format!("not checked: {}\n", clean(why));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cluster_whose_uploads_fail_is_not_healthy() {
+        let verdict = |name: &str| {
+            let alert = Alert { alert: name.into(), message: "why".into(), ..Alert::default() };
+            with_outcomes(Verdict::Healthy { can_lose: 1 }, &[alert])
+        };
+        assert_eq!(verdict("backup-old"), Verdict::Healthy { can_lose: 1 });
+        for name in STOPPING_UPLOADS {
+            assert_eq!(verdict(name), Verdict::Degraded { can_lose: 1, why: vec!["why".into()] });
+        }
+    }
 }

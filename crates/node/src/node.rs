@@ -180,6 +180,10 @@ impl Node {
         &self.alerts
     }
 
+    pub fn disk(&self) -> &Disk {
+        &self.disk
+    }
+
     pub fn timekeeper(&self) -> &Timekeeper {
         &self.timekeeper
     }

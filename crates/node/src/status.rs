@@ -30,6 +30,8 @@ use crate::{
 const PINGED_MS: u64 = 2_000;
 /// A member that is silent for this long counts as down. It may be the node that ran on a new node's board before.
 pub const SILENT_MS: u64 = 5_000;
+/// A disk hangs when a write to the log has taken this long.
+pub const HUNG_WRITE_MS: u64 = 5_000;
 /// Keys and multipart uploads listed for one lost blob.
 const LOST_KEYS_MAX: usize = 16;
 
@@ -133,6 +135,8 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         database_damaged: node.damage.is_in_tables(),
         disk_usage: node.disk.usage(),
         shared: Some(shared_endpoint(node)),
+        uploads: node.uploads().outcomes.to_wire(Instant::now()),
+        unreported_outage_ms: node.alerts.unreported_outage().map(|time| time.as_millis() as u64),
         health: Some(wire::BoardHealth {
             under_voltage: node.hardware.under_voltage(Instant::now()),
             sync_p99_us: node.hardware.sync_p99_us(&node.counts.log_syncs.tally()),

@@ -8,6 +8,7 @@
 //! - **Limits.** Values that can never fit are rejected early, and large transfers need a permit.
 //! - **Metrics.** `get`, `head` and a `latest` that finds nothing count as reads, and a streamed value as an upload.
 //!   The leader counts writes.
+//! - **Outcomes.** The node learns of each upload that is stored, fails or hangs.
 //!
 //! Writes are relayed to the leader, unless the client follows redirects itself ([`Handle::at_leader`]).
 //! Several lookups after one barrier go through a [`View`]. The replicated state itself never leaves this crate.
@@ -30,6 +31,7 @@ mod https;
 pub mod keys;
 pub mod media_type;
 mod multipart;
+mod outcomes;
 mod principal;
 mod read;
 mod receivers;

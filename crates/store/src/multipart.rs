@@ -65,7 +65,7 @@ impl Handle {
     pub async fn upload_part(&self, upload: &Multipart, number: u16, size: Option<u64>) -> Result<Upload> {
         self.check_multipart(upload)?;
         let limit = Limit::of_part(self.node(), upload.key.as_bytes(), (upload.id, number), size).await?;
-        Ok(Upload::new(Intake::for_part(self.node(), limit)))
+        Ok(Upload::new(self.node(), Intake::for_part(self.node(), limit)))
     }
 
     /// Adds what [`Handle::upload_part`] has received, replacing an earlier part of this number.
@@ -73,8 +73,7 @@ impl Handle {
         self.check_multipart(upload)?;
         let Value::Blob { hash, size } = part.received.value else { unreachable!("a part is always a blob") };
         let change = UploadChange::Part { upload: upload.id, number, hash, size, md5: part.md5(), at: now() };
-        changed(self.commit(Operation::Upload(change), part.received.blob.as_mut()).await?)?;
-        self.count_upload(&mut part);
+        changed(self.commit_upload(Operation::Upload(change), &mut part).await?)?;
         let value = exif_header(self.node(), part.exif_time);
         // Below level 6 both are `None`.
         if number == 1 && value.as_deref() != upload.about.header(EXIF_TIME) {

@@ -11,6 +11,7 @@ use replica::{
 use crate::{
     error::{Error, Result},
     handle::Handle,
+    outcomes::{Place, observe},
     principal::Access,
 };
 
@@ -46,11 +47,11 @@ impl Handle {
     /// What a write to this key would replace. A principal that may only add keys learns this too.
     pub async fn existing(&self, key: &Key) -> Result<Option<Head>> {
         let key = key.clone();
-        self.view(move |view| {
+        let found = self.view(move |view| {
             view.check(Access::Add, key.as_bytes())?;
             Ok(state::head(view.state, key.as_bytes())?)
-        })
-        .await
+        });
+        observe(self.node(), 0, Place::ThisNode, found).await
     }
 
     /// The sizes of the parts that a value was uploaded in. Any other value is one part.

@@ -1,22 +1,30 @@
 //! The bytes of a value on their way in. No key refers to them before [`Handle::put`].
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use node::{
+    Node,
     objects::{Intake, Received},
     retention::Limit,
 };
-use replica::Key;
+use replica::{
+    Key, Operation,
+    state::{ObjectOutcome, Outcome},
+};
 use time::PrimitiveDateTime;
 
 use crate::{
     dates::ExifReader,
     error::Result,
     handle::{Handle, Route},
+    outcomes::{Place, note_stored, observe},
     principal::Access,
 };
 
 /// A value that is arriving. Memory use does not grow with its size.
 pub struct Upload {
+    node: Arc<Node>,
     intake: Intake,
     exif: ExifReader,
 }
@@ -34,28 +42,46 @@ impl Handle {
         self.principal().check(Access::Add, key.as_bytes())?;
         self.check_leader()?;
         let limit = Limit::of(self.node(), key.as_bytes(), size).await?;
-        Ok(Upload::new(match self.route {
-            Route::Relayed => Intake::new(self.node(), limit),
-            Route::Direct(_) => Intake::at_leader(self.node(), limit)?,
-        }))
+        Ok(Upload::new(
+            self.node(),
+            match self.route {
+                Route::Relayed => Intake::new(self.node(), limit),
+                Route::Direct(_) => Intake::at_leader(self.node(), limit)?,
+            },
+        ))
     }
 
-    pub(crate) fn count_upload(&self, uploaded: &mut Uploaded) {
-        if !std::mem::replace(&mut uploaded.is_counted, true) {
+    /// Commits the operation that refers to an uploaded value.
+    pub(crate) async fn commit_upload(
+        &self,
+        operation: Operation,
+        uploaded: &mut Uploaded,
+    ) -> Result<Outcome> {
+        let size = uploaded.size();
+        let commit = self.commit(operation, uploaded.received.blob.as_mut());
+        let outcome = observe(self.node(), size, Place::Leader, commit).await?;
+        let is_stored = matches!(
+            outcome,
+            Outcome::Done(_) | Outcome::ConditionFalse(_) | Outcome::Object(ObjectOutcome::Changed)
+        );
+        if is_stored && !std::mem::replace(&mut uploaded.is_counted, true) {
             self.node().counts().uploads.add(self.started.elapsed());
+            note_stored(self.node(), size);
         }
+        Ok(outcome)
     }
 }
 
 impl Upload {
-    pub(crate) fn new(intake: Intake) -> Upload {
-        Upload { intake, exif: ExifReader::new() }
+    pub(crate) fn new(node: &Arc<Node>, intake: Intake) -> Upload {
+        Upload { node: node.clone(), intake, exif: ExifReader::new() }
     }
 
     /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
         self.exif.write(&bytes);
-        Ok(self.intake.write(bytes).await?)
+        let size = self.size() + bytes.len() as u64;
+        observe(&self.node, size, Place::ThisNode, async { Ok(self.intake.write(bytes).await?) }).await
     }
 
     /// The number of bytes so far.
@@ -65,8 +91,10 @@ impl Upload {
 
     /// `hash`: the BLAKE3 hash that the bytes must have. Required [at the leader](Handle::at_leader).
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<Uploaded> {
-        let exif_time = self.exif.finish();
-        Ok(Uploaded { received: self.intake.finish_with(hash).await?, exif_time, is_counted: false })
+        let (size, exif_time) = (self.size(), self.exif.finish());
+        let finished = async { Ok(self.intake.finish_with(hash).await?) };
+        let received = observe(&self.node, size, Place::ThisNode, finished).await?;
+        Ok(Uploaded { received, exif_time, is_counted: false })
     }
 }
 

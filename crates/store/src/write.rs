@@ -54,14 +54,11 @@ impl Handle {
         about: About,
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
-        let received = &mut uploaded.received;
+        let received = &uploaded.received;
         let mut about = About { etag: received.etag(), ..about };
         about.set_header(EXIF_TIME, exif_header(self.node(), uploaded.exif_time));
         let operation = self.put_operation(key.clone(), received.value.clone(), condition, about, None);
-        let outcome = self.commit(operation, received.blob.as_mut()).await?;
-        if let Outcome::Done(_) | Outcome::ConditionFalse(_) = outcome {
-            self.count_upload(uploaded);
-        }
+        let outcome = self.commit_upload(operation, uploaded).await?;
         let size = uploaded.received.value.size();
         self.stored_or_too_large(outcome, &key, size).await
     }
@@ -126,6 +123,7 @@ impl Handle {
             || self.keeps_about()
                 && self.view(move |view| Ok(state::has_bucket(view.state, key.as_bytes())?)).await?;
         if is_in_bucket {
+            Limit::charge_copy(self.node(), from.as_bytes(), to.as_bytes(), &record.value)?;
             let copy =
                 Operation::Copy { from: from.clone(), revision: record.modified, key: to, condition, about };
             return stored(self.commit(copy, None).await?);
@@ -139,6 +137,57 @@ impl Handle {
         let mut blob = objects::Confirmed::of_value(self.node(), &record.value);
         let operation = self.put_operation(to, record.value.clone(), condition, about, record.expires);
         stored(self.commit(operation, blob.as_mut()).await?)
+    }
+
+    /// Moves the value that `from` has at `revision` to another key of its bucket, in one write. It keeps its
+    /// headers, its age and its order of arrival. Returns `None` if the keys or the feature level do not allow that.
+    ///
+    /// The entry is proposed even if the source is gone, so that a retry gets the outcome of the first attempt.
+    pub async fn move_in_bucket(
+        &self,
+        from: &Key,
+        revision: u64,
+        to: &Key,
+        condition: Condition,
+    ) -> Result<Option<Meta>> {
+        if from == to || !state::is_same_bucket(from.as_bytes(), to.as_bytes()) {
+            return Ok(None);
+        }
+        self.check_change(from, Condition::Revision(revision))?;
+        self.check_put(to, condition)?;
+        self.check_leader()?;
+        let (from, key) = (from.clone(), to.clone());
+        let operation = self.view(move |view| {
+            if state::level(view.state)? < state::MOVES_LEVEL
+                || !state::has_bucket(view.state, key.as_bytes())?
+            {
+                return Ok(None);
+            }
+            let about = state::head(view.state, from.as_bytes())?.and_then(|head| head.about);
+            Ok(Some(Operation::Move { from, revision, key, condition, about: about.unwrap_or_default() }))
+        });
+        let Some(operation) = operation.await? else { return Ok(None) };
+        stored(self.commit(operation, None).await?).map(Some)
+    }
+
+    /// As [`Handle::copy`], for a caller that deletes the source afterwards if it is still there. In another bucket
+    /// the value counts as written now.
+    pub async fn copy_to_move(
+        &self,
+        source: &Object,
+        to: Key,
+        condition: Condition,
+        mut about: About,
+    ) -> Result<Meta> {
+        if let Some(meta) = self.move_in_bucket(&source.key, source.record.modified, &to, condition).await? {
+            return Ok(meta);
+        }
+        if !state::is_same_bucket(source.key.as_bytes(), to.as_bytes())
+            && self.node().features().level() >= state::MOVES_LEVEL
+        {
+            about.written = now();
+        }
+        self.copy(source, to, condition, about).await
     }
 
     /// Applies all writes if all conditions hold. Returns the revision, or the position of a false condition.

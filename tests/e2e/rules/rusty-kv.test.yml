@@ -14,8 +14,6 @@ tests:
       - {series: 'up{job="printer",instance="printer"}', values: "0x120"}
       - {series: 'rusty_kv_member{instance="pi1"}', values: "1x120"}
       - {series: 'rusty_kv_leader_changes_total{instance="pi1"}', values: "0x60 1x59"}
-      - {series: 'rusty_kv_peer_silent_seconds{instance="pi1",peer="2",name="pi2"}', values: "0x120"}
-      - {series: 'rusty_kv_peer_lag_entries{instance="pi1",peer="2",name="pi2"}', values: "0+7x120"}
       # Fetched within minutes.
       - {series: 'rusty_kv_blobs_missing{instance="pi1"}', values: "0x20 5x10 0x89"}
       # A board restarts.
@@ -41,14 +39,13 @@ tests:
       - {series: 'rusty_kv_alert{instance="pi1",alert="camera-silent",subject="",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="retention-short",subject="cams",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="backup-old",subject="home",severity="warning"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="uploads-failing",subject="home",severity="critical"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="address-unheld",subject="home",severity="critical"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="member-behind",subject="pi3",severity="warning"}', values: "1x60"}
       # Two boards report it, and it fires once.
       - {series: 'rusty_kv_alert{instance="pi3",alert="board-down",subject="pi2",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_member{instance="pi4"}', values: "0x60"}
       - {series: 'rusty_kv_leader_changes_total{instance="pi1"}', values: "0+1x60"}
-      - {series: 'rusty_kv_peer_silent_seconds{instance="pi1",peer="2",name="pi2"}', values: "0+60x60"}
-      - {series: 'rusty_kv_peer_lag_entries{instance="pi1",peer="2",name="pi2"}', values: "5000x60"}
-      - {series: 'rusty_kv_peer_silent_seconds{instance="pi1",peer="3",name="pi3"}', values: "0x60"}
-      - {series: 'rusty_kv_peer_lag_entries{instance="pi1",peer="3",name="pi3"}', values: "5000x60"}
       - {series: 'rusty_kv_blobs_missing{instance="pi1"}', values: "5x60"}
       - {series: 'rusty_kv_certificate_left_seconds{instance="pi1"}', values: "864000x70"}
     promql_expr_test:
@@ -57,6 +54,8 @@ tests:
         exp_samples:
           - {labels: '{alertname="RustyKvScrapeFails"}', value: 1}
           - {labels: '{alertname="RustyKvNoLeader"}', value: 1}
+          - {labels: '{alertname="RustyKvUploadsFailing"}', value: 1}
+          - {labels: '{alertname="RustyKvAddressUnheld"}', value: 1}
           - {labels: '{alertname="RustyKvMemberSilent"}', value: 1}
           - {labels: '{alertname="RustyKvMemberBehind"}', value: 1}
           - {labels: '{alertname="RustyKvMemberSuspect"}', value: 1}
@@ -84,12 +83,11 @@ tests:
               description: >-
                 Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, `rusty-kv alerts` shows the
                 command that replaces it.
-      # The one that is silent has an alert of its own.
       - alertname: RustyKvMemberBehind
         eval_time: 1h
         exp_alerts:
-          - exp_labels: {severity: warning, peer: "3", name: pi3}
+          - exp_labels: {severity: warning, subject: pi3}
             exp_annotations:
-              summary: "pi3 lacks 5000 entries and does not catch up"
+              summary: "pi3 stays behind the other boards"
               description: >-
-                Its disk or its network is too slow, or its disk is full. `journalctl -xu rusty-kv` on it says more; `rusty-kv status` shows the free space of all.
+                Its disk may be full or slow, or its network: run `sudo rusty-kv doctor` on that board.

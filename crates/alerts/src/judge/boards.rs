@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::status::SILENT_MS;
+use node::status::{HUNG_WRITE_MS, SILENT_MS};
 use proto::v1::{Member, Role, StatusResponse};
 use raft::NodeId;
 
@@ -21,7 +21,7 @@ const NEARLY_FULL_FACTOR: u64 = 2;
 const SPACE_HYSTERESIS_DIVISOR: u64 = 16;
 /// A disk is slow above this 99th percentile, and remains so down to half of it.
 const SLOW_SYNC_US: u64 = 1_000_000;
-const HUNG_WRITE_MS: u64 = 5_000;
+const BEHIND: Duration = Duration::from_secs(60);
 /// One damaged value may be chance.
 const DAMAGED_VALUES_MAX: u64 = 1;
 
@@ -54,6 +54,7 @@ pub fn judge(verdicts: &mut Verdicts<'_>) -> Vec<Board> {
         };
         verdicts.add(Condition::BoardDown, subject, down);
         verdicts.add(Condition::MemberSuspect, subject, suspect(facts, *id, name));
+        verdicts.add(Condition::MemberBehind, subject, behind(facts, *id, name));
         if status.is_none() {
             verdicts.unchecked(format!("the disk and the power supply of {name}: it does not respond"));
         }
@@ -112,6 +113,19 @@ fn suspect(facts: &Facts, id: NodeId, name: &str) -> Verdict {
         }
         // A suspect node exits, so a later leader cannot find out.
         Some(_) if facts.statuses.contains_key(&id) => Verdict::Clear,
+        _ => Verdict::Unknown,
+    }
+}
+
+/// A learner is expected to be behind, and nothing relies on it.
+fn behind(facts: &Facts, id: NodeId, name: &str) -> Verdict {
+    match facts.behind.get(&id) {
+        _ if !facts.membership.is_voter(id) => Verdict::Clear,
+        Some(time) if *time >= BEHIND && facts.own().leader_id != 0 => Verdict::Holds {
+            message: format!("{name} stays behind the other boards"),
+            since_ms: facts.ago_ms(*time),
+        },
+        None if facts.statuses.contains_key(&id) => Verdict::Clear,
         _ => Verdict::Unknown,
     }
 }

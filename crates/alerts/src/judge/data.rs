@@ -13,9 +13,6 @@ const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
 /// Nightly backups have failed more than twice.
 const BACKUP_OLD_S: u64 = 3 * DAY_S;
-/// Without `--silent-after`, a steady camera is silent after this many intervals, but not before the minimum.
-const SILENT_INTERVALS: u64 = 10;
-const SILENT_MIN_S: u64 = 15 * 60;
 /// After an outage or a restart, a camera gets its full time again, up to this much.
 const GRACE_MAX_S: u64 = 12 * HOUR_S;
 /// The start of a silence is at most this much later than the file with which it began.
@@ -58,40 +55,30 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
 }
 
 fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> Verdict {
+    let Some(limit_s) = camera.limit_s else { return Verdict::Clear };
     let last = camera.last_write.map_or(camera.added, |write| write.max(camera.added));
     // Wall clocks are needed only for the time before this node began to watch.
     let now = facts.now().filter(|now| now.is_certain && last.is_certain && !camera.saw_arrival);
     let by_clock = Duration::from_millis(now.map_or(0, |now| now.ms.saturating_sub(last.ms)));
     let silence = camera.quiet.max(by_clock);
-    let limit_s = camera.silent_after_s.or_else(|| default_limit_s(&camera.per_hour));
-    if let Some(limit_s) = limit_s
-        && silence.as_secs() >= limit_s
-        && facts.serving.as_secs() >= limit_s.min(GRACE_MAX_S)
-    {
+    if silence.as_secs() >= limit_s && facts.serving.as_secs() >= limit_s.min(GRACE_MAX_S) {
         let message = format!("the camera {} has sent nothing for more than {}", camera.name, span(limit_s));
         let since_ms =
             facts.ago_ms(silence).map(|ms| ms.max(last.ms.min(facts.now().map_or(0, |now| now.ms))));
         return Verdict::Holds { message, since_ms };
     }
-    // Only a new file ends the alert. A restart does not, nor does retention that deletes the camera's last files.
-    let is_sending = camera.saw_arrival && silence.as_secs() < limit_s.unwrap_or(SILENT_MIN_S);
+    // Only a new file or the owner ends the alert. A restart does not, nor does retention that deletes its last files.
+    let is_sending = camera.saw_arrival && silence.as_secs() < limit_s;
     let has_ended = |since_ms: u64| {
+        let lasted_ms = facts.now().and_then(|now| now.ms.checked_sub(since_ms));
+        let is_allowed = camera.is_limit_set && lasted_ms.is_some_and(|ms| ms / 1_000 < limit_s);
         // A node that catches up sees the camera's last file arrive late.
-        last.ms > since_ms || is_sending && since_ms - last.ms > SAME_FILE_MS
+        is_allowed || last.ms > since_ms || is_sending && since_ms - last.ms > SAME_FILE_MS
     };
     match open {
         Some(open) if !open.since_ms.map_or(is_sending, has_ended) => Verdict::Unknown,
         _ => Verdict::Clear,
     }
-}
-
-/// Only a camera that sends at a steady rate around the clock has a limit. Any other may be waiting for motion or for
-/// daylight.
-fn default_limit_s(per_hour: &[u64]) -> Option<u64> {
-    let mut counts: [u64; 24] = per_hour.try_into().ok()?;
-    counts.sort_unstable();
-    let (low, median, high) = (counts[3], counts[12], counts[20]);
-    (high - low <= median / 4).then(|| (SILENT_INTERVALS * HOUR_S / median.max(1)).max(SILENT_MIN_S))
 }
 
 fn retention_short(bucket: &BucketFacts, is_open: bool) -> Verdict {

@@ -9,8 +9,10 @@ mod data;
 mod overview;
 #[cfg(test)]
 mod tests;
+mod uploads;
 mod verdicts;
 
+use node::status::HUNG_WRITE_MS;
 use proto::v1::StatusResponse;
 use raft::NodeId;
 
@@ -21,15 +23,21 @@ pub fn judge(facts: &Facts) -> Report {
     let mut verdicts = Verdicts::new(facts);
     let boards = boards::judge(&mut verdicts);
     cluster::judge(&mut verdicts, &boards);
+    uploads::judge(&mut verdicts, &boards);
     data::judge(&mut verdicts);
     let spare = |(id, status): (&NodeId, &StatusResponse)| {
         (*id, status.free_bytes.cast_signed().saturating_sub_unsigned(status.low_mark_bytes))
     };
+    let hung = facts.statuses.iter().filter(|(_, status)| status.disk_waits_ms >= HUNG_WRITE_MS);
+    let outages: Option<Vec<u64>> =
+        facts.statuses.values().map(|status| status.unreported_outage_ms).collect();
     let report = verdicts.into_report();
     Report {
         spare_bytes: facts.statuses.iter().map(spare).collect(),
         boards: overview::describe(facts, &report, boards),
         backup_age_s: facts.own().backup_age_s,
+        hung: hung.map(|(id, _)| *id).collect(),
+        unreported_outage_ms: outages.and_then(|outages| outages.into_iter().max()),
         ..report
     }
 }

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use proto::v1::{BoardHealth, LostBlob, Member, Role, StatusResponse};
-use raft::{Membership, NodeId};
+use proto::v1::{BoardHealth, LostBlob, Member, Role, SharedEndpoint, StatusResponse, UploadOutcomes};
+use raft::{Intent, Membership, NodeId};
 use replica::WallTime;
 
 use super::judge;
@@ -46,6 +46,8 @@ fn healthy() -> Facts {
         suspects: Some(BTreeSet::new()),
         leaderless: Duration::ZERO,
         serving: Duration::from_secs(30 * DAY_S),
+        unheld: Duration::ZERO,
+        behind: Default::default(),
         data: Some(Data::default()),
         recorded: Vec::new(),
         returned_ms: Default::default(),
@@ -94,12 +96,13 @@ fn ago(seconds: u64) -> WallTime {
     WallTime { ms: NOW_MS - seconds * 1_000, is_certain: true }
 }
 
-fn with_camera(silent_after_s: Option<u64>, silent_s: u64) -> Facts {
+fn with_camera(limit_s: Option<u64>, silent_s: u64) -> Facts {
     let mut facts = healthy();
     let (name, added, last_write) = ("front".into(), ago(100 * DAY_S), Some(ago(silent_s)));
     facts.stored().cameras.push(CameraFacts {
         name,
-        silent_after_s,
+        limit_s,
+        is_limit_set: true,
         added,
         last_write,
         ..CameraFacts::default()
@@ -281,17 +284,59 @@ fn camera_is_silent_after_its_limit() {
 }
 
 #[test]
-fn only_steady_cameras_have_a_default_limit() {
-    let is_silent = |per_hour: Vec<u64>, silent_s| {
-        let mut facts = with_camera(None, silent_s);
-        facts.stored().cameras[0].per_hour = per_hour;
-        !facts.alerts().is_empty()
+fn longer_time_or_none_ends_the_silence() {
+    let mut facts = with_camera(Some(600), 700);
+    facts.recorded = judge(&facts).alerts;
+    for limit_s in [Some(701), None] {
+        facts.stored().cameras[0].limit_s = limit_s;
+        assert_eq!(facts.alerts(), NONE);
+    }
+    (facts.stored().cameras[0].limit_s, facts.stored().cameras[0].is_limit_set) = (Some(701), false);
+    assert_eq!(facts.alerts(), ["camera-silent front"], "the owner has changed nothing");
+}
+
+#[test]
+fn uploads_fail_until_such_an_upload_is_stored() {
+    let alerts = |failing_ms, failed_ms_ago, large, stored_ms_ago| {
+        let (mut facts, cause) = (healthy(), "no space".into());
+        let failed_ms_ago = Some(failed_ms_ago);
+        facts.of(2).uploads =
+            vec![UploadOutcomes { large: true, failing_ms, failed_ms_ago, cause, stored_ms_ago: None }];
+        facts.of(3).uploads = vec![UploadOutcomes { large, stored_ms_ago, ..UploadOutcomes::default() }];
+        judge(&facts).alerts.into_iter().map(|alert| alert.message).collect::<Vec<_>>()
     };
-    assert!(!is_silent(vec![60; 24], 899) && is_silent(vec![60; 24], 900));
-    assert!(!is_silent(vec![1; 24], 9 * HOUR_S) && is_silent(vec![1; 24], 10 * HOUR_S));
-    assert!(!is_silent(vec![60; 14], 20 * DAY_S), "by daylight");
-    assert!(!is_silent((1..=24).collect(), 20 * DAY_S), "motion in every hour");
-    assert!(!is_silent(Vec::new(), 20 * DAY_S));
+    let failing = ["uploads to pi2 keep failing: no space"];
+    assert_eq!(alerts(29_999, 0, true, None), NONE);
+    assert_eq!(alerts(30_000, 600_000, true, Some(700_000)), failing);
+    assert_eq!(alerts(30_000, 600_000, false, Some(0)), failing, "only small files are stored");
+    assert_eq!(alerts(30_000, 29_999, true, Some(0)), failing, "a camera may know only that board");
+    assert_eq!(alerts(30_000, 30_000, true, Some(0)), NONE, "the address has moved");
+}
+
+#[test]
+fn address_without_a_holder_is_critical_after_a_while() {
+    let mut facts = healthy();
+    let shared = SharedEndpoint { address: "192.0.2.50".into(), ..SharedEndpoint::default() };
+    facts.of(1).shared = Some(shared.clone());
+    facts.unheld = Duration::from_secs(14);
+    assert_eq!(facts.alerts(), NONE);
+    facts.unheld = Duration::from_secs(15);
+    assert_eq!(facts.alerts(), ["address-unheld home"]);
+    facts.recorded = judge(&facts).alerts;
+    facts.unheld = Duration::ZERO;
+    assert_eq!(facts.alerts(), ["address-unheld home"], "a new leader has only begun to watch");
+    facts.of(3).shared = Some(SharedEndpoint { holds_address: true, ..shared });
+    assert_eq!(facts.alerts(), NONE);
+}
+
+#[test]
+fn voter_that_stays_behind_is_reported() {
+    let mut facts = healthy();
+    facts.behind = [(NodeId(2), Duration::from_secs(59)), (NodeId(3), Duration::from_secs(60))].into();
+    assert_eq!(facts.alerts(), ["member-behind pi3"]);
+    facts.membership.voters.remove(&NodeId(3));
+    facts.membership.learners.insert(NodeId(3), Intent::Promote);
+    assert_eq!(facts.alerts(), NONE);
 }
 
 #[test]

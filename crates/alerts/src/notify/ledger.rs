@@ -1,11 +1,12 @@
-//! Where a receiver's [`Progress`] is kept: in the replicated state, or, for the alert that there is no quorum, in
-//! a file on the board that sends it.
+//! Where a receiver's [`Progress`] is kept: in the replicated state, or, for alerts that are sent while the log
+//! does not work, in a file on the board that sends them.
 
 use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use node::{
@@ -18,7 +19,15 @@ use replica::{
     Command, Operation, WallTime,
     state::{self, NotifyChange, ObjectOutcome, Outcome, Progress, Receiver},
 };
-use tokio::task::spawn_blocking;
+use tokio::{
+    task::{JoinHandle, spawn_blocking},
+    time::timeout,
+};
+
+use super::plan::is_announced;
+
+/// A notification waits this long for the file, and is then sent without it.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub trait Ledger {
     /// The receiver with its current progress. An error means that this node must send nothing now.
@@ -38,7 +47,8 @@ pub struct Replicated<'a> {
 impl Ledger for Replicated<'_> {
     async fn load(&self) -> Result<Receiver, Error> {
         read_barrier(self.node).await?;
-        let receiver = read(self.node, self.id).await?;
+        let (state, id) = (self.node.state(), self.id);
+        let receiver = blocking(move || state::receiver(&*state, id)).await?.ok_or_else(changed)?;
         let status = member(self.node)?.engine.status();
         (status.settled_leader && status.term == self.term).then_some(receiver).ok_or_else(leader_changed)
     }
@@ -52,40 +62,64 @@ impl Ledger for Replicated<'_> {
     }
 }
 
-/// The file exists only from an announcement until its end is delivered. If the disk fails, the memory suffices
-/// until the next restart.
+/// The file exists only from an announcement until its end is delivered. If the disk fails or hangs, the memory
+/// suffices until the next restart.
 pub struct Local {
-    node: Arc<Node>,
-    id: u64,
-    /// Distinguishes the receiver from one with the same id in a cluster to which this board belonged before.
-    added: WallTime,
-    progress: Progress,
+    path: PathBuf,
+    /// With the progress of this ledger.
+    receiver: Receiver,
+    is_saved: bool,
+    /// One write at a time, so that they stay in order.
+    saving: Option<JoinHandle<()>>,
 }
 
 impl Local {
-    pub async fn open(node: Arc<Node>, id: u64, added: WallTime) -> Local {
-        let path = path(&node, id);
-        let bytes = spawn_blocking(move || fs::read(path).ok()).await.ok().flatten();
+    pub async fn open(node: &Node, receiver: Receiver) -> Local {
+        let path = node.config().data_dir.join(format!("no-quorum-{}", receiver.id));
+        let file = path.clone();
+        let bytes = spawn_blocking(move || fs::read(file).ok()).await.ok().flatten();
         let saved = bytes.and_then(|bytes| serde_json::from_slice::<(WallTime, Progress)>(&bytes).ok());
-        let progress = saved.filter(|saved| saved.0 == added).map(|saved| saved.1).unwrap_or_default();
-        Local { node, id, added, progress }
+        // The board may have belonged to another cluster, which had a receiver with the same id.
+        let progress =
+            saved.filter(|saved| saved.0 == receiver.added).map(|saved| saved.1).unwrap_or_default();
+        Local { path, receiver: Receiver { progress, ..receiver }, is_saved: true, saving: None }
+    }
+
+    pub fn progress(&self) -> &Progress {
+        &self.receiver.progress
+    }
+
+    /// Takes the settings of the receiver in the state. What the leader has announced too, the leader resolves.
+    pub async fn follow(&mut self, replicated: &Receiver) {
+        self.receiver.settings.clone_from(&replicated.settings);
+        let mut progress = self.progress().clone();
+        progress.announced.retain(|own| !is_announced(&replicated.progress, &own.alert, &own.subject));
+        self.save(progress).await;
     }
 
     pub async fn save(&mut self, progress: Progress) {
-        let is_idle = progress.announced.is_empty() && progress.outbox.is_empty();
-        let bytes =
-            (!is_idle).then(|| serde_json::to_vec(&(self.added, &progress)).expect("it is plain data"));
-        let path = path(&self.node, self.id);
-        self.progress = progress;
-        if let Ok(Err(error)) = spawn_blocking(move || replace(&path, bytes)).await {
-            log::warn!(receiver = self.id, error:%; "cannot record the notification about the quorum");
+        self.is_saved &= progress == self.receiver.progress;
+        self.receiver.progress = progress;
+        if self.is_saved || self.saving.as_ref().is_some_and(|saving| !saving.is_finished()) {
+            return;
         }
+        let Receiver { id, added, ref progress, .. } = self.receiver;
+        let is_idle = progress.announced.is_empty() && progress.outbox.is_empty();
+        let bytes = (!is_idle).then(|| serde_json::to_vec(&(added, progress)).expect("it is plain data"));
+        let path = self.path.clone();
+        self.is_saved = true;
+        let saving = self.saving.insert(spawn_blocking(move || {
+            if let Err(error) = replace(&path, bytes) {
+                log::warn!(receiver = id, error:%; "cannot record a notification that this board sends by itself");
+            }
+        }));
+        let _ = timeout(SAVE_TIMEOUT, saving).await;
     }
 }
 
 impl Ledger for Local {
     async fn load(&self) -> Result<Receiver, Error> {
-        Ok(Receiver { progress: self.progress.clone(), ..read(&self.node, self.id).await? })
+        Ok(self.receiver.clone())
     }
 
     async fn store(&mut self, _: &Receiver, progress: Progress) -> Result<(), Error> {
@@ -94,17 +128,8 @@ impl Ledger for Local {
     }
 }
 
-async fn read(node: &Node, id: u64) -> Result<Receiver, Error> {
-    let state = node.state();
-    blocking(move || state::receiver(&*state, id)).await?.ok_or_else(changed)
-}
-
 fn changed() -> Error {
     node::error::not_executed(proto::v1::Reason::Changed, "the receiver was changed or removed")
-}
-
-fn path(node: &Node, id: u64) -> PathBuf {
-    node.config().data_dir.join(format!("no-quorum-{id}"))
 }
 
 /// Atomic and synced, because the next event may well be a power cut. `None` removes the file.

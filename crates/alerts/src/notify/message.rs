@@ -16,9 +16,18 @@ pub fn resolved_text(alert: &str, subject: &str) -> String {
         Some(Condition::BoardDown) => format!("{subject} is up again, or was removed"),
         Some(Condition::CameraSilent) => format!("the camera {subject} is sending again, or was removed"),
         Some(Condition::NoQuorum) => "the cluster has a quorum again".into(),
+        Some(Condition::UploadsFailing) => "uploads no longer fail".into(),
+        Some(Condition::AddressUnheld) => "a board holds the shared address again, or none is set".into(),
         _ => format!("the alert {alert} for {subject} has ended"),
     };
     format!("{over}. Nothing needs to be done.")
+}
+
+/// For a `no-quorum` that this board may have sent.
+pub fn orphan_text(board: &str) -> String {
+    format!(
+        "the cluster has a quorum without {board}. If that board has reported a lost quorum, that is over."
+    )
 }
 
 pub fn test_notification(cluster: &str, now_ms: u64) -> Notification {

@@ -2,13 +2,15 @@
 //!
 //! - The leader appends a notification to the receiver's outbox by a log entry, delivers it, and removes it by
 //!   another one. So a change of leader loses none, and repeats at most the one that was in flight.
-//! - Without a quorum there is no log. One of the boards that still reach each other reports that itself.
+//! - Without a quorum, or with disks that hang, there is no log. One of the boards that still reach each other
+//!   reports that itself, and waits for no disk to do so.
 //! - While nothing changes, nothing is written, also if deliveries keep failing.
 //! - URLs appear in no log and no error.
 
 mod http;
 mod ledger;
 mod message;
+mod orphans;
 mod plan;
 #[cfg(test)]
 mod properties;
@@ -17,15 +19,12 @@ mod worker;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use node::{
-    Error, Node, clock,
-    requests::{blocking, member},
-};
+use node::{Error, Node, clock, requests::member};
 use replica::state::{self, Receiver, ReceiverFormat, ReceiverSettings};
 use tokio::{
     sync::watch,
-    task::JoinSet,
-    time::{Instant, sleep},
+    task::{JoinHandle, JoinSet, spawn_blocking},
+    time::{Instant, sleep, timeout},
 };
 
 pub use self::http::Failure;
@@ -39,6 +38,8 @@ const PERIOD_MIN: Duration = Duration::from_secs(1);
 const PERIOD_MAX: Duration = Duration::from_secs(5);
 /// After this long without a leader, the other boards and the cameras get time to come back, as after a start.
 const OUTAGE: Duration = Duration::from_secs(30);
+/// After this long, a round continues with the receivers that it knows.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub fn check_url(url: &str) -> Result<(), Failure> {
     http::Target::parse(url).map(drop)
@@ -57,14 +58,16 @@ pub async fn run(node: Arc<Node>, monitor: Arc<Monitor>) {
         node: node.clone(),
         monitor,
         started: Instant::now(),
+        leaderless: Instant::now(),
         serving: None,
-        flushed: Vec::new(),
+        receivers: Vec::new(),
+        reading: None,
         rounds: BTreeMap::new(),
         workers: JoinSet::new(),
     };
     let rounds = async {
         loop {
-            // The node is not a member, or cannot read its state. It reports both elsewhere.
+            // The node is not a member, which it reports elsewhere.
             sleep(notifier.round().await.unwrap_or(PERIOD_MAX)).await;
         }
     };
@@ -78,13 +81,25 @@ struct Notifier {
     node: Arc<Node>,
     monitor: Arc<Monitor>,
     started: Instant,
-    /// The first and the last round with a leader since the last outage.
-    serving: Option<(Instant, Instant)>,
-    /// The receivers that the state has on disk.
-    flushed: Vec<(u64, ReceiverSettings)>,
+    /// The last round without a leader.
+    leaderless: Instant,
+    serving: Option<Serving>,
+    receivers: Vec<Receiver>,
+    /// A read that hangs is awaited again, so that it blocks only one thread.
+    reading: Option<JoinHandle<Result<Vec<Receiver>, replica::Error>>>,
     /// To the worker of each receiver.
-    rounds: BTreeMap<u64, watch::Sender<Option<Round>>>,
+    rounds: BTreeMap<u64, watch::Sender<Option<(Round, Receiver)>>>,
     workers: JoinSet<()>,
+}
+
+/// The rounds since the last outage.
+#[derive(Clone, Copy)]
+struct Serving {
+    /// The last round of that outage.
+    outage: Instant,
+    first: Instant,
+    /// The last one with a leader.
+    last: Instant,
 }
 
 impl Notifier {
@@ -94,10 +109,16 @@ impl Notifier {
         let status = member(&node)?.engine.status();
         let now = Instant::now();
         if status.leader.is_some() {
-            let since = self.serving.filter(|(_, last)| now - *last < OUTAGE).map_or(now, |(since, _)| since);
-            self.serving = Some((since, now));
+            let new = Serving { outage: self.leaderless, first: now, last: now };
+            let serving = self.serving.filter(|serving| now - serving.last < OUTAGE).unwrap_or(new);
+            self.serving = Some(Serving { last: now, ..serving });
+        } else {
+            self.leaderless = now;
         }
-        let receivers = self.receivers().await?;
+        let serving_since = self.serving.map(|serving| serving.first);
+        node.alerts().note_outage_end(status.leader.and(serving_since).map(Instant::into_std));
+        self.read_receivers().await;
+        let receivers = self.receivers.clone();
         self.rounds.retain(|id, _| receivers.iter().any(|receiver| receiver.id == *id));
         while self.workers.try_join_next().is_some() {}
         if receivers.is_empty() {
@@ -105,14 +126,21 @@ impl Notifier {
         }
         let is_follower = status.leader.is_some_and(|leader| leader != node.id());
         let report = if is_follower { None } else { Some(self.monitor.current().await) };
+        // A board whose disk works can remember what it has sent.
+        let rank = |id| (report.as_ref().is_some_and(|report| report.hung.contains(&id)), id);
+        let is_speaker =
+            !status.membership.members().any(|id| rank(id) < rank(node.id()) && node.book().is_reached(id));
+        let outage = self.serving.map_or(now, |serving| serving.outage);
+        let is_unheard = |id: &_| node.book().since_contact(*id).is_none_or(|time| time >= outage.elapsed());
         let round = Round {
             at: Instant::now(),
             wall_ms: clock::now().ms,
             has_leader: status.leader.is_some(),
             leads: status.settled_leader.then_some(status.term),
-            serving_since: self.serving.map(|(since, _)| since),
+            serving_since,
+            unheard: status.membership.members().filter(is_unheard).collect(),
             report,
-            is_speaker: !status.membership.members().any(|id| id < node.id() && node.book().is_reached(id)),
+            is_speaker,
         };
         let mut period = PERIOD_MAX;
         for receiver in receivers {
@@ -121,27 +149,37 @@ impl Notifier {
             }
             let sender = self.rounds.entry(receiver.id).or_insert_with(|| {
                 let (sender, rounds) = watch::channel(None);
-                self.workers.spawn(worker::work(node.clone(), receiver, self.started, rounds));
+                self.workers.spawn(worker::work(node.clone(), receiver.clone(), self.started, rounds));
                 sender
             });
-            sender.send_replace(Some(round.clone()));
+            sender.send_replace(Some((round.clone(), receiver)));
         }
         Ok(period.max(PERIOD_MIN))
     }
 
     /// Flushes the state when they have changed. A board that boots without a quorum cannot apply its log, and
     /// would otherwise not know whom to notify.
-    async fn receivers(&mut self) -> Result<Vec<Receiver>, Error> {
-        let state = self.node.state();
-        let receivers = blocking(move || state::receivers(&*state)).await?;
-        let settings: Vec<_> =
-            receivers.iter().map(|receiver| (receiver.id, receiver.settings.clone())).collect();
-        if settings != self.flushed {
-            let state = self.node.state();
-            if blocking(move || Ok(state.flush()?)).await.is_ok() {
-                self.flushed = settings;
-            }
+    async fn read_receivers(&mut self) {
+        let reading = self.reading.get_or_insert_with(|| {
+            let (state, known) = (self.node.state(), settings_of(&self.receivers));
+            spawn_blocking(move || {
+                let receivers = state::receivers(&*state)?;
+                if settings_of(&receivers) != known {
+                    // A failed flush ends the node.
+                    let _ = state.flush();
+                }
+                Ok(receivers)
+            })
+        });
+        let Ok(read) = timeout(READ_TIMEOUT, reading).await else { return };
+        self.reading = None;
+        // Other readers of the state report its errors.
+        if let Ok(Ok(receivers)) = read {
+            self.receivers = receivers;
         }
-        Ok(receivers)
     }
+}
+
+fn settings_of(receivers: &[Receiver]) -> Vec<(u64, ReceiverSettings)> {
+    receivers.iter().map(|receiver| (receiver.id, receiver.settings.clone())).collect()
 }

@@ -29,6 +29,8 @@ const FLAP_WINDOW_MAX: Duration = Duration::from_secs(3_600);
 const BOOT_GRACE_MAX: Duration = Duration::from_secs(300);
 /// An alert that begins this soon after the boot counts as wrong since then.
 const BOOT_MARGIN: Duration = Duration::from_secs(10);
+/// The most that an urgent alert waits. The watchdog restarts a node whose disk hangs after a minute.
+const URGENT_AFTER_MAX: Duration = Duration::from_secs(20);
 /// Of a longer time between two observations, only this much counts towards `after`.
 const INTERVAL_MAX: Duration = Duration::from_secs(30);
 
@@ -39,6 +41,8 @@ pub struct Finding {
     pub subject: String,
     pub message: String,
     pub since_ms: Option<u64>,
+    /// Its sender may not run for much longer.
+    pub is_urgent: bool,
 }
 
 pub struct Observation<'a> {
@@ -88,16 +92,15 @@ impl Planner {
             }
         }
 
-        let is_booting = now.uptime < (after.saturating_mul(5) / 2).min(BOOT_GRACE_MAX);
-        for Finding { alert, subject, message, .. } in now.findings {
+        let is_booting = now.uptime < boot_grace(after);
+        for Finding { alert, subject, message, is_urgent, .. } in now.findings {
             let episode = &self.episodes[&(alert.clone(), subject.clone())];
             let age = Duration::from_millis(now.wall_ms.saturating_sub(episode.since_ms));
             if is_booting && age + BOOT_MARGIN >= now.uptime {
                 continue;
             }
-            let is_new =
-                progress.announced.iter().all(|known| (&known.alert, &known.subject) != (alert, subject));
-            if is_new && episode.lasted >= after && progress.announced.len() < ANNOUNCED_MAX {
+            let is_due = episode.lasted >= if *is_urgent { after.min(URGENT_AFTER_MAX) } else { after };
+            if is_due && !is_announced(progress, alert, subject) && progress.announced.len() < ANNOUNCED_MAX {
                 let (since_ms, hold_s) = (episode.since_ms, hold(episode).as_secs());
                 let announced =
                     Announced { alert: alert.clone(), subject: subject.clone(), since_ms, hold_s };
@@ -142,15 +145,22 @@ impl Planner {
             }
         }
         self.episodes.retain(|(alert, subject), episode| {
-            now.at - episode.at <= window
-                || progress.announced.iter().any(|known| (&known.alert, &known.subject) == (alert, subject))
+            now.at - episode.at <= window || is_announced(progress, alert, subject)
         });
         self.has_observed = true;
     }
 }
 
+pub fn boot_grace(after: Duration) -> Duration {
+    (after.saturating_mul(5) / 2).min(BOOT_GRACE_MAX)
+}
+
+pub fn is_announced(progress: &Progress, alert: &str, subject: &str) -> bool {
+    progress.announced.iter().any(|known| known.alert == alert && known.subject == subject)
+}
+
 /// Returns false if the outbox stays full.
-fn enqueue(progress: &mut Progress, about: &Announced, is_firing: bool, message: String) -> bool {
+pub fn enqueue(progress: &mut Progress, about: &Announced, is_firing: bool, message: String) -> bool {
     if progress.outbox.len() >= OUTBOX_MAX && !drop_oldest_pair(progress) {
         return false;
     }

@@ -75,6 +75,7 @@ impl World {
                 subject: board.clone(),
                 message: String::new(),
                 since_ms: Some(since_s * 1_000),
+                is_urgent: board == "hung",
             };
             let is_unknown = self.is_unknown;
             let findings: Vec<_> = self.down.iter().filter(|_| !is_unknown).map(finding).collect();
@@ -127,6 +128,16 @@ fn outage_is_reported_on_time_and_a_restart_is_not() {
     world.flap(600, 600, 1_200);
     let times: Vec<u64> = world.received.iter().map(|(at, _)| at - begun).collect();
     assert_eq!((world.states(), times), (vec![true, false], vec![120, 660]));
+}
+
+#[test]
+fn urgent_alert_is_sent_before_the_watchdog_strikes() {
+    let mut world = World::new();
+    world.set("hung", true);
+    world.run(20);
+    assert!(world.received.is_empty());
+    world.run(STEP_S);
+    assert_eq!(world.states(), [true]);
 }
 
 #[test]

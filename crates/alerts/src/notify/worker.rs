@@ -4,15 +4,16 @@
 use std::{sync::Arc, time::Duration};
 
 use node::{Error, Node, clock};
-use raft::Term;
-use replica::state::{DeliveryFailure, Progress, Receiver, ReceiverFormat};
+use raft::{NodeId, Term};
+use replica::state::{Announced, DeliveryFailure, Progress, Receiver, ReceiverFormat};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     http::send,
     ledger::{Ledger, Local, Replicated},
-    message::payload,
-    plan::{Finding, Observation, Planner},
+    message::{orphan_text, payload},
+    orphans::{Orphans, Situation},
+    plan::{Finding, Observation, Planner, enqueue, is_announced},
     retry::Attempts,
 };
 use crate::{Alert, Condition, Report};
@@ -20,6 +21,8 @@ use crate::{Alert, Condition, Report};
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(60);
 /// A heartbeat URL that fails now and then causes two log entries in this time at most.
 const HEARTBEAT_FAILURE_PERIOD: Duration = Duration::from_secs(600);
+/// A leader that cannot record notifications for this long sends the most important ones without the log.
+const LOG_STUCK: Duration = Duration::from_secs(5);
 const SUBJECT_MAX_BYTES: usize = 255;
 const MESSAGE_MAX_BYTES: usize = 1 << 10;
 
@@ -33,6 +36,8 @@ pub struct Round {
     pub leads: Option<Term>,
     /// Since when the cluster has had a leader, short elections aside.
     pub serving_since: Option<Instant>,
+    /// The members that this node has not heard in that time.
+    pub unheard: Vec<NodeId>,
     /// `None` on a follower that knows a leader.
     pub report: Option<Arc<Report>>,
     /// Of the boards that reach each other, this one reports a lost quorum.
@@ -44,25 +49,42 @@ pub async fn work(
     node: Arc<Node>,
     receiver: Receiver,
     started: Instant,
-    mut rounds: watch::Receiver<Option<Round>>,
+    mut rounds: watch::Receiver<Option<(Round, Receiver)>>,
 ) {
     let id = receiver.id;
-    let mut local = Local::open(node.clone(), id, receiver.added).await;
+    let mut local = Local::open(&node, receiver).await;
     let new =
         || Queue { node: node.clone(), started, planner: Planner::default(), attempts: Attempts::default() };
     let (mut own, mut shared, mut heartbeat, mut last_term) = (new(), new(), Heartbeat::default(), None);
+    let (mut orphans, mut failing_since) = (Orphans::default(), None::<Instant>);
     while rounds.changed().await.is_ok() {
-        let Some(round) = rounds.borrow_and_update().clone() else { continue };
-        let mut result = own.report_quorum(&mut local, &round).await;
+        let Some((round, receiver)) = rounds.borrow_and_update().clone() else { continue };
+        let is_log_stuck = match (round.leads, &round.report) {
+            (Some(_), Some(report)) => {
+                report.hung.contains(&node.id()) || failing_since.is_some_and(|at| at.elapsed() >= LOG_STUCK)
+            }
+            _ => !round.has_leader && round.is_speaker,
+        };
+        local.follow(&receiver).await;
+        let mut result = own.report_alone(&mut local, &round, &receiver.progress, is_log_stuck).await;
+        let mut has_failed = false;
         if let (Some(term), Some(report)) = (round.leads, &round.report) {
             // Other leaders have seen what this node has missed.
             if last_term.replace(term) != Some(term) {
-                shared.planner = Planner::default();
+                (shared.planner, orphans) = Default::default();
             }
             let mut ledger = Replicated { node: &node, id, term };
-            result = result.and(shared.report_alerts(&mut ledger, &round, report).await);
-            result = result.and(heartbeat.beat(&mut ledger).await);
+            let reported = async {
+                resolve_orphans(&mut orphans, &mut ledger, &round, report, &receiver).await?;
+                shared.report_alerts(&mut ledger, &round, report).await
+            };
+            result = result.and(reported.await);
+            has_failed = result.is_err();
+            if !report.alerts.iter().any(|alert| alert.condition.stops_uploads()) {
+                result = result.and(heartbeat.beat(&mut ledger).await);
+            }
         }
+        failing_since = has_failed.then(|| failing_since.unwrap_or(round.at));
         if let Err(error) = result {
             log::debug!(receiver = id, reason = error.message(); "notifications wait");
         }
@@ -79,12 +101,33 @@ struct Queue {
 }
 
 impl Queue {
-    async fn report_quorum(&mut self, ledger: &mut Local, round: &Round) -> Result<(), Error> {
+    /// Reports what keeps the cluster from reporting through its log. `replicated`: what the leaders have sent.
+    async fn report_alone(
+        &mut self,
+        ledger: &mut Local,
+        round: &Round,
+        replicated: &Progress,
+        is_log_stuck: bool,
+    ) -> Result<(), Error> {
+        if ledger.progress().announced.iter().any(|known| known.alert == Condition::NoQuorum.name()) {
+            self.node.alerts().note_outage_reported(Instant::now().into_std());
+        }
+        let hangs = |id| round.report.as_ref().is_some_and(|report| report.hung.contains(&id));
+        let found = |alert: &Alert| match alert.condition {
+            Condition::NoQuorum => round.is_speaker.then(|| finding(alert)),
+            Condition::DiskSlow if is_log_stuck && alert.node.is_some_and(hangs) => {
+                Some(Finding { is_urgent: true, ..finding(alert) })
+            }
+            Condition::UploadsFailing if is_log_stuck && round.has_leader => Some(finding(alert)),
+            _ => None,
+        };
         let alerts = round.report.iter().flat_map(|report| &report.alerts);
-        let lost = alerts.filter(|alert| alert.condition == Condition::NoQuorum && round.is_speaker);
-        let findings: Vec<_> = lost.map(finding).collect();
-        // The alert is also absent during the first seconds without a leader, as after a restart.
-        let is_unknown = !round.has_leader || round.report.as_ref().is_some_and(|report| !report.has_quorum);
+        let mut findings: Vec<_> = alerts.filter_map(found).collect();
+        findings.retain(|found| !is_announced(replicated, &found.alert, &found.subject));
+        // An alert is also absent during the first seconds without a leader, as after a restart.
+        let is_unknown = is_log_stuck
+            || !round.has_leader
+            || round.report.as_ref().is_some_and(|report| !report.has_quorum);
         self.advance(ledger, round, self.started, &findings, move |_, _| is_unknown).await
     }
 
@@ -139,6 +182,35 @@ impl Queue {
     }
 }
 
+async fn resolve_orphans(
+    orphans: &mut Orphans,
+    ledger: &mut Replicated<'_>,
+    round: &Round,
+    report: &Report,
+    Receiver { settings, .. }: &Receiver,
+) -> Result<(), Error> {
+    let Some(serving_since) = round.serving_since else { return Ok(()) };
+    if !report.has_quorum || settings.format == ReceiverFormat::Heartbeat {
+        return Ok(());
+    }
+    let (uptime, after) = (round.at - serving_since, Duration::from_secs(settings.after_s));
+    orphans.observe(&Situation { report, uptime, unheard: &round.unheard, wall_ms: round.wall_ms, after });
+    let Some(board) = &orphans.due else { return Ok(()) };
+    let about = Announced {
+        alert: Condition::NoQuorum.name().into(),
+        subject: ledger.node.config().cluster_name.to_string(),
+        since_ms: board.since_ms.unwrap_or(round.wall_ms),
+        hold_s: 0,
+    };
+    let receiver = ledger.load().await?;
+    let mut progress = receiver.progress.clone();
+    if enqueue(&mut progress, &about, false, orphan_text(&board.name)) {
+        store(ledger, &receiver, progress).await?;
+        orphans.due = None;
+    }
+    Ok(())
+}
+
 #[derive(Default)]
 struct Heartbeat {
     due: Option<Instant>,
@@ -146,7 +218,8 @@ struct Heartbeat {
 }
 
 impl Heartbeat {
-    /// Loading includes a read barrier, so the URL is called only while the cluster serves.
+    /// Loading includes a read barrier, so the URL is called only while the cluster serves. The caller checks that
+    /// uploads get through.
     async fn beat(&mut self, ledger: &mut Replicated<'_>) -> Result<(), Error> {
         let now = Instant::now();
         if self.due.is_some_and(|due| now < due) {
@@ -198,5 +271,6 @@ fn finding(alert: &Alert) -> Finding {
         subject: cut(&alert.subject, SUBJECT_MAX_BYTES),
         message: format!("{message}. {advice}."),
         since_ms: alert.since_ms,
+        is_urgent: false,
     }
 }

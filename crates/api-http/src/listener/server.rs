@@ -197,7 +197,11 @@ impl Server {
             return Err(foreign());
         }
         let Some((id, secret)) = password else { return self.show(client, request).await };
-        let keyring = self.store.keyring().await.map_err(to_s3)?;
+        let keyring = match *request.method() {
+            Method::PUT | Method::POST => self.store.keyring_for_upload(&id, &secret).await,
+            _ => self.store.keyring().await,
+        };
+        let keyring = keyring.map_err(to_s3)?;
         let key = self.key(&keyring, client, &id, &secret).await?;
         plain::answer(&self.s3, keyring.handle(key), request).await
     }

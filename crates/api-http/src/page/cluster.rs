@@ -109,7 +109,10 @@ fn shown_to(viewer: &Principal, report: &Report, fullest: NodeId) -> Vec<ShownAl
             Condition::DiskFull if alert.node == Some(fullest) => {
                 (alert.message, "Delete something that you do not need.")
             }
-            Condition::StatesDiffer => (alert.message, "Notify the owner of the cluster."),
+            Condition::UploadsFailing => ("uploads keep failing".into(), "Notify the owner of the cluster."),
+            Condition::StatesDiffer | Condition::AddressUnheld => {
+                (alert.message, "Notify the owner of the cluster.")
+            }
             Condition::CameraSilent => {
                 (format!("the camera {subject} is silent"), "Check its power and its network.")
             }
@@ -159,9 +162,13 @@ mod tests {
             shown(AccessRole::Read, prefix, fullest).iter().map(|shown| shown.alert).collect()
         };
         assert_eq!(seen("", 2), Condition::ALL.map(Condition::name));
-        assert_eq!(seen("cams/yard/", 1), ["no-quorum", "states-differ", "disk-full", "board-down"]);
-        assert_eq!(seen("cams/yard/", 2), ["no-quorum", "states-differ", "board-down"]);
-        assert_eq!(seen("cams/front/", 1)[4..], ["camera-silent"]);
+        assert_eq!(
+            seen("cams/yard/", 1)[..4],
+            ["no-quorum", "uploads-failing", "address-unheld", "states-differ"]
+        );
+        assert_eq!(seen("cams/yard/", 1)[4..], ["disk-full", "board-down"]);
+        assert_eq!(seen("cams/yard/", 2)[4..], ["board-down"]);
+        assert_eq!(seen("cams/front/", 1)[6..], ["camera-silent"]);
     }
 
     #[test]

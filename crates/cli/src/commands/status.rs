@@ -48,6 +48,7 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
     // For a board that belongs to no cluster, no other node would know more.
     view.warnings.extend(caveat.filter(|_| view.id.is_some()).map(|caveat| caveat.describe(&view)));
     let listed = alerts::beside(client.as_ref(), &survey, settings).await;
+    view.verdict = alerts::with_outcomes(view.verdict, listed.as_ref().map_or(&[], |listed| &listed.alerts));
     let printed = match console.is_json() {
         true => {
             console.object(&json_output::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })

@@ -1,11 +1,25 @@
 //! What status and metrics show of the alerts. The crate `alerts` judges them, and publishes the result here.
 
-use std::sync::Mutex;
+use std::{
+    sync::Mutex,
+    time::{Duration, Instant},
+};
 
 use raft::NodeId;
 
 #[derive(Debug, Default)]
-pub struct Alerts(Mutex<Published>);
+pub struct Alerts {
+    published: Mutex<Published>,
+    outage: Mutex<Outage>,
+}
+
+/// The last time without a leader. A node's start counts as one.
+#[derive(Debug, Default)]
+struct Outage {
+    ended: Option<Instant>,
+    /// When this node last had a `no-quorum` of its own to resolve.
+    reported: Option<Instant>,
+}
 
 #[derive(Clone, Debug, Default)]
 pub struct Published {
@@ -17,14 +31,29 @@ pub struct Published {
 
 impl Alerts {
     pub fn publish(&self, published: Published) {
-        *self.0.lock().unwrap() = published;
+        *self.published.lock().unwrap() = published;
+    }
+
+    /// `None` while there is no leader.
+    pub fn note_outage_end(&self, ended: Option<Instant>) {
+        self.outage.lock().unwrap().ended = ended;
+    }
+
+    pub fn note_outage_reported(&self, now: Instant) {
+        self.outage.lock().unwrap().reported = Some(now);
+    }
+
+    /// The time since the last outage, unless this node has reported it.
+    pub(crate) fn unreported_outage(&self) -> Option<Duration> {
+        let Outage { ended, reported } = *self.outage.lock().unwrap();
+        ended.filter(|ended| reported.is_none_or(|reported| reported < *ended)).map(|ended| ended.elapsed())
     }
 
     pub(crate) fn down_since_ms(&self, id: NodeId) -> Option<u64> {
-        self.0.lock().unwrap().down_since_ms.iter().find(|(down, _)| *down == id).map(|(_, ms)| *ms)
+        self.published.lock().unwrap().down_since_ms.iter().find(|(down, _)| *down == id).map(|(_, ms)| *ms)
     }
 
     pub(crate) fn gauges(&self) -> Vec<([String; 3], u64)> {
-        self.0.lock().unwrap().gauges.clone()
+        self.published.lock().unwrap().gauges.clone()
     }
 }

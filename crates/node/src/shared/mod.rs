@@ -3,6 +3,7 @@
 //! Nothing here starts work or knows the node. The tasks that use this data are in the higher layers.
 
 pub mod alerts;
+pub mod allowance;
 pub mod backup_snapshots;
 pub mod board_hint;
 pub mod charged;
@@ -28,5 +29,6 @@ pub mod timekeeper;
 pub mod tls;
 pub mod turns;
 pub mod unformed;
+pub mod upload_outcomes;
 pub mod uploads;
 pub mod uses;

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use tokio::{sync::watch, time::timeout};
 
+use super::upload_outcomes::UploadOutcomes;
+
 /// After the last upload: its response has to reach the client, which may also rename the file, or send the next
 /// part.
 const QUIET_MS: u64 = 200;
@@ -12,6 +14,8 @@ const QUIET_MS: u64 = 200;
 #[derive(Debug, Default)]
 pub struct Uploads {
     in_flight: watch::Sender<usize>,
+    /// Of all protocols.
+    pub outcomes: UploadOutcomes,
 }
 
 /// Counts as an upload in flight until it is dropped.

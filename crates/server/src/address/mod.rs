@@ -3,7 +3,8 @@
 //! needs no capability for it.
 //!
 //! - `plan`: the interface and keepalived's configuration, as pure functions;
-//! - [`report`]: what the node says about itself; `checks`: whether this board should have the address;
+//! - [`report`]: what the node says about itself; `readiness`: how it decides that;
+//! - `checks`: whether this board should have the address;
 //! - `ip`: ARP and the address, through iproute2; `keepalived`: its processes and files;
 //! - [`mod@unit`]: the process that joins these.
 //!
@@ -13,5 +14,6 @@ mod checks;
 mod ip;
 mod keepalived;
 mod plan;
+mod readiness;
 pub mod report;
 pub mod unit;

@@ -7,6 +7,7 @@ use if_addrs::{IfAddr, Interface};
 /// The files in the unit's directory that keepalived tracks. Each holds 1 while its check fails.
 pub const DOWN_FILE: &str = "down";
 pub const UNREADY_FILE: &str = "unready";
+pub const READ_ONLY_FILE: &str = "read-only";
 
 /// An IPv4 address of this board.
 #[derive(Clone, Debug)]
@@ -116,6 +117,12 @@ track_file unready {{
     weight -50
 }}
 
+# The node cannot store uploads: yield to one that can, but not to one that serves no reads.
+track_file read_only {{
+    file \"{dir}/{READ_ONLY_FILE}\"
+    weight -25
+}}
+
 vrrp_instance rusty-kv {{
     interface {interface}
     virtual_router_id {router_id}
@@ -130,6 +137,7 @@ vrrp_instance rusty-kv {{
     track_file {{
         down
         unready
+        read_only
     }}
 }}
 "

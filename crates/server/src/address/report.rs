@@ -3,19 +3,29 @@
 //! The caller sends one byte, and can change nothing. After [`WATCH`], the node sends its [`State`] as one byte, at
 //! each change and every [`REPORT_MS`]. After [`ASK_HOLDER`], it sends 1 if another member has the address, else 0.
 
-use std::{io, net::Ipv4Addr, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::Ipv4Addr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use config::Config;
-use node::{Node, metrics, net};
+use node::{Node, metrics, net, status::HUNG_WRITE_MS};
+use storage::SpaceState;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{UnixListener, UnixStream},
     sync::watch,
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{sleep, timeout},
 };
 
-use super::ip;
+pub use super::readiness::State;
+use super::{
+    ip,
+    readiness::{Readiness, Readings},
+};
 
 pub const WATCH: u8 = b'w';
 pub const ASK_HOLDER: u8 = b'h';
@@ -24,25 +34,8 @@ pub const REPORT_MS: u64 = 500;
 pub const REQUEST_TIMEOUT_MS: u64 = 2_000;
 const CONNECTIONS_MAX: usize = 8;
 const READ_PAUSE_MS: u64 = 1_000;
-/// Longer than an election with the packaged timing, so that an election does not move the address.
-const UNREADY_AFTER_MS: u64 = 5_000;
 const RELEASE_TIMEOUT_MS: u64 = 1_000;
 const RELEASE_POLL_MS: u64 = 10;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
-    /// The node belongs to no cluster, is about to stop, or does not answer.
-    Down,
-    /// It serves no linearizable reads.
-    Unready,
-    Ready,
-}
-
-impl State {
-    pub fn from_byte(byte: u8) -> State {
-        [State::Unready, State::Ready].into_iter().find(|state| *state as u8 == byte).unwrap_or(State::Down)
-    }
-}
 
 /// An abstract name belongs to a network namespace, as the address does, and needs no directory that both
 /// services may use.
@@ -110,13 +103,22 @@ async fn report(
     mut caller: UnixStream,
     mut last_read: watch::Receiver<Option<Instant>>,
 ) -> io::Result<()> {
+    let (mut readiness, mut before) = (Readiness::default(), State::Down);
     loop {
-        let read = *last_read.borrow_and_update();
-        let state = match read {
-            _ if node.member().is_none() || node.is_removed() => State::Down,
-            Some(at) if at.elapsed() < Duration::from_millis(UNREADY_AFTER_MS) => State::Ready,
-            _ => State::Unready,
+        let now = Instant::now();
+        let readings = Readings {
+            last_read: *last_read.borrow_and_update(),
+            is_disk_full: node.disk().space.borrow().state != SpaceState::Enough,
+            is_disk_hung: node.disk().waits_ms() >= HUNG_WRITE_MS,
+            failing: node.uploads().outcomes.streaks(now).collect(),
         };
+        let (mut state, why) = readiness.judge(&readings, now);
+        if node.member().is_none() || node.is_removed() {
+            state = State::Down;
+        }
+        if std::mem::replace(&mut before, state) != state && state == State::ReadOnly {
+            log::warn!(reason = why.as_str(); "this board leaves the shared address to one that can store uploads");
+        }
         caller.write_u8(state as u8).await?;
         let _ = timeout(Duration::from_millis(REPORT_MS), last_read.changed()).await;
     }

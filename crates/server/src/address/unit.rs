@@ -157,7 +157,7 @@ impl Unit {
     }
 
     fn configuration(&self, interface: &str) -> String {
-        plan::configuration(self.shared, self.router_id, interface, &self.dir, self.state() == State::Ready)
+        plan::configuration(self.shared, self.router_id, interface, &self.dir, self.state().serves_reads())
     }
 
     /// Returns when `interface` is no longer the right one.
@@ -193,6 +193,9 @@ impl Unit {
             self.show(match state {
                 _ if is_held => format!("holding {shared} on {interface}"),
                 State::Down => format!("not taking {shared}: {NODE_DOWN}"),
+                State::ReadOnly => {
+                    format!("standing by for {shared} on {interface}; this board cannot store uploads")
+                }
                 _ => format!("standing by for {shared} on {interface}"),
             });
         }

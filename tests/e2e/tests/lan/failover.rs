@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use e2e::cameras::{Cameras, FTP_PORT};
-use e2e::{Board, Cluster, Lan, Node, eventually, installed, on_lan, skip};
+use e2e::{Board, Cluster, Lan, Node, SmallDisk, eventually, installed, on_lan, skip};
 use tokio::time::sleep;
 
 const SHARED: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 50);
@@ -90,6 +90,29 @@ fn holder_fails_with_power_on() {
     });
 }
 
+#[test]
+#[ignore = "runs the cluster"]
+fn address_follows_free_space() {
+    with_site("lan-full", async |mut site| {
+        let disks = site.move_to_small_disks();
+        let mut cameras = site.cameras().await;
+        let low_mark_bytes = site.cluster.leader_status().await.low_mark_bytes;
+        let (first, since) = (site.holder().await, Instant::now());
+        disks[first].fill_but(low_mark_bytes / 2);
+        eventually(LIMIT_S, "the address moves", async || site.holders(), |all| !all.contains(&first)).await;
+        cameras.recover("the holder's disk is full", since).await;
+
+        let holder = site.holder().await;
+        disks[3 - first - holder].fill_but(low_mark_bytes / 2);
+        sleep(Duration::from_secs(3)).await;
+        disks[holder].fill_but(low_mark_bytes / 2);
+        for _ in 0..A_WHILE.as_secs() {
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(site.holders(), [holder], "no board can store, so the address stays");
+        }
+    });
+}
+
 /// The last board keeps the address, so that the page can say what is wrong.
 #[test]
 #[ignore = "runs the cluster"]
@@ -153,6 +176,20 @@ fn with_site(name: &str, test: impl AsyncFnOnce(Site) + Send) {
 }
 
 impl Site {
+    fn move_to_small_disks(&mut self) -> Vec<SmallDisk> {
+        let dir = self.cluster.path().to_owned();
+        let move_node = |node: &mut Node| {
+            let disk = SmallDisk::mount(&dir, &format!("disk-{}", node.name), 600 << 20).unwrap();
+            let data = disk.path().join("data");
+            node.kill();
+            assert!(Command::new("cp").arg("-a").arg(node.data_dir()).arg(&data).status().unwrap().success());
+            node.set_data_dir(&data);
+            node.start();
+            disk
+        };
+        self.cluster.nodes.iter_mut().map(move_node).collect()
+    }
+
     /// Starts the services and the cameras.
     async fn cameras(&mut self) -> Cameras {
         self.services.iter_mut().for_each(Node::start);

@@ -68,6 +68,8 @@ function verdictOf() {
     const why = missing.length ? are('missing') : ['the boards elect no leader'];
     return box('critical', ['No quorum: ', ...why], here, ' can neither store nor read files.');
   }
+  const stopping = cluster.alerts.find(({ alert }) => alert === 'uploads-failing' || alert === 'address-unheld');
+  if (stopping) return box('critical', 'Pictures are not being stored', sentence(stopping.message));
   const isCritical = cluster.alerts.some(({ severity }) => severity === 'critical');
   const count = cluster.alerts.length;
   const level = isCritical ? 'critical' : missing.length || count ? 'warning' : 'ok';

@@ -1,0 +1,100 @@
+//! What has stayed wrong over several polls of the boards, timed by this node's monotonic clock. Pure.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use proto::v1::StatusResponse;
+use raft::{Index, NodeId};
+
+use crate::facts::unheld_address;
+
+/// A follower polls only when it is asked. After a longer pause, nothing is known about the time in between.
+const POLL_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// A member that lacks more entries than this has not caught up, however fast it advances. `status` has the same limit.
+const FAR_BEHIND_ENTRIES: u64 = 1_000;
+
+#[derive(Debug, Default)]
+pub struct Trends {
+    polled: Option<Instant>,
+    unheld_since: Option<Instant>,
+    goals: BTreeMap<NodeId, Goal>,
+}
+
+/// An entry that the cluster had committed at some time. So a member that is stuck shows at any rate of writes.
+#[derive(Clone, Copy, Debug)]
+struct Goal {
+    index: Index,
+    since: Instant,
+    has_caught_up: bool,
+}
+
+impl Trends {
+    pub fn note(&mut self, statuses: &BTreeMap<NodeId, StatusResponse>, now: Instant) {
+        if self.polled.is_some_and(|polled| now - polled > POLL_PAUSE_MAX) {
+            *self = Trends::default();
+        }
+        self.polled = Some(now);
+        self.unheld_since = unheld_address(statuses).map(|_| self.unheld_since.unwrap_or(now));
+        let commit = statuses.values().map(|status| status.commit_index).max().unwrap_or(0);
+        let goal = |(id, status): (&NodeId, &StatusResponse)| {
+            let new = Goal { index: commit, since: now, has_caught_up: false };
+            let known = self.goals.get(id).copied().unwrap_or(new);
+            let is_near = commit.saturating_sub(status.applied_index) <= FAR_BEHIND_ENTRIES;
+            let has_caught_up = is_near && status.applied_index >= known.index;
+            (*id, Goal { has_caught_up, ..if has_caught_up { new } else { known } })
+        };
+        self.goals = statuses.iter().map(goal).collect();
+    }
+
+    pub fn unheld(&self, now: Instant) -> Duration {
+        self.unheld_since.map_or(Duration::ZERO, |since| now - since)
+    }
+
+    pub fn behind(&self, now: Instant) -> BTreeMap<NodeId, Duration> {
+        let behind = self.goals.iter().filter(|(_, goal)| !goal.has_caught_up);
+        behind.map(|(id, goal)| (*id, now - goal.since)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::SharedEndpoint;
+
+    use super::*;
+
+    /// For how long a member is behind after a minute of polls. Both functions map seconds to an index.
+    fn behind_s(commit: fn(u64) -> u64, applied: fn(u64) -> u64) -> Option<u64> {
+        let (mut trends, start) = (Trends::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        for now_s in (0..=60).step_by(5) {
+            let (commit_index, applied_index) = (commit(now_s), applied(now_s));
+            let status = StatusResponse { commit_index, applied_index, ..StatusResponse::default() };
+            trends.note(&[(NodeId(1), status)].into(), at(now_s));
+        }
+        trends.behind(at(60)).get(&NodeId(1)).map(Duration::as_secs)
+    }
+
+    #[test]
+    fn member_is_behind_if_it_is_stuck_or_far() {
+        assert_eq!(behind_s(|_| 7, |_| 7), None);
+        assert_eq!(behind_s(|_| 7, |_| 6), Some(60));
+        assert_eq!(behind_s(|s| 500 * s + FAR_BEHIND_ENTRIES, |s| 500 * s), None);
+        assert_eq!(behind_s(|s| 500 * s + FAR_BEHIND_ENTRIES + 1, |s| 500 * s), Some(60));
+    }
+
+    #[test]
+    fn two_moves_of_the_address_are_no_long_absence() {
+        let (mut trends, start) = (Trends::default(), Instant::now());
+        let mut unheld_s = |at_s, holds_address| {
+            let shared = SharedEndpoint { address: "192.0.2.50".into(), holds_address, ..Default::default() };
+            let status = StatusResponse { shared: Some(shared), ..StatusResponse::default() };
+            let now = start + Duration::from_secs(at_s);
+            trends.note(&[(NodeId(1), status)].into(), now);
+            trends.unheld(now).as_secs()
+        };
+        let polls = [(0, false), (30, false), (61, false), (66, true), (71, false)];
+        assert_eq!(polls.map(|(at_s, is_held)| unheld_s(at_s, is_held)), [0, 30, 0, 0, 0]);
+    }
+}

@@ -1,0 +1,111 @@
+//! The owner hears that nothing is stored, also from a board that cannot write, and hears of the end.
+
+use std::{future::ready, time::Duration};
+
+use e2e::{Cluster, Discovery, SmallDisk, eventually, skip, web::Request};
+
+use super::{AFTER, expect, formed, receivers::Webhook, summaries};
+
+/// One board on a small disk, which reports to the webhook.
+async fn single_board(test: &str, hook: &Webhook) -> Result<(Cluster, SmallDisk), String> {
+    let mut cluster = Cluster::new(test, 1, Discovery::Alone).serving_http();
+    let disk = SmallDisk::mount(cluster.path(), "disk", 320 << 20)?;
+    cluster.nodes[0].set_data_dir(&disk.path().join("data"));
+    let cluster = formed(cluster).await;
+    cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
+    Ok((cluster, disk))
+}
+
+async fn wait_for(hook: &Webhook, message: &str) {
+    let has_come = |all: &Vec<String>| all.iter().any(|one| one.starts_with(message));
+    eventually(90, message, || ready(summaries(hook)), has_come).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `alerts`"]
+async fn failing_uploads_stop_the_heartbeat_until_one_is_stored() {
+    let [hook, heartbeat] = [Some(200); 2].map(Webhook::start);
+    let (cluster, disk) = match single_board("alerts-uploads", &hook).await {
+        Ok(started) => started,
+        Err(reason) => return skip(&reason),
+    };
+    cluster.bucket("cams").await;
+    let key = cluster.access_key("camera", &["--role", "add"]).await;
+    let post = async || {
+        let request = Request::new(&cluster.nodes[0].http_address(), "POST", "/cams/front/");
+        request.body(vec![7; 100_000]).with_password(&key).send().await.map(|response| response.verdict())
+    };
+    disk.fill_but(cluster.leader_status().await.low_mark_bytes / 2);
+    let camera = async {
+        loop {
+            let _ = post().await;
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+    };
+    let owner = async {
+        wait_for(&hook, "firing uploads-failing").await;
+        cluster.cli(&["notify", "heartbeat", &heartbeat.url], 0);
+        let status = cluster.cli(&["status", "--check"], 10);
+        assert!(status.contains("keep failing: this node is short of disk space"), "{status}");
+        // Several rounds, each of which would call a new heartbeat URL.
+        tokio::time::sleep(Duration::from_secs(8)).await;
+        assert_eq!(heartbeat.attempts(), 0);
+        disk.free_up();
+        wait_for(&hook, "resolved uploads-failing").await;
+        eventually(20, "the heartbeat", || ready(heartbeat.attempts()), |count| *count > 0).await;
+        cluster.cli(&["status", "--check"], 0);
+    };
+    tokio::select! {
+        () = camera => {}
+        () = owner => {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `alerts`"]
+async fn board_whose_disk_hangs_sends_that_alert() {
+    let hook = Webhook::start(Some(200));
+    let (cluster, disk) = match single_board("alerts-hung", &hook).await {
+        Ok(started) => started,
+        Err(reason) => return skip(&reason),
+    };
+    cluster.cli(&["camera", "add", "front", "--silent-after", "1s"], 0);
+    // This shows that the notifier has begun.
+    wait_for(&hook, "firing camera-silent").await;
+    let frozen = disk.freeze();
+    cluster.cli(&["--timeout", "2s", "set", "key", "x"], 4);
+    wait_for(&hook, "firing disk-slow").await;
+    drop(frozen);
+    wait_for(&hook, "resolved disk-slow").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `alerts`"]
+async fn lost_quorum_is_resolved_although_its_sender_has_died() {
+    let mut cluster = formed(Cluster::new("alerts-orphan", 3, Discovery::Peers)).await;
+    let (hook, name, seen) = (Webhook::start(Some(200)), cluster.name().to_owned(), &mut 0);
+    cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
+    cluster.cli(&["notify", "test"], 0);
+    expect(&hook, seen, &[&format!("firing test {name}")]).await;
+    cluster.converged().await;
+    cluster.nodes[1].kill();
+    cluster.nodes[2].kill();
+    expect(&hook, seen, &[&format!("firing no-quorum {name}")]).await;
+    cluster.nodes[0].kill();
+    cluster.nodes[1].start();
+    cluster.nodes[2].start();
+    let down = format!("firing board-down {}", cluster.nodes[0].name);
+    expect(&hook, seen, &[&format!("resolved no-quorum {name}"), &down]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `alerts`"]
+async fn address_that_nobody_holds_is_reported() {
+    let mut cluster = Cluster::new("alerts-address", 1, Discovery::Alone);
+    // Nothing assigns it, or connects to it.
+    cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", "192.0.2.50");
+    let (cluster, hook) = (formed(cluster).await, Webhook::start(Some(200)));
+    cluster.cli(&["notify", "add", &hook.url, "--after", AFTER], 0);
+    expect(&hook, &mut 0, &[&format!("firing address-unheld {}", cluster.name())]).await;
+    assert!(cluster.cli(&["status", "--check"], 10).contains("no board holds the shared address"));
+}
