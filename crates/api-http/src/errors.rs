@@ -44,6 +44,7 @@ pub fn to_s3(error: Error) -> S3Error {
 fn node_error(error: &node::Error) -> S3Error {
     match (error.outcome(), error.reason()) {
         (wire::Outcome::Unknown, _) => outcome_unknown(),
+        _ if error.is_space_reserved() => no_space(node::error::SPACE_RESERVED),
         (_, Reason::NoRoom) => no_space(
             "the cluster's disks or the bucket have no space for this; delete something, or raise the bucket's --max",
         ),

@@ -82,7 +82,7 @@ pub use proto::v1::Reason;
 pub use survey::Survey;
 pub use transact::{Check, Transacted, Transaction};
 pub use transfer::{
-    copy::Copied,
+    copy::{Copied, Moved},
     folder::{Folder, Found, hash_of},
     sink::Sink,
     source::Source,

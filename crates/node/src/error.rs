@@ -7,6 +7,11 @@ use proto::{
 };
 use tonic::Code;
 
+/// The message of [`space_reserved`].
+pub const SPACE_RESERVED: &str = "the remaining disk space is reserved for the buckets with delete-oldest, so that \
+     cameras can go on; delete files, shrink those buckets with `rusty-kv bucket set NAME --max SIZE`, or use larger \
+     disks";
+
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}", detail.message)]
 pub struct Error {
@@ -70,6 +75,11 @@ impl Error {
 
     pub fn message(&self) -> &str {
         &self.detail.message
+    }
+
+    /// Whether this is [`space_reserved`], which is no fault of a board. It may come from a peer.
+    pub fn is_space_reserved(&self) -> bool {
+        self.message() == SPACE_RESERVED
     }
 
     /// The error as it is sent to gRPC clients and peers.
@@ -173,6 +183,11 @@ pub fn bucket_full() -> Error {
         "the bucket would be larger than its rules allow (`rusty-kv bucket list`); raise its size with \
          `rusty-kv bucket set NAME --max SIZE`, or delete values",
     )
+}
+
+/// A write would take the working space of the buckets that delete their oldest values.
+pub fn space_reserved() -> Error {
+    not_executed(Reason::NoRoom, SPACE_RESERVED)
 }
 
 /// Reading the local state failed.

@@ -24,7 +24,7 @@ use crate::{
     recovery::serve_state,
     repair::serve_copy,
     requests::{blocking, write},
-    retention::disk_of,
+    retention::space_report,
     shared::unformed::Hello,
     snapshots,
     stream::{ResponseStream, response_stream},
@@ -331,12 +331,7 @@ impl raft_server::Raft for RaftService {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
-        let disk = disk_of(&self.node);
-        Ok(Response::new(wire::TellRoomResponse {
-            spare_bytes: disk.spare_bytes,
-            used_bytes: disk.used_bytes,
-            reclaimed_index: disk.reclaimed,
-        }))
+        Ok(Response::new(space_report(&self.node)))
     }
 
     async fn fetch_value(
@@ -401,6 +396,7 @@ fn level_asked_for(operation: &Operation) -> Option<u32> {
     use Operation::*;
     match operation {
         Notify(NotifyChange::Advance { .. }) => None,
+        Move { .. } => Some(state::MOVES_LEVEL),
         Notify(_) | Login(_) | Used { .. } => Some(7),
         Access(AccessChange::Rotate { .. }) => Some(7),
         Restore { .. } | Camera(_) | Bucket(BucketChange::SetCors { .. }) => Some(6),

@@ -14,7 +14,9 @@ use tokio::{
 use crate::{
     Error, Member, Node,
     engine::Request,
-    error::{not_executed, redirect, rejected, session_expired, stopping, unknown, unreadable},
+    error::{
+        not_executed, redirect, rejected, session_expired, space_reserved, stopping, unknown, unreadable,
+    },
 };
 
 /// A write whose entry is not applied after this time has an unknown outcome.
@@ -155,6 +157,7 @@ pub fn refused(node: &Node, failure: Failure) -> Error {
             "the leader or a quorum of nodes is short of disk space (`rusty-kv status` shows which); delete \
              data or free space there. If none is, a quorum has not reported its space yet; try again",
         ),
+        Failure::SpaceReserved => space_reserved(),
         Failure::Overwritten => {
             not_executed(Reason::LeaderChanged, "the leader changed and the write was dropped; try again")
         }

@@ -104,6 +104,13 @@ fn of_level_1() -> Vec<Operation> {
             condition: Condition::Revision(9),
             about: about.clone(),
         },
+        Operation::Move {
+            from: key(),
+            revision: 300,
+            key: key(),
+            condition: Condition::Absent,
+            about: about.clone(),
+        },
         Operation::Bucket(BucketChange::Make { name: "cams".into(), at }),
         Operation::Bucket(BucketChange::Remove { name: "cams".into() }),
         Operation::Access(AccessChange::Add(access_key)),
@@ -380,6 +387,7 @@ fn command_names_its_blob_and_whether_it_needs_space() {
         (true, None),
         (true, Some(8)),
         // The source of a copy is held already, and so are the parts of a completed upload.
+        (true, None),
         (true, None),
         small,
         small,

@@ -133,6 +133,16 @@ impl kv_server::Kv for KvService {
         let (store, from) = (store.at_leader(session), messages::key(&request.from)?);
         let changed =
             || not_executed(Reason::Changed, "the source key was changed or deleted; read it again");
+        if request.is_move
+            && let Some(moved) =
+                store.move_in_bucket(&from, request.revision, &key, condition).await.transpose()
+        {
+            if let Err(store::Error::SourceChanged) = moved {
+                return Err(changed().into());
+            }
+            let (is_done, (result, meta)) = (moved.is_ok(), messages::written(moved)?);
+            return Ok(Response::new(wire::CopyResponse { result, meta, moved: is_done }));
+        }
         let source = optional(store.copy_source(&from, &key).await).map_err(failure)?;
         let source =
             source.filter(|source| source.record.modified == request.revision).ok_or_else(changed)?;
@@ -147,7 +157,7 @@ impl kv_server::Kv for KvService {
             }
             copied => messages::written(copied),
         }?;
-        Ok(Response::new(wire::CopyResponse { result, meta }))
+        Ok(Response::new(wire::CopyResponse { result, meta, moved: false }))
     }
 }
 

@@ -1,7 +1,7 @@
 //! `copy` and `move`: keys of the cluster under another name. No value leaves the cluster.
 //!
 //! A move deletes the old key only if it still has the value that was copied. If it was written meanwhile,
-//! the new value is copied, too.
+//! the new value is copied, too. Within one bucket the cluster does both steps at once, and keeps the value's age.
 
 use tokio::task::JoinSet;
 
@@ -20,7 +20,7 @@ use crate::{
     settings::Settings,
     terminal::{console::Console, escape::escape, quote::quote, text::counted},
 };
-use client::{Client, Condition, Copied, Deleted, Error, Item, Kind, Meta, Value, Written};
+use client::{Client, Condition, Copied, Deleted, Error, Item, Kind, Meta, Moved, Value, Written};
 use proto::v1::Reason;
 
 /// Keys that are copied at a time.
@@ -193,7 +193,14 @@ async fn one(
                 None => return Ok(copy),
             },
         };
-        match client.copy(from, revision, to, None).await? {
+        let copied = match action {
+            Action::Copy => client.copy(from, revision, to, None).await?,
+            Action::Move => match client.copy_to_move(from, revision, to, None).await? {
+                Moved::Done(meta) => return Ok(Some(meta)),
+                Moved::Copied(copied) => copied,
+            },
+        };
+        match copied {
             Copied::Written(Written::Done(meta)) => copy = Some(meta),
             Copied::Written(Written::ConditionFalse(_)) | Copied::SourceChanged => continue,
         }

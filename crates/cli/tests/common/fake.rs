@@ -590,7 +590,7 @@ impl Kv for Service {
         let (result, meta) = self.0.copy(&request)?;
         match order {
             Some(Order::LoseAnswer) => Err(Status::unavailable("the connection broke")),
-            _ => Ok(Response::new(v1::CopyResponse { result: result.into(), meta })),
+            _ => Ok(Response::new(v1::CopyResponse { result: result.into(), meta, moved: false })),
         }
     }
 

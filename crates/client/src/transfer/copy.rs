@@ -9,7 +9,7 @@ use crate::client::{Client, Written, check_key, written};
 use crate::connection::retry::{Retry, attempt};
 use crate::error::Error;
 use crate::fault::Effect;
-use crate::meta::Condition;
+use crate::meta::{Condition, Meta};
 
 /// The result of a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +18,15 @@ pub enum Copied {
     Written(Written),
     /// The source has another revision by now, or is gone.
     SourceChanged,
+}
+
+/// The result of the first step of a move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moved {
+    /// The new key has the value, and the old one is deleted.
+    Done(Meta),
+    /// The old key was left as it is.
+    Copied(Copied),
 }
 
 impl Client {
@@ -29,6 +38,33 @@ impl Client {
         to: &[u8],
         condition: Option<Condition>,
     ) -> Result<Copied, Error> {
+        Ok(self.send_copy(from, revision, to, condition, false).await?.0)
+    }
+
+    /// As [`Client::copy`], for a move. Within one bucket, a cluster at feature level 8 deletes `from` in the same
+    /// write, and the value keeps its age. Otherwise the caller deletes `from`.
+    pub async fn copy_to_move(
+        &self,
+        from: &[u8],
+        revision: u64,
+        to: &[u8],
+        condition: Option<Condition>,
+    ) -> Result<Moved, Error> {
+        Ok(match self.send_copy(from, revision, to, condition, true).await? {
+            (Copied::Written(Written::Done(meta)), true) => Moved::Done(meta),
+            (copied, _) => Moved::Copied(copied),
+        })
+    }
+
+    /// Also returns whether `from` was deleted.
+    async fn send_copy(
+        &self,
+        from: &[u8],
+        revision: u64,
+        to: &[u8],
+        condition: Option<Condition>,
+        is_move: bool,
+    ) -> Result<(Copied, bool), Error> {
         check_key(from)?;
         check_key(to)?;
         let request = CopyRequest {
@@ -37,6 +73,7 @@ impl Client {
             to: Bytes::copy_from_slice(to),
             condition: Condition::to_wire(condition),
             session: None,
+            is_move,
         };
         let mut retry = Retry::of_write(&self.pool, self.options.stall);
         let mut opened = None;
@@ -47,14 +84,14 @@ impl Client {
             let call = async { node.kv().copy(request).await };
             // The leader may have to ask the other nodes for the value first, so this gets all the time.
             let answer = attempt(retry.bound(), Effect::Possible, call).await;
-            match answer.and_then(|answer| written(answer.result(), answer.meta)) {
-                Ok(written) => {
+            match answer.and_then(|answer| Ok((written(answer.result(), answer.meta)?, answer.moved))) {
+                Ok((written, moved)) => {
                     self.pool.sessions.give_back(session, written.revision());
-                    return Ok(Copied::Written(self.led(&node.peer, written)));
+                    return Ok((Copied::Written(self.led(&node.peer, written)), moved));
                 }
                 // If an earlier attempt took effect, the caller copies the same key once more at worst.
                 Err(fault) if (fault.outcome, fault.reason) == (Outcome::NotExecuted, Reason::Changed) => {
-                    return Ok(Copied::SourceChanged);
+                    return Ok((Copied::SourceChanged, false));
                 }
                 Err(fault) => {
                     let expired = fault.expired;

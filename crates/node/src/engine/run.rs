@@ -14,7 +14,11 @@ use super::{
     Condemn, EngineStatus, OfferedSnapshot, Outbound, ReplyTo, Request, TICK, Wanted, Worker, apply,
     apply_pace::ApplyPace, inbox::Mail, maintenance, persist, waiting::Waiting,
 };
-use crate::{events, fatal::Fatal, shared::inventory::Inventory};
+use crate::{
+    events,
+    fatal::Fatal,
+    shared::{allowance::Allowance, inventory::Inventory},
+};
 
 /// The most ticks that are caught up after a pause.
 const TICKS_CAUGHT_UP_MAX: u32 = 3;
@@ -44,6 +48,7 @@ pub(super) struct Run {
     pub tickets: BTreeMap<Ticket, ReplyTo>,
     pub next_ticket: Ticket,
     pub waiting: Waiting,
+    pub allowance: Arc<Allowance>,
     /// Generation of the current state.
     pub generation: u64,
     pub blobs: Arc<Inventory>,
@@ -133,6 +138,15 @@ impl Run {
         };
         if overloaded {
             reply.send(Reply::NotExecuted(replica::Failure::Overloaded));
+            return;
+        }
+        // Otherwise the replica refuses the write for a better reason.
+        if let Input::Write { command, .. } = &input
+            && self.replica.node().is_leader()
+            && !self.allowance.admits(&command.operation, Instant::now())
+            && !self.replica.node().is_refusing()
+        {
+            reply.send(Reply::NotExecuted(replica::Failure::SpaceReserved));
             return;
         }
         self.tickets.insert(ticket, reply);

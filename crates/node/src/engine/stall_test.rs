@@ -208,6 +208,7 @@ fn engine(
             fatal,
             requests_max: 16,
             is_reclaiming: Arc::default(),
+            allowance: Arc::default(),
         },
     );
     engine.set_disk_space(DiskSpace::Enough);

@@ -131,6 +131,7 @@ impl Intake {
     pub async fn write(&mut self, mut bytes: Bytes) -> Result<(), Error> {
         self.received_bytes += bytes.len() as u64;
         self.limit.check(self.received_bytes)?;
+        self.limit.check_allowance(&self.node, self.received_bytes)?;
         if let Some(md5) = &mut self.md5 {
             md5.update(&bytes);
         }

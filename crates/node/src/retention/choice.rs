@@ -9,6 +9,7 @@
 //! - no value is deleted before it has been kept as long as the rules say, whatever any clock said;
 //! - nothing is deleted from a bucket while values that predate its rules are not on its list yet: they are older;
 //! - only buckets whose rules allow it are evicted from for disk space, oldest values first across all of them;
+//! - a value whose bytes another bucket shares frees no space, so it does not count towards what is evicted;
 //! - the newest value of a bucket is deleted only for its age;
 //! - a list is read only when something on it may be due for deletion.
 
@@ -16,12 +17,15 @@ use std::collections::BTreeMap;
 
 use raft::Index;
 use replica::{
-    Error,
-    state::{self, Aged, Bucket, BucketChange, BucketRules, WhenFull},
+    Error, Value,
+    state::{self, Aged, Bucket, BucketChange, BucketRules, HeadValue, WhenFull},
 };
 use storage::StateStore;
 
-use super::planted::{Bug, is_planted};
+use super::{
+    planted::{Bug, is_planted},
+    space::Quota,
+};
 use crate::shared::expiry_clock::Clock;
 
 /// Values that one entry deletes. All members apply it in one step, and requests wait meanwhile.
@@ -29,6 +33,8 @@ const RETIRED_MAX: usize = 250;
 /// When disks are full, up to this many buckets have a full page of their list read; with more buckets, the pages
 /// are shorter.
 const PAGES_MAX: usize = 4;
+/// How many keys of a blob are looked at to find one in another bucket.
+const SHARING_KEYS_MAX: usize = 16;
 /// A bucket over its size limit is shrunk to 1/n below it, so that not every new value causes an entry.
 const SLACK_DIVISOR: u64 = 256;
 
@@ -38,6 +44,8 @@ pub struct Choice {
     pub change: BucketChange,
     pub values: usize,
     pub bytes: u64,
+    /// Evicted besides `bytes`, and still kept by other buckets.
+    pub shared_bytes: u64,
 }
 
 /// What is known of the lists, so that they need not be read again.
@@ -54,13 +62,13 @@ struct Known {
 }
 
 impl Lists {
-    /// `needed_bytes`: how much must be evicted for disk space.
+    /// `quota`: what to evict for disk space.
     pub fn next(
         &mut self,
         state: &dyn StateStore,
         buckets: &[Bucket],
         clock: &Clock,
-        needed_bytes: u64,
+        quota: Quota,
     ) -> Result<Option<Choice>, Error> {
         let listed = || buckets.iter().filter(|bucket| !bucket.is_being_listed && holds_values(bucket));
         self.0.retain(|name, _| listed().any(|bucket| bucket.name == *name));
@@ -69,8 +77,8 @@ impl Lists {
                 return Ok(Some(choice));
             }
         }
-        if needed_bytes > 0
-            && let Some(choice) = self.for_space(state, listed(), needed_bytes)?
+        if quota.wanted_bytes > 0
+            && let Some(choice) = self.for_space(state, listed(), quota)?
         {
             return Ok(Some(choice));
         }
@@ -78,7 +86,7 @@ impl Lists {
             buckets.iter().find(|bucket| bucket.is_being_listed && bucket.rules != BucketRules::default());
         Ok(unlisted.map(|bucket| {
             let change = BucketChange::ListOlder { name: bucket.name.clone() };
-            Choice { change, values: 0, bytes: 0 }
+            Choice { change, values: 0, bytes: 0, shared_bytes: 0 }
         }))
     }
 
@@ -115,12 +123,12 @@ impl Lists {
         &mut self,
         state: &dyn StateStore,
         listed: impl Iterator<Item = &'a Bucket>,
-        needed_bytes: u64,
+        quota: Quota,
     ) -> Result<Option<Choice>, Error> {
         let giving: Vec<&Bucket> = listed.filter(|bucket| gives_way(bucket)).collect();
         let most = (PAGES_MAX * RETIRED_MAX / giving.len().max(1)).clamp(1, RETIRED_MAX);
         let mut pages = Vec::with_capacity(giving.len());
-        for bucket in giving {
+        for bucket in giving.iter().copied() {
             pages.push((bucket, self.known(bucket).oldest(state, &bucket.name, most)?));
         }
         // Beyond a full page, its bucket may have values older than those of the others.
@@ -133,16 +141,30 @@ impl Lists {
         }
         let mut oldest: Vec<&Aged> = pages.iter().flat_map(|(_, page)| page).collect();
         oldest.sort_by_key(|value| value.revision);
-        let mut bytes = 0_u64;
-        let goes = oldest.iter().take_while(|value| {
-            let goes = bytes < needed_bytes && value.revision <= end;
-            bytes = bytes.saturating_add(value.size);
-            goes
-        });
-        let Some(last) = goes.last().map(|value| value.revision) else { return Ok(None) };
-        let choices =
-            pages.iter().map(|(bucket, page)| take(bucket, page, |value, _| value.revision <= last));
-        Ok(choices.flatten().next())
+        let (mut last, mut bytes, mut shared) = (0, 0_u64, Vec::new());
+        for together in oldest.chunk_by(|one, next| one.revision == next.revision) {
+            if bytes >= quota.wanted_bytes || together[0].revision > end {
+                break;
+            }
+            // A transaction writes only small values, which share nothing.
+            if is_shared(state, &together[0].key, &giving)? {
+                shared.push(together[0]);
+            } else {
+                let size: u64 = together.iter().map(|value| value.size).sum();
+                if bytes.saturating_add(size) > quota.max_bytes && (last > 0 || size <= quota.blocking_bytes)
+                {
+                    break;
+                }
+                bytes = bytes.saturating_add(size);
+            }
+            last = together[0].revision;
+        }
+        Ok(pages.iter().find_map(|(bucket, page)| {
+            let choice = take(bucket, page, |value, _| value.revision <= last)?;
+            let shared = shared.iter().filter(|value| is_in(bucket, &value.key));
+            let shared_bytes = shared.map(|value| value.size).sum();
+            Some(Choice { bytes: choice.bytes - shared_bytes, shared_bytes, ..choice })
+        }))
     }
 
     fn known(&mut self, bucket: &Bucket) -> &mut Known {
@@ -165,6 +187,24 @@ impl Known {
         }
         Ok(page)
     }
+}
+
+/// Whether a key outside of these buckets is a copy of this one, and so keeps its bytes on the disks.
+fn is_shared(state: &dyn StateStore, key: &[u8], giving: &[&Bucket]) -> Result<bool, Error> {
+    let hash = match state::head(state, key)?.map(|head| head.value) {
+        Some(HeadValue::Whole(Value::Blob { hash, .. })) => Some(hash),
+        Some(HeadValue::Whole(Value::Parts { list, .. })) => {
+            state::parts(state, list, 0, 1)?.first().map(|part| part.hash)
+        }
+        _ => None,
+    };
+    let Some(hash) = hash else { return Ok(false) };
+    let keys = state::keys_of_blob(state, &hash, SHARING_KEYS_MAX)?;
+    Ok(keys.iter().any(|key| !giving.iter().any(|bucket| is_in(bucket, key))))
+}
+
+fn is_in(bucket: &Bucket, key: &[u8]) -> bool {
+    state::bucket_of(key) == Some(bucket.name.as_bytes())
 }
 
 /// The revision of the bucket's newest value if the first page of its list has it, and otherwise a later one.
@@ -191,7 +231,7 @@ pub fn taken_in<'a>(buckets: impl Iterator<Item = &'a Bucket>) -> u64 {
 }
 
 /// Whether a bucket evicts its oldest values when the disks are nearly full.
-fn gives_way(bucket: &Bucket) -> bool {
+pub fn gives_way(bucket: &Bucket) -> bool {
     bucket.rules.when_full == WhenFull::DeleteOldest
 }
 
@@ -223,5 +263,5 @@ fn take(bucket: &Bucket, page: &[Aged], goes: impl Fn(&Aged, u64) -> bool) -> Op
         bytes = bytes.saturating_add(value.size);
     }
     let change = BucketChange::Retire { name: bucket.name.clone(), revisions };
-    (values > 0).then_some(Choice { change, values, bytes })
+    (values > 0).then_some(Choice { change, values, bytes, shared_bytes: 0 })
 }

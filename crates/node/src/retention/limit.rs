@@ -1,20 +1,22 @@
 //! Rejects a large value that can never fit, before its bytes fill the disks and make buckets delete pictures.
+//! The same goes for one that would take the working space of those buckets (`shared::allowance`).
 //!
 //! The bucket's size is checked again when the write is applied; that is the only check for small values.
 
-use std::sync::atomic::Ordering;
+use std::{sync::atomic::Ordering, time::Instant};
 
 use proto::v1::Reason;
 use replica::{
-    INLINE_VALUE_MAX_BYTES,
-    state::{self, BucketRules, PARTS_MAX},
+    Failure, INLINE_VALUE_MAX_BYTES, Value,
+    state::{self, BucketRules, PARTS_MAX, WhenFull},
 };
+use storage::SpaceState;
 
 use super::choice::held_by_giving;
 use crate::{
     Error, Node,
     error::{bucket_full, not_executed, rejected},
-    requests::blocking,
+    requests::{blocking, refused},
 };
 
 /// The maximum size of an incoming value.
@@ -25,6 +27,8 @@ pub struct Limit {
     other_parts_bytes: u64,
     /// A bucket that refuses new data still lets a value shrink.
     replaced_bytes: u64,
+    /// The allowance when the value began to arrive, if it applies.
+    allowed_bytes: Option<i64>,
 }
 
 impl Limit {
@@ -39,6 +43,13 @@ impl Limit {
     /// Fails if a copy of this size can never fit into the bucket of `key`. It needs no space on the disks.
     pub async fn check_copy(node: &Node, key: &[u8], size: u64) -> Result<(), Error> {
         Limit::read(node, key, None, None).await?.check(size)
+    }
+
+    /// Fails if a copy would take the working space of the buckets with `delete-oldest`, and counts it otherwise.
+    pub fn charge_copy(node: &Node, from: &[u8], to: &[u8], value: &Value) -> Result<(), Error> {
+        let is_shared = !matches!(value, Value::Inline(_));
+        let is_admitted = node.disk.allowance.admits_copy(from, to, value.size(), is_shared, Instant::now());
+        if is_admitted { Ok(()) } else { Err(no_allowance(node)) }
     }
 
     /// Like [`Limit::of`], for part `number` of a multipart upload.
@@ -58,7 +69,7 @@ impl Limit {
         announced: Option<u64>,
     ) -> Result<Limit, Error> {
         let (state, key) = (node.state.get(), key.to_vec());
-        let limit = blocking(move || {
+        let mut limit = blocking(move || {
             let mut limit = Limit { rules: state::rules_of(&*state, &key)?, ..Limit::default() };
             if limit.rules.refuses_above().is_some() {
                 limit.replaced_bytes = state::head(&*state, &key)?.map_or(0, |head| head.meta.size);
@@ -71,11 +82,29 @@ impl Limit {
             Ok(limit)
         })
         .await?;
+        if limit.rules.when_full != WhenFull::DeleteOldest {
+            limit.allowed_bytes = node.disk.allowance.left_bytes();
+        }
         if let Some(size) = announced {
             limit.check(size)?;
             check_disk(node, size).await?;
+            limit.check_allowance(node, size)?;
         }
         Ok(limit)
+    }
+
+    /// `bytes`: how much of the value has arrived. The leader checks small values, which do not touch a disk before.
+    pub fn check_allowance(&self, node: &Node, bytes: u64) -> Result<(), Error> {
+        let Some(allowed) = self.allowed_bytes.filter(|_| bytes > INLINE_VALUE_MAX_BYTES as u64) else {
+            return Ok(());
+        };
+        // Other uploads may have used it up meanwhile.
+        let is_used_up = node.disk.allowance.left_bytes().is_some_and(|left| left < 0);
+        if is_used_up || allowed.saturating_sub_unsigned(bytes) < 0 {
+            Err(no_allowance(node))
+        } else {
+            Ok(())
+        }
     }
 
     /// `bytes`: how much of the value has arrived.
@@ -93,6 +122,12 @@ impl Limit {
             _ => Ok(()),
         }
     }
+}
+
+/// A disk that is full for everybody is the better explanation.
+fn no_allowance(node: &Node) -> Error {
+    let is_full = node.disk.space.borrow().state != SpaceState::Enough;
+    refused(node, if is_full { Failure::NoSpace } else { Failure::SpaceReserved })
 }
 
 /// Fails if buckets would delete pictures for a value that does not fit on this disk even then.
@@ -128,7 +163,7 @@ mod tests {
     #[test]
     fn parts_count_together() {
         let rules = BucketRules { max_bytes: Some(100), when_full: WhenFull::DeleteOldest, keep_s: None };
-        let limit = Limit { rules, other_parts_bytes: 60, replaced_bytes: 0 };
+        let limit = Limit { rules, other_parts_bytes: 60, ..Limit::default() };
         assert!(limit.check(40).is_ok());
         assert_eq!(limit.check(41).unwrap_err().reason(), Reason::ValueSize);
     }
@@ -136,7 +171,7 @@ mod tests {
     #[test]
     fn refusing_bucket_lets_a_value_shrink() {
         let rules = BucketRules { max_bytes: Some(100), ..BucketRules::default() };
-        let limit = Limit { rules, other_parts_bytes: 0, replaced_bytes: 500 };
+        let limit = Limit { rules, replaced_bytes: 500, ..Limit::default() };
         assert!(limit.check(500).is_ok());
         assert_eq!(limit.check(501).unwrap_err().reason(), Reason::NoRoom);
     }

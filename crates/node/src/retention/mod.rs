@@ -7,7 +7,7 @@
 //! - `timekeeper`: advances the expiry clock (`shared::expiry_clock`), by which values, uploads and keys with a
 //!   time to live expire;
 //! - `choice`: what the rules delete next;
-//! - `space`: how much to evict before disks are full;
+//! - `space`: how much to evict before disks are full, and how much other buckets may take (`shared::allowance`);
 //! - `rate`: how fast data arrives;
 //! - `members`: what the other boards report about their disks;
 //! - `peak`: how much is never evicted;
@@ -29,13 +29,14 @@ mod space;
 mod timekeeper;
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
 use raft::Index;
 use replica::{
-    Command, Input, Operation,
+    Command, Input, Key, Operation,
     state::{self, Bucket},
 };
 use tokio::{
@@ -44,26 +45,30 @@ use tokio::{
 };
 
 use self::{
-    choice::{Choice, Lists, held_by_giving, holds_values, taken_in},
-    members::Members,
+    choice::{Choice, Lists, gives_way, held_by_giving, holds_values, taken_in},
+    members::{Members, is_newcomer},
     peak::Peak,
     rate::Rate,
-    space::{Load, Making, Need},
+    space::{Load, Making, Need, working_bytes},
 };
 use crate::{
     Error, Member, Node,
     requests::{blocking, read_barrier, write},
-    shared::expiry_clock::pause_s,
+    shared::{allowance::Reservation, expiry_clock::pause_s},
 };
 
 pub use limit::Limit;
-pub use members::disk_of;
+pub use members::{disk_of, space_report};
 pub use timekeeper::{date, keep_expiry_time};
 
 /// Intervals between checks: until rules are supported, normally, and while disks are nearly full.
 const BEGIN_PERIOD: Duration = Duration::from_secs(1);
 const PERIOD: Duration = Duration::from_secs(5);
 const NEAR_PERIOD: Duration = Duration::from_secs(1);
+/// Checks are also frequent while other buckets could use up their allowance within this time.
+const ALLOWANCE_NEAR_S: u64 = 20;
+/// While other buckets are close to being refused, the space of deleted values is reclaimed at this interval at least.
+const REFUSING_COLLECT_PERIOD: Duration = Duration::from_secs(60);
 /// Time limit for the changes of one check. The next check continues.
 const WORK_MAX: Duration = Duration::from_secs(3);
 /// After each change the leader pauses for this multiple of the time it took, to limit the effect on requests. It
@@ -79,13 +84,13 @@ pub async fn keep_buckets(node: Arc<Node>) {
     let Ok(peak) = spawn_blocking(move || Peak::load(&data_dir)).await else { return };
     let mut keeper = Keeper::new(peak);
     while !node.is_stopping() {
+        let mut statuses = member.engine.watch();
+        let was_leader = statuses.borrow_and_update().settled_leader;
         let pause = keeper.look(&node, member).await.unwrap_or_else(|status| {
             log::debug!(reason = status.message(); "bucket rules cannot be applied now");
             PERIOD
         });
         // A new leader checks at once: disks may be nearly full.
-        let mut statuses = member.engine.watch();
-        let was_leader = statuses.borrow_and_update().settled_leader;
         let leads = statuses.wait_for(|status| status.settled_leader && !was_leader);
         if let Ok(Err(_)) = timeout(pause, leads).await {
             return;
@@ -98,6 +103,7 @@ struct Keeper {
     peak: Peak,
     /// Large values, as written to this disk, and all values of buckets with rules.
     rates: [Rate; 2],
+    members: Members,
     leading: Leading,
 }
 
@@ -106,7 +112,10 @@ struct Keeper {
 struct Leading {
     lists: Lists,
     making: Making,
-    members: Members,
+    /// The peak of the other members has been taken into account.
+    has_peak: bool,
+    /// When a collection was last requested for the sake of other buckets.
+    collected_at: Option<Instant>,
     /// Bytes evicted because disks are full, and when that was last logged.
     for_space: (u64, Option<Instant>),
 }
@@ -115,7 +124,8 @@ struct Leading {
 #[derive(Clone, Default)]
 struct Seen {
     applied: Index,
-    has_uploads: bool,
+    /// The open multipart uploads, and their keys.
+    uploads: Vec<(u64, Key)>,
     buckets: Vec<Bucket>,
 }
 
@@ -123,20 +133,35 @@ impl Seen {
     fn read(state: &dyn storage::StateStore) -> Result<Seen, replica::Error> {
         Ok(Seen {
             applied: state.applied()?.index,
-            has_uploads: !state::uploads(state)?.is_empty(),
+            uploads: state::uploads(state)?.into_iter().map(|upload| (upload.id, upload.key)).collect(),
             buckets: state::buckets(state)?,
         })
     }
 
     fn pause_s(&self) -> Option<u64> {
         let holding = self.buckets.iter().filter(|bucket| bucket.is_being_listed || holds_values(bucket));
-        pause_s(holding.filter_map(|bucket| bucket.rules.keep_s).min(), self.has_uploads)
+        pause_s(holding.filter_map(|bucket| bucket.rules.keep_s).min(), !self.uploads.is_empty())
+    }
+
+    fn reservation(&self, low_mark_bytes: u64) -> Reservation {
+        let giving = self.buckets.iter().filter(|bucket| gives_way(bucket));
+        let buckets: BTreeSet<Vec<u8>> = giving.map(|bucket| bucket.name.clone().into_bytes()).collect();
+        let is_other =
+            |key: &Key| state::bucket_of(key.as_bytes()).is_none_or(|name| !buckets.contains(name));
+        let other_uploads = self.uploads.iter().filter(|(_, key)| is_other(key)).map(|(id, _)| *id).collect();
+        Reservation { buckets, other_uploads, working_bytes: working_bytes(low_mark_bytes) }
     }
 }
 
 impl Keeper {
     fn new(peak: Peak) -> Keeper {
-        Keeper { seen: Seen::default(), peak, rates: Default::default(), leading: Leading::default() }
+        Keeper {
+            seen: Seen::default(),
+            peak,
+            rates: Default::default(),
+            members: Members::default(),
+            leading: Leading::default(),
+        }
     }
 
     /// Does what is due, and returns the delay until the next check.
@@ -153,16 +178,32 @@ impl Keeper {
         let now = Instant::now();
         self.rates[0].note(node.blobs.files.written_bytes(), now);
         self.rates[1].note(taken_in(self.seen.buckets.iter()), now);
-        if !member.engine.status().settled_leader || level < 2 {
+        let status = member.engine.status();
+        let (leads, membership) = (status.settled_leader && level >= 2, &status.membership);
+        let is_reserving = self.seen.buckets.iter().any(gives_way);
+        let is_joining = is_newcomer(membership, node.id);
+        let has_newcomer =
+            is_reserving && leads && membership.members().any(|id| is_newcomer(membership, id));
+        node.disk.is_capacity_wanted.store(is_joining || has_newcomer, Ordering::Relaxed);
+        let is_near = if leads {
+            let need = if is_reserving { self.need(node, member).await } else { Need::default() };
+            let is_done = self.apply_rules(node, need).await?;
+            if need.collect || need.bytes > 0 || self.is_collection_due(node) {
+                member.engine.inbox().complete([Input::CollectSoon]);
+            }
+            need.is_near || !is_done || has_newcomer
+        } else {
             self.leading = Leading::default();
-            return Ok(PERIOD);
-        }
-        let need = self.need(node, member).await;
-        let is_done = self.apply_rules(node, need).await?;
-        if need.collect || need.bytes > 0 {
-            member.engine.inbox().complete([Input::CollectSoon]);
-        }
-        Ok(if need.is_near || !is_done { NEAR_PERIOD } else { PERIOD })
+            if is_reserving {
+                self.follow(node, member).await;
+            }
+            is_joining
+        };
+        let load = self.load(node, member);
+        let near_bytes = working_bytes(load.low_mark_bytes).max(load.rate.saturating_mul(ALLOWANCE_NEAR_S));
+        let is_low =
+            node.disk.allowance.left_bytes().is_some_and(|left| left.saturating_sub_unsigned(near_bytes) < 0);
+        Ok(if is_near || is_low { NEAR_PERIOD } else { PERIOD })
     }
 
     async fn read(&mut self, node: &Node) -> Result<(), Error> {
@@ -171,6 +212,13 @@ impl Keeper {
         node.counts.set_buckets(&self.seen.buckets);
         node.timekeeper.set_pause(self.seen.pause_s());
         node.disk.is_reclaiming.store(held_by_giving(&self.seen.buckets) > 0, Ordering::Relaxed);
+        let low_mark_bytes = node.disk.space.borrow().low_mark_bytes;
+        node.disk.allowance.reserve(self.seen.reservation(low_mark_bytes));
+        self.update_peak(node).await;
+        Ok(())
+    }
+
+    async fn update_peak(&mut self, node: &Node) {
         let unsaved = self.peak.observe(&self.seen.buckets);
         node.disk.protected_bytes.store(self.peak.protected_bytes(), Ordering::Relaxed);
         let data_dir = node.config.data_dir.clone();
@@ -179,27 +227,72 @@ impl Keeper {
         {
             log::warn!(error:%; "cannot write the file `retention`; after a restart, buckets may keep less");
         }
-        Ok(())
     }
 
-    /// How much space the disks need. Peers are asked only if some bucket allows eviction.
-    async fn need(&mut self, node: &Arc<Node>, member: &Member) -> Need {
-        let held_bytes = held_by_giving(&self.seen.buckets);
-        if held_bytes == 0 {
-            return Need::default();
+    fn load(&self, node: &Node, member: &Member) -> Load {
+        Load {
+            held_bytes: held_by_giving(&self.seen.buckets),
+            protected_bytes: self.peak.protected_bytes(),
+            quorum: member.engine.status().membership.voters.len() / 2 + 1,
+            rate: self.rates.iter().map(Rate::per_s).max().unwrap_or(0),
+            recent_bytes: self.rates.iter().map(Rate::recent_bytes).max().unwrap_or(0),
+            low_mark_bytes: node.disk.space.borrow().low_mark_bytes,
         }
-        let disks = self.leading.members.disks(node, member).await;
-        let rate = self.rates.iter().map(Rate::per_s).max().unwrap_or(0);
-        let low_mark_bytes = node.disk.space.borrow().low_mark_bytes;
-        let status = member.engine.status();
-        let (protected_bytes, quorum) = (self.peak.protected_bytes(), status.membership.voters.len() / 2 + 1);
-        let load = Load { held_bytes, protected_bytes, quorum, rate, low_mark_bytes };
-        self.leading.making.need(&disks, load, status.collect.unwrap_or(0), Instant::now())
+    }
+
+    /// Judges the allowance by this disk alone, for lack of anything better.
+    fn estimate_allowance(&self, node: &Node, member: &Member) {
+        let bytes = self.load(node, member).allowance_bytes(disk_of(node).spare_bytes);
+        node.disk.allowance.measured(bytes, Instant::now().into_std());
+    }
+
+    /// Takes over the leader's allowance and peak. A leader of an older version reports neither.
+    async fn follow(&mut self, node: &Arc<Node>, member: &Member) {
+        if node.disk.allowance.left_bytes().is_none() {
+            self.estimate_allowance(node, member);
+        }
+        let Some(report) = self.members.leader(node, member).await else { return };
+        let Some(bytes) = report.allowance_bytes else { return self.estimate_allowance(node, member) };
+        node.disk.allowance.measured(bytes, Instant::now().into_std());
+        self.peak.protect(report.protected_bytes);
+        self.update_peak(node).await;
+    }
+
+    /// Asks the members how much space their disks need, and updates the allowance.
+    async fn need(&mut self, node: &Arc<Node>, member: &Member) -> Need {
+        let began = Instant::now();
+        let disks = self.members.disks(node, member).await;
+        // This board may be new, or may have been down while the buckets were larger.
+        if let Some(bytes) = self.members.protected_bytes().filter(|_| !self.leading.has_peak) {
+            self.leading.has_peak = true;
+            self.peak.protect(bytes.max(self.peak.protected_bytes()));
+            self.update_peak(node).await;
+        }
+        let (load, collect) = (self.load(node, member), member.engine.status().collect.unwrap_or(0));
+        let need = self.leading.making.need(&disks, load, collect, Instant::now());
+        node.disk.allowance.measured(need.allowance_bytes, began.into_std());
+        need
+    }
+
+    /// Users who are refused delete something, and should not wait long for the space.
+    fn is_collection_due(&mut self, node: &Node) -> bool {
+        let working_bytes = working_bytes(node.disk.space.borrow().low_mark_bytes);
+        let is_low = node
+            .disk
+            .allowance
+            .left_bytes()
+            .is_some_and(|left| left.saturating_sub_unsigned(working_bytes) < 0);
+        let collected_at = &mut self.leading.collected_at;
+        let is_due = is_low && collected_at.is_none_or(|at| at.elapsed() >= REFUSING_COLLECT_PERIOD);
+        if is_due {
+            *collected_at = Some(Instant::now());
+        }
+        is_due
     }
 
     /// Makes the changes that are due. Returns true if none remain.
     async fn apply_rules(&mut self, node: &Arc<Node>, need: Need) -> Result<bool, Error> {
-        if self.next(node, need.bytes).await?.is_none() {
+        if self.next(node, need).await?.is_none() {
             return Ok(true);
         }
         // This node may not have applied a change of the rules yet.
@@ -207,9 +300,10 @@ impl Keeper {
         let (begun, mut left) = (Instant::now(), need.bytes);
         while begun.elapsed() < WORK_MAX && !node.is_stopping() {
             self.read(node).await?;
-            let Some(choice) = self.next(node, left).await? else { return Ok(true) };
+            let Some(choice) = self.next(node, Need { bytes: left, ..need }).await? else { return Ok(true) };
             let started = Instant::now();
             change(node, Operation::Bucket(choice.change)).await?;
+            self.peak.protect(self.peak.protected_bytes().saturating_sub(choice.shared_bytes));
             if choice.values > 0 {
                 let state = node.state.get();
                 let through = blocking(move || Ok(state.applied()?.index)).await?;
@@ -226,11 +320,12 @@ impl Keeper {
         Ok(false)
     }
 
-    async fn next(&mut self, node: &Node, needed_bytes: u64) -> Result<Option<Choice>, Error> {
+    async fn next(&mut self, node: &Node, need: Need) -> Result<Option<Choice>, Error> {
+        let quota = need.quota(held_by_giving(&self.seen.buckets), self.peak.protected_bytes());
         let (state, clock, buckets) = (node.state.get(), node.timekeeper.clock(), self.seen.buckets.clone());
         let mut lists = std::mem::take(&mut self.leading.lists);
         let (lists, next) = blocking(move || {
-            let next = lists.next(&*state, &buckets, &clock, needed_bytes)?;
+            let next = lists.next(&*state, &buckets, &clock, quota)?;
             Ok((lists, next))
         })
         .await?;

@@ -1,8 +1,11 @@
 //! How much evictable buckets keep, whatever fills the disks: half of their peak size.
 //!
-//! Every node tracks the peak itself and saves it in the file `retention`, so neither a new leader nor a restart
-//! allows another half to be evicted. The peak falls by what users delete, and is capped at the sum of the
-//! buckets' size limits.
+//! Every node tracks the peak, takes it over from the leader and saves it in the file `retention`. So neither a new
+//! leader, a restart nor a replaced board allows another half to be evicted. The peak falls by what users delete,
+//! and is capped at the sum of the buckets' size limits.
+//!
+//! No more is protected than the buckets hold. So each value that they accept at the limit allows as many bytes to
+//! be evicted, and no more.
 
 use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
@@ -41,6 +44,11 @@ impl Peak {
         self.bytes / 2
     }
 
+    /// Continues with what another node protects, or with less after a deletion that lost no data.
+    pub fn protect(&mut self, bytes: u64) {
+        self.bytes = bytes.saturating_mul(2);
+    }
+
     /// Updates the peak from the buckets' current state. Returns the peak if it has to be saved.
     pub fn observe(&mut self, buckets: &[Bucket]) -> Option<u64> {
         let (held, taken_in) = (held_by_giving(buckets), taken_in(giving(buckets)));
@@ -51,6 +59,9 @@ impl Peak {
         }
         let allowed = giving(buckets).map(|bucket| bucket.rules.max_bytes.unwrap_or(u64::MAX));
         self.bytes = self.bytes.min(allowed.fold(0, u64::saturating_add)).max(held);
+        if !is_planted(Bug::ProtectsMoreThanHeld) {
+            self.bytes = self.bytes.min(held.saturating_mul(2));
+        }
         if is_planted(Bug::PeakFollowsDeletions) {
             self.bytes = held;
         }
@@ -92,6 +103,13 @@ mod tests {
         assert_eq!(protected(peak, 600, 400, None), 500, "the rule has deleted");
         assert_eq!(protected(peak, 400, 400, None), 400, "a user has deleted");
         assert_eq!(protected(peak, 100, 700, Some(100)), 50, "a user has lowered the size");
+    }
+
+    #[test]
+    fn new_values_can_replace_old_ones_after_most_have_expired() {
+        let peak = &mut Peak::resumed(1_000);
+        assert_eq!(protected(peak, 100, 900, None), 100);
+        assert_eq!(protected(peak, 130, 900, None), 100);
     }
 
     #[test]

@@ -10,6 +10,12 @@ pub enum Bug {
     PeakFollowsDeletions,
     /// A restart forgets the protected bytes.
     PeakNotSaved,
+    /// More bytes are protected than the buckets hold, so a new value cannot replace an old one.
+    ProtectsMoreThanHeld,
+    /// Other buckets may take all space that is or can be made free.
+    NoWorkingSpace,
+    /// The last value that is evicted may reach into the protected bytes.
+    EvictsProtected,
 }
 
 #[cfg(test)]

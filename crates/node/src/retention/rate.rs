@@ -20,6 +20,11 @@ impl Rate {
         }
     }
 
+    /// What arrived in the longest span.
+    pub fn recent_bytes(&self) -> u64 {
+        self.0.front().zip(self.0.back()).map_or(0, |((_, before), (_, total))| total.saturating_sub(*before))
+    }
+
     /// The highest rate over one of the spans; 0 while nothing is known.
     pub fn per_s(&self) -> u64 {
         let Some((now, total)) = self.0.back() else { return 0 };

@@ -14,7 +14,10 @@ use replica::{
 use storage::{Error, MemState, Pair, Rest, Scan, StateStore, Write};
 use tokio::time::Instant;
 
-use super::choice::{Choice, Lists, holds_values};
+use super::{
+    choice::{Choice, Lists, holds_values},
+    space::Quota,
+};
 use crate::shared::expiry_clock::{Clock, View, pause_s};
 
 const HOUR_S: u64 = 3_600;
@@ -127,7 +130,8 @@ impl Scenario {
         let mut made = Vec::new();
         loop {
             let buckets = state::buckets(&self.state).unwrap();
-            let next = self.lists.next(&self.state, &buckets, &self.clock, needed_bytes).unwrap();
+            let quota = Quota { wanted_bytes: needed_bytes, max_bytes: u64::MAX, blocking_bytes: u64::MAX };
+            let next = self.lists.next(&self.state, &buckets, &self.clock, quota).unwrap();
             let Some(choice) = next else { return made };
             needed_bytes = needed_bytes.saturating_sub(choice.bytes);
             self.run(Operation::Bucket(choice.change.clone()));
@@ -266,6 +270,27 @@ fn full_disks_take_the_oldest_values_of_all_buckets_that_give_way() {
 }
 
 #[test]
+fn eviction_stays_within_its_quota_unless_one_value_blocks_all() {
+    let mut scenario = Scenario::begin();
+    scenario.make("cams");
+    scenario.set_rules("cams", give_way(None));
+    for (number, bytes) in [900, 100, 100, 100].into_iter().enumerate() {
+        scenario.write(&format!("cams/{number}"), bytes, 0);
+    }
+    scenario.look(0);
+    let buckets = state::buckets(&scenario.state).unwrap();
+    let mut evicted = |max_bytes, blocking_bytes| {
+        let quota = Quota { wanted_bytes: 5_000, max_bytes, blocking_bytes };
+        scenario
+            .lists
+            .next(&scenario.state, &buckets, &scenario.clock, quota)
+            .unwrap()
+            .map(|choice| choice.bytes)
+    };
+    assert_eq!([evicted(1_099, 0), evicted(899, 900), evicted(899, 899)], [Some(1_000), None, Some(900)]);
+}
+
+#[test]
 fn a_thousand_old_values_go_in_steps_and_each_once() {
     let mut scenario = Scenario::begin();
     scenario.make("cams");
@@ -292,7 +317,10 @@ fn lists_are_read_only_when_something_may_have_to_go() {
     let buckets = state::buckets(&scenario.state).unwrap();
     let before = scenario.state.scans.load(Ordering::Relaxed);
     for _ in 0..100 {
-        assert_eq!(scenario.lists.next(&scenario.state, &buckets, &scenario.clock, 0).unwrap(), None);
+        assert_eq!(
+            scenario.lists.next(&scenario.state, &buckets, &scenario.clock, Quota::default()).unwrap(),
+            None
+        );
     }
     assert_eq!(scenario.state.scans.load(Ordering::Relaxed), before);
 }

@@ -1,4 +1,4 @@
-//! How much to evict so that no disk fills up.
+//! How much to evict so that no disk fills up, and how much space other buckets may take.
 //!
 //! Below the low mark a cluster refuses new data. So the oldest values are evicted before that, early enough for
 //! the rate of incoming data and for the time it takes every board to reclaim the space of a deleted value.
@@ -9,7 +9,10 @@
 //! - a board that holds much more than the others is ignored: something else fills its disk, and no amount of
 //!   eviction would fix that;
 //! - at least half of what these buckets could hold is kept, however fast data arrives;
-//! - eviction stops once they are down to their protected bytes (`peak`), whatever fills the disks;
+//! - eviction stops once they are down to their protected bytes (`peak`), whatever fills the disks. Only a
+//!   value that would otherwise block all later ones reaches into those (see [`Need::quota`]);
+//! - other buckets are refused while these still have their working space, as free space or as values to evict;
+//! - a burst evicts no more ahead of need than a few times its own size;
 //! - nothing is evicted for a disk that would still refuse data afterwards, or if a quorum of the disks would.
 
 use std::{collections::VecDeque, time::Duration};
@@ -21,12 +24,21 @@ use super::planted::{Bug, is_planted};
 
 /// Space that is kept free beyond the low mark: half of the mark, but no more than this.
 const MARGIN_MAX_BYTES: u64 = 512 << 20;
+/// The working space, in margins. One stays free, and the other allows evicting in portions.
+const WORKING_MARGINS: u64 = 2;
+/// A new voter has to keep 1/n of the margin free, or else it might never have all values.
+const NEWCOMER_MARGIN_DIVISOR: u64 = 4;
+/// The buckets are at their limit when less than 1/n of the protected bytes may be evicted.
+const AT_LIMIT_DIVISOR: u64 = 8;
 /// Initial estimate of a cycle: the time until the space of deleted values is reclaimed.
 const CYCLE: Duration = Duration::from_secs(4);
 /// Added to that time, because both the reports and the reaction to them lag.
 const REPORTS_LATE: Duration = Duration::from_secs(2);
-/// Each eviction deletes this many cycles' worth of incoming data, because a board scans all its files to find
-/// the garbage. But it is at least a fraction of the low mark, and at most a fraction of what is stored.
+/// Eviction starts early enough for no more than this many times what arrived in the last minute.
+const BURST_FACTOR: u64 = 3;
+/// Each eviction deletes this many cycles' worth of incoming data, because it costs every board a flush and maybe a
+/// compaction. But it is at most what arrived in the last minute, at least a fraction of the low mark, and at most a
+/// fraction of what is stored.
 const CYCLES_PER_PORTION: u64 = 20;
 const PORTION_MIN_DIVISOR: u64 = 16;
 const PORTION_MAX_DIVISOR: u64 = 8;
@@ -47,6 +59,8 @@ pub struct Disk {
     pub used_bytes: u64,
     /// The space of everything deleted up to this entry has been reclaimed there.
     pub reclaimed: Index,
+    /// It belongs to a learner that is to become a voter, and is described as it will be with all values.
+    pub is_newcomer: bool,
 }
 
 /// What is known of the buckets that allow eviction.
@@ -59,6 +73,8 @@ pub struct Load {
     pub quorum: usize,
     /// Incoming bytes per second.
     pub rate: u64,
+    /// What arrived in the last minute.
+    pub recent_bytes: u64,
     /// The leader's low mark.
     pub low_mark_bytes: u64,
 }
@@ -71,6 +87,56 @@ pub struct Need {
     pub collect: bool,
     /// Disks are nearly full, so check more often.
     pub is_near: bool,
+    /// The spare space of the fullest disk, once deleted values are reclaimed.
+    pub spare_bytes: i64,
+    /// What other buckets may still grow by.
+    pub allowance_bytes: i64,
+}
+
+/// What the next entry may evict.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Quota {
+    pub wanted_bytes: u64,
+    pub max_bytes: u64,
+    /// The oldest value is evicted in spite of `max_bytes` if it is larger than this.
+    pub blocking_bytes: u64,
+}
+
+impl Need {
+    /// A value that exceeds the deletable bytes waits until enough new ones are accepted. If the disks would be full
+    /// before that, it is evicted anyway, unless the buckets are at their limit.
+    pub fn quota(&self, held_bytes: u64, protected_bytes: u64) -> Quota {
+        let max_bytes = held_bytes.saturating_sub(protected_bytes);
+        let blocking_bytes = if is_planted(Bug::EvictsProtected) {
+            0
+        } else if max_bytes <= protected_bytes / AT_LIMIT_DIVISOR {
+            u64::MAX
+        } else {
+            max_bytes.saturating_add_signed(self.spare_bytes.max(0))
+        };
+        Quota { wanted_bytes: self.bytes, max_bytes, blocking_bytes }
+    }
+}
+
+impl Load {
+    fn deletable_bytes(&self) -> u64 {
+        self.held_bytes.saturating_sub(self.protected_bytes)
+    }
+
+    /// What other buckets may still grow by, on a disk with this spare space.
+    pub fn allowance_bytes(&self, spare_bytes: i64) -> i64 {
+        let available = spare_bytes.saturating_add_unsigned(self.deletable_bytes());
+        available.saturating_sub_unsigned(working_bytes(self.low_mark_bytes))
+    }
+}
+
+/// The space above the low mark that other buckets leave to those that evict.
+pub fn working_bytes(low_mark_bytes: u64) -> u64 {
+    if is_planted(Bug::NoWorkingSpace) { 0 } else { WORKING_MARGINS * margin(low_mark_bytes) }
+}
+
+fn margin(low_mark_bytes: u64) -> u64 {
+    (low_mark_bytes / 2).min(MARGIN_MAX_BYTES)
 }
 
 /// Values that were deleted, and whose space is not free on all boards yet.
@@ -110,49 +176,67 @@ impl Making {
         }
     }
 
-    /// `disks`: of the voters that are up. `collect`: the newest `collect` entry in the log.
+    /// `disks`: of the voters and newcomers that are up. `collect`: the newest `collect` entry in the log.
     pub fn need(&mut self, disks: &[Disk], load: Load, collect: Index, now: Instant) -> Need {
-        let deletable = load.held_bytes.saturating_sub(load.protected_bytes);
+        let deletable = load.deletable_bytes();
         let can_help = |disk: &Disk| {
-            disk.spare_bytes.saturating_add_unsigned(self.owed_by(disk) + deletable) > 0
+            let least =
+                if disk.is_newcomer { margin(load.low_mark_bytes) / NEWCOMER_MARGIN_DIVISOR } else { 0 };
+            self.soon(disk).saturating_add_unsigned(deletable).saturating_sub_unsigned(least) > 0
                 || is_planted(Bug::DeletesInVain)
         };
-        if disks.iter().filter(|disk| can_help(disk)).count() < load.quorum {
-            return Need::default();
+        let (newcomers, voters): (Vec<Disk>, Vec<Disk>) =
+            disks.iter().copied().filter(can_help).partition(|disk| disk.is_newcomer);
+        if voters.len() < load.quorum {
+            let voters = disks.iter().filter(|disk| !disk.is_newcomer);
+            let spare_bytes = voters.map(|disk| self.soon(disk)).min().unwrap_or(0);
+            return Need {
+                spare_bytes,
+                allowance_bytes: load.allowance_bytes(spare_bytes),
+                ..Need::default()
+            };
         }
-        let mut counted = counted(disks, load.held_bytes);
-        counted.retain(can_help);
+        let counted = [counted(&voters, load), newcomers].concat();
         self.forget(&counted, now);
-        let Some(spare) = counted.iter().map(|disk| disk.spare_bytes).min() else { return Need::default() };
-        let soon = counted.iter().map(|disk| disk.spare_bytes.saturating_add_unsigned(self.owed_by(disk)));
-        let soon = soon.min().unwrap_or(spare);
+        let spare = counted.iter().map(|disk| disk.spare_bytes).min().expect("a quorum counts");
+        let soon = counted.iter().map(|disk| self.soon(disk)).min().unwrap_or(spare);
         let (mark, portion) = self.marks(load, soon);
+        // At the limit, an eviction for each new value would wear the cards. So it waits while there is space.
+        let portion_min = (load.low_mark_bytes / PORTION_MIN_DIVISOR).min(soon.max(0).unsigned_abs() / 2);
         let bytes = match u64::try_from(mark - soon) {
-            Ok(short) if short > 0 => (short + portion).min(deletable),
+            Ok(short) if short > 0 && deletable >= portion_min => (short + portion).min(deletable),
             _ => 0,
         };
         let uncollected: u64 =
             self.gone.iter().filter(|gone| gone.through > collect).map(|gone| gone.bytes).sum();
         let is_much = uncollected >= load.low_mark_bytes / COLLECTED_MIN_DIVISOR;
         let collect = uncollected > 0 && (spare < mark || is_much);
-        Need { bytes, collect, is_near: spare < 3 * mark }
+        Need {
+            bytes,
+            collect,
+            is_near: spare < 3 * mark,
+            spare_bytes: soon,
+            allowance_bytes: load.allowance_bytes(soon),
+        }
     }
 
     /// The spare space below which eviction starts, and how much extra it then evicts.
     fn marks(&self, load: Load, soon: i64) -> (i64, u64) {
         let cycle_s = self.cycle.as_secs().max(1);
         let reaction_s = (self.cycle + self.cycle / 2 + REPORTS_LATE).as_secs();
-        let margin = (load.low_mark_bytes / 2).min(MARGIN_MAX_BYTES);
+        let expected =
+            load.rate.saturating_mul(reaction_s).min(load.recent_bytes.saturating_mul(BURST_FACTOR));
         let available = load.held_bytes.saturating_add(u64::try_from(soon).unwrap_or(0));
-        let mark = margin.saturating_add(load.rate.saturating_mul(reaction_s)).min(available / 2);
-        let portion = load.rate.saturating_mul(CYCLES_PER_PORTION * cycle_s);
+        let mark = margin(load.low_mark_bytes).saturating_add(expected).min(available / 2);
+        let portion = load.rate.saturating_mul(CYCLES_PER_PORTION * cycle_s).min(load.recent_bytes);
         let portion = portion.max(load.low_mark_bytes / PORTION_MIN_DIVISOR);
         (i64::try_from(mark).unwrap_or(i64::MAX), portion.min(load.held_bytes / PORTION_MAX_DIVISOR))
     }
 
-    /// Bytes that this disk has yet to reclaim.
-    fn owed_by(&self, disk: &Disk) -> u64 {
-        self.gone.iter().filter(|gone| gone.through > disk.reclaimed).map(|gone| gone.bytes).sum()
+    /// The spare space of a disk once it has reclaimed what was deleted.
+    fn soon(&self, disk: &Disk) -> i64 {
+        let owed = self.gone.iter().filter(|gone| gone.through > disk.reclaimed).map(|gone| gone.bytes);
+        disk.spare_bytes.saturating_add_unsigned(owed.sum())
     }
 
     fn forget(&mut self, disks: &[Disk], now: Instant) {
@@ -167,13 +251,13 @@ impl Making {
     }
 }
 
-/// The disks that count: all but those that something else has filled.
-fn counted(disks: &[Disk], held_bytes: u64) -> Vec<Disk> {
+/// The disks that count: all but those that something else has filled, and at least a quorum.
+fn counted(disks: &[Disk], load: Load) -> Vec<Disk> {
     let mut used: Vec<u64> = disks.iter().map(|disk| disk.used_bytes).collect();
     used.sort_unstable();
     // With two disks, it is unclear which one is the outlier.
-    let usual = if used.len() > 2 { used[(used.len() - 1) / 2] } else { u64::MAX };
-    let most = usual.saturating_add(held_bytes / EXTRA_USE_DIVISOR);
+    let usual = if used.len() > 2 { used[load.quorum.max(used.len().div_ceil(2)) - 1] } else { u64::MAX };
+    let most = usual.saturating_add(load.held_bytes / EXTRA_USE_DIVISOR);
     disks.iter().filter(|disk| disk.used_bytes <= most).copied().collect()
 }
 
@@ -199,7 +283,7 @@ mod tests {
 
     impl Boards {
         fn new(spare: u64) -> Boards {
-            let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed: 0 };
+            let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed: 0, is_newcomer: false };
             let (making, garbage) = (Making::default(), VecDeque::new());
             let start = Instant::now();
             Boards { start, second: 0, disks: [disk; 3], held: 0, peak: 0, making, garbage, refused: 0 }
@@ -234,6 +318,7 @@ mod tests {
                 protected_bytes: self.peak / 2,
                 quorum: 2,
                 rate,
+                recent_bytes: rate * self.second.min(60),
                 low_mark_bytes,
             };
             let now = self.start + Duration::from_secs(self.second);
@@ -247,17 +332,91 @@ mod tests {
     }
 
     fn idle(held_bytes: u64) -> Load {
-        Load { held_bytes, protected_bytes: held_bytes / 2, quorum: 1, rate: 0, low_mark_bytes: 512 * MB }
+        Load {
+            held_bytes,
+            protected_bytes: held_bytes / 2,
+            quorum: 1,
+            rate: 0,
+            recent_bytes: 0,
+            low_mark_bytes: 512 * MB,
+        }
     }
 
     #[test]
     fn nothing_goes_unless_a_quorum_gains_space() {
-        let disk = |spare: i64| Disk { spare_bytes: spare * MB as i64, used_bytes: 0, reclaimed: 0 };
+        let disk = |spare: i64| Disk {
+            spare_bytes: spare * MB as i64,
+            used_bytes: 0,
+            reclaimed: 0,
+            is_newcomer: false,
+        };
         let load = Load { quorum: 2, ..idle(100 * MB) };
         let need = |disks: &[Disk]| Making::default().need(disks, load, 0, Instant::now()).bytes;
         assert_eq!(need(&[disk(-10), disk(-60), disk(-60)]), 0);
         assert_eq!(need(&[disk(900), disk(900), disk(-60)]), 0, "the others need nothing");
         assert_eq!(need(&[disk(-40), disk(-40), disk(-60)]), 50 * MB);
+    }
+
+    fn disk(spare_mb: i64, used_mb: u64) -> Disk {
+        Disk { spare_bytes: spare_mb * MB as i64, used_bytes: used_mb * MB, reclaimed: 0, is_newcomer: false }
+    }
+
+    fn first_need(disks: &[Disk], load: Load) -> Need {
+        Making::default().need(disks, load, 0, Instant::now())
+    }
+
+    #[test]
+    fn a_burst_evicts_a_few_times_its_size_at_most() {
+        for (burst, seconds) in [(30 * MB, 1), (100 * MB, 3), (400 * MB, 10)] {
+            let load = Load { rate: burst / seconds, recent_bytes: burst, ..idle(25_000 * MB) };
+            // The disk was at its margin before.
+            let evicted = first_need(&[disk(256 - (burst / MB) as i64, 30_000)], load).bytes;
+            assert!((burst..=6 * burst).contains(&evicted), "{evicted} for {burst}");
+        }
+    }
+
+    #[test]
+    fn a_smaller_newcomer_gets_space_only_if_it_then_fits() {
+        let load = Load { quorum: 2, ..idle(10_000 * MB) };
+        let with = |voters: &[Disk], spare_mb| {
+            first_need(&[voters, &[Disk { is_newcomer: true, ..disk(spare_mb, 0) }]].concat(), load).bytes
+        };
+        let voters = [disk(300, 12_000); 2];
+        assert!((3_256 * MB..3_400 * MB).contains(&with(&voters, -3_000)));
+        assert_eq!(with(&voters, -4_930), 5_000 * MB);
+        assert_eq!(with(&voters, -4_940), 0, "it would have no space to work in");
+        assert_eq!(with(&voters[..1], -3_000), 0, "it counts in no quorum");
+    }
+
+    #[test]
+    fn a_disk_that_the_quorum_needs_counts_whatever_fills_it() {
+        let load = Load { quorum: 2, ..idle(10_000 * MB) };
+        assert!(first_need(&[disk(-6_000, 8_000), disk(900, 12_000), disk(-1, 17_000)], load).bytes > 0);
+    }
+
+    #[test]
+    fn other_buckets_leave_the_working_space_on_the_smallest_disk() {
+        let load = Load { quorum: 2, ..idle(1_000 * MB) };
+        let allowance = |disks: &[Disk]| first_need(disks, load).allowance_bytes / MB as i64;
+        assert_eq!(allowance(&[disk(9_000, 2_000), disk(9_000, 2_000), disk(300, 2_000)]), 300 + 500 - 512);
+        assert_eq!(allowance(&[disk(9_000, 2_000), disk(9_000, 2_000), disk(300, 9_000)]), 9_000 + 500 - 512);
+        assert_eq!(working_bytes(u64::MAX), 1 << 30);
+    }
+
+    #[test]
+    fn at_the_limit_evictions_come_in_portions_while_there_is_space() {
+        let evicted = |spare_mb, accepted| {
+            let load = Load { held_bytes: 500 * MB + accepted, ..idle(1_000 * MB) };
+            first_need(&[disk(spare_mb, 0)], load).bytes
+        };
+        assert_eq!([evicted(100, MB), evicted(100, 32 * MB), evicted(1, MB)], [0, 32 * MB, MB]);
+    }
+
+    #[test]
+    fn only_a_blocking_value_above_the_limit_reaches_into_the_protected_bytes() {
+        let quota = |held| Need { bytes: 9, spare_bytes: 50, ..Need::default() }.quota(held, 800);
+        assert_eq!(quota(900), Quota { wanted_bytes: 9, max_bytes: 100, blocking_bytes: u64::MAX });
+        assert_eq!(quota(901), Quota { wanted_bytes: 9, max_bytes: 101, blocking_bytes: 151 });
     }
 
     #[test]
@@ -293,7 +452,12 @@ mod tests {
 
     #[test]
     fn a_board_that_something_else_has_filled_does_not_count() {
-        let disk = |spare: i64, used: u64| Disk { spare_bytes: spare, used_bytes: used * MB, reclaimed: 9 };
+        let disk = |spare: i64, used: u64| Disk {
+            spare_bytes: spare,
+            used_bytes: used * MB,
+            reclaimed: 9,
+            is_newcomer: false,
+        };
         let load = idle(10_000 * MB);
         let need = |disks: &[Disk]| Making::default().need(disks, load, 9, Instant::now()).bytes;
         let usual = disk(5_000 * MB as i64, 12_000);
@@ -309,7 +473,7 @@ mod tests {
         let collects = |deleted: u64, spare: u64, collect| {
             let mut making = Making::default();
             making.deleted(deleted, 7, start);
-            let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed: 3 };
+            let disk = Disk { spare_bytes: spare as i64, used_bytes: 0, reclaimed: 3, is_newcomer: false };
             making.need(&[disk], load, collect, start).collect
         };
         assert!(!collects(100 * MB, 900 * MB, 3), "it can wait for the next collection");

@@ -16,7 +16,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::forecast::Forecast;
+use super::{allowance::Allowance, forecast::Forecast};
 
 /// How long new data waits for space. Shorter than the time after which the outcome of a write is unknown.
 pub const SPACE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,12 +29,16 @@ pub struct Disk {
     pub is_reclaiming: Arc<AtomicBool>,
     /// What those buckets keep, however full the disks are.
     pub protected_bytes: AtomicU64,
+    pub allowance: Arc<Allowance>,
+    /// [`Disk::capacity_bytes`] is needed, although the disk may not be short of space.
+    pub is_capacity_wanted: AtomicBool,
     log_bytes: AtomicU64,
     waits_ms: AtomicU64,
     compacted: AtomicU64,
     reclaimed: AtomicU64,
     forecast: Mutex<Forecast>,
-    usage: Mutex<Option<DiskUsage>>,
+    /// With the spare bytes at the time of the measurement.
+    usage: Mutex<Option<(DiskUsage, i64)>>,
 }
 
 impl Disk {
@@ -44,6 +48,8 @@ impl Disk {
             is_short_for_snapshot: AtomicBool::new(false),
             is_reclaiming: Arc::default(),
             protected_bytes: AtomicU64::new(0),
+            allowance: Arc::default(),
+            is_capacity_wanted: AtomicBool::new(false),
             log_bytes: AtomicU64::new(0),
             waits_ms: AtomicU64::new(0),
             compacted: AtomicU64::new(0),
@@ -93,11 +99,17 @@ impl Disk {
     /// What fills the disk; `None` unless it is short of space.
     pub fn usage(&self) -> Option<DiskUsage> {
         let is_short = self.space.borrow().state != SpaceState::Enough;
-        self.usage.lock().unwrap().filter(|_| is_short)
+        self.usage.lock().unwrap().filter(|_| is_short).map(|(usage, _)| usage)
+    }
+
+    /// The size at which the store would reach the low mark; `None` unless it was measured.
+    pub fn capacity_bytes(&self) -> Option<i64> {
+        self.usage.lock().unwrap().map(|(usage, spare)| spare.saturating_add_unsigned(usage.store_bytes))
     }
 
     pub fn set_usage(&self, usage: Option<DiskUsage>) {
-        *self.usage.lock().unwrap() = usage;
+        let spare = self.space.borrow().spare_bytes();
+        *self.usage.lock().unwrap() = usage.map(|usage| (usage, spare));
     }
 
     /// The size of the log.

@@ -24,7 +24,7 @@ use crate::{
     retention::{keep_buckets, keep_expiry_time},
     scrub::keep_verified,
     shared::disk::disk_space_of,
-    snapshots::Fetcher,
+    snapshots::{Fetcher, clear_aside_when_short},
     supervision::{compact_tables, keep_usage_measured, maintenance, watch_hardware},
     uses::record_uses,
 };
@@ -122,6 +122,7 @@ fn run(node: Arc<Node>, cluster_id: [u8; 16], replica: Replica, stores: Stores, 
     log::info!(message_id = events::MEMBER, cluster:% = node.config.cluster_name, node:% = node.id, cluster_id = hex::encode(cluster_id).as_str(); "member of a cluster");
     tokio::spawn(link(node.clone(), cluster_id, new_peers));
     tokio::spawn(Fetcher { node: node.clone(), cluster_id, home, inbox }.run(requests));
+    tokio::spawn(clear_aside_when_short(node.clone(), cluster_id));
     tokio::spawn(keep_complete(node.clone()));
     tokio::spawn(collect_garbage(node.clone()));
     tokio::spawn(replace_failed_voters(node.clone()));

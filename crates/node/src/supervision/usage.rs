@@ -1,15 +1,15 @@
-//! Measures what fills the disk while it is short of space: the store, or other files.
+//! Measures what fills the disk while it is short of space, or while a new voter has to fit: the store, or other files.
 
 use std::{
     fs, io,
     os::unix::fs::MetadataExt as _,
     path::Path,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
 use proto::v1::DiskUsage;
-use storage::{DataDir, SpaceState};
+use storage::{DataDir, SpaceReport, SpaceState};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::Node;
@@ -23,12 +23,15 @@ const BLOCK_BYTES: u64 = 512;
 /// Runs as long as the node.
 pub async fn keep_usage_measured(node: Arc<Node>) {
     let mut readings = node.disk.space.subscribe();
-    while readings.wait_for(|space| space.state != SpaceState::Enough).await.is_ok() {
+    let is_wanted = |space: &SpaceReport| {
+        space.state != SpaceState::Enough || node.disk.is_capacity_wanted.load(Ordering::Relaxed)
+    };
+    while readings.wait_for(is_wanted).await.is_ok() {
         let (data_dir, start) = (node.config.data_dir.clone(), Instant::now());
         let Ok(usage) = spawn_blocking(move || measure(&data_dir)).await else { return };
         node.disk.set_usage(usage.ok());
         sleep(PAUSE_MIN.max(start.elapsed() * PAUSE_FACTOR)).await;
-        if node.disk.space.borrow().state == SpaceState::Enough {
+        if !is_wanted(&node.disk.space.borrow()) {
             node.disk.set_usage(None);
         }
     }

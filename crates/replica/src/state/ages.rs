@@ -5,7 +5,8 @@
 //! the order in which they were written, and counts them.
 //!
 //! Invariants:
-//! - a value that is written while its bucket has rules is on the list until it is replaced or deleted;
+//! - a value that is written while its bucket has rules is on the list until it is replaced or deleted.
+//!   A move within the bucket changes its key there, and nothing else;
 //! - values from before the rules are added in steps, in the order of their keys. [`Listing::has`] returns
 //!   whether one is on the list already, so that each is counted once.
 
@@ -19,7 +20,9 @@ use storage::{Scan, StateStore, Write};
 use super::{
     BucketUsage, Head, Held, KEYS, Meta, ObjectOutcome, Run, Why,
     buckets::{self, Ruled},
-    decode, encode, end_of_prefix, features, record_key,
+    decode, encode, end_of_prefix, features,
+    moves::Kept,
+    record_key,
 };
 use crate::{Error, Malformed, WallTime};
 
@@ -33,7 +36,7 @@ const RETIRE_WRITES_MAX: usize = 50_000;
 /// A value that is on the list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Aged {
-    /// Log index of the write.
+    /// Log index of the write. The key of a value that was moved since has a later revision.
     pub revision: Index,
     pub key: Vec<u8>,
     pub size: u64,
@@ -127,17 +130,42 @@ impl Run<'_> {
         Ok(false)
     }
 
-    /// Adds a value that is written now.
-    pub(super) fn list_by_age(&mut self, key: &[u8], meta: Meta, ordinal: u16) -> Result<(), Error> {
+    /// Adds a value that is written or moved now.
+    pub(super) fn list_by_age(
+        &mut self,
+        key: &[u8],
+        meta: Meta,
+        ordinal: u16,
+        kept: Option<Kept>,
+    ) -> Result<(), Error> {
         if self.listing(key)?.is_none() {
             return Ok(());
         }
-        let at = match self.expiry_time {
-            Some(at) => at,
+        let now = match self.expiry_time {
+            Some(now) => now,
             None => *self.expiry_time.insert(features::expiry_time(self.store)?),
         };
-        let at = i64::try_from(at).unwrap_or(i64::MAX);
-        self.add_to_list(Aged { revision: meta.modified, key: key.to_vec(), size: meta.size, at }, ordinal)
+        let at = kept.and_then(|kept| kept.at).unwrap_or(i64::try_from(now).unwrap_or(i64::MAX));
+        let (revision, ordinal) = kept.map_or((meta.modified, ordinal), |kept| kept.arrival);
+        self.add_to_list(Aged { revision, key: key.to_vec(), size: meta.size, at }, ordinal)
+    }
+
+    /// The [`Aged::at`] that a value has on the list, or will get there. `None` if its bucket has no rules.
+    pub(super) fn age_of(
+        &mut self,
+        key: &[u8],
+        held: Held,
+        written: Option<WallTime>,
+    ) -> Result<Option<i64>, Error> {
+        let Some(listing) = self.listing(key)? else { return Ok(None) };
+        if !listing.has(key, held.meta.modified) {
+            return Ok(Some(listing.ruled.expiry_time_of(written)));
+        }
+        let bucket = buckets::bucket_of(key).expect("it has a list");
+        let (revision, ordinal) = self.arrival(key, held.meta, held.ordinal)?;
+        let read = |record: &[u8]| decode::<Aged>(record, "age of a value");
+        let aged = self.store.peek(&aged_key(bucket, revision, ordinal), read)?;
+        Ok(Some(aged.ok_or(Malformed("age of a value"))??.at))
     }
 
     /// Removes a value that is replaced or deleted.
@@ -152,7 +180,8 @@ impl Run<'_> {
         listing.usage.shrink(meta.size)?;
         let usage = encode(&listing.usage);
         let bucket = buckets::bucket_of(key).expect("it has a list");
-        self.writes.push(Write::Delete(aged_key(bucket, meta.modified, ordinal)));
+        let (revision, ordinal) = self.arrival(key, meta, ordinal)?;
+        self.writes.push(Write::Delete(aged_key(bucket, revision, ordinal)));
         self.writes.push(Write::Put(usage_key(bucket), usage));
         Ok(())
     }
@@ -171,8 +200,8 @@ impl Run<'_> {
             let (key, Head { meta, about, ordinal, .. }) = (&key[1..], Head::decode(record)?);
             if meta.modified <= ruled.since {
                 let at = ruled.expiry_time_of(about.map(|about| about.written));
-                let aged = Aged { revision: meta.modified, key: key.to_vec(), size: meta.size, at };
-                self.add_to_list(aged, ordinal)?;
+                let (revision, ordinal) = self.arrival(key, meta, ordinal)?;
+                self.add_to_list(Aged { revision, key: key.to_vec(), size: meta.size, at }, ordinal)?;
             }
         }
         ruled.listed = page.last().map(|(key, _)| key[1..].to_vec());
@@ -197,8 +226,10 @@ impl Run<'_> {
             }
             last = revision;
             for aged in self.written_at(name, revision)? {
-                let held = self.held(&aged.key)?.filter(|held| held.meta.modified == revision);
-                let Some(held) = held else { return Err(Malformed("age of a value").into()) };
+                let held = self.held(&aged.key)?.ok_or(Malformed("age of a value"))?;
+                if self.arrival(&aged.key, held.meta, held.ordinal)?.0 != revision {
+                    return Err(Malformed("age of a value").into());
+                }
                 if let Some(listing) = self.listing(&aged.key)? {
                     listing.usage.retired_values = listing.usage.retired_values.saturating_add(1);
                     listing.usage.retired_bytes = listing.usage.retired_bytes.saturating_add(held.meta.size);

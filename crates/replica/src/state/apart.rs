@@ -11,7 +11,7 @@
 
 use raft::Index;
 
-use super::{Held, Record};
+use super::{Held, MOVED_ORDINAL, Record};
 use crate::Malformed;
 
 pub(super) const VALUES: u8 = b'v';
@@ -62,6 +62,8 @@ pub(super) fn rest(record: &[u8]) -> Option<Vec<u8>> {
 
 /// `ordinal`: see [`Record::ordinal`].
 pub(super) fn value_key(revision: Index, ordinal: u16) -> Vec<u8> {
+    // A move stores its value where a copy does, which is where a repair looks for it.
+    let ordinal = if ordinal == MOVED_ORDINAL { 0 } else { ordinal };
     [&[VALUES], &revision.to_be_bytes()[..], &ordinal.to_be_bytes()].concat()
 }
 

@@ -141,7 +141,7 @@ pub fn bucket(store: &dyn StateStore, name: &str) -> Result<Option<Bucket>, Erro
 
 /// The name of the bucket that a key belongs to, if there is such a bucket. Keys may be any bytes, and many
 /// begin with something that no bucket is called, so nobody has to look for those.
-pub(super) fn bucket_of(key: &[u8]) -> Option<&[u8]> {
+pub fn bucket_of(key: &[u8]) -> Option<&[u8]> {
     let start = &key[..key.len().min(BUCKET_NAME_MAX_BYTES + 1)];
     let name = &key[..start.iter().position(|byte| *byte == b'/')?];
     std::str::from_utf8(name).is_ok().then_some(name)

@@ -126,6 +126,14 @@ pub enum Operation<B = Vec<u8>> {
         used: Used,
         at: WallTime,
     },
+    /// Level 8: as `Copy` within one bucket, and deletes `from`. The value keeps its age and its order of arrival.
+    Move {
+        from: Key<B>,
+        revision: u64,
+        key: Key<B>,
+        condition: Condition,
+        about: About,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -213,6 +221,13 @@ impl<'a> Command<&'a [u8]> {
                 condition: *condition,
                 about: about.clone(),
             },
+            Operation::Move { from, revision, key, condition, about } => Operation::Move {
+                from: from.owned(),
+                revision: *revision,
+                key: key.owned(),
+                condition: *condition,
+                about: about.clone(),
+            },
             Operation::Bucket(change) => Operation::Bucket(change.clone()),
             Operation::Access(change) => Operation::Access(change.clone()),
             Operation::Upload(change) => Operation::Upload(change.clone()),
@@ -274,9 +289,11 @@ impl<B: AsRef<[u8]>> Command<B> {
     /// Whether the command adds new data, which a cluster that is short of disk space refuses. Commands whose
     /// size is limited anyway are still accepted: admitting a board with free space is a way out.
     pub fn needs_space(&self) -> bool {
-        use Operation::{Copy, Put, Restore, Store, StoreUntil, Transact, Upload};
+        use Operation::{Copy, Move, Put, Restore, Store, StoreUntil, Transact, Upload};
         match &self.operation {
             Put { .. } | Store { .. } | StoreUntil { .. } | Restore { .. } | Copy { .. } => true,
+            // A small value is written again.
+            Move { .. } => true,
             Transact(transaction) => transaction.adds_data(),
             Upload(change) => matches!(change, UploadChange::Begin { .. } | UploadChange::Part { .. }),
             _ => false,
@@ -312,7 +329,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                     let inline = if let Value::Inline(bytes) = value { bytes.as_ref().len() } else { 0 };
                     key.as_bytes().len() + inline + about.headers_bytes()
                 }
-                Operation::Copy { from, key, about, .. } => {
+                Operation::Copy { from, key, about, .. } | Operation::Move { from, key, about, .. } => {
                     from.as_bytes().len() + key.as_bytes().len() + about.headers_bytes()
                 }
                 Operation::Trust(change) => change.about_bytes(),

@@ -59,6 +59,10 @@
 //! - `t` "token", token id    -> tokens that name their logins;
 //! - `a` "used", kind, id     -> when a login or an access key was last used.
 //!
+//! Since feature level 8 there are also:
+//! - `n` bucket "/" revision  -> the write with which a value arrived that was moved at this revision;
+//! - `a` "arrivals", name     -> when a camera's last picture arrived, and its longest pauses.
+//!
 //! Invariants:
 //! - the result of applying an entry depends only on the entry and the state before it: not on a clock, on
 //!   randomness or on settings;
@@ -71,6 +75,7 @@
 mod access;
 mod ages;
 mod apart;
+mod arrivals;
 mod backups;
 mod buckets;
 mod cameras;
@@ -83,6 +88,7 @@ mod incidents;
 mod locks;
 mod logins;
 mod members;
+mod moves;
 mod outcome;
 mod pictures;
 mod receivers;
@@ -113,10 +119,11 @@ pub use access::{
 };
 pub use ages::{Aged, aged};
 use apart::value_key;
+pub use arrivals::{ARRIVALS_LEVEL, CameraWatch, SILENT_AFTER_OFF_S, camera_watch};
 pub use backups::{BackupNote, last_backup};
 pub use buckets::{
     BUCKET_NAME_MAX_BYTES, BUCKETS_MAX, Bucket, BucketChange, BucketRules, BucketUsage, WhenFull, bucket,
-    buckets, has_bucket, rules_of,
+    bucket_of, buckets, has_bucket, rules_of,
 };
 pub use cameras::{CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, CAMERAS_MAX, Camera, CameraChange, camera, cameras};
 pub use changes::{Change, Changes, What, Why};
@@ -133,6 +140,7 @@ pub use logins::{
     logins,
 };
 pub use members::{is_removed, membership};
+pub use moves::{MOVED_ORDINAL, MOVES_LEVEL, is_same_bucket};
 pub use outcome::{ObjectOutcome, Outcome};
 use pictures::Candidate;
 pub use pictures::{
@@ -376,6 +384,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
             Level(_)
                 | Clock { .. }
                 | Copy { .. }
+                | Operation::Move { .. }
                 | Bucket(_)
                 | Access(_)
                 | Upload(_)
@@ -433,11 +442,13 @@ struct New<B> {
     ordinal: u16,
     /// It comes from a backup, and `about` has the time of its first write.
     is_restored: bool,
+    /// Present if it is moved from another key.
+    kept: Option<moves::Kept>,
 }
 
 impl<B> New<B> {
     fn of(index: Index, value: Value<B>, expires: Option<u64>, about: Option<About>) -> New<B> {
-        New { index, value, expires, about, ordinal: 0, is_restored: false }
+        New { index, value, expires, about, ordinal: 0, kept: None, is_restored: false }
     }
 }
 
@@ -570,6 +581,9 @@ impl<'a> Run<'a> {
             Operation::Copy { from, revision, key, condition, about } => {
                 self.copy(id.index, from, revision, key.borrowed(), condition, about)
             }
+            Operation::Move { from, revision, key, condition, about } => {
+                self.move_value(id.index, (from.owned(), revision), key.borrowed(), condition, about)
+            }
             Operation::Collect => {
                 self.tally.collect = id.index;
                 Ok(Outcome::Housekeeping)
@@ -665,7 +679,7 @@ impl<'a> Run<'a> {
 
     /// Gives the key a new value. The parts of a value that has them are in their list already.
     fn replace<B: AsRef<[u8]>>(&mut self, key: &[u8], old: Option<Held>, new: New<B>) -> Result<Held, Error> {
-        let New { index, value, expires, about, ordinal, is_restored } = new;
+        let New { index, value, expires, about, ordinal, kept, is_restored } = new;
         if let Some(held) = old {
             self.release(key, held)?;
         }
@@ -677,7 +691,7 @@ impl<'a> Run<'a> {
         let record = Record { created, modified: index, expires, value, about, ordinal };
         let is_apart = self.store_record(key, &record)?;
         let held = record.as_held(is_apart);
-        self.list_by_age(key, held.meta, ordinal)?;
+        self.list_by_age(key, held.meta, ordinal, kept)?;
         self.list_by_expiry(key, expires)?;
         let bytes = if let Value::Inline(value) = &record.value { Some(value.as_ref()) } else { None };
         let (size, about) = (held.meta.size, record.about.as_ref());
@@ -689,6 +703,7 @@ impl<'a> Run<'a> {
             bytes,
             about,
             is_old: is_restored,
+            arrival_ms: kept.and_then(|kept| kept.arrival_ms),
         })?;
         let kept_bytes = key.len() + bytes.map_or(0, <[u8]>::len);
         let what = What::written(&record, |value| self.share(value, kept_bytes));
@@ -725,6 +740,7 @@ impl<'a> Run<'a> {
     /// Removes what refers to a value that goes, and what it refers to.
     fn release(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
         self.forget_age(key, held)?;
+        self.forget_move(key, held)?;
         self.forget_picture(key, held)?;
         self.forget_expiry(key, held.expires)?;
         if let Some((value, size)) = held.apart() {

@@ -32,7 +32,7 @@ pub struct Record<B = Vec<u8>> {
     #[serde(skip)]
     pub about: Option<About>,
     /// Distinguishes the values that one transaction wrote, because all of them have its revision. It begins at 1,
-    /// and is 0 for any other value.
+    /// is [`MOVED_ORDINAL`](super::MOVED_ORDINAL) for a value that was moved, and 0 for any other value.
     #[serde(skip)]
     pub ordinal: u16,
 }

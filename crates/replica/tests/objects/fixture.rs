@@ -6,8 +6,8 @@ use raft::{Entry, LogId, Payload, Term};
 use replica::{
     About, Command, Condition, Etag, Key, Operation, Stamp, Value, WallTime,
     state::{
-        self, Applied, BlobRef, BucketChange, Change, Check, Chosen, Meta, ObjectOutcome, Outcome,
-        Transaction, TransactionWrite, UploadChange,
+        self, Applied, BlobRef, BucketChange, Change, Check, Chosen, MOVED_ORDINAL, Meta, ObjectOutcome,
+        Outcome, Transaction, TransactionWrite, UploadChange,
     },
 };
 use storage::{MemState, Pair, Scan, StateStore};
@@ -248,7 +248,8 @@ fn audit_apart(store: &MemState) {
     let records = pairs.iter().filter(|(key, record)| key[0] == b'k' && record[0] == 4);
     let key_of = |(key, _): &Pair| {
         let record = state::get(store, &Key::new(&key[1..]).unwrap()).unwrap().unwrap();
-        [b"v", &record.modified.to_be_bytes()[..], &record.ordinal.to_be_bytes()].concat()
+        let ordinal = if record.ordinal == MOVED_ORDINAL { 0 } else { record.ordinal };
+        [b"v", &record.modified.to_be_bytes()[..], &ordinal.to_be_bytes()].concat()
     };
     let mut expected: Vec<_> = records.map(key_of).collect();
     expected.sort();
@@ -274,18 +275,30 @@ fn audit_expiries(store: &MemState) {
 /// A bucket with rules lists each of its values once, in the order in which they were written, and knows how
 /// large they are together.
 fn audit_ages(store: &MemState) {
+    let records = state::records(store, b"", b"", usize::MAX, usize::MAX).unwrap();
+    let moved = records.iter().filter(|(_, record)| record.ordinal == MOVED_ORDINAL).count();
+    assert_eq!(pairs(store).iter().filter(|(key, _)| key[0] == b'n').count(), moved, "moves");
+    let arrival = |bucket: &str, record: &state::Record| -> (u64, u16) {
+        if record.ordinal != MOVED_ORDINAL {
+            return (record.modified, record.ordinal);
+        }
+        let key = [b"n", bucket.as_bytes(), b"/", &record.modified.to_be_bytes()].concat();
+        postcard::from_bytes(&store.get(&key).unwrap().unwrap()[1..]).unwrap()
+    };
     for bucket in state::buckets(store).unwrap() {
         let listed: Vec<_> = state::aged(store, &bucket.name, 0, usize::MAX).unwrap();
         let mut expected = Vec::new();
         if bucket.usage.is_some() {
             let prefix = format!("{}/", bucket.name);
             expected = state::records(store, prefix.as_bytes(), b"", usize::MAX, usize::MAX).unwrap();
-            expected.sort_by_key(|(_, record)| (record.modified, record.ordinal));
+            expected.sort_by_key(|(_, record)| arrival(&bucket.name, record));
         }
         if !bucket.is_being_listed {
             let found = listed.iter().map(|aged| (&aged.key, aged.revision, aged.size));
-            let expected: Vec<_> =
-                expected.iter().map(|(key, record)| (key, record.modified, record.value.size())).collect();
+            let expected: Vec<_> = expected
+                .iter()
+                .map(|(key, record)| (key, arrival(&bucket.name, record).0, record.value.size()))
+                .collect();
             assert_eq!(found.collect::<Vec<_>>(), expected);
         }
         let usage = bucket.usage.unwrap_or_default();

@@ -10,6 +10,7 @@ mod fixture;
 mod incidents;
 mod locks;
 mod logins;
+mod moves;
 mod pictures;
 mod receivers;
 mod released;

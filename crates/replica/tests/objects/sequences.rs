@@ -101,6 +101,9 @@ fn write(store: &MemState, draw: &mut Draw) -> Operation {
         _ => {
             let from = super::fixture::key(draw.of(&KEYS).unwrap());
             let revision = revision(&from) - u64::from(draw.below(20) == 0).min(revision(&from));
+            if state::level(store).unwrap() == LEVEL && draw.below(2) == 0 {
+                return Operation::Move { from, revision, key, condition, about: about(5) };
+            }
             Operation::Copy { from, revision, key, condition, about: about(5) }
         }
     }
@@ -308,7 +311,7 @@ fn clear(store: &MemState) {
     for upload in state::uploads(store).unwrap() {
         assert_eq!(run(store, abort(upload.id)), Outcome::Object(ObjectOutcome::Changed));
     }
-    let left: Vec<_> = pairs(store).into_iter().filter(|(key, _)| b"krpquev".contains(&key[0])).collect();
+    let left: Vec<_> = pairs(store).into_iter().filter(|(key, _)| b"krpquevn".contains(&key[0])).collect();
     assert_eq!(left, []);
     super::pictures::audit(store);
 }

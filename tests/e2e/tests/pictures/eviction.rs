@@ -142,6 +142,39 @@ async fn old_files_do_not_evict_newer_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stages `stories` and `pictures`"]
+async fn moved_files_keep_their_age_within_a_bucket() {
+    let cluster = Cluster::new("eviction-move", 1, Discovery::Alone).serving_http().serving_ftp();
+    let cluster = with_rule(cluster, &["--max", "4500kB"]).await;
+    let level = async || cluster.kv(0).status().await.unwrap().feature_level;
+    eventually(LIMIT_S, "moves are supported", level, |level| *level >= 8).await;
+    let key = cluster.access_key("camera", &[]).await;
+    let http = &cluster.endpoints(&key)[0];
+    cluster.bucket("album").await;
+    let put = async |name: &str, seed| {
+        http.put(name, Noise::new(seed, MB).into_bytes()).await.unwrap().expect("200")
+    };
+    for (name, seed) in ["album/0", "cams/old/2", "cams/old/1", "cams/3", "cams/4"].into_iter().zip(0..) {
+        put(name, seed).await;
+    }
+    let mut curl = std::process::Command::new("curl");
+    curl.args(["-fsS", "--noproxy", "*", "-u", &format!("{}:{}", key.id, key.secret)]);
+    curl.args(["-Q", "RNFR /cams/3", "-Q", "RNTO /cams/renamed"]);
+    let Ok(renamed) = curl.arg(format!("ftp://127.0.0.1:{}/", cluster.nodes[0].ftp.unwrap())).output() else {
+        return skip("curl is not installed");
+    };
+    assert!(renamed.status.success(), "{renamed:?}");
+    cluster.cli(&["move", "cams/old/", "cams/moved/"], 0);
+
+    cluster.cli(&["move", "album/0", "cams/0"], 0);
+    settles_at(&cluster, &["0", "4", "moved/1", "renamed"]).await;
+    put("cams/5", 5).await;
+    put("cams/6", 6).await;
+    settles_at(&cluster, &["0", "4", "5", "6"]).await;
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn growing_log_file_leaves_the_newest_half() {
     const PICTURES: u64 = 100;

@@ -19,3 +19,4 @@ mod png;
 mod retention;
 mod sync_watch;
 mod thumbnails;
+mod working_space;

@@ -183,7 +183,11 @@ fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut
         }
         6 => {
             let (from, revision) = (one_of_few(script.byte()), script.near(index));
-            Operation::Copy { from, revision, key, condition, about }
+            if kind >= 128 {
+                Operation::Move { from, revision, key, condition, about }
+            } else {
+                Operation::Copy { from, revision, key, condition, about }
+            }
         }
         7 => Operation::Upload(UploadChange::Begin { key, about }),
         8 => Operation::Upload(UploadChange::Abort { upload: script.near(index) }),

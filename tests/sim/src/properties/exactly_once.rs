@@ -9,8 +9,8 @@ use super::{Hash, Locks, Property, Retention, Tokens, Uploads, Verdict, retentio
 use replica::{
     About, Command, Condition, Key, Operation, Value,
     state::{
-        BucketChange, Change, Check, Meta, ObjectOutcome, Outcome, Record, Transaction, TransactionWrite,
-        UploadChange, What, Why,
+        BucketChange, Change, Check, MOVED_ORDINAL, Meta, ObjectOutcome, Outcome, Record, Transaction,
+        TransactionWrite, UploadChange, What, Why,
     },
 };
 
@@ -20,8 +20,10 @@ pub struct ExactlyOnce {
     now: BTreeMap<Vec<u8>, Record>,
     /// For each key: the index of every change, in ascending order, and the record from then on.
     history: BTreeMap<Vec<u8>, Vec<(u64, Option<Record>)>>,
-    /// Entries that deleted keys although nobody asked for it.
+    /// Entries that deleted keys other than those that a call names as its own.
     reasons: BTreeMap<u64, Why>,
+    /// For each entry that moved a value: the entry that first wrote it.
+    arrivals: BTreeMap<u64, u64>,
     pub tokens: Tokens,
     pub locks: Locks,
     pub uploads: Uploads,
@@ -152,10 +154,19 @@ impl ExactlyOnce {
         })
     }
 
-    /// The keys that the entry at `index` deleted although nobody asked for it.
+    /// The keys that the entry at `index` deleted by a rule, by their time, or by moving their values.
     pub fn ended_at(&self, index: u64) -> impl Iterator<Item = Change> {
         let is_one = self.reasons.contains_key(&index);
-        is_one.then(|| self.changes_at(index)).into_iter().flatten()
+        is_one
+            .then(|| self.changes_at(index))
+            .into_iter()
+            .flatten()
+            .filter(|change| matches!(change.what, What::Deleted(_)))
+    }
+
+    /// The revision by which the rules of the bucket know a value.
+    pub fn arrival(&self, revision: u64) -> u64 {
+        self.arrivals.get(&revision).copied().unwrap_or(revision)
     }
 
     /// The record that the entry at `index` has written, if it is the newest of its key.
@@ -181,6 +192,7 @@ impl ExactlyOnce {
             Operation::Put { key, condition, .. }
             | Operation::Store { key, condition, .. }
             | Operation::Copy { key, condition, .. }
+            | Operation::Move { key, condition, .. }
             | Operation::Delete { key, condition } => (key.as_bytes().to_vec(), *condition),
             Operation::Upload(UploadChange::Complete { upload, changed, condition, .. }) => {
                 match self.uploads.get(*upload) {
@@ -225,7 +237,7 @@ impl ExactlyOnce {
             Operation::Lock(change) => return Outcome::Lock(self.locks.change(at, change)),
             other => unreachable!("no client asks for {other:?}"),
         };
-        if let Operation::Copy { from, revision, .. } = operation
+        if let Operation::Copy { from, revision, .. } | Operation::Move { from, revision, .. } = operation
             && self.now.get(from.as_bytes()).is_none_or(|source| source.modified != *revision)
         {
             return Outcome::Object(ObjectOutcome::SourceChanged);
@@ -250,13 +262,19 @@ impl ExactlyOnce {
         }
         let created = old.as_ref().map_or(index, |record| record.created);
         let new = self.new_value(index, operation);
+        let mut ordinal = 0;
+        if let Operation::Move { from, revision, .. } = operation {
+            self.arrivals.insert(index, self.arrival(*revision));
+            self.end(index, vec![from.as_bytes().to_vec()], Why::Asked);
+            ordinal = MOVED_ORDINAL;
+        }
         let new = new.map(|(value, expires, about)| Record {
             created,
             modified: index,
             expires,
             value,
             about,
-            ordinal: 0,
+            ordinal,
         });
         if new.is_none() && old.is_none() {
             return Outcome::Absent;
@@ -329,7 +347,7 @@ impl ExactlyOnce {
     /// Deletes the values with these revisions that the rules of the bucket may delete.
     fn retire(&mut self, index: u64, revisions: &[u64]) -> ObjectOutcome {
         let goes = |(key, record): &(&Vec<u8>, &Record)| {
-            revisions.contains(&record.modified)
+            revisions.contains(&self.arrival(record.modified))
                 && self.retention.as_ref().is_some_and(|rules| rules.counts(key, record))
         };
         let gone: Vec<Vec<u8>> = self.now.iter().filter(goes).map(|(key, _)| key.clone()).collect();
@@ -357,7 +375,7 @@ impl ExactlyOnce {
         match operation {
             Operation::Put { value, expires, .. } => Some((value.clone(), *expires, None)),
             Operation::Store { value, about, .. } => Some((value.clone(), None, Some(about.clone()))),
-            Operation::Copy { from, about, .. } => {
+            Operation::Copy { from, about, .. } | Operation::Move { from, about, .. } => {
                 let source = self.now.get(from.as_bytes())?;
                 let value = match source.value {
                     Value::Parts { hash, size, list } => {

@@ -80,6 +80,7 @@ impl World {
             Reply::Written(Outcome::Done(_) | Outcome::Absent) => {
                 self.answers.written += 1;
                 self.answers.copied += u64::from(matches!(doing.what, What::Copy { .. }));
+                self.answers.moved += u64::from(matches!(doing.what, What::Copy { is_move: true, .. }));
                 self.answers.completed += u64::from(matches!(doing.what, What::CompleteUpload { .. }));
                 self.answers.relayed += u64::from(doing.is_passed_on);
                 let seen = match doing.what {

@@ -18,6 +18,8 @@ const BUCKET: &str = "a";
 /// The key in the only bucket that uploads in parts are for.
 const UPLOADED: usize = 1;
 const COPY_PERMILLE: u64 = 600;
+/// The share of the copies within the bucket that are moves.
+const MOVE_PERMILLE: u64 = 700;
 const UPLOAD_PERMILLE: u64 = 350;
 const RETENTION_PERMILLE: u64 = 120;
 /// The largest size of the bucket, as a number of blobs.
@@ -48,6 +50,8 @@ pub enum What {
         condition: Condition,
     },
     Copy {
+        /// Both keys are in the bucket, and the source is deleted.
+        is_move: bool,
         from: usize,
         revision: u64,
         condition: Condition,
@@ -208,9 +212,13 @@ impl Doing {
                 }
             }
             What::Delete { condition } => Operation::Delete { key, condition },
-            What::Copy { from, revision, condition } => {
+            What::Copy { is_move, from, revision, condition } => {
                 let from = Key::new(KEYS[from]).expect("a short key");
-                Operation::Copy { from, revision, key, condition, about }
+                if is_move {
+                    Operation::Move { from, revision, key, condition, about }
+                } else {
+                    Operation::Copy { from, revision, key, condition, about }
+                }
             }
             What::BeginUpload => {
                 let key = Key::new(KEYS[UPLOADED]).expect("a short key");
@@ -313,7 +321,8 @@ fn object_call(rng: &mut Rng, what: What, key: usize, keys: usize, model: &Exact
         What::Put { condition, .. } if is_in_bucket(KEYS[key]) && rng.chance(COPY_PERMILLE) => {
             let from = rng.index(keys);
             let revision = model.at(KEYS[from], u64::MAX).map_or(0, |record| record.modified);
-            What::Copy { from, revision, condition }
+            let is_move = from != key && is_in_bucket(KEYS[from]) && rng.chance(MOVE_PERMILLE);
+            What::Copy { is_move, from, revision, condition }
         }
         _ => what,
     }

@@ -9,7 +9,8 @@ use storage::StateStore;
 
 use super::world::World;
 use crate::properties::{
-    BlobsAreHeld, CommittedIsImmutable, DurableOnAQuorum, Property, Verdict, active_configuration,
+    BlobsAreHeld, CommittedIsImmutable, DurableOnAQuorum, ExactlyOnce, Property, Verdict,
+    active_configuration,
 };
 
 impl World {
@@ -59,7 +60,7 @@ impl World {
             let references = references.map_err(|error| Property::BlobsAreHeld.broken(error.to_string()))?;
             BlobsAreHeld::referred(id, &self.model.blobs_at(applied.index), &references)?;
             self.check_garbage(board)?;
-            ages_are_right(id, &member.state, &listed)?;
+            ages_are_right(id, &member.state, &listed, &self.model)?;
             let next = state::next_expiry(&member.state)
                 .map_err(|error| Property::StateMachineSafety.broken(error.to_string()))?;
             let ends = listed.iter().filter_map(|(key, _)| self.model.at(key, applied.index)?.expires);
@@ -88,14 +89,19 @@ impl World {
 }
 
 /// A bucket with rules counts its values, and lists each of them once, as it is.
-fn ages_are_right(id: NodeId, store: &dyn StateStore, listed: &[(Vec<u8>, Meta)]) -> Verdict {
+fn ages_are_right(
+    id: NodeId,
+    store: &dyn StateStore,
+    listed: &[(Vec<u8>, Meta)],
+    model: &ExactlyOnce,
+) -> Verdict {
     let read = |error: replica::Error| Property::StateMachineSafety.broken(error.to_string());
     for bucket in state::buckets(store).map_err(read)? {
         let Some(usage) = bucket.usage else { continue };
         let aged = state::aged(store, &bucket.name, 0, usize::MAX).map_err(read)?;
         let is_there = |value: &state::Aged| {
             listed.iter().any(|(key, meta)| {
-                (key, meta.modified, meta.size) == (&value.key, value.revision, value.size)
+                (key, model.arrival(meta.modified), meta.size) == (&value.key, value.revision, value.size)
             })
         };
         let counted = (aged.len() as u64, aged.iter().map(|value| value.size).sum());

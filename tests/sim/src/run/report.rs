@@ -40,6 +40,8 @@ pub struct Answers {
     /// Changes to the cluster's authorities and tokens.
     pub trusted: u64,
     pub copied: u64,
+    /// The copies among them that were moves.
+    pub moved: u64,
     /// Values made of uploaded parts.
     pub completed: u64,
     /// Values deleted by the rules of their bucket.

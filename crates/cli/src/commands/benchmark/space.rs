@@ -11,8 +11,8 @@ use crate::{
 /// Free space above the low mark that every member needs.
 const AVAILABLE_MIN_BYTES: u64 = 512 << 20;
 /// The same if a bucket deletes its oldest files for space. The leader starts to evict up to 512 MiB above the
-/// low mark, plus up to 182 s of the highest rate over 3 s (`node::retention::space`). The burst of 32 MiB
-/// makes that 2.4 GiB at worst.
+/// low mark, plus up to three times what arrived in the last minute, and refuses other keys up to 1 GiB above it
+/// (`node::retention::space`).
 const AVAILABLE_MIN_EVICTING_BYTES: u64 = 3 << 30;
 
 pub async fn check(client: &Client) -> Result<(), Error> {

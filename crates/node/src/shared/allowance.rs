@@ -1,0 +1,243 @@
+//! How much other keys may still grow before they take the working space of the buckets with `delete-oldest`.
+//!
+//! `retention` measures it: the leader from all disks, the others by asking the leader. The leader's engine checks
+//! every command, so no protocol gets around it. A node that receives a large value checks it before that, so that
+//! refused bytes do not fill the disks.
+//!
+//! Invariants:
+//! - without such a bucket nothing is refused, and neither is a write into one, a delete or a move within a bucket;
+//! - what was accepted counts as used until a measurement must have included it.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Mutex,
+    time::{Duration, Instant},
+};
+
+use replica::{
+    Operation,
+    state::{TransactionWrite, UploadChange, bucket_of},
+};
+
+/// Writes up to this size are settings and sensor values rather than files. They are refused later.
+pub const TINY_MAX_BYTES: u64 = 4 << 10;
+/// They leave 1/n of the working space.
+const TINY_LEAVE_DIVISOR: u64 = 4;
+/// A reading of the free space may lack the writes of this long.
+const READING_LAG: Duration = Duration::from_secs(2);
+/// Writes within this time are counted together, which bounds their list.
+const SLOT: Duration = Duration::from_millis(100);
+
+/// For whom space is reserved, and how much.
+#[derive(Debug, Default)]
+pub struct Reservation {
+    /// The names of the buckets with `delete-oldest`.
+    pub buckets: BTreeSet<Vec<u8>>,
+    /// The open multipart uploads for keys outside of them.
+    pub other_uploads: BTreeSet<u64>,
+    pub working_bytes: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct Allowance(Mutex<Account>);
+
+#[derive(Debug, Default)]
+struct Account {
+    reservation: Reservation,
+    /// `None` before the first measurement, and while nothing is reserved.
+    left_bytes: Option<i64>,
+    recent: VecDeque<(Instant, u64)>,
+}
+
+impl Allowance {
+    pub fn reserve(&self, reservation: Reservation) {
+        let mut account = self.0.lock().unwrap();
+        account.left_bytes = account.left_bytes.filter(|_| !reservation.buckets.is_empty());
+        account.reservation = reservation;
+    }
+
+    /// Continues from a measurement that began at `began`.
+    pub fn measured(&self, bytes: i64, began: Instant) {
+        let mut account = self.0.lock().unwrap();
+        account.recent.retain(|(at, _)| began.saturating_duration_since(*at) < READING_LAG);
+        let unmeasured = account.recent.iter().map(|(_, bytes)| bytes).sum();
+        let is_reserved = !account.reservation.buckets.is_empty();
+        account.left_bytes = is_reserved.then_some(bytes.saturating_sub_unsigned(unmeasured));
+    }
+
+    /// Negative once other keys are refused; `None` if they are not limited.
+    pub fn left_bytes(&self) -> Option<i64> {
+        self.0.lock().unwrap().left_bytes
+    }
+
+    /// Whether the leader may propose this. If so, its bytes count as used.
+    pub fn admits(&self, operation: &Operation, now: Instant) -> bool {
+        let mut account = self.0.lock().unwrap();
+        if account.left_bytes.is_none() {
+            return true;
+        }
+        let added = |key: &[u8], size: u64| if account.is_other(key) { key.len() as u64 + size } else { 0 };
+        let bytes = match operation {
+            Operation::Put { key, value, .. }
+            | Operation::Store { key, value, .. }
+            | Operation::StoreUntil { key, value, .. }
+            | Operation::Restore { key, value, .. } => added(key.as_bytes(), value.size()),
+            // The node that reads the source of a copy accounts for its value.
+            Operation::Copy { key, .. } | Operation::Upload(UploadChange::Begin { key, .. }) => {
+                added(key.as_bytes(), 0)
+            }
+            Operation::Transact(transaction) => {
+                let sizes = transaction.writes().iter().map(|(key, write)| match write {
+                    TransactionWrite::Put { value, .. } => added(key.as_bytes(), value.len() as u64),
+                    TransactionWrite::Delete => 0,
+                });
+                sizes.sum()
+            }
+            Operation::Upload(UploadChange::Part { upload, size, .. }) => {
+                // An upload that has just begun may be a camera's or not, so it is counted and not refused.
+                if !account.reservation.other_uploads.contains(upload) {
+                    account.charge(*size, now);
+                    return true;
+                }
+                *size
+            }
+            _ => 0,
+        };
+        account.take(bytes, now)
+    }
+
+    /// Like [`Allowance::admits`], for the value of a copy. A large one shares the bytes of its source, which costs
+    /// space only if the source's bucket could have freed them.
+    pub fn admits_copy(&self, from: &[u8], to: &[u8], size: u64, is_shared: bool, now: Instant) -> bool {
+        let mut account = self.0.lock().unwrap();
+        !account.is_other(to) || is_shared && account.is_other(from) || account.take(size, now)
+    }
+}
+
+impl Account {
+    fn is_other(&self, key: &[u8]) -> bool {
+        bucket_of(key).is_none_or(|name| !self.reservation.buckets.contains(name))
+    }
+
+    /// A large value is on the disks already, and may have been measured. So its size is not compared.
+    fn take(&mut self, bytes: u64, now: Instant) -> bool {
+        let Some(left) = self.left_bytes.filter(|_| bytes > 0) else { return true };
+        let working = self.reservation.working_bytes;
+        let overdraft = if bytes <= TINY_MAX_BYTES { working - working / TINY_LEAVE_DIVISOR } else { 0 };
+        let is_allowed = left.saturating_add_unsigned(overdraft) >= 0;
+        if is_allowed {
+            self.charge(bytes, now);
+        }
+        is_allowed
+    }
+
+    fn charge(&mut self, bytes: u64, now: Instant) {
+        // A larger value took so long to arrive that the measurements have most of it.
+        let bytes = bytes.min(self.reservation.working_bytes);
+        self.left_bytes = self.left_bytes.map(|left| left.saturating_sub_unsigned(bytes));
+        while self
+            .recent
+            .pop_front_if(|(at, _)| now.saturating_duration_since(*at) > 2 * READING_LAG)
+            .is_some()
+        {}
+        match self.recent.back_mut() {
+            Some((at, sum)) if now.saturating_duration_since(*at) < SLOT => *sum += bytes,
+            _ => self.recent.push_back((now, bytes)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use replica::{About, Condition, Key, Value, WallTime, state::Transaction};
+
+    use super::*;
+
+    const WORKING_BYTES: u64 = 1 << 20;
+    const FILE_BYTES: u64 = TINY_MAX_BYTES + 1;
+
+    fn with_left(bytes: i64) -> Allowance {
+        let allowance = Allowance::default();
+        let (buckets, other_uploads) = ([b"cams".to_vec()].into(), [7].into());
+        allowance.reserve(Reservation { buckets, other_uploads, working_bytes: WORKING_BYTES });
+        allowance.measured(bytes, Instant::now());
+        allowance
+    }
+
+    /// Every kind of write of a value. Each adds `bytes` with its key.
+    fn writes(name: &str, bytes: u64) -> Vec<Operation> {
+        let (key, condition, about) = (|| Key::new(name).unwrap(), Condition::Always, About::default);
+        let size = bytes - name.len() as u64;
+        let (small, large) = (|| vec![0; size as usize], Value::Blob { hash: [1; 32], size });
+        let put = TransactionWrite::Put { value: small(), expires: None };
+        vec![
+            Operation::Put { key: key(), value: Value::Inline(small()), condition, expires: None },
+            Operation::Store { key: key(), value: large.clone(), condition, about: about(), in_bucket: true },
+            Operation::StoreUntil { key: key(), value: large.clone(), condition, about: about(), expires: 9 },
+            Operation::Restore { key: key(), value: large, condition, about: about(), expires: None },
+            Operation::Transact(Transaction::new(Vec::new(), vec![(key(), put)], about()).unwrap()),
+        ]
+    }
+
+    #[test]
+    fn files_are_refused_first_then_tiny_values_and_cameras_never() {
+        let tiny_end = -(WORKING_BYTES as i64) * 3 / 4;
+        for (left, name, bytes, is_admitted) in [
+            (0, "album/1", FILE_BYTES, true),
+            (-1, "album/1", FILE_BYTES, false),
+            (-1, "cams", FILE_BYTES, false),
+            (tiny_end, "setting", TINY_MAX_BYTES, true),
+            (tiny_end - 1, "setting", TINY_MAX_BYTES, false),
+            (i64::MIN, "cams/1", FILE_BYTES, true),
+        ] {
+            for (kind, write) in writes(name, bytes).iter().enumerate() {
+                assert_eq!(
+                    with_left(left).admits(write, Instant::now()),
+                    is_admitted,
+                    "{left} {name} {kind}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn nothing_is_refused_without_a_bucket_that_deletes() {
+        let allowance = with_left(-1);
+        allowance.reserve(Reservation::default());
+        allowance.measured(-1, Instant::now());
+        assert!(writes("album/1", FILE_BYTES).iter().all(|write| allowance.admits(write, Instant::now())));
+    }
+
+    #[test]
+    fn parts_and_copies_count_if_they_take_space_from_cameras() {
+        let (allowance, now, at) = (with_left(-1), Instant::now(), WallTime::default());
+        let part = |upload| UploadChange::Part {
+            upload,
+            number: 1,
+            hash: [1; 32],
+            size: FILE_BYTES,
+            md5: [0; 16],
+            at,
+        };
+        assert_eq!(
+            [7, 8].map(|upload| allowance.admits(&Operation::Upload(part(upload)), now)),
+            [false, true]
+        );
+        let copy = |from: &str, to: &str, is_shared| {
+            allowance.admits_copy(from.as_bytes(), to.as_bytes(), FILE_BYTES, is_shared, now)
+        };
+        assert!(!copy("cams/1", "album/1", true) && !copy("album/1", "album/2", false));
+        assert!(copy("album/1", "films/1", true) && copy("album/1", "cams/1", false));
+    }
+
+    #[test]
+    fn writes_count_until_a_measurement_has_them() {
+        let (allowance, now) = (with_left(10_000), Instant::now());
+        let write = writes("album/1", 6_000).remove(0);
+        assert_eq!([(); 3].map(|()| allowance.admits(&write, now)), [true, true, false]);
+        allowance.measured(10_000, now + READING_LAG / 2);
+        assert_eq!(allowance.left_bytes(), Some(-2_000));
+        allowance.measured(10_000, now + READING_LAG);
+        assert_eq!(allowance.left_bytes(), Some(10_000));
+    }
+}

@@ -1,0 +1,103 @@
+//! Moves within a bucket (feature level 8): a value gets another key and a new revision, and keeps its age.
+//!
+//! Invariants:
+//! - a moved value stays at the place of its first write on the list by age (`ages`), also if its bucket gets
+//!   rules only later;
+//! - its record has the ordinal [`MOVED_ORDINAL`], and exactly then the bucket's list of moves has that place under
+//!   the new revision. So the two lists together name everything that got a key after some revision.
+
+use raft::Index;
+use storage::Write;
+
+use super::{Held, Meta, New, ObjectOutcome, Outcome, Run, Why, buckets, decode, encode, get};
+use crate::{About, Condition, Error, Key, Malformed, Value};
+
+/// The feature level of [`Operation::Move`](crate::Operation::Move).
+pub const MOVES_LEVEL: u32 = 8;
+/// No transaction writes so many values.
+pub const MOVED_ORDINAL: u16 = u16::MAX;
+const MOVES: u8 = b'n';
+
+/// The revision and the ordinal of the write with which a value arrived in its bucket.
+pub(super) type Arrival = (Index, u16);
+
+/// What a value keeps when it is moved.
+#[derive(Clone, Copy)]
+pub(super) struct Kept {
+    pub arrival: Arrival,
+    /// See [`Aged::at`](super::Aged::at). `None` if the bucket has no rules.
+    pub at: Option<i64>,
+    /// See [`Picture::arrival_ms`](super::Picture::arrival_ms). `None` if the index did not have the value.
+    pub arrival_ms: Option<u64>,
+}
+
+/// Whether two keys begin with the same name of a bucket.
+pub fn is_same_bucket(one: &[u8], other: &[u8]) -> bool {
+    buckets::bucket_of(one).is_some_and(|name| buckets::bucket_of(other) == Some(name))
+}
+
+impl Run<'_> {
+    pub(super) fn move_value(
+        &mut self,
+        index: Index,
+        (from, revision): (Key, Index),
+        key: &[u8],
+        condition: Condition,
+        about: About,
+    ) -> Result<Outcome, Error> {
+        let held = self.held(from.as_bytes())?;
+        let Some(held) = held.filter(|held| held.meta.modified == revision && from.as_bytes() != key) else {
+            return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
+        };
+        if !is_same_bucket(from.as_bytes(), key) || !buckets::has_bucket(self.store, key)? {
+            return Ok(Outcome::Object(ObjectOutcome::NoBucket));
+        }
+        let old = self.held(key)?;
+        if !condition.holds(old) {
+            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+        }
+        // The value may be damaged, so it is read before anything changes.
+        let source = get(self.store, &from)?.ok_or(Malformed("record"))?;
+        let (from, written) = (from.as_bytes(), source.about.map(|about| about.written));
+        let arrival = self.arrival(from, held.meta, held.ordinal)?;
+        let kept = Kept {
+            arrival,
+            at: self.age_of(from, held, written)?,
+            arrival_ms: self.picture_arrival_ms(from, written)?,
+        };
+        let value = match source.value {
+            Value::Parts { hash, size, list } => {
+                self.copy_list(list, index, key)?;
+                Value::Parts { hash, size, list: index }
+            }
+            value => value,
+        };
+        self.remove(index, from, held, Why::Asked)?;
+        self.writes.push(Write::Put(move_key(key, index)?, encode(&arrival)));
+        let new = New::of(index, value, source.expires, Some(about));
+        let new = New { ordinal: MOVED_ORDINAL, kept: Some(kept), ..new };
+        Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
+    }
+
+    /// A move is the only entry of its batch, so the store has what it wrote.
+    pub(super) fn arrival(&self, key: &[u8], meta: Meta, ordinal: u16) -> Result<Arrival, Error> {
+        if ordinal != MOVED_ORDINAL {
+            return Ok((meta.modified, ordinal));
+        }
+        let found = self.store.peek(&move_key(key, meta.modified)?, |record| decode(record, "move"))?;
+        Ok(found.ok_or(Malformed("move"))??)
+    }
+
+    /// For a value that is replaced or deleted.
+    pub(super) fn forget_move(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
+        if held.ordinal == MOVED_ORDINAL {
+            self.writes.push(Write::Delete(move_key(key, held.meta.modified)?));
+        }
+        Ok(())
+    }
+}
+
+fn move_key(key: &[u8], revision: Index) -> Result<Vec<u8>, Malformed> {
+    let bucket = buckets::bucket_of(key).ok_or(Malformed("move"))?;
+    Ok([&[MOVES], bucket, b"/", &revision.to_be_bytes()].concat())
+}

@@ -1,0 +1,178 @@
+//! Cameras that keep the disks full go on when other buckets grow, and when a smaller card replaces a board.
+
+use std::fs;
+use std::time::Duration;
+
+use e2e::web::Endpoint;
+use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, skip};
+
+const MIB: u64 = 1 << 20;
+const CARD_BYTES: u64 = 256 * MIB;
+const SMALLER_CARD_BYTES: u64 = 192 * MIB;
+/// More pictures of 1 MiB than a card holds.
+const PICTURES: u64 = 160;
+const LIMIT_S: u64 = 90;
+const RESERVED: &str = "reserved for the buckets with delete-oldest";
+
+struct Site {
+    cluster: Cluster,
+    endpoints: Vec<Endpoint>,
+    login: String,
+    pictures: u64,
+    /// Unmounted after the nodes have ended.
+    cards: Vec<SmallDisk>,
+}
+
+impl Site {
+    /// Three boards whose cards a camera has filled. Returns the reason if this machine does not allow it.
+    async fn full(test: &str) -> Result<Site, String> {
+        let cluster = Cluster::new(test, 3, Discovery::Peers).with_slow_timing().with_usual_marks();
+        let (mut cluster, mut cards) = (cluster.serving_http().serving_ftp(), Vec::new());
+        for index in 0..cluster.nodes.len() {
+            cards.push(SmallDisk::mount(cluster.path(), &format!("card{index}"), CARD_BYTES)?);
+            cluster.nodes[index].set_data_dir(&cards[index].path().join("data"));
+        }
+        let cluster = cluster.formed().await;
+        let key = cluster.access_key("cameras", &[]).await;
+        cluster.bucket("cams").await;
+        cluster.bucket("album").await;
+        cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest"], 0);
+        let (endpoints, login) = (cluster.endpoints(&key), format!("{}:{}", key.id, key.secret));
+        let mut site = Site { cluster, endpoints, login, pictures: 0, cards };
+        site.record(PICTURES).await;
+        Ok(site)
+    }
+
+    /// Each picture is stored sooner or later.
+    async fn record(&mut self, pictures: u64) {
+        for number in self.pictures..self.pictures + pictures {
+            let (name, at) = (format!("cams/{number:04}.jpg"), number as usize % self.endpoints.len());
+            let put = async || self.put(at, &name, number, MIB).await;
+            eventually(LIMIT_S, "a picture is stored", put, Result::is_ok).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        self.pictures += pictures;
+    }
+
+    /// Returns the text of a refusal.
+    async fn put(&self, at: usize, name: &str, seed: u64, bytes: u64) -> Result<(), String> {
+        match self.endpoints[at].put(name, Noise::new(seed, bytes).into_bytes()).await {
+            Ok(response) if response.verdict() == "200" => Ok(()),
+            Ok(response) => Err(response.text()),
+            // The node may close the connection before the body is sent.
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// Stores files in the album until the cluster has refused them for some seconds.
+    async fn fill_album(&self) -> u64 {
+        let (mut files, mut refusals) = (0, 0);
+        while refusals < 8 {
+            match self.put(files as usize % 3, &format!("album/{files}"), 1_000 + files, MIB).await {
+                Ok(()) => (files, refusals) = (files + 1, 0),
+                Err(_) => {
+                    refusals += 1;
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            }
+        }
+        files
+    }
+
+    /// Returns how many pictures are left, which must be the newest ones.
+    fn newest_pictures(&self) -> u64 {
+        let listed = String::from_utf8(self.cluster.command(&["list", "cams/"]).stdout).unwrap();
+        let left = listed.lines().count() as u64;
+        let newest = (self.pictures - left..self.pictures).map(|number| format!("cams/{number:04}.jpg"));
+        assert!(listed.lines().eq(newest), "{listed}");
+        left
+    }
+
+    fn peak(&self, index: usize) -> Option<u64> {
+        fs::read_to_string(self.cluster.nodes[index].data_dir().join("retention")).ok()?.trim().parse().ok()
+    }
+
+    /// The board comes back with an empty, smaller card.
+    async fn replace(&mut self, index: usize) {
+        let old = self.cluster.kv(index).status().await.unwrap().node_id;
+        self.cluster.nodes[index].kill();
+        let name = format!("card{}", self.cards.len());
+        let card = SmallDisk::mount(self.cluster.path(), &name, SMALLER_CARD_BYTES).unwrap();
+        self.cluster.nodes[index].set_data_dir(&card.path().join("data"));
+        self.cards.push(card);
+        self.cluster.nodes[index].start();
+        let new = self.cluster.wait_pending(index).await;
+        self.cluster
+            .cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}"), "--no-wait"], 0);
+        let members = async || self.cluster.leader_status().await.members;
+        eventually(LIMIT_S, "the new card has replaced the old one", members, |members| {
+            members.len() == 3 && members.iter().any(|member| member.node_id == new && member.voter)
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn album_is_refused_before_the_camera() {
+    let mut site = match Site::full("working-album").await {
+        Ok(site) => site,
+        Err(reason) => return skip(&reason),
+    };
+    assert!(site.fill_album().await > 0, "pictures make space for other files");
+    // Other files take a little, so that the allowance stays used up whatever the stores free meanwhile.
+    site.cards.iter().for_each(|card| card.fill_but(card.free_bytes() - 8 * MIB));
+    let refused = async || site.put(1, "album/small", 0, 60_000).await;
+    let refusal = eventually(LIMIT_S, "a small file is refused", refused, Result::is_err).await.unwrap_err();
+    assert!(refusal.contains(RESERVED), "{refusal}");
+    let (cluster, path) = (&site.cluster, site.cluster.path().join("file"));
+    let (file, newest) = (path.to_str().unwrap(), format!("cams/{:04}.jpg", PICTURES - 1));
+    fs::write(&path, Noise::new(2_000, 200_000).into_bytes()).unwrap();
+    for command in
+        [&["upload", "album/a", file][..], &["set", "b", &"x".repeat(5_000)], &["copy", &newest, "album/c"]]
+    {
+        let printed = cluster.cli(command, 3);
+        assert!(printed.contains(RESERVED), "{printed}");
+    }
+    for node in &cluster.nodes {
+        let mut curl = std::process::Command::new("curl");
+        curl.args(["-vsS", "--noproxy", "*", "-u", &site.login, "-T", file]);
+        let Ok(sent) = curl.arg(format!("ftp://127.0.0.1:{}/album/d", node.ftp.unwrap())).output() else {
+            return skip("curl is not installed");
+        };
+        assert!(!sent.status.success(), "{sent:?}");
+    }
+    cluster.cli(&["set", "setting", "on"], 0);
+    cluster.cli(&["move", "album/0", "album/first"], 0);
+
+    let leader = cluster.settled().await;
+    site.cluster.nodes[leader].kill();
+    site.cluster.nodes[leader].start();
+    site.cluster.settled().await;
+    site.put(leader, "album/late", 3_000, MIB).await.unwrap_err();
+    site.record(PICTURES / 2).await;
+    let (left, peak) = (site.newest_pictures(), site.peak(leader).unwrap());
+    assert!(left * MIB >= peak * 7 / 16, "{left} pictures of a peak of {peak} bytes");
+    site.cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn smaller_card_replaces_a_board_and_learns_the_peak() {
+    let mut site = match Site::full("working-card").await {
+        Ok(site) => site,
+        Err(reason) => return skip(&reason),
+    };
+    let leader = site.cluster.settled().await;
+    let (board, peak) = (site.cluster.followers(leader)[0], site.peak(leader).unwrap());
+    site.replace(board).await;
+    assert!(site.newest_pictures() * MIB < peak * 7 / 8, "pictures have made space");
+    // This one never sees the pictures at their peak.
+    site.replace(board).await;
+    let learned = async || site.peak(board);
+    eventually(LIMIT_S, "the new board knows the peak", learned, |known| *known >= Some(peak * 15 / 16))
+        .await;
+    site.record(PICTURES / 4).await;
+    assert!(site.newest_pictures() * MIB >= peak * 7 / 16);
+    site.cluster.assert_no_panics();
+}
