@@ -175,7 +175,9 @@ impl RocksState {
         // This read waits for the disk, and for the fallback, which then has a damaged value repaired.
         match self.view().get(key) {
             Ok(Some(value)) if value.len() as u64 >= SEPARATE_MIN_BYTES => {}
-            Err(error) if !matches!(error, Error::DamagedValue { .. }) => return Err(error),
+            Err(error) if !matches!(error, Error::DamagedValue { .. }) && !is_of_value(&error) => {
+                return Err(error);
+            }
             _ => return Ok(false),
         }
         // No batch may change the key between the second read and the write.

@@ -259,6 +259,40 @@ fn reads_and_compactions_mark_damage() {
     }
 }
 
+#[test]
+fn corrupt_table_stops_compactions_at_the_next_start() {
+    let scratch = Scratch::create();
+    let home = RocksHome::new(&scratch, tuning());
+    let state = home.open(0).unwrap();
+    let applied = raft::LogId::new(raft::Term(1), 1);
+    state
+        .write((0..400).map(|number| Write::Put(key(number), noise(number, 3_000))).collect(), applied)
+        .unwrap();
+    state.flush().unwrap();
+    drop(state);
+    let table = names(&scratch.join("state.0")).into_iter().find(|name| name.ends_with(".sst")).unwrap();
+    let path = scratch.join("state.0").join(table);
+    let mut bytes = fs::read(&path).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(path, bytes).unwrap();
+    let state = home.open(0).unwrap();
+    assert!((0..400).any(|number| state.get(&key(number)).is_err()));
+    drop(state);
+
+    // More tables than RocksDB would tolerate without a compaction, each spanning the damage.
+    let state = home.open(0).unwrap();
+    for _ in 0..4 * crate::L0_TABLES_MIN {
+        state.get(&key(399)).unwrap();
+        state
+            .write([0, 399].map(|number| Write::Put(key(number), noise(0, 30_000))).into(), applied)
+            .unwrap();
+        state.flush().unwrap();
+    }
+    assert!(!state.has_reclaimable_space(&space(SHORT)));
+    state.check().unwrap();
+}
+
 /// Checks the options file that the database itself writes, because it lists the options in effect.
 #[test]
 fn the_options_that_safety_rests_on_reach_the_database() {

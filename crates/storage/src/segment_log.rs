@@ -194,6 +194,10 @@ impl SegmentLog {
         SegmentLog::formation_in(&self.dir)
     }
 
+    pub(crate) fn has_formation_in(dir: &Path) -> bool {
+        dir.join(FORMATION).is_file()
+    }
+
     /// The formation record of the log in `dir`, even if the rest of the log is damaged.
     pub(crate) fn formation_in(dir: &Path) -> Result<Formation, Error> {
         let path = dir.join(FORMATION);

@@ -271,6 +271,10 @@ fn note_lacking(node: &Node, blobs: impl IntoIterator<Item = BlobRef>, due_ms: u
 
 /// Compares the files of a folder with the references, in both directions.
 fn check_folder(node: &Node, folder: Folder) -> Result<(), replica::Error> {
+    // A check of all folders covers the files with smaller values too.
+    if folder == Folder::MAX {
+        node.damage.note_lost_files(node.state.get().lost_files());
+    }
     // A folder that cannot be listed may still have readable blobs.
     let mut files = BTreeSet::from_iter(node.blobs.files.files_in(folder).unwrap_or_default());
     let referenced = state::blobs_in(&*node.state.get(), folder)?;

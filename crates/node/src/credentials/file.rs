@@ -6,6 +6,8 @@
 //! - only the user that the node runs as can read the file. If others can, for example because it was copied,
 //!   it is made private again and the log reports it. The node does not refuse to start, because nobody may
 //!   be near the board to fix it;
+//! - the last line is a comment with a copy of the contents and its hash. A damaged bit in either part therefore does
+//!   not lock the node out, and older versions read the file as before;
 //! - `Debug` shows no key.
 
 use std::{
@@ -26,6 +28,9 @@ const MODE: u32 = 0o600;
 const OTHERS: u32 = 0o077;
 const PREAMBLE: &str =
     "# This node's key and certificate. They never leave the board; whoever copies them is this node.\n";
+
+/// Begins the line with the copy.
+const COPY_PREFIX: &str = "# Copy:";
 
 /// The credentials that prove this node's identity.
 #[derive(Clone)]
@@ -100,7 +105,8 @@ impl NodeCredentials {
                  read it: `rusty-kv ca rotate`, and its --finish at once"
             );
         }
-        let text = fs::read_to_string(path).map_err(|error| file(path, error))?;
+        let stored = fs::read(path).map_err(|error| file(path, error))?;
+        let text = contents(&String::from_utf8_lossy(&stored), path);
         let disk: OnDisk = toml::from_str(&text).map_err(|error| damaged(path, error.message()))?;
         if disk.format != FORMAT {
             return Err(damaged(path, "it is of a later version of this program"));
@@ -141,7 +147,7 @@ impl NodeCredentials {
             }),
         };
         let body = toml::to_string(&disk).expect("credentials always serialize");
-        replace(path, format!("{PREAMBLE}{body}").as_bytes()).map_err(|error| file(path, error))
+        replace(path, with_copy(&format!("{PREAMBLE}{body}")).as_bytes()).map_err(|error| file(path, error))
     }
 }
 
@@ -152,6 +158,27 @@ impl fmt::Debug for NodeCredentials {
             .field("founding", &self.founding.is_some())
             .finish_non_exhaustive()
     }
+}
+
+fn with_copy(text: &str) -> String {
+    let copy = [blake3::hash(text.as_bytes()).as_bytes(), text.as_bytes()].concat();
+    format!("{text}{COPY_PREFIX} {}\n", BASE64.encode(copy))
+}
+
+/// The copy if it is intact, or else what precedes it. Repairs the file from an intact copy.
+fn contents(stored: &str, path: &Path) -> String {
+    let copy = stored.split_whitespace().next_back().and_then(|copy| {
+        let copy = BASE64.decode(copy).ok()?;
+        let (hash, text) = copy.split_first_chunk::<{ blake3::OUT_LEN }>()?;
+        String::from_utf8(text.to_vec()).ok().filter(|_| blake3::hash(text) == *hash)
+    });
+    let Some(text) = copy else { return stored.split(COPY_PREFIX).next().unwrap_or(stored).to_owned() };
+    let intact = with_copy(&text);
+    if stored != intact {
+        let is_repaired = replace(path, intact.as_bytes()).is_ok();
+        log::warn!(path:% = path.display(), is_repaired; "the credentials were changed or damaged; using their copy");
+    }
+    text
 }
 
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
@@ -171,4 +198,29 @@ fn file(path: &Path, error: io::Error) -> CredentialsError {
 
 fn damaged(path: &Path, why: &str) -> CredentialsError {
     CredentialsError::Damaged { path: path.display().to_string(), why: why.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_single_bit_changes_the_credentials() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("papers.toml");
+        let tls = Credentials { leaf: vec![1; 9], key: vec![2; 9], authorities: vec![vec![3; 9]] };
+        NodeCredentials { tls, formed_id: [4; 16], time_s: 5, founding: None }.write(&path).unwrap();
+        let intact = fs::read(&path).unwrap();
+        assert!(toml::from_slice::<OnDisk>(&intact).is_ok(), "as older versions read it");
+        for at in 0..intact.len() {
+            let mut bytes = intact.clone();
+            bytes[at] ^= 1 << (at % 8);
+            fs::write(&path, bytes).unwrap();
+            let read =
+                NodeCredentials::read(&path).unwrap_or_else(|error| panic!("byte {at}: {error}")).unwrap();
+            let Credentials { leaf, key, authorities } = &read.tls;
+            let is_same = *leaf == [1; 9] && *key == [2; 9] && *authorities == [[3; 9]];
+            assert!(is_same && read.formed_id == [4; 16] && read.time_s == 5, "byte {at}");
+        }
+    }
 }

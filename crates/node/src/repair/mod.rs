@@ -8,21 +8,12 @@
 
 mod fetch;
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::Path,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeSet, fs, path::Path, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use replica::state::{self, ValueRecord};
 use storage::{Error, Scan};
-use tokio::{
-    task::spawn_blocking,
-    time::{sleep, timeout},
-};
+use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{Node, events};
 
@@ -55,25 +46,24 @@ pub async fn keep_repaired(node: Arc<Node>) {
 /// Reads all records when a file with values has vanished, which records those values for repair. Runs as long as the
 /// node.
 pub async fn watch_for_lost_files(node: Arc<Node>) {
-    let mut searched = Vec::new();
     while !node.is_stopping() {
-        let node = node.clone();
-        let check = move || {
-            let lost = node.state.get().lost_files();
-            if lost.iter().any(|file| !searched.contains(file)) {
-                log::warn!(message_id = events::VALUES_DAMAGED, files = lost.len(); "files of the database are lost");
-                node.damage.is_searching.store(true, Ordering::Relaxed);
-                node.blobs.inventory.wakes_keeper.notify_one();
-                if let Err(error) = read_all(&node) {
-                    log::warn!(error:%; "cannot find out which values were in the lost files");
-                }
-                node.damage.is_searching.store(false, Ordering::Relaxed);
-            }
-            lost
-        };
-        searched = spawn_blocking(check).await.unwrap_or_default();
-        sleep(FILE_CHECK_PAUSE).await;
+        let searching = node.clone();
+        let _ = spawn_blocking(move || search_lost_files(&searching)).await;
+        let _ = timeout(FILE_CHECK_PAUSE, node.damage.found_lost_file.notified()).await;
     }
+}
+
+fn search_lost_files(node: &Node) {
+    node.damage.note_lost_files(node.state.get().lost_files());
+    let files = node.damage.unsearched_files();
+    if files.is_empty() {
+        return;
+    }
+    log::warn!(message_id = events::VALUES_DAMAGED, files = files.len(); "files of the database are lost");
+    if let Err(error) = read_all(node) {
+        log::warn!(error:%; "cannot find out which values were in the lost files");
+    }
+    node.damage.lost_files.lock().unwrap().extend(files.into_iter().map(|file| (file, true)));
 }
 
 fn read_all(node: &Node) -> Result<(), Error> {

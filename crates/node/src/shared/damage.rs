@@ -33,8 +33,9 @@ pub struct Damage {
     /// Connections that have worked. Damage rarely affects one value only.
     pub(crate) peers: Mutex<BTreeMap<NodeId, RaftClient<Channel>>>,
     is_in_tables: AtomicBool,
-    /// A file of the database is lost, and not all of its values are recorded here yet.
-    pub(crate) is_searching: AtomicBool,
+    /// The lost files of the database, and whether each one's values have been recorded here.
+    pub(crate) lost_files: Mutex<BTreeMap<u64, bool>>,
+    pub(crate) found_lost_file: Notify,
     /// Values repaired since the start of the process.
     pub repaired: Count,
 }
@@ -47,7 +48,21 @@ impl Damage {
 
     /// Whether this disk is known to lack an intact copy of some value.
     pub(crate) fn is_repair_pending(&self) -> bool {
-        self.values() > 0 || self.is_searching.load(Ordering::Relaxed)
+        self.values() > 0 || !self.unsearched_files().is_empty()
+    }
+
+    /// `files`: see [`storage::StateStore::lost_files`].
+    pub(crate) fn note_lost_files(&self, files: Vec<u64>) {
+        let mut known = self.lost_files.lock().unwrap();
+        *known = files.into_iter().map(|file| (file, known.get(&file) == Some(&true))).collect();
+        if known.values().any(|is_searched| !is_searched) {
+            self.found_lost_file.notify_one();
+        }
+    }
+
+    pub(crate) fn unsearched_files(&self) -> Vec<u64> {
+        let known = self.lost_files.lock().unwrap();
+        known.iter().filter(|(_, is_searched)| !**is_searched).map(|(file, _)| *file).collect()
     }
 
     /// The hash of a value that no peer had under its own key.

@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use super::{Shortage, SnapshotReceiver, Untaken, receiver::left_free_min_bytes};
+use super::{Shortage, SnapshotReceiver, Untaken, aside::clear_aside, receiver::left_free_min_bytes};
 use crate::{
     Node,
     engine::{Inbox, SnapshotRequests, Wanted},
@@ -105,8 +105,10 @@ impl Fetcher {
                         if let Err(error) = self.give_up(held).await {
                             return self.node.fatal.report("a snapshot", &error);
                         }
-                        self.offer_old_state(wanted.generation - 1, missing_bytes).await;
-                        self.until_free(needed_bytes).await;
+                        if !clear_aside(&self.node, self.cluster_id).await {
+                            self.offer_old_state(wanted.generation - 1, missing_bytes).await;
+                            self.until_free(needed_bytes).await;
+                        }
                     }
                     Err(Failure::Disk(error)) => return self.node.fatal.report("a snapshot", &error),
                 },

@@ -9,11 +9,13 @@
 //!   membership are read from the copy itself.
 //! - A staged snapshot is durable before the core learns of it.
 
+mod aside;
 mod fetch;
 mod receiver;
 mod serve;
 
 pub use crate::convert::page::{Digest, crc_of};
+pub use aside::clear_aside_when_short;
 pub use fetch::Fetcher;
 pub use receiver::{Shortage, SnapshotReceiver, Untaken};
 pub use serve::{give, give_offered};

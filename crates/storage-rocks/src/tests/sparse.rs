@@ -132,3 +132,19 @@ fn a_damaged_value_keeps_only_its_own_file() {
         pictures.has(DAMAGED + 1..200, stays);
     }
 }
+
+/// Not every large record can be repaired alone, but nobody has needed this one yet.
+#[test]
+fn an_irreparable_record_does_not_stop_reclaiming() {
+    let pictures = Pictures::new();
+    pictures.put(0..200);
+    pictures.state.flush().unwrap();
+    let path = pictures.dir.join(&value_files(&pictures)[0]);
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[1_000] ^= 1;
+    fs::write(path, bytes).unwrap();
+    pictures.delete((0..200).filter(|number| number % 3 > 0));
+    reclaim(&pictures, &NEARLY_FULL);
+    pictures.settles_below(67 + 10 + SLACK_PICTURES);
+    assert!(matches!(pictures.state.get(&key(0)), Err(Error::DamagedTables { .. })));
+}

@@ -38,6 +38,28 @@ impl DataDir {
         Ok(names_in(path)?.iter().any(|name| name.starts_with(ASIDE_PREFIX)))
     }
 
+    /// Deletes the states and logs that earlier nodes of this cluster have left. The caller must know that the
+    /// cluster has everything that they acknowledged. Returns whether there were any.
+    pub fn clear_set_aside(path: &Path, cluster_id: [u8; 16]) -> Result<bool, Error> {
+        let mut has_cleared = false;
+        for aside in names_in(path)?.iter().filter(|name| name.starts_with(ASIDE_PREFIX)) {
+            let aside = path.join(aside);
+            // One of the two may be what was damaged.
+            let in_log = || Some(SegmentLog::formation_in(&aside.join(RAFT)).ok()?.started?.cluster_id);
+            let in_anchor = || Anchor::open(&aside.join(ANCHOR)).ok()?.read().cluster_id;
+            if in_log().or_else(in_anchor) != Some(cluster_id) {
+                continue;
+            }
+            let states = names_in(&aside)?.into_iter().filter(|name| is_state(OsStr::new(name)));
+            for part in states.chain([RAFT.into()]).map(|name| aside.join(name)).filter(|part| part.is_dir())
+            {
+                fs::remove_dir_all(&part).map_err(Error::io("cannot remove", &part))?;
+                has_cleared = true;
+            }
+        }
+        Ok(has_cleared)
+    }
+
     /// Moves the files of this directory's node out of the way, except blobs, reserve and credentials, and
     /// creates a new node for the cluster of the same name. Returns the directory with the old node's files.
     /// If a crash interrupts this, another call completes it and keeps the new id of the first call.
@@ -86,6 +108,8 @@ fn begin_aside(path: &Path, new_node: NodeId) -> Result<(PathBuf, Formation), Er
     }
     let cluster_name = match SegmentLog::formation_in(&path.join(RAFT)) {
         Ok(formation) => formation.cluster_name,
+        // A start gives a node that belongs to no cluster the configured name.
+        Err(Error::Corrupt { .. }) if SegmentLog::has_formation_in(&path.join(RAFT)) => String::new(),
         Err(Error::Corrupt { what, detail }) => {
             return Err(Error::Corrupt { what, detail: format!("{detail}; {LOST_NAME}") });
         }
@@ -260,6 +284,30 @@ mod tests {
     }
 
     #[test]
+    fn a_damaged_formation_record_is_set_aside() {
+        let scratch = used_dir();
+        fs::write(scratch.join(RAFT).join("formation"), "rot").unwrap();
+        assert!(open(&scratch, ME).map(drop).unwrap_err().is_amnesia());
+        DataDir::set_aside(&scratch, NEW).unwrap();
+        assert_eq!(open(&scratch, OTHER).unwrap().formation.node, NEW);
+    }
+
+    #[test]
+    fn only_the_remains_of_the_same_cluster_are_cleared() {
+        let scratch = used_dir();
+        let record = AnchorRecord { cluster_id: Some([7; 16]), ..AnchorRecord::blank(ME) };
+        Anchor::create(&scratch.join(ANCHOR), record).unwrap();
+        let aside = DataDir::set_aside(&scratch, NEW).unwrap();
+        let has_data = || [RAFT, "state.0"].map(|name| aside.join(name).exists());
+        assert!(!DataDir::clear_set_aside(&scratch, [8; 16]).unwrap());
+        assert_eq!(has_data(), [true; 2]);
+        assert!(DataDir::clear_set_aside(&scratch, [7; 16]).unwrap());
+        assert_eq!(has_data(), [false; 2]);
+        assert!(DataDir::has_set_aside(&scratch).unwrap(), "the node must still not form a cluster");
+        assert!(!DataDir::clear_set_aside(&scratch, [7; 16]).unwrap());
+    }
+
+    #[test]
     fn ambiguous_damage_is_not_set_aside() {
         let unmounted = used_dir();
         fs::remove_dir_all(unmounted.join(RAFT)).unwrap();
@@ -267,7 +315,7 @@ mod tests {
         assert!(!error.is_amnesia(), "{error}");
         assert!(matches!(DataDir::set_aside(&unmounted, NEW), Err(Error::Foreign { .. })));
         let nameless = used_dir();
-        fs::write(nameless.join(RAFT).join("formation"), "rot").unwrap();
+        fs::remove_file(nameless.join(RAFT).join("formation")).unwrap();
         let error = DataDir::set_aside(&nameless, NEW).unwrap_err();
         assert!(error.to_string().contains("name is lost"), "{error}");
         for nobody in [Scratch::create().join("mistyped"), Scratch::create().to_path_buf()] {

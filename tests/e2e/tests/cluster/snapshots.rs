@@ -27,6 +27,8 @@ const BLOB_BYTES: u64 = 1 << 20;
 const ACKNOWLEDGED: u64 = 100;
 /// A quarter of this size is too small for the state.
 const DISK_BYTES: u64 = 400 << 20;
+/// The node that is on such a disk.
+const SMALL: usize = 2;
 /// Enough time for many attempts, if there were no pause between them.
 const TRIES_END_TIME: Duration = Duration::from_secs(20);
 
@@ -160,22 +162,9 @@ async fn snapshot_waits_for_free_space() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs the cluster"]
 async fn snapshot_takes_the_place_of_the_old_state() {
-    let mut cluster = Cluster::new("snapshot-in-place", 3, Discovery::Peers);
-    cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
-    cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "20");
-    cluster.set("RUSTY_KV_STORAGE_WRITE_BUFFER_MIB", "2");
-    let disk = match SmallDisk::mount(cluster.path(), "disk", DISK_BYTES) {
-        Ok(disk) => disk,
-        Err(reason) => return skip(&reason),
-    };
-    let small = 2;
-    cluster.nodes[small].set_data_dir(&disk.path().join("data"));
-    cluster.start();
-    cluster.settled().await;
-    write_large_values(&cluster).await;
-    cluster.converged().await;
-    let before = cluster.kv(small).status().await.unwrap();
-    cluster.nodes[small].kill();
+    let Some((mut cluster, disk)) = large_state_on_a_small_disk("snapshot-in-place").await else { return };
+    let before = cluster.kv(SMALL).status().await.unwrap();
+    cluster.nodes[SMALL].kill();
     write_large_values(&cluster).await;
     let leader = cluster.kv(cluster.settled().await);
     let cut = |status: &Result<proto::v1::StatusResponse, _>| {
@@ -184,15 +173,32 @@ async fn snapshot_takes_the_place_of_the_old_state() {
     eventually(30, "the log is cut", || leader.status(), cut).await.unwrap();
 
     disk.fill_but(DISK_BYTES / 10);
-    cluster.nodes[small].start();
-    let node = std::cell::RefCell::new(&mut cluster.nodes[small]);
+    cluster.nodes[SMALL].start();
+    let node = std::cell::RefCell::new(&mut cluster.nodes[SMALL]);
     eventually(120, "it exits", async || node.borrow_mut().ended(), Option::is_some).await;
     // The service manager does this on a board.
-    cluster.nodes[small].start();
-    cluster.nodes[small].logged("deleted the old database", 90).await;
-    cluster.nodes[small].logged("fetched a new copy of the state", 90).await;
+    cluster.nodes[SMALL].start();
+    cluster.nodes[SMALL].logged("deleted the old database", 90).await;
+    cluster.nodes[SMALL].logged("fetched a new copy of the state", 90).await;
     cluster.converged().await;
-    assert_eq!(cluster.kv(small).status().await.unwrap().node_id, before.node_id);
+    assert_eq!(cluster.kv(SMALL).status().await.unwrap().node_id, before.node_id);
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs the cluster"]
+async fn snapshot_takes_the_place_of_a_suspect_nodes_state() {
+    let Some((mut cluster, disk)) = large_state_on_a_small_disk("snapshot-aside").await else { return };
+    let old = cluster.kv(SMALL).status().await.unwrap().node_id;
+    cluster.nodes[SMALL].kill();
+    std::fs::write(cluster.nodes[SMALL].data_dir().join("raft/formation"), "rot").unwrap();
+    disk.fill_but(DISK_BYTES / 10);
+    cluster.nodes[SMALL].start();
+    cluster.wait_pending(SMALL).await;
+    let new = cluster.kv(SMALL).status().await.unwrap().node_id;
+    cluster.cli(&["member", "replace", &format!("{old:016x}"), &format!("{new:016x}")], 0);
+    cluster.nodes[SMALL].logged("of this board's earlier node, because the disk needs the space", 90).await;
+    cluster.converged().await;
     cluster.assert_no_panics();
 }
 
@@ -220,6 +226,26 @@ async fn new_node_joins_after_compaction() {
     cluster.nodes[1].start();
     load.wait_for_progress(ACKNOWLEDGED).await;
     load.verify(&cluster).await;
+}
+
+async fn large_state_on_a_small_disk(test: &str) -> Option<(Cluster, SmallDisk)> {
+    let mut cluster = Cluster::new(test, 3, Discovery::Peers);
+    cluster.set("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "1");
+    cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", "20");
+    cluster.set("RUSTY_KV_STORAGE_WRITE_BUFFER_MIB", "2");
+    let disk = match SmallDisk::mount(cluster.path(), "disk", DISK_BYTES) {
+        Ok(disk) => disk,
+        Err(reason) => {
+            skip(&reason);
+            return None;
+        }
+    };
+    cluster.nodes[SMALL].set_data_dir(&disk.path().join("data"));
+    cluster.start();
+    cluster.settled().await;
+    write_large_values(&cluster).await;
+    cluster.converged().await;
+    Some((cluster, disk))
 }
 
 async fn write_large_values(cluster: &Cluster) {
