@@ -24,11 +24,13 @@ use crate::{
 /// A read barrier that takes longer is worth a second lookup of the access key.
 const BARRIER_USUAL: Duration = Duration::from_millis(200);
 
-/// Where a step can run out of space.
+/// What it means if a step lacks space.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
     ThisNode,
     Leader,
+    /// The disks have space, but not for a file of the announced size.
+    File,
 }
 
 /// Runs a step of an upload that has `bytes` so far.
@@ -70,8 +72,10 @@ fn failure(error: &Error, place: Place) -> Option<Failure> {
     let is_fault = matches!(error.kind(), Kind::NotExecuted | Kind::Unknown);
     // The client is told to ask another node, or to begin again.
     let is_routine = matches!(error.reason(), Reason::NotLeader | Reason::Stopping | Reason::SessionExpired);
-    let is_local = place == Place::ThisNode || error.reason() != Reason::NoRoom;
-    (is_fault && !is_routine).then(|| Failure { cause: error.message().to_owned(), is_local })
+    let lacks_space = error.reason() == Reason::NoRoom;
+    let is_by_rule = error.is_space_reserved() || lacks_space && place == Place::File;
+    let is_local = place == Place::ThisNode || !lacks_space;
+    (is_fault && !is_routine && !is_by_rule).then(|| Failure { cause: error.message().to_owned(), is_local })
 }
 
 impl Store {
@@ -100,7 +104,7 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use node::error::{bucket_full, not_executed, rejected, stopping, unknown};
+    use node::error::{bucket_full, not_executed, rejected, space_reserved, stopping, unknown};
 
     use super::*;
 
@@ -110,7 +114,8 @@ mod tests {
         assert_eq!(is_local(not_executed(Reason::NoRoom, ""), Place::ThisNode), Some(true));
         assert_eq!(is_local(not_executed(Reason::NoRoom, ""), Place::Leader), Some(false));
         assert_eq!(is_local(unknown(Reason::TimedOut, ""), Place::Leader), Some(true));
-        for error in [bucket_full(), stopping(), rejected(Reason::HashMismatch, "")] {
+        assert_eq!(is_local(not_executed(Reason::NoRoom, ""), Place::File), None);
+        for error in [bucket_full(), space_reserved(), stopping(), rejected(Reason::HashMismatch, "")] {
             assert_eq!(is_local(error, Place::ThisNode), None);
         }
         assert!(failure(&Error::Denied(String::new()), Place::Leader).is_none());

@@ -41,14 +41,14 @@ impl Handle {
     pub async fn upload(&self, key: &Key, size: Option<u64>) -> Result<Upload> {
         self.principal().check(Access::Add, key.as_bytes())?;
         self.check_leader()?;
-        let limit = Limit::of(self.node(), key.as_bytes(), size).await?;
-        Ok(Upload::new(
-            self.node(),
-            match self.route {
+        let intake = async {
+            let limit = Limit::of(self.node(), key.as_bytes(), size).await?;
+            Ok(match self.route {
                 Route::Relayed => Intake::new(self.node(), limit),
                 Route::Direct(_) => Intake::at_leader(self.node(), limit)?,
-            },
-        ))
+            })
+        };
+        Upload::open(self.node(), size, intake).await
     }
 
     /// Commits the operation that refers to an uploaded value.
@@ -73,8 +73,15 @@ impl Handle {
 }
 
 impl Upload {
-    pub(crate) fn new(node: &Arc<Node>, intake: Intake) -> Upload {
-        Upload { node: node.clone(), intake, exif: ExifReader::new() }
+    /// `size`: as announced.
+    pub(crate) async fn open(
+        node: &Arc<Node>,
+        size: Option<u64>,
+        intake: impl Future<Output = Result<Intake>>,
+    ) -> Result<Upload> {
+        let place = if node.disk().is_full() { Place::ThisNode } else { Place::File };
+        let intake = observe(node, size.unwrap_or(0), place, intake).await?;
+        Ok(Upload { node: node.clone(), intake, exif: ExifReader::new() })
     }
 
     /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.

@@ -59,6 +59,11 @@ impl Disk {
         }
     }
 
+    /// Whether the free space is below the low mark.
+    pub fn is_full(&self) -> bool {
+        self.space.borrow().state != SpaceState::Enough
+    }
+
     /// Whether new data is accepted. Waits a while if space is being reclaimed.
     pub async fn takes_data(&self) -> bool {
         let has_space = |space: &SpaceReport| space.state == SpaceState::Enough;

@@ -12,7 +12,6 @@ use std::{
 
 use config::Config;
 use node::{Node, metrics, net, status::HUNG_WRITE_MS};
-use storage::SpaceState;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{UnixListener, UnixStream},
@@ -108,7 +107,7 @@ async fn report(
         let now = Instant::now();
         let readings = Readings {
             last_read: *last_read.borrow_and_update(),
-            is_disk_full: node.disk().space.borrow().state != SpaceState::Enough,
+            is_disk_full: node.disk().is_full(),
             is_disk_hung: node.disk().waits_ms() >= HUNG_WRITE_MS,
             failing: node.uploads().outcomes.streaks(now).collect(),
         };

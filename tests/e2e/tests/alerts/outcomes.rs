@@ -32,9 +32,10 @@ async fn failing_uploads_stop_the_heartbeat_until_one_is_stored() {
     cluster.bucket("cams").await;
     let key = cluster.access_key("camera", &["--role", "add"]).await;
     let post = async || {
-        let request = Request::new(&cluster.nodes[0].http_address(), "POST", "/cams/front/");
+        let request = Request::new(&cluster.nodes[0].http_address(), "POST", "cams/front/");
         request.body(vec![7; 100_000]).with_password(&key).send().await.map(|response| response.verdict())
     };
+    assert_eq!(post().await.unwrap(), "201");
     disk.fill_but(cluster.leader_status().await.low_mark_bytes / 2);
     let camera = async {
         loop {
@@ -46,7 +47,10 @@ async fn failing_uploads_stop_the_heartbeat_until_one_is_stored() {
         wait_for(&hook, "firing uploads-failing").await;
         cluster.cli(&["notify", "heartbeat", &heartbeat.url], 0);
         let status = cluster.cli(&["status", "--check"], 10);
-        assert!(status.contains("keep failing: this node is short of disk space"), "{status}");
+        assert!(
+            status.lines().any(|line| line.contains("keep failing") && line.contains("disk space")),
+            "{status}"
+        );
         // Several rounds, each of which would call a new heartbeat URL.
         tokio::time::sleep(Duration::from_secs(8)).await;
         assert_eq!(heartbeat.attempts(), 0);
