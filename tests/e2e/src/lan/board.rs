@@ -49,6 +49,13 @@ impl Board {
             .expect("an interface takes an address");
     }
 
+    /// At both ends of the cable.
+    pub(super) fn set_mtu(&self, bridge: &Namespace, bytes: usize) -> io::Result<()> {
+        let [.., number] = self.mac;
+        bridge.ip(&format!("link set port{number} mtu {bytes}\n"))?;
+        self.network.ip(&format!("link set {INTERFACE} mtu {bytes}\n"))
+    }
+
     pub fn mac_address(&self) -> String {
         text_of(self.mac)
     }

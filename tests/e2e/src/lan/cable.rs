@@ -21,8 +21,10 @@ use tokio::time::{Instant, sleep_until};
 
 use super::frame::{Mac, names, source};
 
-/// Enough for an Ethernet frame with 1,500 bytes of payload and its header.
-const FRAME_BYTES: usize = 2_048;
+/// The largest payload of a frame.
+pub const MTU_MAX_BYTES: usize = 32_000;
+/// With space for the header.
+const FRAME_BYTES: usize = MTU_MAX_BYTES + 64;
 const FRAMES_WAITING: usize = 4_096;
 
 /// The network conditions at one board's cable.

@@ -28,19 +28,20 @@ pub use avahi::Avahi;
 pub use board::Board;
 pub use namespace::Namespace;
 
-use cable::Cable;
+use cable::{Cable, MTU_MAX_BYTES};
 
 const BRIDGE: &str = "br0";
 const PREFIX_BITS: u8 = 24;
 /// The number of the client's computer. The boards are numbered from 1.
 const CLIENT_NUMBER: u8 = 100;
 const WORKER_THREADS: usize = 2;
+const CABLES_NICENESS: i32 = -10;
 
 pub struct Lan {
     pub boards: Vec<Board>,
     /// The computer on which the test code, the load and the command line run.
     pub client: Board,
-    _bridge: Namespace,
+    bridge: Namespace,
     _wires: Wires,
 }
 
@@ -93,7 +94,14 @@ impl Lan {
         };
         let client = plug_in(CLIENT_NUMBER)?;
         let boards = (1..=boards).map(plug_in).collect::<io::Result<_>>()?;
-        Ok(Lan { boards, client, _wires: Wires::lay(cables), _bridge: bridge })
+        Ok(Lan { boards, client, _wires: Wires::lay(cables), bridge })
+    }
+
+    /// Saves most of the processor time that the cables take. Call it before the first connection.
+    pub fn use_large_frames(&self) {
+        for board in self.boards.iter().chain([&self.client]) {
+            board.set_mtu(&self.bridge, MTU_MAX_BYTES).expect("a tap allows it");
+        }
     }
 
     /// From now on, no frame from board `from` arrives at board `to`.
@@ -131,6 +139,8 @@ impl Wires {
         let (end, ended) = oneshot::channel();
         let runtime = runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
         let carry = move || {
+            // A real network does not get slower when the processors are busy. A container may forbid this.
+            let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), CABLES_NICENESS);
             runtime.block_on(async {
                 let mut carried: JoinSet<io::Result<()>> = cables.into_iter().map(Cable::carry).collect();
                 tokio::select! {

@@ -123,19 +123,33 @@ fn files_in(dir: &Path, is_wanted: fn(&Path) -> bool) -> Vec<PathBuf> {
     files
 }
 
-/// Finds the values by their markers, with grep because this program is not optimized.
+/// Finds the values by their markers.
 fn values_in(dir: &Path, is_wanted: fn(&Path) -> bool) -> BTreeMap<FileId, Copies> {
-    let mut grep = Command::new("grep");
-    grep.args(["-obUaH", &format!("{MARKER}[0-9]*-"), "/dev/null"]).args(files_in(dir, is_wanted));
-    // A card without power has no directory to enter.
-    let found =
-        grep.current_dir(dir).env("LC_ALL", "C").output().map(|found| found.stdout).unwrap_or_default();
+    let (blobs, others): (Vec<_>, _) = files_in(dir, is_wanted).into_iter().partition(|path| is_blob(path));
     let mut values = BTreeMap::<FileId, Copies>::new();
-    for line in String::from_utf8_lossy(&found).lines() {
-        let [path, offset, marker] = line.split(':').collect::<Vec<_>>()[..] else { continue };
-        if let Ok(id) = marker[MARKER.len()..].trim_end_matches('-').parse() {
-            values.entry(id).or_default().push((path.into(), offset.parse().unwrap()));
+    for (path, offset) in blobs.into_iter().map(|blob| (blob, 0)).chain(markers_in(dir, &others)) {
+        if let Some(id) = marked_at(&dir.join(&path), offset) {
+            values.entry(id).or_default().push((path, offset));
         }
     }
     values
+}
+
+/// With grep, because this program is not optimized.
+fn markers_in(dir: &Path, files: &[PathBuf]) -> Copies {
+    let mut grep = Command::new("grep");
+    grep.args(["-obaHF", MARKER, "/dev/null"]).args(files).current_dir(dir).env("LC_ALL", "C");
+    // A blank card has no directory to enter.
+    let found = grep.output().map(|found| found.stdout).unwrap_or_default();
+    let place = |line: &str| {
+        let mut fields = line.split(':');
+        Some((fields.next()?.into(), fields.next()?.parse().ok()?))
+    };
+    String::from_utf8_lossy(&found).lines().filter_map(place).collect()
+}
+
+fn marked_at(path: &Path, offset: u64) -> Option<FileId> {
+    let mut start = [0; 32];
+    File::open(path).ok()?.read_exact_at(&mut start, offset).ok()?;
+    String::from_utf8_lossy(&start).strip_prefix(MARKER)?.split_once('-')?.0.parse().ok()
 }

@@ -11,6 +11,7 @@ mod checks;
 mod damage;
 mod faults;
 mod history;
+mod machine;
 mod owner;
 mod plan;
 mod random;

@@ -12,6 +12,7 @@ use super::status::Status;
 
 const PERIOD: Duration = Duration::from_secs(5);
 const REPLACE: &str = "rusty-kv member replace ";
+const DOCTOR: &str = "rusty-kv doctor";
 const JOIN: &str = "rusty-kv cluster join";
 
 pub fn run(site: &Site, recorder: &Recorder) {
@@ -43,11 +44,13 @@ fn follow_advice(site: &Site, status: &Status, recorder: &Recorder) {
         note(format!("member replace {old} {new}"), output);
     }
     for console in &site.consoles {
-        let nodes = status.members.iter().filter(|member| member.name == console.name);
-        if nodes.into_iter().any(|member| member.applied_index.is_some()) {
+        if status.members.iter().any(|member| member.name == console.name && member.applied_index.is_some()) {
             continue;
         }
-        if output_text(&console.local_cli(&["status", "--timeout", "2s"])).contains(JOIN)
+        let on_board = |command| output_text(&console.local_cli(&[command, "--timeout", "2s"]));
+        let own = on_board("status");
+        let is_pending = own.contains(&format!("pending: {}", console.name));
+        if (own.contains(JOIN) || is_pending && advice.contains(DOCTOR) && on_board("doctor").contains(JOIN))
             && let Some(token) = site.new_token()
         {
             let output = console.local_cli(&["cluster", "join", &token, "--timeout", "10s"]);

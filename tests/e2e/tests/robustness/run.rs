@@ -11,13 +11,15 @@ use super::board::Board;
 use super::checks::recovery::{outstanding, unequal_states};
 use super::faults::Faults;
 use super::history::Recorder;
-use super::owner;
 use super::plan::Plan;
 use super::site::{LOW_MARK_BYTES, Site};
 use super::user::User;
 use super::workload::CAMERAS;
+use super::{machine, owner};
 
 const TICK: Duration = Duration::from_millis(200);
+/// Asking for the status and judging a history cost too much for every tick.
+const TICKS_PER_LOOK: usize = 5;
 const OLD_PICTURES_BYTES: u64 = 40_000_000;
 /// Retention begins at about this much free space.
 const FULL_CARD_FREE_BYTES: u64 = LOW_MARK_BYTES * 7 / 4;
@@ -58,6 +60,7 @@ impl Run<'_> {
             scope.spawn(|| user.store_small_values());
             scope.spawn(|| user.operate(seed, &plan.operations));
             scope.spawn(|| owner::run(site, recorder));
+            scope.spawn(|| machine::watch(recorder));
             self.endure(Faults::new(seed, &plan.faults, length, lan, recorder));
         });
 
@@ -98,8 +101,7 @@ impl Run<'_> {
         recorder.note("all faults have ended".into());
         let (ended, mut last_wrong) = (recorder.now(), recorder.now());
         while recorder.now() < (last_wrong + RECOVERED_FOR).min(ended + RECOVERY_LIMIT) {
-            // Once a second, because judging takes longer than a tick.
-            (0..5).for_each(|_| _ = step(self));
+            (0..TICKS_PER_LOOK).for_each(|_| _ = step(self));
             if !outstanding(&recorder.history()).is_empty() {
                 last_wrong = recorder.now();
             }
@@ -114,7 +116,7 @@ impl Run<'_> {
             if self.recorder.since(began).length() > limit {
                 return false;
             }
-            self.tick();
+            (0..TICKS_PER_LOOK).for_each(|_| self.tick());
         }
         true
     }

@@ -36,6 +36,7 @@ pub struct Site {
 
 /// Takes the nodes out of the cluster. Returns the reason if this machine has no cards.
 pub async fn set_up(cluster: &mut Cluster, lan: &Lan) -> Result<(Site, Vec<Board>), String> {
+    lan.use_large_frames();
     cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", &SHARED.to_string());
     cluster.set("RUSTY_KV_NETWORK_FTP", &format!("0.0.0.0:{FTP_PORT}"));
     cluster.set("RUSTY_KV_STORAGE_LOW_MARK_MIB", &(LOW_MARK_BYTES >> 20).to_string());

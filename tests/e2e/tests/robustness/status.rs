@@ -44,7 +44,7 @@ impl Status {
     /// Whether the board votes, and no earlier node of it is still a member.
     pub fn has_voter(&self, name: &str) -> bool {
         let nodes: Vec<_> = self.members.iter().filter(|member| member.name == name).collect();
-        matches!(nodes[..], [node] if node.is_working_voter)
+        self.verdict != "unavailable" && matches!(nodes[..], [node] if node.is_working_voter)
     }
 
     pub fn is_healthy(&self) -> bool {

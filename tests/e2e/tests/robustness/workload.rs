@@ -15,8 +15,9 @@ use super::damage::OWN_CHECKSUM_BYTES;
 use super::history::{FileId, Recorder, Source, Upload};
 use super::site::{SHARED, Site};
 
-/// With the file's number and a dash, it begins a file, so that its copies can be found on a card.
-pub const MARKER: &str = "robustness-";
+/// With the file's number and a dash, it begins a file, so that its copies can be found on a card. No name
+/// or path may contain it.
+pub const MARKER: &str = "start of file #";
 const TIMEOUT_S: &str = "5";
 
 #[derive(Clone, Copy)]

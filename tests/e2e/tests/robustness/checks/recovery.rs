@@ -1,7 +1,7 @@
 //! Check 4: after the faults end, the cluster becomes healthy, with equal states, and its alerts end as documented.
 
 use super::gaps::GAP_MAX;
-use crate::robustness::history::History;
+use crate::robustness::history::{History, Span};
 use crate::robustness::status::Status;
 use crate::robustness::workload::CAMERAS;
 
@@ -29,7 +29,8 @@ pub fn outstanding(history: &History) -> Vec<String> {
     for (alert, subject) in status.alerts.iter().filter(|(alert, _)| !LASTING_ALERTS.contains(&&**alert)) {
         wrong.push(format!("the alert {alert} {subject} has not ended"));
     }
-    for (sent, span) in history.announced().filter(|(_, span)| span.to > history.observed.to) {
+    let is_open = |span: &Span| (span.from..span.to).contains(&history.observed.to);
+    for (sent, span) in history.announced().filter(|(_, span)| is_open(span)) {
         if !status.alerts.contains(&(sent.alert.clone(), sent.subject.clone())) {
             let at = span.from.as_secs();
             wrong.push(format!("{} {}, sent at {at} s, was never resolved", sent.alert, sent.subject));
@@ -88,5 +89,6 @@ mod tests {
         let sent = |at, is_firing| notification(at, "no-quorum", is_firing, true);
         assert_eq!(violations(|h| h.notifications = vec![sent(1, true), sent(2, true), sent(3, false)]), 0);
         assert_eq!(violations(|h| h.notifications = vec![sent(1, true), sent(2, false), sent(3, true)]), 1);
+        assert_eq!(violations(|h| h.notifications = vec![sent(601, true)]), 0, "the final reads find damage");
     }
 }
