@@ -27,7 +27,7 @@ use crate::{changes::Changes, events, fatal::Fatal, revocations::Revocations, sh
 
 /// Interval between two checks whether the last reader of a replaced state is done.
 const OLD_READERS_PERIOD_MS: u64 = 100;
-/// How long an entry waits for the copy of a damaged value until the whole state counts as damaged.
+/// How long an entry waits for the copy of a damaged value until the node asks for a new state.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 const COPY_RETRY_PAUSE: Duration = Duration::from_millis(250);
 
@@ -111,15 +111,14 @@ pub fn start(mut apply: Apply, fatal: Fatal) -> Worker<Job> {
 
 impl Apply {
     fn entries(&mut self, entries: &[Entry]) -> Result<Input, replica::Error> {
-        let detail = match self.try_entries(entries) {
-            Err(replica::Error::Storage(Error::DamagedValue { detail, .. })) => detail,
+        match self.try_entries(entries) {
+            Err(error) if error.is_damaged_value() => {}
             done => return done.inspect(|_| self.unblock()),
-        };
+        }
         if self.status.borrow().membership.members().count() == 1 {
             return self.skip(&entries[0]);
         }
         if self.waiting_since.get_or_insert_with(Instant::now).elapsed() >= COPY_TIMEOUT {
-            self.state.get().mark_damaged(&detail);
             self.is_blocked.store(true, Ordering::Relaxed);
         }
         thread::sleep(COPY_RETRY_PAUSE);

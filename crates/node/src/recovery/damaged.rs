@@ -65,7 +65,9 @@ pub enum Recovered {
 
 /// Why an attempt failed.
 enum Obstacle {
-    /// Another attempt may succeed.
+    /// No node offered its state.
+    NoOffer(String),
+    /// The transfer failed, and another may succeed.
     Passing(String),
     /// The copy does not fit on the disk.
     Full,
@@ -91,6 +93,7 @@ impl Damaged {
              leader; this node keeps its id"
         );
         let reach = self.reach(config)?;
+        repairs::set_lacked_leader(self.dir.path(), false);
         if repairs::are_too_many(self.dir.path()) {
             if self.opens {
                 log::warn!(
@@ -104,11 +107,13 @@ impl Damaged {
                 .await;
         }
         let begun = Instant::now();
-        let mut logged = String::new();
+        let (mut logged, mut was_offered) = (String::new(), false);
         loop {
             let fetching =
                 Phase::Waiting("the database is damaged: fetching the state from the leader".into());
-            let (reason, pause) = match with_extended_timeout(fetching, self.attempt(&reach, config)).await {
+            let attempt = with_extended_timeout(fetching, self.attempt(&reach, config)).await;
+            was_offered |= !matches!(attempt, Err(Obstacle::NoOffer(_)));
+            let (reason, pause) = match attempt {
                 Ok(mark) => {
                     log::info!(mark:% = mark, seconds = begun.elapsed().as_secs(); "fetched a new copy of the state");
                     if let Some(repairs) = repairs::note(self.dir.path()) {
@@ -126,10 +131,13 @@ impl Damaged {
                     "the disk has no space for another copy; free some".to_owned(),
                     Duration::from_secs(FULL_PAUSE_S),
                 ),
-                Err(Obstacle::Passing(reason)) => (reason, Duration::from_millis(PAUSE_MS)),
+                Err(Obstacle::NoOffer(reason) | Obstacle::Passing(reason)) => {
+                    (reason, Duration::from_millis(PAUSE_MS))
+                }
             };
             if self.opens && begun.elapsed() + pause > Duration::from_secs(TIMEOUT_S) {
                 log::warn!(reason = reason.as_str(); "no node can supply the state; starting with the damaged one");
+                repairs::set_lacked_leader(self.dir.path(), !was_offered);
                 return Ok(Recovered::NotNow);
             }
             if reason != logged {
@@ -177,7 +185,7 @@ impl Damaged {
                 Err(reason) => reasons.push(reason),
             }
         }
-        Err(Obstacle::Passing(match reasons.is_empty() {
+        Err(Obstacle::NoOffer(match reasons.is_empty() {
             true => "no other node is known".into(),
             false => reasons.join("; "),
         }))

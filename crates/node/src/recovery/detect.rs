@@ -10,19 +10,26 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::request::{Asker, ask};
+use super::{
+    repairs,
+    request::{Asker, ask},
+};
 use crate::{Node, events};
 
 const LOOK_MS: u64 = 5_000;
-/// Pause after the others could not do without this node.
+/// Pause after a leader has handed over in vain. Two damaged nodes would otherwise pass the lead back and forth.
 const REFUSED_PAUSE_S: u64 = 60;
-/// Pause after a start that could not repair the state. Each attempt stops the node and wears its card.
+/// Pause after a start that could not repair the state, unless it only lacked a leader. Each attempt stops the node
+/// and wears its card.
 const IN_VAIN_PAUSE_S: u64 = 3_600;
+const BLOCKED: &str = "a log entry needs a damaged value, and no other node has a copy";
 const HAND_OVER_TIMEOUT_MS: u64 = 2_000;
 
 /// Runs until the node stops.
 pub async fn watch_for_damage(node: Arc<Node>) {
-    if damage(&node).await.is_some() {
+    let dir = node.config.data_dir.clone();
+    let lacked_leader = spawn_blocking(move || repairs::lacked_leader(&dir)).await.unwrap_or(false);
+    if damage(&node).await.is_some() && !lacked_leader {
         // A node that cannot apply its log is of no use until it is repaired.
         let begun = Instant::now();
         while begun.elapsed().as_secs() < IN_VAIN_PAUSE_S && !is_blocked(&node) {
@@ -41,8 +48,12 @@ pub async fn watch_for_damage(node: Arc<Node>) {
             );
             is_reported = true;
         }
+        let was_leader = node.member().is_some_and(|member| member.engine.status().role == RoleName::Leader);
         match may_stop(&node).await {
             Ok(()) => {
+                // Not earlier: a blocked node is sound again as soon as a peer with the value returns.
+                let (state, reason) = (node.state.get(), detail.clone());
+                let _ = spawn_blocking(move || state.mark_damaged(&reason)).await;
                 let error = Error::DamagedTables { path: node.config.data_dir.clone(), detail };
                 return node.fatal.report("the state", &error);
             }
@@ -51,7 +62,7 @@ pub async fn watch_for_damage(node: Arc<Node>) {
                     log::info!(reason = reason.as_str(); "this node goes on with a damaged database for now");
                     logged = reason;
                 }
-                if !is_blocked(&node) {
+                if was_leader && !is_blocked(&node) {
                     sleep(Duration::from_secs(REFUSED_PAUSE_S)).await;
                 }
             }
@@ -66,6 +77,7 @@ fn is_blocked(node: &Node) -> bool {
 async fn damage(node: &Node) -> Option<String> {
     let state = node.state.get();
     let damage = spawn_blocking(move || state.damage()).await.ok().flatten();
+    let damage = damage.or_else(|| is_blocked(node).then(|| BLOCKED.to_owned()));
     node.damage.set_in_tables(damage.is_some());
     damage
 }

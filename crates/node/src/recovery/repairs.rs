@@ -9,6 +9,8 @@ use std::{
 };
 
 const FILE: &str = "repairs";
+/// Exists if the last attempt was given up because no leader offered its state.
+const NO_LEADER_FILE: &str = "repair-postponed";
 /// This many repairs within [`PERIOD_S`] are no coincidence.
 const MANY: usize = 3;
 const PERIOD_S: u64 = 7 * 86_400;
@@ -38,6 +40,16 @@ pub fn note(data_dir: &Path) -> Option<usize> {
         log::warn!(path:% = path.display(), error:%; "could not record that the state was fetched again");
     }
     (times.len() >= MANY).then_some(times.len())
+}
+
+pub fn lacked_leader(data_dir: &Path) -> bool {
+    data_dir.join(NO_LEADER_FILE).exists()
+}
+
+/// A failure only delays the next attempt.
+pub fn set_lacked_leader(data_dir: &Path, lacked_leader: bool) {
+    let path = data_dir.join(NO_LEADER_FILE);
+    let _ = if lacked_leader { fs::write(path, "") } else { fs::remove_file(path) };
 }
 
 fn now() -> u64 {

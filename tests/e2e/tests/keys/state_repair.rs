@@ -152,6 +152,17 @@ async fn damage_everywhere_deletes_nothing() {
         }
         node.start();
     }
+    // With the third one back, they get their own repairs without a long pause. Each restarts for that.
+    let deadline = Instant::now() + Duration::from_secs(400);
+    while cluster.nodes.iter().any(|node| node.count_logged(FETCHED) == 0) {
+        assert!(Instant::now() < deadline, "a node goes on with its damaged state");
+        for node in &mut cluster.nodes {
+            if node.ended().is_some() {
+                node.start();
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
     comes_back(&cluster, 2, id, 1).await;
     cluster.assert_no_panics();
 }

@@ -130,7 +130,17 @@ async fn blocked_node_stays_up_until_the_others_can_spare_it() {
 
     cluster.nodes[late].start();
     cluster.nodes[late].logged("goes on with a damaged database for now", 90).await;
-    cluster.cli(&["set", "served", "1"], 0);
+    // Nor does a restart make it wait for a state that nobody can give.
+    cluster.nodes[late].kill();
+    cluster.nodes[late].start();
+    eventually(
+        60,
+        "it is back",
+        async || cluster.nodes[late].count_logged("member of a cluster"),
+        |n| *n == 4,
+    )
+    .await;
+    assert_eq!(cluster.nodes[late].count_logged("the log is sound"), 0);
     cluster.nodes[other].start();
     let late_node = std::cell::RefCell::new(&mut cluster.nodes[late]);
     eventually(90, "it exits", async || late_node.borrow_mut().ended(), Option::is_some).await;
