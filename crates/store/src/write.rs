@@ -163,7 +163,8 @@ impl Handle {
             {
                 return Ok(None);
             }
-            let about = state::head(view.state, from.as_bytes())?.and_then(|head| head.about);
+            // Apply needs the value, so an entry for one that no board has intact would block them all.
+            let about = state::get(view.state, &from)?.and_then(|record| record.about);
             Ok(Some(Operation::Move { from, revision, key, condition, about: about.unwrap_or_default() }))
         });
         let Some(operation) = operation.await? else { return Ok(None) };

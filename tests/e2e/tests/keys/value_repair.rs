@@ -67,6 +67,13 @@ async fn lost_value_is_reported() {
         |printed: &String| printed.matches("has 1 damaged value").count() == 3 && printed.contains(&key(7));
     eventually(60, "status still knows", status, is_shown).await;
 
+    // No node could apply an entry that reads it, so none is appended.
+    cluster.cli(&["bucket", "create", "cams"], 0);
+    for verb in ["copy", "move"] {
+        assert!(!cluster.command(&["--timeout", "5s", verb, &key(7), "cams/other.jpg"]).status.success());
+        cluster.cli(&["set", "served", "1"], 0);
+    }
+
     let rest = cluster.path().join("rest");
     let printed = cluster.cli(&["backup", rest.to_str().unwrap()], 6);
     assert!(printed.contains(&key(7)) && printed.contains("incomplete"), "{printed}");
@@ -107,8 +114,13 @@ async fn apply_finds_a_damaged_source_at_its_destination() {
     cluster.cli(&["bucket", "create", "kept"], 0);
     cluster.cli(&["set", "before", "1"], 0);
     cluster.cli(&["move", &key(7), "kept/7.jpg"], 0);
+    // Within a bucket, a move is one entry.
+    flip(&cluster, late, 8);
+    cluster.cli(&["bucket", "create", "cams"], 0);
+    cluster.cli(&["move", &key(8), "cams/moved.jpg"], 0);
     cluster.nodes[late].start();
     cluster.converged().await;
+    assert!(cluster.kv(late).get(b"cams/moved.jpg").await.unwrap() == Some(value(8)));
     assert!(cluster.kv(late).get(b"kept/7.jpg").await.unwrap() == Some(value(7)));
     assert_eq!(cluster.nodes[late].count_logged("database on this disk is damaged"), 0);
     cluster.assert_no_panics();
