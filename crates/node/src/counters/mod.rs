@@ -20,6 +20,8 @@ pub struct Counts {
     pub leader_changes: Count,
     /// How long it took to write groups of entries to the log, including the sync.
     pub log_syncs: Durations,
+    /// The size of the entries that were written to the log.
+    pub logged_bytes: Count,
     /// Latency of executed requests, from arrival to response.
     pub reads: Durations,
     pub writes: Durations,
@@ -51,6 +53,7 @@ impl Default for Counts {
         Counts {
             leader_changes: Count::default(),
             log_syncs: Durations::default(),
+            logged_bytes: Count::default(),
             reads: Durations::default(),
             writes: Durations::default(),
             uploads: Durations::default(),
@@ -69,7 +72,11 @@ pub struct Count(AtomicU64);
 
 impl Count {
     pub fn add_one(&self) {
-        self.0.fetch_add(1, Ordering::Relaxed);
+        self.add(1);
+    }
+
+    pub fn add(&self, count: u64) {
+        self.0.fetch_add(count, Ordering::Relaxed);
     }
 
     pub fn get(&self) -> u64 {

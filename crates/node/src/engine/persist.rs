@@ -91,6 +91,8 @@ impl Persist {
             let begun = Instant::now();
             self.log.persist(&batches)?;
             self.counts.log_syncs.add(begun.elapsed());
+            let entries = batches.iter().flat_map(|batch| &batch.entries);
+            self.counts.logged_bytes.add(entries.map(|entry| entry.size_bytes() as u64).sum());
             self.log.check()?;
             log_synced(&batches);
             self.inbox.complete(seqs.into_iter().map(Input::Persisted));

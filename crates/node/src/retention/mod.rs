@@ -48,7 +48,7 @@ use self::{
     choice::{Choice, Lists, gives_way, held_by_giving, holds_values, taken_in},
     members::{Members, is_newcomer},
     peak::Peak,
-    rate::Rate,
+    rate::{Inflow, Totals},
     space::{Load, Making, Need, working_bytes},
 };
 use crate::{
@@ -101,8 +101,7 @@ pub async fn keep_buckets(node: Arc<Node>) {
 struct Keeper {
     seen: Seen,
     peak: Peak,
-    /// Large values, as written to this disk, and all values of buckets with rules.
-    rates: [Rate; 2],
+    inflow: Inflow,
     members: Members,
     leading: Leading,
 }
@@ -112,6 +111,7 @@ struct Keeper {
 struct Leading {
     lists: Lists,
     making: Making,
+    has_begun: bool,
     /// The peak of the other members has been taken into account.
     has_peak: bool,
     /// When a collection was last requested for the sake of other buckets.
@@ -158,7 +158,7 @@ impl Keeper {
         Keeper {
             seen: Seen::default(),
             peak,
-            rates: Default::default(),
+            inflow: Inflow::default(),
             members: Members::default(),
             leading: Leading::default(),
         }
@@ -175,11 +175,14 @@ impl Keeper {
         if self.seen.applied == 0 || member.engine.status().applied != self.seen.applied {
             self.read(node).await?;
         }
-        let now = Instant::now();
-        self.rates[0].note(node.blobs.files.written_bytes(), now);
-        self.rates[1].note(taken_in(self.seen.buckets.iter()), now);
         let status = member.engine.status();
         let (leads, membership) = (status.settled_leader && level >= 2, &status.membership);
+        // What this node wrote as a follower may have been catching up.
+        let is_new_leader = leads && !std::mem::replace(&mut self.leading.has_begun, true);
+        if is_new_leader {
+            self.inflow = Inflow::default();
+        }
+        self.note_inflow(node);
         let is_reserving = self.seen.buckets.iter().any(gives_way);
         let is_joining = is_newcomer(membership, node.id);
         let has_newcomer =
@@ -191,7 +194,7 @@ impl Keeper {
             if need.collect || need.bytes > 0 || self.is_collection_due(node) {
                 member.engine.inbox().complete([Input::CollectSoon]);
             }
-            need.is_near || !is_done || has_newcomer
+            need.is_near || !is_done || has_newcomer || is_new_leader
         } else {
             self.leading = Leading::default();
             if is_reserving {
@@ -229,13 +232,22 @@ impl Keeper {
         }
     }
 
+    fn note_inflow(&mut self, node: &Node) {
+        let totals = Totals {
+            blob_bytes: node.blobs.files.written_bytes(),
+            logged_bytes: node.counts.logged_bytes.get(),
+            taken_in_bytes: taken_in(self.seen.buckets.iter()),
+        };
+        self.inflow.note(totals, Instant::now());
+    }
+
     fn load(&self, node: &Node, member: &Member) -> Load {
         Load {
             held_bytes: held_by_giving(&self.seen.buckets),
             protected_bytes: self.peak.protected_bytes(),
             quorum: member.engine.status().membership.voters.len() / 2 + 1,
-            rate: self.rates.iter().map(Rate::per_s).max().unwrap_or(0),
-            recent_bytes: self.rates.iter().map(Rate::recent_bytes).max().unwrap_or(0),
+            rate: self.inflow.rate.per_s(),
+            recent_bytes: self.inflow.rate.recent_bytes(),
             low_mark_bytes: node.disk.space.borrow().low_mark_bytes,
         }
     }

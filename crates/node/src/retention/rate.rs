@@ -1,4 +1,7 @@
 //! Measures the rate of incoming bytes per second.
+//!
+//! Only bytes that reach the disk count. Buckets also grow by copies, and by older values when they get their first
+//! rules, which would look like a flood and evict pictures for it.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -7,12 +10,39 @@ use tokio::time::Instant;
 /// Measurement windows. A burst counts as soon as the shortest one sees it, and until it leaves the longest.
 const SPANS: [Duration; 3] = [Duration::from_secs(3), Duration::from_secs(10), Duration::from_secs(60)];
 
+/// Counters that start anywhere.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Totals {
+    pub blob_bytes: u64,
+    pub logged_bytes: u64,
+    /// Of the buckets with rules.
+    pub taken_in_bytes: u64,
+}
+
+/// Sums up what fills the disk: large values, and the small ones of buckets with rules.
+#[derive(Debug, Default)]
+pub struct Inflow {
+    pub rate: Rate,
+    last: Option<Totals>,
+    bytes: u64,
+}
+
+impl Inflow {
+    pub fn note(&mut self, totals: Totals, now: Instant) {
+        let last = self.last.replace(totals).unwrap_or(totals);
+        let grown = |count: fn(&Totals) -> u64| count(&totals).saturating_sub(count(&last));
+        let small = grown(|totals| totals.taken_in_bytes).min(grown(|totals| totals.logged_bytes));
+        self.bytes += grown(|totals| totals.blob_bytes) + small;
+        self.rate.note(self.bytes, now);
+    }
+}
+
 /// Readings of a counter, in order.
 #[derive(Debug, Default)]
 pub struct Rate(VecDeque<(Instant, u64)>);
 
 impl Rate {
-    pub fn note(&mut self, total: u64, now: Instant) {
+    fn note(&mut self, total: u64, now: Instant) {
         self.0.push_back((now, total));
         // One reading from before the longest span stays, so that the whole span is known.
         while self.0.get(1).is_some_and(|(at, _)| now.duration_since(*at) >= SPANS[SPANS.len() - 1]) {
@@ -59,6 +89,19 @@ mod tests {
         assert_eq!(pass(100..103, 5_000), 5_000);
         assert!(pass(103..150, 10) > 200);
         assert_eq!(pass(150..170, 10), 10);
+    }
+
+    #[test]
+    fn only_bytes_that_reach_the_disk_count() {
+        let after = |blob_bytes, logged_bytes, taken_in_bytes| {
+            let (start, mut inflow) = (Instant::now(), Inflow::default());
+            inflow.note(Totals::default(), start);
+            inflow.note(Totals { blob_bytes, logged_bytes, taken_in_bytes }, start + Duration::from_secs(1));
+            (inflow.rate.per_s(), inflow.rate.recent_bytes())
+        };
+        assert_eq!(after(0, 100, 20_000_000_000), (100, 100), "a first rule, or copies");
+        assert_eq!(after(5_000, 3_000, 8_000), (8_000, 8_000), "large and small pictures");
+        assert_eq!(after(0, 9_000, 0), (0, 0), "values that replace others");
     }
 
     #[test]

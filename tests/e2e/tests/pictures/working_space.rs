@@ -8,9 +8,9 @@ use e2e::{Cluster, Discovery, Noise, SmallDisk, eventually, skip};
 
 const MIB: u64 = 1 << 20;
 const CARD_BYTES: u64 = 256 * MIB;
-const SMALLER_CARD_BYTES: u64 = 192 * MIB;
-/// More pictures of 1 MiB than a card holds.
-const PICTURES: u64 = 160;
+const SMALLER_CARD_BYTES: u64 = 160 * MIB;
+/// More pictures of 1 MiB than the working space holds.
+const PICTURES: u64 = 80;
 const LIMIT_S: u64 = 90;
 const RESERVED: &str = "reserved for the buckets with delete-oldest";
 
@@ -19,8 +19,15 @@ struct Site {
     endpoints: Vec<Endpoint>,
     login: String,
     pictures: u64,
-    /// Unmounted after the nodes have ended.
     cards: Vec<SmallDisk>,
+}
+
+/// The cluster removes its directory, which must not have mounts by then.
+impl Drop for Site {
+    fn drop(&mut self) {
+        self.cluster.nodes.iter_mut().for_each(|node| node.end());
+        self.cards.clear();
+    }
 }
 
 impl Site {
@@ -36,10 +43,17 @@ impl Site {
         let key = cluster.access_key("cameras", &[]).await;
         cluster.bucket("cams").await;
         cluster.bucket("album").await;
-        cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest"], 0);
         let (endpoints, login) = (cluster.endpoints(&key), format!("{}:{}", key.id, key.secret));
         let mut site = Site { cluster, endpoints, login, pictures: 0, cards };
-        site.record(PICTURES).await;
+        let status = site.cluster.leader_status().await;
+        site.record((status.free_bytes - status.low_mark_bytes * 3 / 2) / MIB).await;
+        // The nodes forget how fast these came. Otherwise they would evict early, for more at that rate.
+        site.cluster.nodes.iter_mut().for_each(|node| node.kill());
+        site.cluster.start();
+        site.cluster.settled().await;
+        site.cluster.cli(&["bucket", "set", "cams", "--when-full", "delete-oldest", "--yes"], 0);
+        let knows = async || (0..3).all(|index| site.peak(index).is_some());
+        eventually(LIMIT_S, "all boards know the peak", knows, |knows| *knows).await;
         Ok(site)
     }
 
@@ -49,7 +63,6 @@ impl Site {
             let (name, at) = (format!("cams/{number:04}.jpg"), number as usize % self.endpoints.len());
             let put = async || self.put(at, &name, number, MIB).await;
             eventually(LIMIT_S, "a picture is stored", put, Result::is_ok).await.unwrap();
-            tokio::time::sleep(Duration::from_millis(100)).await;
         }
         self.pictures += pictures;
     }
@@ -126,7 +139,7 @@ async fn album_is_refused_before_the_camera() {
     let refusal = eventually(LIMIT_S, "a small file is refused", refused, Result::is_err).await.unwrap_err();
     assert!(refusal.contains(RESERVED), "{refusal}");
     let (cluster, path) = (&site.cluster, site.cluster.path().join("file"));
-    let (file, newest) = (path.to_str().unwrap(), format!("cams/{:04}.jpg", PICTURES - 1));
+    let (file, newest) = (path.to_str().unwrap(), format!("cams/{:04}.jpg", site.pictures - 1));
     fs::write(&path, Noise::new(2_000, 200_000).into_bytes()).unwrap();
     for command in
         [&["upload", "album/a", file][..], &["set", "b", &"x".repeat(5_000)], &["copy", &newest, "album/c"]]
@@ -150,7 +163,7 @@ async fn album_is_refused_before_the_camera() {
     site.cluster.nodes[leader].start();
     site.cluster.settled().await;
     site.put(leader, "album/late", 3_000, MIB).await.unwrap_err();
-    site.record(PICTURES / 2).await;
+    site.record(PICTURES).await;
     let (left, peak) = (site.newest_pictures(), site.peak(leader).unwrap());
     assert!(left * MIB >= peak * 7 / 16, "{left} pictures of a peak of {peak} bytes");
     site.cluster.assert_no_panics();
@@ -165,6 +178,7 @@ async fn smaller_card_replaces_a_board_and_learns_the_peak() {
     };
     let leader = site.cluster.settled().await;
     let (board, peak) = (site.cluster.followers(leader)[0], site.peak(leader).unwrap());
+    assert!(site.newest_pictures() * MIB >= peak * 7 / 8, "the new rule has evicted what nothing needed");
     site.replace(board).await;
     assert!(site.newest_pictures() * MIB < peak * 7 / 8, "pictures have made space");
     // This one never sees the pictures at their peak.
@@ -172,7 +186,7 @@ async fn smaller_card_replaces_a_board_and_learns_the_peak() {
     let learned = async || site.peak(board);
     eventually(LIMIT_S, "the new board knows the peak", learned, |known| *known >= Some(peak * 15 / 16))
         .await;
-    site.record(PICTURES / 4).await;
+    site.record(PICTURES / 2).await;
     assert!(site.newest_pictures() * MIB >= peak * 7 / 16);
     site.cluster.assert_no_panics();
 }
