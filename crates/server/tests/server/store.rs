@@ -125,6 +125,29 @@ async fn copy_outlives_its_source() {
 }
 
 #[tokio::test]
+async fn move_needs_both_keys_and_its_retry_gets_the_first_outcome() {
+    let (cluster, at) = cluster_with(&["cams/front/a"]).await;
+    let (from, to, elsewhere) = (key("cams/front/a"), key("cams/back/a"), key("loose/a"));
+    let source = retry(async || cluster.admin(at).get(&from).await).await.unwrap().record;
+    let moved =
+        async |handle: Handle, to| handle.move_in_bucket(&from, source.modified, to, Condition::Absent).await;
+    for (role, prefix) in
+        [(AccessRole::Add, "cams/"), (AccessRole::Write, "cams/front/"), (AccessRole::Write, "cams/back/")]
+    {
+        assert_denied(moved(with_key(&cluster, at, role, prefix), &to).await);
+    }
+    assert_eq!(moved(cluster.admin(at), &elsewhere).await.unwrap(), None);
+
+    let stamp = replica::Stamp { session: 7, opened: source.modified, serial: 1 };
+    let attempt = async || moved(cluster.admin(cluster.roles().await.0).at_leader(Some(stamp)), &to).await;
+    let first = retry(attempt).await.unwrap().unwrap();
+    assert_eq!(retry(attempt).await.unwrap(), Some(first));
+    let found = retry(async || cluster.admin(at).get(&to).await).await.unwrap().record;
+    assert!(found.modified > source.modified && (found.value, found.about) == (source.value, source.about));
+    assert!(matches!(cluster.read(at, "cams/front/a").await, Err(Error::NotFound)));
+}
+
+#[tokio::test]
 async fn large_download_holds_a_permit() {
     let (cluster, _) = cluster_with(&["cams/small"]).await;
     cluster.write(0, "cams/large", &[1; 300_000]).await.unwrap();
