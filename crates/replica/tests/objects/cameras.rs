@@ -166,6 +166,11 @@ fn last_arrival_depends_on_neither_folders_nor_files() {
     names.iter().zip(1..).for_each(|(name, ms)| send(&store, name, ms));
     send(&store, "cams/yi2/1.jpg", 5_000);
     assert_eq!(last_arrival_ms(&store), Some(1_010));
+    let from = fixture::key(&names[0]);
+    let revision = state::get(&store, &from).unwrap().unwrap().modified;
+    let (key, condition) = (fixture::key("cams/yi/moved.jpg"), Condition::Always);
+    let moved = run(&store, Operation::Move { from, revision, key, condition, about: about(1) });
+    assert!(matches!(moved, Outcome::Done(_)), "{moved:?}");
     names.iter().for_each(|name| _ = run(&store, delete(name)));
     let (key, value, condition) = (fixture::key("cams/yi/old.jpg"), inline("picture"), Condition::Always);
     run(&store, Operation::Restore { key, value, condition, about: about(7), expires: None });

@@ -307,7 +307,8 @@ impl Run<'_> {
         let written = file.about.map(|about| about.written).unwrap_or_default();
         let totals_key = [CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
-        self.note_arrival(file.key, written, file.is_old)?;
+        // A file that only becomes a picture by its new name, as after an upload under a temporary one, arrives now.
+        self.note_arrival(file.key, written, file.is_old || file.arrival_ms.is_some())?;
         let arrival_ms = totals.arrive(written, file);
         (totals.files, totals.bytes) =
             (totals.files.saturating_add(1), totals.bytes.saturating_add(file.size));
