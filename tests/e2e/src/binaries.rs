@@ -55,7 +55,13 @@ pub fn board_binary(name: &str) -> PathBuf {
 /// `RUSTY_KV_TEST_SERVER` and `RUSTY_KV_TEST_CLIENT` name other programs, such as those of a release.
 pub fn binary(name: &str) -> PathBuf {
     if let Some(other) = std::env::var_os(format!("RUSTY_KV_TEST_{}", name.to_uppercase())) {
-        return other.into();
+        let other = PathBuf::from(other);
+        assert!(
+            other.is_absolute() && other.is_file(),
+            "{} is not the absolute path of a file",
+            other.display()
+        );
+        return other;
     }
     let path = profile_dir().join(name);
     assert!(

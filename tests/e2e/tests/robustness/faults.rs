@@ -29,6 +29,8 @@ pub struct Faults<'a> {
     active: Vec<Active>,
     /// A board that may have lost its identity is faulty until it votes again. `until` is when it booted.
     rejoining: Option<Active>,
+    /// Since when that board's node has failed to start, although the board had no other fault.
+    failing_since: Time,
 }
 
 #[derive(Clone, Copy)]
@@ -58,6 +60,7 @@ impl<'a> Faults<'a> {
             end: start + length,
             active: Vec::new(),
             rejoining: None,
+            failing_since: start,
         }
     }
 
@@ -194,15 +197,16 @@ impl<'a> Faults<'a> {
     fn watch_rejoining(&mut self, boards: &mut [Board]) {
         let Some(active) = self.rejoining else { return };
         let (board, now) = (&mut boards[active.board], self.recorder.now());
+        if board.node.is_ready() || self.active.iter().any(|other| other.board == active.board) {
+            self.failing_since = now;
+        }
         let (asked, status) = self.recorder.history().status.clone();
         if asked > active.until && status.has_voter(board.name()) {
             self.recorder.note(format!("{} is a voter again", board.name()));
             self.close(active);
             self.rejoining = None;
         } else if active.fault == Fault::DamageOtherFile
-            && now > active.until + GONE_AFTER
-            && !board.node.is_ready()
-            && !self.active.iter().any(|other| other.board == active.board)
+            && now > active.until.max(self.failing_since) + GONE_AFTER
             && status.alerts.contains(&("board-down".into(), board.name().into()))
         {
             // The advice of that alert is `member replace`, which needs a new node.

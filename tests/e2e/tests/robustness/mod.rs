@@ -36,7 +36,8 @@ use run::Run;
 const SEEDS_VARIABLE: &str = "RUSTY_KV_ROBUSTNESS_SEEDS";
 /// How long the faults of each seed go on.
 const SECONDS_VARIABLE: &str = "RUSTY_KV_ROBUSTNESS_SECONDS";
-const DEFAULT_SEEDS: &str = "1";
+/// Its two minutes have damage on every board, a moved camera folder, and a first board that is cut off and fills up.
+const DEFAULT_SEEDS: &str = "21";
 const DEFAULT_SECONDS: &str = "120";
 
 #[test]
