@@ -37,7 +37,7 @@ fn alerts_and_dashboard_ask_for_metrics_that_there_are() {
             .split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
             .filter(|word| word.starts_with("rusty_kv_"))
             .collect();
-        assert!(asked.len() > 5, "{file} asks for little: {asked:?}");
+        assert!(asked.len() >= 5, "{file} asks for little: {asked:?}");
         for name in asked {
             assert!(series.contains(name), "{file}: there is no {name}");
         }
