@@ -80,6 +80,11 @@ pub fn becomes(member: &MemberView, view: &ClusterView) -> Option<String> {
             Some(format!("replaces {} once it has caught up", clean(&view.label(old))))
         }
         Standing::Outgoing => Some("stops voting once the change is done".into()),
+        // A board that was wiped while it was joining leaves such a learner behind.
+        Standing::Learner(Intent::Stay) if member.is_silent() => Some(format!(
+            "stays a learner; if it is gone for good: rusty-kv member remove {}",
+            short_id(member.node_id)
+        )),
         Standing::Learner(Intent::Stay) => predecessor(&member.name, &view.members).map(|old| {
             let (old, new) = (short_id(old.node_id), short_id(member.node_id));
             format!(
@@ -167,6 +172,14 @@ mod tests {
             Progress::Running(_)
         ));
         assert_eq!(goal.progress(&view(vec![voter(1), voter(4)])), Progress::Done);
+    }
+
+    #[test]
+    fn silent_learner_is_to_be_removed_and_replaces_nobody() {
+        let silent = |member| Member { name: "pi2".into(), last_contact_ms: None, ..member };
+        let view = view(vec![voter(1), silent(voter(2)), silent(learner(4, LearnerIntent::Stay, 0))]);
+        let text = becomes(view.member(4).unwrap(), &view).unwrap();
+        assert!(text.contains("member remove") && !text.contains("replace"), "{text}");
     }
 
     #[test]
