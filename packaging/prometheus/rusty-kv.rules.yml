@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} stays behind the other boards"
           description: >-
-            Its disk may be full or slow, or its network: run `sudo rusty-kv doctor` on that board.
+            `sudo rusty-kv doctor` on that board shows whether its disk is full or slow. If not, its network is probably too slow.
 
       - alert: RustyKvCardWearsOut
         expr: max by (subject) (rusty_kv_alert{alert="disk-damaged"})

@@ -100,15 +100,15 @@ impl Condition {
             }
             Condition::UploadsFailing => {
                 "Fix what `rusty-kv status` names, or run `sudo rusty-kv doctor` on that board. The alert ends when \
-                 such an upload is stored."
+                 uploads are stored again."
             }
             Condition::AddressUnheld => {
                 "On each board, `systemctl status rusty-kv-address` says why it does not take the address. If the \
                  service is off: `sudo systemctl enable --now rusty-kv-address`."
             }
             Condition::MemberBehind => {
-                "The cluster cannot count on it. Its disk may be full or slow, or its network: run \
-                 `sudo rusty-kv doctor` on that board."
+                "`sudo rusty-kv doctor` on that board shows whether its disk is full or slow. If not, its network is \
+                 probably too slow: use a cable."
             }
             Condition::DataLost => {
                 "`rusty-kv status` lists the keys. Restore them from a backup, upload them again, or delete them."

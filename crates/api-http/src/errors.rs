@@ -46,7 +46,7 @@ fn node_error(error: &node::Error) -> S3Error {
         (wire::Outcome::Unknown, _) => outcome_unknown(),
         _ if error.is_space_reserved() => no_space(node::error::SPACE_RESERVED),
         (_, Reason::NoRoom) => no_space(
-            "the cluster's disks or the bucket have no space for this; delete something, or raise the bucket's --max",
+            "this board's disk, the cluster's disks or the bucket have no space for this; see `rusty-kv status` and the bucket's --max",
         ),
 
         (_, Reason::Overloaded | Reason::Busy) => {

@@ -9,8 +9,8 @@ use tonic::Code;
 
 /// The message of [`space_reserved`].
 pub const SPACE_RESERVED: &str = "the remaining disk space is reserved for the buckets with delete-oldest, so that \
-     cameras can go on; delete files, shrink those buckets with `rusty-kv bucket set NAME --max SIZE`, or use larger \
-     disks";
+     cameras can go on; delete files of other buckets, use larger disks, or lower `--max` of such a bucket if \
+     `rusty-kv bucket list` shows that it is large";
 
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}", detail.message)]

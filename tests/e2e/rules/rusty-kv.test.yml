@@ -90,4 +90,4 @@ tests:
             exp_annotations:
               summary: "pi3 stays behind the other boards"
               description: >-
-                Its disk may be full or slow, or its network: run `sudo rusty-kv doctor` on that board.
+                `sudo rusty-kv doctor` on that board shows whether its disk is full or slow. If not, its network is probably too slow.

@@ -305,7 +305,7 @@ fn uploads_fail_until_such_an_upload_is_stored() {
         facts.of(3).uploads = vec![UploadOutcomes { large, stored_ms_ago, ..UploadOutcomes::default() }];
         judge(&facts).alerts.into_iter().map(|alert| alert.message).collect::<Vec<_>>()
     };
-    let failing = ["uploads to pi2 keep failing: no space"];
+    let failing = ["uploads to pi2 keep failing; it reports: no space"];
     assert_eq!(alerts(29_999, 0, true, None), NONE);
     assert_eq!(alerts(30_000, 600_000, true, Some(700_000)), failing);
     assert_eq!(alerts(30_000, 600_000, false, Some(0)), failing, "only small files are stored");

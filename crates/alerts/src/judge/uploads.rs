@@ -54,7 +54,7 @@ fn uploads_failing(facts: &Facts) -> Verdict {
     };
     let age_ms = last.failed_ms_ago.unwrap_or(0).saturating_add(last.failing_ms);
     Verdict::Holds {
-        message: format!("uploads to {} keep failing: {}", status.name, last.cause),
+        message: format!("uploads to {} keep failing; it reports: {}", status.name, last.cause),
         since_ms: facts.ago_ms(Duration::from_millis(age_ms)),
     }
 }

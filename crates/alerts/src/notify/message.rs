@@ -14,7 +14,9 @@ const TEST: &str = "test";
 pub fn resolved_text(alert: &str, subject: &str) -> String {
     let over = match Condition::from_name(alert) {
         Some(Condition::BoardDown) => format!("{subject} is up again, or was removed"),
-        Some(Condition::CameraSilent) => format!("the camera {subject} is sending again, or was removed"),
+        Some(Condition::CameraSilent) => {
+            format!("the camera {subject} is sending again, may now pause for longer, or was removed")
+        }
         Some(Condition::NoQuorum) => "the cluster has a quorum again".into(),
         Some(Condition::UploadsFailing) => "uploads no longer fail".into(),
         Some(Condition::AddressUnheld) => "a board holds the shared address again, or none is set".into(),

@@ -151,7 +151,7 @@ pub enum Verb {
     Restore(Restore),
     /// Verify all stored files and values now, and repair damaged copies
     Scrub,
-    /// Add, list and remove cameras
+    /// Add, list, change and remove cameras
     #[command(subcommand)]
     Camera(Camera),
     /// Send alerts to a phone or a webhook, and heartbeats to a monitoring service

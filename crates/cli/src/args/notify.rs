@@ -12,7 +12,7 @@ pub enum Notify {
     ///
     /// Adding a URL again changes the settings that are given. user:password@ in the URL is sent as basic authentication.
     Add(AddReceiver),
-    /// Call a URL every minute while the cluster serves, for a service that raises the alarm when the calls stop
+    /// Call a URL every minute while the cluster serves and stores, for a service that raises the alarm when the calls stop
     #[command(override_usage = "rusty-kv notify heartbeat [OPTIONS] <URL>")]
     Heartbeat {
         /// An http or https URL; - reads it from stdin, which keeps it out of the shell's history

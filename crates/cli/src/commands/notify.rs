@@ -60,7 +60,7 @@ async fn add(
     }
     let gets = match after_s {
         Some(after_s) => format!("it gets alerts that last {}, as {format}", span(after_s)),
-        None => "it is called every minute while the cluster serves".into(),
+        None => "it is called every minute while the cluster serves and stores".into(),
     };
     let done = if added.existed { "updated" } else { "added" };
     console.message(&format!("{done} receiver {id}: {gets}; `rusty-kv notify test {id}` tries it"));

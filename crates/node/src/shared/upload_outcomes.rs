@@ -22,7 +22,7 @@ const GIVEN_UP: Duration = Duration::from_secs(1);
 const SYNC_BYTES_PER_S: u64 = 1 << 20;
 /// A streak ends this long after its last failure.
 const STREAK_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-const HUNG: &str = "they hang";
+const HUNG: &str = "uploads hang";
 
 #[derive(Debug, Default)]
 pub struct UploadOutcomes(Mutex<Inner>);

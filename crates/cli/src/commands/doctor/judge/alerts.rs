@@ -42,6 +42,7 @@ pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
 fn check_of(alert: &Alert) -> Option<&'static str> {
     match alert.alert.as_str() {
         "board-down" => Some("reach"),
+        "address-unheld" => Some("failover"),
         "disk-nearly-full" | "disk-full" => Some("free space"),
         "disk-slow" => Some("disk"),
         "under-voltage" => Some("power"),

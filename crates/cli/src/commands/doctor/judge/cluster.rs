@@ -33,7 +33,10 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
         Ok(survey) => survey,
         Err(_) => return [Some(nowhere(facts)), Some(multicast(facts, &[]))].into_iter().flatten().collect(),
     };
-    let view = ClusterView::of(survey);
+    let mut view = ClusterView::of(survey);
+    if let Some(Ok(Some(listed))) = &facts.cluster.alerts {
+        view.verdict = crate::alerts::with_outcomes(view.verdict, &listed.alerts);
+    }
     let members: Vec<&MemberView> = view.members.iter().filter(|member| member.status.is_some()).collect();
     let mut findings: Vec<Finding> =
         facts.cluster.login.iter().map(|login| Finding::ok("login", login)).collect();
