@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use store::WallTime;
+use store::{Key, Meta, WallTime};
 use tokio::time::Instant;
 
 pub const OWN_FOR_MS: u64 = 600_000;
@@ -34,8 +34,20 @@ pub struct OwnFile {
     pub right: Right,
 }
 
+/// An upload that got a free name. The client does not know that, and may send more of it under the name it asked for.
+#[derive(Clone, Debug)]
+pub struct Renamed {
+    pub asked: Key,
+    pub key: Key,
+    pub meta: Meta,
+    /// If not, the key had these bytes before, and the session may not delete it.
+    pub is_new: bool,
+}
+
 #[derive(Debug, Default)]
 pub struct Own {
+    /// The last one.
+    pub renamed: Option<Renamed>,
     files: Vec<(OwnFile, Instant)>,
     /// Each ends with a slash.
     folders: Vec<Vec<u8>>,

@@ -22,7 +22,7 @@ use crate::{
     control::Control,
     error::FtpError,
     incoming::Incoming,
-    own::{OWN_FOR_MS, Right},
+    own::{OWN_FOR_MS, Renamed, Right},
     paths::{Path, other_name},
     session::{Session, User},
     shape::Shape,
@@ -71,6 +71,8 @@ enum Base {
     /// So many bytes of the stored file.
     Stored(u64),
     Unfinished(Box<Unfinished>),
+    /// The whole file gets a name of its own, and this piece is then deleted.
+    Renamed(Renamed),
 }
 
 /// An upload that is allowed, before any bytes are taken in.
@@ -104,12 +106,16 @@ impl Upload {
             bytes: last.bytes.take(),
             until: last.until,
         });
+        let renamed = session.own.lock().unwrap().renamed.take_if(|last| last.asked == key);
+        let renamed = renamed.filter(|last| {
+            mode != Mode::Replace && session.own_revision(&key, Right::See) == Some(last.meta.modified)
+        });
         if mode == Mode::Replace {
             session.own.lock().unwrap().restrict(key.as_bytes(), Right::Change);
         }
 
         let store = session.admit(&user).await?;
-        let may_rename = (mode == Mode::Replace || unfinished.is_some())
+        let may_rename = (mode == Mode::Replace || unfinished.is_some() || renamed.is_some())
             && store.needs_free_name(&String::from_utf8_lossy(key.as_bytes()), None);
         let is_another_file = |head: &Head| {
             head.meta.size > 0 && session.own_revision(&key, Right::Change) != Some(head.meta.modified)
@@ -118,10 +124,11 @@ impl Upload {
         let revision = existing.as_ref().map(|head| head.meta.modified);
         let size = existing.as_ref().map_or(0, |head| head.meta.size);
         let has = |right| session.own_revision(&key, right).is_some_and(|own| Some(own) == revision);
-        let base = match (mode, unfinished) {
-            (Mode::Replace | Mode::Unique, _) => Base::Nothing,
-            (_, Some(unfinished)) if size == 0 => Base::Unfinished(Box::new(unfinished)),
-            (Mode::Append, _) if size == 0 => Base::Nothing,
+        let base = match (mode, unfinished, renamed) {
+            (Mode::Replace | Mode::Unique, ..) => Base::Nothing,
+            (_, Some(unfinished), _) if size == 0 => Base::Unfinished(Box::new(unfinished)),
+            (_, _, Some(renamed)) => Base::Renamed(renamed),
+            (Mode::Append, ..) if size == 0 => Base::Nothing,
             _ if !has(Right::Continue) => return Err(not_continuable(mode)),
             _ => Base::Stored(kept_bytes(mode, size)?),
         };
@@ -175,6 +182,10 @@ impl Upload {
         control.check_not_aborted().await?;
         let written = now();
         let mut new_name = None;
+        let mut piece = match &self.base {
+            Base::Renamed(piece) if piece.is_new => Some(piece),
+            _ => None,
+        };
         match self.store.put(self.key.clone(), &mut uploaded, condition, About::written(written)).await {
             Err(Error::ConditionFalse(_)) if self.may_rename && uploaded.size() > 0 => {
                 let name = String::from_utf8_lossy(self.key.as_bytes());
@@ -182,11 +193,21 @@ impl Upload {
                 // A camera checks the size under the name that it knows.
                 session.note_own(&self.key, added.meta, written, Right::See);
                 new_name = other_name(&self.key, added.key.as_bytes());
+                let key = Key::new(added.key).map_err(|_| FtpError::bad_name())?;
+                // A piece without bytes leaves the file as it was.
+                let is_new = added.is_new || piece.take_if(|piece| piece.key == key).is_some();
+                let renamed = Renamed { asked: self.key.clone(), key, meta: added.meta, is_new };
+                session.own.lock().unwrap().renamed = new_name.is_some().then_some(renamed);
             }
             Err(Error::ConditionFalse(_)) if condition == Condition::Absent => {
                 return Err(FtpError::new(550, "there is another file of this name by now"));
             }
             stored => session.note_own(&self.key, stored?, written, Right::Continue),
+        }
+        if let Some(Renamed { key, meta, .. }) = piece {
+            // The file is stored. If this fails, only its beginning stays beside it.
+            let store = self.store.clone().owning(key, Some(meta.modified));
+            let _ = store.delete(key.clone(), Condition::Revision(meta.modified)).await;
         }
         unfinished.take_if(|last| last.key == self.key);
         Ok(new_name)
@@ -208,7 +229,9 @@ impl Upload {
         if size == 0 && !may_change && is_picture(&String::from_utf8_lossy(self.key.as_bytes()), None) {
             return Err(FtpError::new(426, "the picture is empty; nothing was stored"));
         }
-        if self.mode != Mode::Replace && size < self.existing_bytes() {
+        let continued =
+            if let Base::Renamed(piece) = &self.base { piece.meta.size } else { self.existing_bytes() };
+        if self.mode != Mode::Replace && size < continued {
             return Err(FtpError::new(
                 554,
                 "the resumed upload ends before the file does; nothing was changed",
@@ -247,6 +270,11 @@ impl Upload {
             Base::Stored(length) => {
                 let object = self.store.copy_source(&self.key, &self.key).await?;
                 self.store.download(&object, 0, object.record.value.size().min(*length)).await?
+            }
+            Base::Renamed(Renamed { key, meta, .. }) => {
+                let store = self.store.clone().owning(key, Some(meta.modified));
+                let object = store.copy_source(key, key).await?;
+                store.download(&object, 0, kept_bytes(self.mode, meta.size)?).await?
             }
             // A client that always uses APPE is starting over.
             Base::Unfinished(last) if self.mode == Mode::Append && first.starts_with(&last.first_bytes) => {

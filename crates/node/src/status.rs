@@ -136,6 +136,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         disk_usage: node.disk.usage(),
         shared: Some(shared_endpoint(node)),
         uploads: node.uploads().outcomes.to_wire(Instant::now()),
+        allowance_bytes: node.disk.allowance.left_bytes(),
         unreported_outage_ms: node.alerts.unreported_outage().map(|time| time.as_millis() as u64),
         health: Some(wire::BoardHealth {
             under_voltage: node.hardware.under_voltage(Instant::now()),

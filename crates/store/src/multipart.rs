@@ -65,7 +65,7 @@ impl Handle {
     pub async fn upload_part(&self, upload: &Multipart, number: u16, size: Option<u64>) -> Result<Upload> {
         self.check_multipart(upload)?;
         let limit = Limit::of_part(self.node(), upload.key.as_bytes(), (upload.id, number), size);
-        Upload::open(self.node(), size, async { Ok(Intake::for_part(self.node(), limit.await?)) }).await
+        Upload::open(self, &upload.key, size, async { Ok(Intake::for_part(self.node(), limit.await?)) }).await
     }
 
     /// Adds what [`Handle::upload_part`] has received, replacing an earlier part of this number.

@@ -1,5 +1,8 @@
 //! Tells the node how its uploads end. Only authenticated ones count, and none that fail by the client's mistake or
 //! by a bucket's rules.
+//!
+//! A person learns from the error that a file does not fit, and a camera does not. So each lack of space counts for
+//! a camera, and otherwise only a disk that is full for everybody.
 
 use std::{
     pin::pin,
@@ -12,40 +15,73 @@ use node::{
     shared::upload_outcomes::{Failure, Step, StepEnd},
 };
 use proto::v1::Reason;
-use replica::state::AccessRole;
+use replica::{
+    Key,
+    state::{AccessRole, CAMERA_BUCKET},
+};
 use tokio::time::timeout;
 
 use crate::{
     access_keys::Keyring,
     error::{Error, Result},
-    handle::Store,
+    handle::{Handle, Store},
+    keys::bucket_of,
+    principal::Access,
 };
 
 /// A read barrier that takes longer is worth a second lookup of the access key.
 const BARRIER_USUAL: Duration = Duration::from_millis(200);
 
-/// What it means if a step lacks space.
+/// Where a step happens.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
     ThisNode,
     Leader,
-    /// The disks have space, but not for a file of the announced size.
-    File,
 }
 
-/// Runs a step of an upload that has `bytes` so far.
-pub(crate) async fn observe<T>(
-    node: &Node,
-    bytes: u64,
-    place: Place,
-    work: impl Future<Output = Result<T>>,
-) -> Result<T> {
-    let step = node.uploads().outcomes.begin(bytes, Instant::now());
-    let mut guard = Guard { node, step, end: StepEnd::Dropped };
-    let result = work.await;
-    let failure = result.as_ref().err().and_then(|error| failure(error, place));
-    guard.end = failure.map_or(StepEnd::Neutral, StepEnd::Failed);
-    result
+/// What is known about an upload when it begins.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Attempt {
+    is_camera: bool,
+    was_disk_full: bool,
+}
+
+impl Attempt {
+    pub fn of(handle: &Handle, key: &Key) -> Attempt {
+        let is_camera = bucket_of(key.as_bytes()) == CAMERA_BUCKET
+            || !handle.principal().may(Access::Change, key.as_bytes());
+        Attempt { is_camera, was_disk_full: handle.node().disk().is_full() }
+    }
+
+    /// Runs a step of the upload, which has `bytes` so far.
+    pub async fn observe<T>(
+        self,
+        node: &Node,
+        bytes: u64,
+        place: Place,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let step = node.uploads().outcomes.begin(bytes, Instant::now());
+        let mut guard = Guard { node, step, end: StepEnd::Dropped };
+        let result = work.await;
+        let failure = result.as_ref().err().and_then(|error| self.failure(error, place));
+        guard.end = failure.map_or(StepEnd::Neutral, StepEnd::Failed);
+        result
+    }
+
+    fn failure(self, error: &Error, place: Place) -> Option<Failure> {
+        let Error::Node(error) = error else { return None };
+        let is_fault = matches!(error.kind(), Kind::NotExecuted | Kind::Unknown);
+        let (counts, is_local) = match (error.reason(), place) {
+            // The client is told to ask another node, or to begin again.
+            (Reason::NotLeader | Reason::Stopping | Reason::SessionExpired, _) => return None,
+            _ if error.is_space_reserved() => (self.is_camera, false),
+            (Reason::NoRoom, Place::ThisNode) => (self.is_camera || self.was_disk_full, true),
+            (Reason::NoRoom, Place::Leader) => (true, false),
+            _ => (true, true),
+        };
+        (is_fault && counts).then(|| Failure { cause: error.message().to_owned(), is_local })
+    }
 }
 
 pub(crate) fn note_stored(node: &Node, bytes: u64) {
@@ -67,17 +103,6 @@ impl Drop for Guard<'_> {
     }
 }
 
-fn failure(error: &Error, place: Place) -> Option<Failure> {
-    let Error::Node(error) = error else { return None };
-    let is_fault = matches!(error.kind(), Kind::NotExecuted | Kind::Unknown);
-    // The client is told to ask another node, or to begin again.
-    let is_routine = matches!(error.reason(), Reason::NotLeader | Reason::Stopping | Reason::SessionExpired);
-    let lacks_space = error.reason() == Reason::NoRoom;
-    let is_by_rule = error.is_space_reserved() || lacks_space && place == Place::File;
-    let is_local = place == Place::ThisNode || !lacks_space;
-    (is_fault && !is_routine && !is_by_rule).then(|| Failure { cause: error.message().to_owned(), is_local })
-}
-
 impl Store {
     /// As [`Store::keyring`], for a client that has come to upload. If the read barrier fails, the access keys that
     /// this node last saw decide whether an upload has failed.
@@ -95,7 +120,7 @@ impl Store {
         };
         match self.local_keyring().verify(id, secret).await {
             Ok(Some(key)) if key.role != AccessRole::Read => {
-                observe(&self.node, 0, Place::ThisNode, rest).await
+                Attempt::default().observe(&self.node, 0, Place::ThisNode, rest).await
             }
             _ => rest.await,
         }
@@ -108,16 +133,34 @@ mod tests {
 
     use super::*;
 
+    const PERSON: Attempt = Attempt { is_camera: false, was_disk_full: false };
+    const CAMERA: Attempt = Attempt { is_camera: true, ..PERSON };
+
+    /// `None` if it does not count.
+    fn is_local(attempt: Attempt, error: node::Error, place: Place) -> Option<bool> {
+        attempt.failure(&error.into(), place).map(|found| found.is_local)
+    }
+
     #[test]
     fn only_faults_of_the_boards_count() {
-        let is_local = |error: node::Error, place| failure(&error.into(), place).map(|found| found.is_local);
-        assert_eq!(is_local(not_executed(Reason::NoRoom, ""), Place::ThisNode), Some(true));
-        assert_eq!(is_local(not_executed(Reason::NoRoom, ""), Place::Leader), Some(false));
-        assert_eq!(is_local(unknown(Reason::TimedOut, ""), Place::Leader), Some(true));
-        assert_eq!(is_local(not_executed(Reason::NoRoom, ""), Place::File), None);
-        for error in [bucket_full(), space_reserved(), stopping(), rejected(Reason::HashMismatch, "")] {
-            assert_eq!(is_local(error, Place::ThisNode), None);
+        assert_eq!(is_local(PERSON, unknown(Reason::TimedOut, ""), Place::Leader), Some(true));
+        for error in [bucket_full(), stopping(), rejected(Reason::HashMismatch, "")] {
+            assert_eq!(is_local(CAMERA, error, Place::ThisNode), None);
         }
-        assert!(failure(&Error::Denied(String::new()), Place::Leader).is_none());
+        assert!(CAMERA.failure(&Error::Denied(String::new()), Place::Leader).is_none());
+    }
+
+    #[test]
+    fn file_that_does_not_fit_counts_only_for_a_camera() {
+        let no_space = || not_executed(Reason::NoRoom, "");
+        assert_eq!(is_local(PERSON, no_space(), Place::ThisNode), None);
+        assert_eq!(is_local(CAMERA, no_space(), Place::ThisNode), Some(true));
+        assert_eq!(
+            is_local(Attempt { was_disk_full: true, ..PERSON }, no_space(), Place::ThisNode),
+            Some(true)
+        );
+        assert_eq!(is_local(PERSON, no_space(), Place::Leader), Some(false));
+        assert_eq!(is_local(PERSON, space_reserved(), Place::Leader), None);
+        assert_eq!(is_local(CAMERA, space_reserved(), Place::ThisNode), Some(false));
     }
 }

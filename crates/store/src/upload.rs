@@ -18,13 +18,14 @@ use crate::{
     dates::ExifReader,
     error::Result,
     handle::{Handle, Route},
-    outcomes::{Place, note_stored, observe},
+    outcomes::{Attempt, Place, note_stored},
     principal::Access,
 };
 
 /// A value that is arriving. Memory use does not grow with its size.
 pub struct Upload {
     node: Arc<Node>,
+    attempt: Attempt,
     intake: Intake,
     exif: ExifReader,
 }
@@ -33,6 +34,7 @@ pub struct Upload {
 pub struct Uploaded {
     pub(crate) received: Received,
     pub(crate) exif_time: Option<PrimitiveDateTime>,
+    attempt: Attempt,
     is_counted: bool,
 }
 
@@ -48,7 +50,7 @@ impl Handle {
                 Route::Direct(_) => Intake::at_leader(self.node(), limit)?,
             })
         };
-        Upload::open(self.node(), size, intake).await
+        Upload::open(self, key, size, intake).await
     }
 
     /// Commits the operation that refers to an uploaded value.
@@ -57,9 +59,9 @@ impl Handle {
         operation: Operation,
         uploaded: &mut Uploaded,
     ) -> Result<Outcome> {
-        let size = uploaded.size();
+        let (size, attempt) = (uploaded.size(), uploaded.attempt);
         let commit = self.commit(operation, uploaded.received.blob.as_mut());
-        let outcome = observe(self.node(), size, Place::Leader, commit).await?;
+        let outcome = attempt.observe(self.node(), size, Place::Leader, commit).await?;
         let is_stored = matches!(
             outcome,
             Outcome::Done(_) | Outcome::ConditionFalse(_) | Outcome::Object(ObjectOutcome::Changed)
@@ -75,20 +77,23 @@ impl Handle {
 impl Upload {
     /// `size`: as announced.
     pub(crate) async fn open(
-        node: &Arc<Node>,
+        handle: &Handle,
+        key: &Key,
         size: Option<u64>,
         intake: impl Future<Output = Result<Intake>>,
     ) -> Result<Upload> {
-        let place = if node.disk().is_full() { Place::ThisNode } else { Place::File };
-        let intake = observe(node, size.unwrap_or(0), place, intake).await?;
-        Ok(Upload { node: node.clone(), intake, exif: ExifReader::new() })
+        let (node, attempt) = (handle.node().clone(), Attempt::of(handle, key));
+        let intake = attempt.observe(&node, size.unwrap_or(0), Place::ThisNode, intake).await?;
+        Ok(Upload { node, attempt, intake, exif: ExifReader::new() })
     }
 
     /// Waits while the disks cannot keep up. Fails once the value exceeds what its bucket can hold.
     pub async fn write(&mut self, bytes: Bytes) -> Result<()> {
         self.exif.write(&bytes);
         let size = self.size() + bytes.len() as u64;
-        observe(&self.node, size, Place::ThisNode, async { Ok(self.intake.write(bytes).await?) }).await
+        self.attempt
+            .observe(&self.node, size, Place::ThisNode, async { Ok(self.intake.write(bytes).await?) })
+            .await
     }
 
     /// The number of bytes so far.
@@ -100,8 +105,8 @@ impl Upload {
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<Uploaded> {
         let (size, exif_time) = (self.size(), self.exif.finish());
         let finished = async { Ok(self.intake.finish_with(hash).await?) };
-        let received = observe(&self.node, size, Place::ThisNode, finished).await?;
-        Ok(Uploaded { received, exif_time, is_counted: false })
+        let received = self.attempt.observe(&self.node, size, Place::ThisNode, finished).await?;
+        Ok(Uploaded { received, exif_time, attempt: self.attempt, is_counted: false })
     }
 }
 

@@ -17,6 +17,8 @@ const SILENT: Duration = Duration::from_millis(SILENT_MS);
 const CONTACT_SLACK_MS: u64 = 15_000;
 /// A disk is nearly full below this multiple of its low mark.
 const NEARLY_FULL_FACTOR: u64 = 2;
+/// It is also nearly full when other buckets may grow by less than 1/n of the low mark, until that has doubled.
+const ALLOWANCE_MIN_DIVISOR: u64 = 2;
 /// An alert about free space ends 1/n above the threshold at which it began.
 const SPACE_HYSTERESIS_DIVISOR: u64 = 16;
 /// A disk is slow above this 99th percentile, and remains so down to half of it.
@@ -164,6 +166,17 @@ fn disk_full(board: &Checked<'_>) -> Verdict {
 fn disk_nearly_full(board: &Checked<'_>) -> Verdict {
     let Checked { facts, name, status, is_open } = *board;
     let Some(data) = &facts.data else { return Verdict::Unknown };
+    // The space that is reserved for cameras keeps a disk from ever becoming full, so no other alert would come.
+    let least_bytes =
+        status.low_mark_bytes / if is_open { ALLOWANCE_MIN_DIVISOR / 2 } else { ALLOWANCE_MIN_DIVISOR };
+    if status.allowance_bytes.is_some_and(|bytes| bytes < least_bytes.cast_signed())
+        && board.has_less_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR + 1))
+        && !status.room_low
+    {
+        return Verdict::holds(format!(
+            "the disk of {name} is nearly full: what remains is reserved for the buckets with delete-oldest"
+        ));
+    }
     // Buckets with `delete-oldest` keep a disk nearly full on purpose.
     let is_managed = data.evictable_bytes >= status.low_mark_bytes;
     let is_low = board.has_less_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR));

@@ -159,7 +159,10 @@ fn free_space_has_hysteresis() {
 fn disk_that_delete_oldest_fills_is_not_nearly_full() {
     let mut facts = healthy();
     (facts.of(2).free_bytes, facts.stored().evictable_bytes) = (GIB + GIB / 2, 20 * GIB);
+    facts.of(2).allowance_bytes = Some(1 << 29);
     assert_eq!(facts.alerts(), NONE);
+    facts.statuses.values_mut().for_each(|status| status.allowance_bytes = Some((1 << 29) - 1));
+    assert_eq!(facts.alerts(), ["disk-nearly-full pi2"], "other buckets are about to be refused");
 }
 
 #[test]

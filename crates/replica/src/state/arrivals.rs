@@ -36,6 +36,8 @@ const ARRIVALS: &[u8] = b"aarrivals";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Arrivals {
     last: WallTime,
+    /// The latest time so far. It is after `last` if the boards' clocks differ.
+    latest_ms: u64,
     /// The longest pause that ended on each day with pictures, the oldest first.
     pauses_s: Vec<u64>,
 }
@@ -74,10 +76,12 @@ impl Arrivals {
     fn note(&mut self, written: WallTime) {
         // A clock that was set in between measures no pause.
         let is_measured = self.last.ms > 0 && self.last.is_certain == written.is_certain;
-        let pause_s = if is_measured { written.ms.saturating_sub(self.last.ms) / 1_000 } else { 0 };
-        let day = |time: WallTime| time.ms / 1_000 / DAY_S;
+        // A return to the clock that is ahead is no pause either.
+        let before_ms = if written.ms >= self.latest_ms { self.latest_ms } else { self.last.ms };
+        let pause_s = if is_measured { written.ms.saturating_sub(before_ms) / 1_000 } else { 0 };
+        let day = |ms: u64| ms / 1_000 / DAY_S;
         match self.pauses_s.last_mut() {
-            Some(longest) if !is_measured || day(written) <= day(self.last) => {
+            Some(longest) if !is_measured || day(written.ms) <= day(before_ms) => {
                 *longest = pause_s.max(*longest);
             }
             _ => self.pauses_s.push(pause_s),
@@ -85,7 +89,7 @@ impl Arrivals {
         if self.pauses_s.len() > DAYS_MAX {
             self.pauses_s.remove(0);
         }
-        self.last = written;
+        (self.last, self.latest_ms) = (written, written.ms.max(self.latest_ms));
     }
 
     /// `None` while too little is known.
@@ -197,6 +201,17 @@ mod tests {
         minutes(0..3).chain(minutes(9..12)).for_each(|time_s| arrivals.note(at(time_s)));
         assert_eq!(arrivals.limit_s(), Some(SILENT_MIN_S));
         assert_eq!(limit_for_pause_s(u64::MAX), SILENT_MAX_S);
+    }
+
+    #[test]
+    fn board_with_a_wrong_clock_teaches_no_pause() {
+        for (own_s, wrong_s) in [(0, 40 * DAY_S), (40 * DAY_S, 0)] {
+            let mut arrivals = Arrivals::default();
+            for minute in 0..6 * DAY_S / 60 {
+                arrivals.note(at(60 * minute + if minute % 2 == 0 { own_s } else { wrong_s }));
+            }
+            assert_eq!(arrivals.limit_s(), Some(20 * 60), "each clock sees every other picture");
+        }
     }
 
     #[test]

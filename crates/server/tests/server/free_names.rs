@@ -87,10 +87,23 @@ impl Ftp {
         exchange(&mut self.0, &format!("{command}\r\n"), code).await
     }
 
+    async fn log_in(cluster: &Cluster) -> Ftp {
+        let address = cluster.node(0).config().network.ftp.unwrap();
+        let mut ftp = Ftp(BufReader::new(TcpStream::connect(address).await.unwrap()), address);
+        exchange(&mut ftp.0, "", "220").await;
+        ftp.command("USER id", "331").await;
+        ftp.command("PASS secret", "230").await;
+        ftp
+    }
+
     async fn stor(&mut self, name: &str, bytes: &str, code: &str) -> String {
+        self.send("STOR", name, bytes, code).await
+    }
+
+    async fn send(&mut self, verb: &str, name: &str, bytes: &str, code: &str) -> String {
         let port: u16 = self.command("EPSV", "229").await.split('|').nth(3).unwrap().parse().unwrap();
         let mut data = TcpStream::connect((self.1.ip(), port)).await.unwrap();
-        self.command(&format!("STOR /{name}"), "150").await;
+        self.command(&format!("{verb} /{name}"), "150").await;
         data.write_all(bytes.as_bytes()).await.unwrap();
         data.shutdown().await.unwrap();
         exchange(&mut self.0, "", code).await
@@ -100,11 +113,7 @@ impl Ftp {
 #[tokio::test]
 async fn stor_and_rnto_get_a_free_name() {
     let cluster = start().await;
-    let address = cluster.node(0).config().network.ftp.unwrap();
-    let mut ftp = Ftp(BufReader::new(TcpStream::connect(address).await.unwrap()), address);
-    exchange(&mut ftp.0, "", "220").await;
-    ftp.command("USER id", "331").await;
-    ftp.command("PASS secret", "230").await;
+    let mut ftp = Ftp::log_in(&cluster).await;
     for _ in 0..2 {
         let reply = ftp.stor(NAME, "in winter", "226").await;
         assert!(reply.contains(&free_name("in winter")), "{reply}");
@@ -118,4 +127,21 @@ async fn stor_and_rnto_get_a_free_name() {
     assert!(!ftp.stor(NAME, "summer", "226").await.contains("stored as"));
     ftp.stor("cams/notes.txt", "spring", "550").await;
     assert_stored(&cluster, &["in winter", "renamed"]).await;
+}
+
+#[tokio::test]
+async fn file_in_pieces_is_stored_whole_and_once() {
+    let cluster = start().await;
+    let mut ftp = Ftp::log_in(&cluster).await;
+    for pieces in [&["in ", "", "win", "ter"][..], &["in w", "inter"], &["sum", "mer"]] {
+        ftp.stor(NAME, pieces[0], "226").await;
+        for piece in &pieces[1..] {
+            ftp.send("APPE", NAME, piece, "226").await;
+        }
+    }
+    assert_stored(&cluster, &["in winter"]).await;
+    // A file that was there before is only the beginning of another one, and stays.
+    ftp.stor(NAME, "in winter", "226").await;
+    ftp.send("APPE", NAME, " too", "226").await;
+    assert_stored(&cluster, &["in winter", "in winter too"]).await;
 }
