@@ -1,4 +1,4 @@
-//! Tells the node how its uploads end. Only authenticated ones count, and none that fail by the client's mistake or
+//! Records how the uploads at this node end. Only authenticated ones count, and none that fail by the client's mistake or
 //! by a bucket's rules.
 //!
 //! A person learns from the error that a file does not fit, and a camera does not. So each lack of space counts for
@@ -34,7 +34,7 @@ const BARRIER_USUAL: Duration = Duration::from_millis(200);
 
 /// Where a step happens.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Location {
     ThisNode,
     Leader,
 }
@@ -58,26 +58,26 @@ impl Attempt {
         self,
         node: &Node,
         bytes: u64,
-        place: Place,
+        location: Location,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let step = node.uploads().outcomes.begin(bytes, Instant::now());
         let mut guard = Guard { node, step, end: StepEnd::Dropped };
         let result = work.await;
-        let failure = result.as_ref().err().and_then(|error| self.failure(error, place));
+        let failure = result.as_ref().err().and_then(|error| self.failure(error, location));
         guard.end = failure.map_or(StepEnd::Neutral, StepEnd::Failed);
         result
     }
 
-    fn failure(self, error: &Error, place: Place) -> Option<Failure> {
+    fn failure(self, error: &Error, location: Location) -> Option<Failure> {
         let Error::Node(error) = error else { return None };
         let is_fault = matches!(error.kind(), Kind::NotExecuted | Kind::Unknown);
-        let (counts, is_local) = match (error.reason(), place) {
+        let (counts, is_local) = match (error.reason(), location) {
             // The client is told to ask another node, or to begin again.
             (Reason::NotLeader | Reason::Stopping | Reason::SessionExpired, _) => return None,
             _ if error.is_space_reserved() => (self.is_camera, false),
-            (Reason::NoRoom, Place::ThisNode) => (self.is_camera || self.was_disk_full, true),
-            (Reason::NoRoom, Place::Leader) => (true, false),
+            (Reason::NoRoom, Location::ThisNode) => (self.is_camera || self.was_disk_full, true),
+            (Reason::NoRoom, Location::Leader) => (true, false),
             _ => (true, true),
         };
         (is_fault && counts).then(|| Failure { cause: error.message().to_owned(), is_local })
@@ -120,7 +120,7 @@ impl Store {
         };
         match self.local_keyring().verify(id, secret).await {
             Ok(Some(key)) if key.role != AccessRole::Read => {
-                Attempt::default().observe(&self.node, 0, Place::ThisNode, rest).await
+                Attempt::default().observe(&self.node, 0, Location::ThisNode, rest).await
             }
             _ => rest.await,
         }
@@ -137,30 +137,30 @@ mod tests {
     const CAMERA: Attempt = Attempt { is_camera: true, ..PERSON };
 
     /// `None` if it does not count.
-    fn is_local(attempt: Attempt, error: node::Error, place: Place) -> Option<bool> {
-        attempt.failure(&error.into(), place).map(|found| found.is_local)
+    fn is_local(attempt: Attempt, error: node::Error, location: Location) -> Option<bool> {
+        attempt.failure(&error.into(), location).map(|found| found.is_local)
     }
 
     #[test]
     fn only_faults_of_the_boards_count() {
-        assert_eq!(is_local(PERSON, unknown(Reason::TimedOut, ""), Place::Leader), Some(true));
+        assert_eq!(is_local(PERSON, unknown(Reason::TimedOut, ""), Location::Leader), Some(true));
         for error in [bucket_full(), stopping(), rejected(Reason::HashMismatch, "")] {
-            assert_eq!(is_local(CAMERA, error, Place::ThisNode), None);
+            assert_eq!(is_local(CAMERA, error, Location::ThisNode), None);
         }
-        assert!(CAMERA.failure(&Error::Denied(String::new()), Place::Leader).is_none());
+        assert!(CAMERA.failure(&Error::Denied(String::new()), Location::Leader).is_none());
     }
 
     #[test]
     fn file_that_does_not_fit_counts_only_for_a_camera() {
         let no_space = || not_executed(Reason::NoRoom, "");
-        assert_eq!(is_local(PERSON, no_space(), Place::ThisNode), None);
-        assert_eq!(is_local(CAMERA, no_space(), Place::ThisNode), Some(true));
+        assert_eq!(is_local(PERSON, no_space(), Location::ThisNode), None);
+        assert_eq!(is_local(CAMERA, no_space(), Location::ThisNode), Some(true));
         assert_eq!(
-            is_local(Attempt { was_disk_full: true, ..PERSON }, no_space(), Place::ThisNode),
+            is_local(Attempt { was_disk_full: true, ..PERSON }, no_space(), Location::ThisNode),
             Some(true)
         );
-        assert_eq!(is_local(PERSON, no_space(), Place::Leader), Some(false));
-        assert_eq!(is_local(PERSON, space_reserved(), Place::Leader), None);
-        assert_eq!(is_local(CAMERA, space_reserved(), Place::ThisNode), Some(false));
+        assert_eq!(is_local(PERSON, no_space(), Location::Leader), Some(false));
+        assert_eq!(is_local(PERSON, space_reserved(), Location::Leader), None);
+        assert_eq!(is_local(CAMERA, space_reserved(), Location::ThisNode), Some(false));
     }
 }

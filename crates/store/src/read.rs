@@ -11,7 +11,7 @@ use replica::{
 use crate::{
     error::{Error, Result},
     handle::Handle,
-    outcomes::{Attempt, Place},
+    outcomes::{Attempt, Location},
     principal::Access,
 };
 
@@ -51,7 +51,7 @@ impl Handle {
             view.check(Access::Add, key.as_bytes())?;
             Ok(state::head(view.state, key.as_bytes())?)
         });
-        Attempt::default().observe(self.node(), 0, Place::ThisNode, found).await
+        Attempt::default().observe(self.node(), 0, Location::ThisNode, found).await
     }
 
     /// The sizes of the parts that a value was uploaded in. Any other value is one part.

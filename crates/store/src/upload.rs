@@ -18,7 +18,7 @@ use crate::{
     dates::ExifReader,
     error::Result,
     handle::{Handle, Route},
-    outcomes::{Attempt, Place, note_stored},
+    outcomes::{Attempt, Location, note_stored},
     principal::Access,
 };
 
@@ -61,7 +61,7 @@ impl Handle {
     ) -> Result<Outcome> {
         let (size, attempt) = (uploaded.size(), uploaded.attempt);
         let commit = self.commit(operation, uploaded.received.blob.as_mut());
-        let outcome = attempt.observe(self.node(), size, Place::Leader, commit).await?;
+        let outcome = attempt.observe(self.node(), size, Location::Leader, commit).await?;
         let is_stored = matches!(
             outcome,
             Outcome::Done(_) | Outcome::ConditionFalse(_) | Outcome::Object(ObjectOutcome::Changed)
@@ -83,7 +83,7 @@ impl Upload {
         intake: impl Future<Output = Result<Intake>>,
     ) -> Result<Upload> {
         let (node, attempt) = (handle.node().clone(), Attempt::of(handle, key));
-        let intake = attempt.observe(&node, size.unwrap_or(0), Place::ThisNode, intake).await?;
+        let intake = attempt.observe(&node, size.unwrap_or(0), Location::ThisNode, intake).await?;
         Ok(Upload { node, attempt, intake, exif: ExifReader::new() })
     }
 
@@ -92,7 +92,7 @@ impl Upload {
         self.exif.write(&bytes);
         let size = self.size() + bytes.len() as u64;
         self.attempt
-            .observe(&self.node, size, Place::ThisNode, async { Ok(self.intake.write(bytes).await?) })
+            .observe(&self.node, size, Location::ThisNode, async { Ok(self.intake.write(bytes).await?) })
             .await
     }
 
@@ -105,7 +105,7 @@ impl Upload {
     pub async fn finish(self, hash: Option<[u8; 32]>) -> Result<Uploaded> {
         let (size, exif_time) = (self.size(), self.exif.finish());
         let finished = async { Ok(self.intake.finish_with(hash).await?) };
-        let received = self.attempt.observe(&self.node, size, Place::ThisNode, finished).await?;
+        let received = self.attempt.observe(&self.node, size, Location::ThisNode, finished).await?;
         Ok(Uploaded { received, exif_time, attempt: self.attempt, is_counted: false })
     }
 }

@@ -150,3 +150,18 @@ async fn key_for_one_folder_sees_only_who_is_up() {
     }
     cluster.assert_no_panics();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `pictures`"]
+async fn headline_says_that_nothing_is_stored() {
+    let mut cluster = Cluster::new("pictures-unheld", 1, Discovery::Alone).serving_http();
+    // Nothing assigns it, or connects to it.
+    cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", "192.0.2.50");
+    let cluster = cluster.formed().await;
+    let key = cluster.access_key("desk", &[]).await;
+    let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
+    logged_in(&browser, &cluster.endpoints(&key)[0]).await;
+    browser.click("nav a", "Cluster").await;
+    browser.has(".verdict", "Pictures are not being stored").await;
+    screenshot(&browser, "unheld").await;
+}
