@@ -100,7 +100,9 @@ async fn curl_upload_list_rename_download() {
     }
     // With the role add, nothing is replaced or read.
     fs::write(home.join("other.jpg"), picture(3, 3_000_000)).unwrap();
-    assert!(!run(&["-T", "other.jpg", &at(&camera, "old/1.jpg")]).status.success(), "it was replaced");
+    run(&["-T", "other.jpg", &at(&camera, "old/1.jpg")]).assert_success();
+    assert!(endpoints[0].get("cams/front/old/1.jpg").await.unwrap().body == content, "it was replaced");
+    assert_eq!(endpoints[0].list("cams", "front/old/").await.unwrap().len(), 2, "it gets a free name");
     assert!(!run(&["-o", "stolen.jpg", &at(&camera, "old/1.jpg")]).status.success(), "it was read");
 
     let (from, to) = ("-RNFR new/1.jpg", "-RNTO new/2.jpg");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use client::Source;
 use e2e::browser::{Browser, DESKTOP, PHONE, keys};
-use e2e::{Cluster, Discovery, skip};
+use e2e::{Cluster, Discovery, SmallDisk, eventually, skip};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -154,14 +154,26 @@ async fn key_for_one_folder_sees_only_who_is_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn headline_says_that_nothing_is_stored() {
-    let mut cluster = Cluster::new("pictures-unheld", 1, Discovery::Alone).serving_http();
-    // Nothing assigns it, or connects to it.
-    cluster.set("RUSTY_KV_NETWORK_SHARED_ADDRESS", "192.0.2.50");
+    let mut cluster = Cluster::new("pictures-failing", 1, Discovery::Alone).serving_http();
+    let disk = match SmallDisk::mount(cluster.path(), "disk", 320 << 20) {
+        Ok(disk) => disk,
+        Err(reason) => return skip(&reason),
+    };
+    cluster.nodes[0].set_data_dir(&disk.path().join("data"));
     let cluster = cluster.formed().await;
-    let key = cluster.access_key("desk", &[]).await;
+    cluster.bucket("cams").await;
+    let endpoint = cluster.endpoints(&cluster.access_key("desk", &[]).await).remove(0);
     let Some(browser) = Browser::open(cluster.path(), DESKTOP).await else { return skip(NO_BROWSER) };
-    logged_in(&browser, &cluster.endpoints(&key)[0]).await;
+    logged_in(&browser, &endpoint).await;
     browser.click("nav a", "Cluster").await;
+    browser.has(".verdict", "The board is up").await;
+    disk.fill_but(cluster.leader_status().await.low_mark_bytes / 2);
+    let upload = async || {
+        let _ = endpoint.put("cams/front/1.jpg", vec![7; 100_000]).await;
+        cluster.command(&["alerts"]).stdout
+    };
+    eventually(60, "the alert", upload, |alerts| String::from_utf8_lossy(alerts).contains("uploads-failing"))
+        .await;
     browser.has(".verdict", "Pictures are not being stored").await;
-    screenshot(&browser, "unheld").await;
+    screenshot(&browser, "failing").await;
 }
