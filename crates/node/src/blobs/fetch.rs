@@ -17,7 +17,7 @@ use proto::{
 };
 use raft::NodeId;
 use replica::state::{self, BlobRef};
-use storage::{BlobHash, Blobs, SpaceState};
+use storage::{BlobHash, Blobs};
 use tokio::{
     task::{JoinError, spawn_blocking},
     time::{Instant, timeout},
@@ -225,7 +225,7 @@ async fn pull(node: &Arc<Node>, member: &Member, blob: BlobRef) -> Result<(), St
                 .await
                 .map_err(|_| "the peer went silent")?;
             let Some(part) = next.map_err(|status| status.message().to_owned())? else { break };
-            if node.disk.space.borrow().state != SpaceState::Enough {
+            if node.disk.is_full() {
                 return Err("this disk is low on space".into());
             }
             let chunk: Bytes = part.chunk;

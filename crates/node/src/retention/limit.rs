@@ -10,7 +10,6 @@ use replica::{
     Failure, INLINE_VALUE_MAX_BYTES, Value,
     state::{self, BucketRules, PARTS_MAX, WhenFull},
 };
-use storage::SpaceState;
 
 use super::choice::held_by_giving;
 use crate::{
@@ -126,8 +125,7 @@ impl Limit {
 
 /// A disk that is full for everybody is the better explanation.
 fn no_allowance(node: &Node) -> Error {
-    let is_full = node.disk.space.borrow().state != SpaceState::Enough;
-    refused(node, if is_full { Failure::NoSpace } else { Failure::SpaceReserved })
+    refused(node, if node.disk.is_full() { Failure::NoSpace } else { Failure::SpaceReserved })
 }
 
 /// Fails if buckets would delete pictures for a value that does not fit on this disk even then.

@@ -103,7 +103,7 @@ impl Disk {
 
     /// What fills the disk; `None` unless it is short of space.
     pub fn usage(&self) -> Option<DiskUsage> {
-        let is_short = self.space.borrow().state != SpaceState::Enough;
+        let is_short = self.is_full();
         self.usage.lock().unwrap().filter(|_| is_short).map(|(usage, _)| usage)
     }
 
