@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use store::{
-    About, Access, Comparison, Condition, Download, Error, Handle, Head, Key, Uploaded,
+    Access, Comparison, Condition, Download, Error, Handle, Head, Key, Metadata, Uploaded,
     media_type::is_picture, now,
 };
 use tokio::{
@@ -186,10 +186,10 @@ impl Upload {
             Base::Renamed(piece) if piece.is_new => Some(piece),
             _ => None,
         };
-        match self.store.put(self.key.clone(), &mut uploaded, condition, About::written(written)).await {
+        match self.store.put(self.key.clone(), &mut uploaded, condition, Metadata::written(written)).await {
             Err(Error::ConditionFalse(_)) if self.may_rename && uploaded.size() > 0 => {
                 let name = String::from_utf8_lossy(self.key.as_bytes());
-                let added = self.store.add(&name, &mut uploaded, About::written(written)).await?;
+                let added = self.store.add(&name, &mut uploaded, Metadata::written(written)).await?;
                 // A camera checks the size under the name that it knows.
                 session.note_own(&self.key, added.meta, written, Right::See);
                 new_name = other_name(&self.key, added.key.as_bytes());

@@ -50,12 +50,12 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
     let named = settings.list(&INTERFACES)?.to_vec();
     let formation = formation?;
     let scope = Scope::from_names(named);
-    let is_kept_here = scope == Scope::Loopback;
+    let loopback_only = scope == Scope::Loopback;
     let are_peers_here =
         scope == Scope::Lan && matches!(formation, Formation::Peers(peers) if peers.iter().all(is_loopback));
     let beyond = asks_beyond_this_machine(settings, formation, &scope);
 
-    if is_kept_here && let Some((source, problem)) = beyond {
+    if loopback_only && let Some((source, problem)) = beyond {
         let advice = format!(
             "{} = lo ({}) keeps this node to itself: name peers on 127.0.0.1, or take lo out",
             INTERFACES.path,
@@ -76,12 +76,12 @@ pub fn network(settings: &mut Settings, formation: Option<&Formation>) -> Option
             return None;
         }
         (false, None) => Listen::Loopback,
-        (true, _) if is_kept_here || are_peers_here => Listen::Loopback,
+        (true, _) if loopback_only || are_peers_here => Listen::Loopback,
         (true, _) => Listen::Any,
     };
-    let is_spoken = settings.switch(&MDNS)? && !matches!(formation, Formation::Peers(_));
-    let mdns = is_spoken.then(|| if listen == Listen::Loopback { Scope::Loopback } else { scope.clone() });
-    let listen_when_closed = if is_kept_here { Listen::Loopback } else { Listen::Any };
+    let mdns_enabled = settings.switch(&MDNS)? && !matches!(formation, Formation::Peers(_));
+    let mdns = mdns_enabled.then(|| if listen == Listen::Loopback { Scope::Loopback } else { scope.clone() });
+    let listen_when_closed = if loopback_only { Listen::Loopback } else { Listen::Any };
     let mdns_when_closed = settings.switch(&MDNS)?.then_some(scope);
     let metrics = settings.text(&METRICS)?.parse().ok();
     let http = settings.text(&HTTP)?.parse().ok();

@@ -29,7 +29,7 @@ struct Inner {
 
 /// Whether a login may use a connection.
 #[derive(Debug)]
-pub enum Verdict {
+pub enum LoginStatus {
     /// Until the receiver resolves.
     Allowed(oneshot::Receiver<()>),
     Revoked,
@@ -38,18 +38,18 @@ pub enum Verdict {
 }
 
 impl Revocations {
-    pub fn connect(&self, id: u64) -> Verdict {
+    pub fn connect(&self, id: u64) -> LoginStatus {
         let mut inner = self.inner();
         if inner.revoked.contains(&id) {
-            return Verdict::Revoked;
+            return LoginStatus::Revoked;
         }
         if !inner.is_known {
-            return Verdict::Unknown;
+            return LoginStatus::Unknown;
         }
         let (sender, receiver) = oneshot::channel();
         inner.connections.retain(|(_, sender)| !sender.is_closed());
         inner.connections.push((id, sender));
-        Verdict::Allowed(receiver)
+        LoginStatus::Allowed(receiver)
     }
 
     pub fn contains(&self, id: u64) -> bool {
@@ -97,9 +97,9 @@ mod tests {
     #[test]
     fn revocation_ends_only_the_connections_of_its_login() {
         let revocations = Revocations::default();
-        assert!(matches!(revocations.connect(1), Verdict::Unknown));
+        assert!(matches!(revocations.connect(1), LoginStatus::Unknown));
         revocations.load(&MemState::new()).unwrap();
-        let (Verdict::Allowed(mut one), Verdict::Allowed(mut two)) =
+        let (LoginStatus::Allowed(mut one), LoginStatus::Allowed(mut two)) =
             (revocations.connect(1), revocations.connect(2))
         else {
             panic!("nothing is revoked yet");
@@ -108,6 +108,6 @@ mod tests {
         assert_eq!((one.try_recv(), two.try_recv()), (Err(TryRecvError::Closed), Err(TryRecvError::Empty)));
         assert_eq!(revocations.connected(), [2].into());
         revocations.load(&MemState::new()).unwrap();
-        assert!(matches!(revocations.connect(1), Verdict::Revoked), "an older state takes nothing back");
+        assert!(matches!(revocations.connect(1), LoginStatus::Revoked), "an older state takes nothing back");
     }
 }

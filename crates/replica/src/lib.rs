@@ -7,7 +7,7 @@
 //! - [`Command`], [`Key`]: what clients ask for, in the form that the log keeps;
 //! - [`state`]: the layout of the state, applying entries to it, reading it;
 //! - [`TrustChange`], [`Trust`]: which nodes and clients the cluster admits, kept in the same state;
-//! - [`About`]: what is known of a value besides its bytes;
+//! - [`Metadata`]: what is known of a value besides its bytes;
 //! - [`blobs`]: which blobs a member lacks, and which ones it may not need any more;
 //! - [`Formation`]: how new nodes form a cluster.
 //!
@@ -30,7 +30,7 @@ pub use key::{KEY_MAX_BYTES, Key, KeySize};
 pub use member::{
     ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Limits, Replica, Reply, Suspect, Ticket,
 };
-pub use object::{About, Etag, HEADERS_MAX_BYTES, WallTime};
+pub use object::{Etag, HEADERS_MAX_BYTES, Metadata, WallTime};
 pub use retention::Keep;
 pub use state::{
     AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome,

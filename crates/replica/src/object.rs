@@ -8,7 +8,7 @@ pub const HEADERS_MAX_BYTES: usize = 8 << 10;
 
 /// Known of every value that was written at feature level 1 or above.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct About {
+pub struct Metadata {
     pub written: WallTime,
     pub etag: Etag,
     /// Names in lower case, in the order in which they are served. Without a content type, it is derived
@@ -39,9 +39,9 @@ pub enum Etag {
     },
 }
 
-impl About {
-    pub fn written(at: WallTime) -> About {
-        About { written: at, ..About::default() }
+impl Metadata {
+    pub fn written(at: WallTime) -> Metadata {
+        Metadata { written: at, ..Metadata::default() }
     }
 
     pub fn header(&self, name: &str) -> Option<&str> {

@@ -2,7 +2,7 @@
 //! error, never to a panic.
 
 use replica::{
-    About, AuthorityRecord, Command, Condition, Etag, KEY_MAX_BYTES, Key, KeySize, Operation, Stamp,
+    AuthorityRecord, Command, Condition, Etag, KEY_MAX_BYTES, Key, KeySize, Metadata, Operation, Stamp,
     TokenGrant, TokenRecord, TrustChange, TrustOutcome, Value, WallTime,
     state::{
         AccessChange, AccessKey, AccessRole, BackupNote, BucketChange, BucketRules, Check, Chosen, CorsRule,
@@ -73,7 +73,7 @@ fn of_level_1() -> Vec<Operation> {
     let key = || Key::new(*b"cams/a").unwrap();
     let at = WallTime { ms: 1 << 40, is_certain: true };
     let headers = vec![("content-type".into(), "image/jpeg".into()), ("x-amz-meta-a".into(), String::new())];
-    let about = About { written: at, etag: Etag::Md5([5; 16]), headers };
+    let about = Metadata { written: at, etag: Etag::Md5([5; 16]), headers };
     let mut chosen = Chosen::default();
     [1, 9, 10_000].into_iter().for_each(|number| chosen.add(number));
     let store = |value, in_bucket| Operation::Store {
@@ -163,7 +163,7 @@ fn of_level_3() -> Vec<Operation> {
         (key("d"), Check::Value(b"v".to_vec())),
     ];
     let writes = vec![(key("a"), set(b"v", Some(300))), (key("b"), TransactionWrite::Delete)];
-    let about = About { written: at, etag: Etag::OfValue, headers: vec![("a".into(), "b".into())] };
+    let about = Metadata { written: at, etag: Etag::OfValue, headers: vec![("a".into(), "b".into())] };
     let until = Operation::StoreUntil {
         key: key("a"),
         value: Value::Inline(b"v".to_vec()),
@@ -229,7 +229,7 @@ fn level_0_encoding_is_stable() {
 #[test]
 fn level_1_encoding_is_stable() {
     let key = || Key::new(*b"b/k").unwrap();
-    let about = About { written: WallTime { ms: 300, is_certain: true }, ..About::default() };
+    let about = Metadata { written: WallTime { ms: 300, is_certain: true }, ..Metadata::default() };
     let store = Operation::Store {
         key: key(),
         value: Value::Inline(b"v".to_vec()),
@@ -297,7 +297,7 @@ fn level_3_encoding_is_stable() {
     }
     let fixed: [(Outcome, &[u8]); 7] = [
         (Outcome::Committed { revision: 300 }, &[8, 0xac, 2]),
-        (Outcome::Untrue { condition: 127 }, &[9, 127]),
+        (Outcome::ConditionFailed { condition: 127 }, &[9, 127]),
         (Outcome::Lock(LockOutcome::Taken { fence: 300 }), &[10, 0, 0xac, 2]),
         (Outcome::Lock(LockOutcome::Held { fence: 300 }), &[10, 1, 0xac, 2]),
         (Outcome::Lock(LockOutcome::Freed), &[10, 2]),
@@ -321,7 +321,7 @@ fn level_5_has_fixed_bytes() {
 #[test]
 fn picture_commands_have_fixed_bytes() {
     let (key, value) = (Key::new(*b"k").unwrap(), Value::Inline(b"v".to_vec()));
-    let (condition, about) = (Condition::Absent, About::default());
+    let (condition, about) = (Condition::Absent, Metadata::default());
     let restore = Operation::Restore { key, value, condition, about, expires: Some(9) };
     let fixed: [(Operation, &[u8]); 2] = [
         (Operation::IndexPictures { keys: 300 }, &[1, 0, 15, 0xac, 2]),
@@ -356,7 +356,7 @@ fn cors_rules_have_fixed_bytes() {
 #[test]
 fn no_command_gives_a_key_the_parts_of_another() {
     let (key, value) = (Key::new(*b"b/k").unwrap(), Value::Parts { hash: [1; 32], size: 9, list: 3 });
-    let (condition, about) = (Condition::Always, About::default());
+    let (condition, about) = (Condition::Always, Metadata::default());
     let put = Operation::Put { key: key.clone(), value: value.clone(), condition, expires: None };
     let restore = Operation::Restore {
         key: key.clone(),

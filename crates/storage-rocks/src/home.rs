@@ -261,8 +261,8 @@ impl StateStore for Open {
         self.home.noting(self.generation, self.state().applied_durable())
     }
 
-    fn show(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().show(key, look))
+    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        self.home.noting(self.generation, self.state().with_value(key, look))
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
@@ -374,8 +374,8 @@ impl StateStore for Checkpoint {
         self.home.noting(self.generation, self.state().applied_durable())
     }
 
-    fn show(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
-        self.home.noting(self.generation, self.state().show(key, look))
+    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        self.home.noting(self.generation, self.state().with_value(key, look))
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {

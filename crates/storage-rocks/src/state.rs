@@ -236,7 +236,7 @@ impl StateStore for RocksState {
         self.applied_from(ReadTier::Persisted)
     }
 
-    fn show(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
         let key = data_key(key);
         let hash = KeyHash::of(&key);
         if self.known.as_ref().is_some_and(|known| known.rule_out(hash)) {

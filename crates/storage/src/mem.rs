@@ -229,7 +229,7 @@ impl StateStore for MemState {
         Ok(self.disk().flushed)
     }
 
-    fn show(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
         if let Some(value) = self.disk().pairs.get(key) {
             look(value);
         }

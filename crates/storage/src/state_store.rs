@@ -20,11 +20,11 @@ pub trait StateStore: Send + Sync + 'static {
     fn applied_durable(&self) -> Result<LogId, Error>;
 
     /// Passes the key's value, if there is one, to `look` without copying it.
-    fn show(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error>;
+    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error>;
 
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let mut found = None;
-        self.show(key, &mut |value| found = Some(value.to_vec()))?;
+        self.with_value(key, &mut |value| found = Some(value.to_vec()))?;
         Ok(found)
     }
 
@@ -115,7 +115,7 @@ impl dyn StateStore + '_ {
     /// The result of `look` on the key's value, which is not copied. `None` if there is no such key.
     pub fn peek<T>(&self, key: &[u8], look: impl FnOnce(&[u8]) -> T) -> Result<Option<T>, Error> {
         let (mut look, mut seen) = (Some(look), None);
-        self.show(key, &mut |value| seen = look.take().map(|look| look(value)))?;
+        self.with_value(key, &mut |value| seen = look.take().map(|look| look(value)))?;
         Ok(seen)
     }
 }

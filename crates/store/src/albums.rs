@@ -4,7 +4,7 @@
 //! - a file that is there already is not stored twice, so a request can be repeated when its outcome is unknown.
 
 use replica::{
-    About, Condition, Key, Value,
+    Condition, Key, Metadata, Value,
     state::{self, Meta},
 };
 
@@ -55,7 +55,7 @@ impl Handle {
     }
 
     /// Stores an uploaded value as `name`, or beside the different file that has this name.
-    pub async fn add(&self, name: &str, uploaded: &mut Uploaded, about: About) -> Result<Added> {
+    pub async fn add(&self, name: &str, uploaded: &mut Uploaded, about: Metadata) -> Result<Added> {
         let own = hash_of_value(&uploaded.received.value);
         // Each lost race leaves one name fewer.
         for _ in 0..=names(name, own).count() {

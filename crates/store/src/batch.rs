@@ -2,7 +2,7 @@
 
 use node::Node;
 use replica::{
-    About, Command, Condition, Key, Operation, Stamp, Value, WallTime,
+    Command, Condition, Key, Metadata, Operation, Stamp, Value, WallTime,
     state::{Meta, Outcome},
 };
 
@@ -22,7 +22,7 @@ pub fn set(
     written: Option<WallTime>,
     mtime_ns: Option<i64>,
 ) -> Command {
-    let about = written.map(|at| with_exif_time(node, with_mtime(About::written(at), mtime_ns), &value));
+    let about = written.map(|at| with_exif_time(node, with_mtime(Metadata::written(at), mtime_ns), &value));
     let operation = put_operation(key, Value::Inline(value), condition, about, None, false);
     Command { session, operation }
 }

@@ -3,7 +3,7 @@
 
 use node::Node;
 pub(crate) use replica::state::EXIF_TIME;
-use replica::{About, WallTime, state::PICTURES_LEVEL};
+use replica::{Metadata, WallTime, state::PICTURES_LEVEL};
 use thumbnails::exif;
 use time::{PrimitiveDateTime, format_description::BorrowedFormatItem, macros::format_description};
 
@@ -25,14 +25,14 @@ pub fn is_plausible(time: WallTime) -> bool {
 }
 
 /// The modification time in nanoseconds since 1970.
-pub fn mtime_ns(about: &About) -> Option<i64> {
+pub fn mtime_ns(about: &Metadata) -> Option<i64> {
     let text = about.header(MTIME)?;
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
     let is_number = text.bytes().any(|byte| byte.is_ascii_digit());
     is_number.then(|| format!("{seconds}{fraction:0<9.9}").parse().ok())?
 }
 
-pub fn with_mtime(mut about: About, mtime_ns: Option<i64>) -> About {
+pub fn with_mtime(mut about: Metadata, mtime_ns: Option<i64>) -> Metadata {
     if let Some(ns) = mtime_ns {
         let (sign, ns) = (if ns < 0 { "-" } else { "" }, ns.unsigned_abs());
         let text = format!("{sign}{}.{:09}", ns / SECOND_NS, ns % SECOND_NS);
@@ -41,7 +41,7 @@ pub fn with_mtime(mut about: About, mtime_ns: Option<i64>) -> About {
     about
 }
 
-pub(crate) fn exif_time(about: &About) -> Option<PrimitiveDateTime> {
+pub(crate) fn exif_time(about: &Metadata) -> Option<PrimitiveDateTime> {
     PrimitiveDateTime::parse(about.header(EXIF_TIME)?, EXIF_FORMAT).ok()
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn exif_header(node: &Node, taken: Option<PrimitiveDateTime>) -> Opti
 }
 
 /// `about` with the EXIF time of a value that is in memory.
-pub(crate) fn with_exif_time(node: &Node, mut about: About, value: &[u8]) -> About {
+pub(crate) fn with_exif_time(node: &Node, mut about: Metadata, value: &[u8]) -> Metadata {
     about.set_header(EXIF_TIME, exif_header(node, exif::taken(value)));
     about
 }
@@ -106,16 +106,17 @@ mod tests {
             (-500_000_000, "-0.5"),
             (i64::MIN, "-9223372036.854775808"),
         ] {
-            let about = with_mtime(About::default(), Some(ns));
+            let about = with_mtime(Metadata::default(), Some(ns));
             assert_eq!((about.header(MTIME), mtime_ns(&about)), (Some(text), Some(ns)));
         }
-        assert_eq!(with_mtime(About::default(), None), About::default());
+        assert_eq!(with_mtime(Metadata::default(), None), Metadata::default());
     }
 
     #[test]
     fn unreadable_mtime_is_ignored() {
-        let read =
-            |text: &str| mtime_ns(&About { headers: vec![(MTIME.into(), text.into())], ..About::default() });
+        let read = |text: &str| {
+            mtime_ns(&Metadata { headers: vec![(MTIME.into(), text.into())], ..Metadata::default() })
+        };
         assert_eq!(read("1.0000000019"), Some(1_000_000_001));
         for wrong in
             ["", "-", ".", "NaN", "1e9", "1.2.3", "1.-5", "1.ä", "99999999999", "2025-07-13T10:15:00Z"]

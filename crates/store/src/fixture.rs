@@ -3,7 +3,7 @@
 use node::caller::{Caller, Proven};
 use raft::{Entry, LogId, Payload, Term};
 use replica::{
-    About, Command, Condition, Key, Operation, Value, WallTime,
+    Command, Condition, Key, Metadata, Operation, Value, WallTime,
     state::{self, AccessKey, AccessRole, BucketChange},
 };
 use storage::MemState;
@@ -28,7 +28,7 @@ impl Fixture {
             key: Key::new(key.into()).expect("the key is valid"),
             value: Value::Inline(b"value".to_vec()),
             condition: Condition::Always,
-            about: About::written(WallTime { ms, is_certain: true }),
+            about: Metadata::written(WallTime { ms, is_certain: true }),
             in_bucket: false,
         }))
     }

@@ -7,7 +7,7 @@ use node::{
     web_access::authority::upload_secret,
 };
 use replica::{
-    About, Condition, Etag, Key, Operation, Value,
+    Condition, Etag, Key, Metadata, Operation, Value,
     state::{self, BlobRef, Chosen, Meta, ObjectOutcome, Outcome, Part, Upload as Multipart, UploadChange},
 };
 
@@ -28,7 +28,7 @@ impl Handle {
     }
 
     /// Returns the id of the new upload.
-    pub async fn begin_multipart(&self, key: Key, about: About) -> Result<String> {
+    pub async fn begin_multipart(&self, key: Key, about: Metadata) -> Result<String> {
         self.principal().check(Access::Add, key.as_bytes())?;
         let ids = self.upload_ids().await?;
         match self.commit(Operation::Upload(UploadChange::Begin { key, about }), None).await? {

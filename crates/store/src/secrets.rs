@@ -11,7 +11,7 @@ const TRUNCATED_MIN_BYTES: usize = 15;
 const LOG_PERIOD_MS: u64 = 60_000;
 
 #[derive(Debug, PartialEq, Eq)]
-enum Verdict {
+enum SecretMatch {
     Right,
     Truncated,
     Wrong,
@@ -26,14 +26,14 @@ pub(crate) struct Verifier {
 impl Verifier {
     pub(crate) fn is_right(&self, key: &AccessKey, given: &str) -> bool {
         let verdict = compare(key.secret.as_bytes(), given.as_bytes());
-        if verdict == Verdict::Truncated && self.is_due(&key.id, Instant::now()) {
+        if verdict == SecretMatch::Truncated && self.is_due(&key.id, Instant::now()) {
             log::warn!(
                 access_key = key.id.as_str(), name = key.name.as_str(), sent = given.len(), expected = key.secret.len();
                 "an HTTP or FTP client sent a truncated secret; enter it again; if the device keeps too few \
                  characters, `rusty-kv camera add` and `key new --allow-http` make the shortest secrets, of 16"
             );
         }
-        verdict == Verdict::Right
+        verdict == SecretMatch::Right
     }
 
     fn is_due(&self, id: &str, now: Instant) -> bool {
@@ -43,13 +43,13 @@ impl Verifier {
     }
 }
 
-fn compare(secret: &[u8], given: &[u8]) -> Verdict {
+fn compare(secret: &[u8], given: &[u8]) -> SecretMatch {
     // BLAKE3 hashes are compared in constant time. Only the lengths, which are no secret, decide what is hashed.
     let is_prefix = blake3::hash(&secret[..given.len().min(secret.len())]) == blake3::hash(given);
     match given.len() {
-        length if is_prefix && length == secret.len() => Verdict::Right,
-        TRUNCATED_MIN_BYTES.. if is_prefix => Verdict::Truncated,
-        _ => Verdict::Wrong,
+        length if is_prefix && length == secret.len() => SecretMatch::Right,
+        TRUNCATED_MIN_BYTES.. if is_prefix => SecretMatch::Truncated,
+        _ => SecretMatch::Wrong,
     }
 }
 
@@ -61,13 +61,13 @@ mod tests {
     fn only_a_long_prefix_counts_as_truncated() {
         let secret = b"0123456789abcdefghij";
         for (given, verdict) in [
-            ("0123456789abcdefghij", Verdict::Right),
-            ("0123456789abcdefghi", Verdict::Truncated),
-            ("0123456789abcde", Verdict::Truncated),
-            ("0123456789abcd", Verdict::Wrong),
-            ("0123456789abcdeX", Verdict::Wrong),
-            ("0123456789abcdefghijk", Verdict::Wrong),
-            ("", Verdict::Wrong),
+            ("0123456789abcdefghij", SecretMatch::Right),
+            ("0123456789abcdefghi", SecretMatch::Truncated),
+            ("0123456789abcde", SecretMatch::Truncated),
+            ("0123456789abcd", SecretMatch::Wrong),
+            ("0123456789abcdeX", SecretMatch::Wrong),
+            ("0123456789abcdefghijk", SecretMatch::Wrong),
+            ("", SecretMatch::Wrong),
         ] {
             assert_eq!(compare(secret, given.as_bytes()), verdict, "{given}");
         }

@@ -9,8 +9,8 @@ use node::{
 use proto::v1::Reason;
 use raft::Index;
 use replica::{
-    About, Condition, Key, Operation, Value,
-    state::{self, Check, Meta, Outcome, Transaction, TransactionWrite, Unsound},
+    Condition, Key, Metadata, Operation, Value,
+    state::{self, Check, InvalidTransaction, Meta, Outcome, Transaction, TransactionWrite},
 };
 
 use crate::{
@@ -37,7 +37,7 @@ impl Handle {
         mtime_ns: Option<i64>,
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
-        let about = with_exif_time(self.node(), with_mtime(About::written(now()), mtime_ns), &value);
+        let about = with_exif_time(self.node(), with_mtime(Metadata::written(now()), mtime_ns), &value);
         let size = value.len() as u64;
         let operation = self.put_operation(key.clone(), Value::Inline(value), condition, about, None);
         let outcome = self.commit(operation, None).await?;
@@ -51,11 +51,11 @@ impl Handle {
         key: Key,
         uploaded: &mut Uploaded,
         condition: Condition,
-        about: About,
+        about: Metadata,
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
         let received = &uploaded.received;
-        let mut about = About { etag: received.etag(), ..about };
+        let mut about = Metadata { etag: received.etag(), ..about };
         about.set_header(EXIF_TIME, exif_header(self.node(), uploaded.exif_time));
         let operation = self.put_operation(key.clone(), received.value.clone(), condition, about, None);
         let outcome = self.commit_upload(operation, uploaded).await?;
@@ -108,7 +108,7 @@ impl Handle {
         source: &Object,
         to: Key,
         condition: Condition,
-        mut about: About,
+        mut about: Metadata,
     ) -> Result<Meta> {
         self.check_put(&to, condition)?;
         let Object { key: from, record, .. } = source;
@@ -178,7 +178,7 @@ impl Handle {
         source: &Object,
         to: Key,
         condition: Condition,
-        mut about: About,
+        mut about: Metadata,
     ) -> Result<Meta> {
         if let Some(meta) = self.move_in_bucket(&source.key, source.record.modified, &to, condition).await? {
             return Ok(meta);
@@ -217,14 +217,14 @@ impl Handle {
             expiries.iter_mut().for_each(|expires| **expires = now.saturating_add(**expires));
         }
         let first_expiry = expiries.into_iter().map(|expires| *expires).min();
-        let transaction = Transaction::new(conditions, writes, About::written(now())).map_err(unsound)?;
+        let transaction = Transaction::new(conditions, writes, Metadata::written(now())).map_err(unsound)?;
         let outcome = self.commit(Operation::Transact(transaction), None).await?;
         if let Some(expires) = first_expiry {
             self.node().timekeeper().ends(expires);
         }
         match outcome {
             Outcome::Committed { revision } => Ok(Ok(revision)),
-            Outcome::Untrue { condition } => Ok(Err(condition.into())),
+            Outcome::ConditionFailed { condition } => Ok(Err(condition.into())),
             other => Err(other.into()),
         }
     }
@@ -239,7 +239,7 @@ impl Handle {
         key: Key,
         value: Value,
         condition: Condition,
-        about: About,
+        about: Metadata,
         expires: Option<u64>,
     ) -> Operation {
         let about = self.keeps_about().then_some(about);
@@ -252,7 +252,7 @@ pub(crate) fn put_operation(
     key: Key,
     value: Value,
     condition: Condition,
-    about: Option<About>,
+    about: Option<Metadata>,
     expires: Option<u64>,
     in_bucket: bool,
 ) -> Operation {
@@ -263,10 +263,12 @@ pub(crate) fn put_operation(
     }
 }
 
-fn unsound(unsound: Unsound) -> Error {
+fn unsound(unsound: InvalidTransaction) -> Error {
     let reason = match unsound {
-        Unsound::TooLarge | Unsound::ValueTooLarge => Reason::ValueSize,
-        Unsound::Empty | Unsound::TooMany | Unsound::KeyTwice => Reason::Malformed,
+        InvalidTransaction::TooLarge | InvalidTransaction::ValueTooLarge => Reason::ValueSize,
+        InvalidTransaction::Empty | InvalidTransaction::TooMany | InvalidTransaction::KeyTwice => {
+            Reason::Malformed
+        }
     };
     rejected(reason, unsound.to_string()).into()
 }
@@ -277,7 +279,7 @@ mod tests {
 
     #[test]
     fn expiring_value_keeps_its_headers() {
-        let known = About { headers: vec![("x-amz-meta-a".into(), "b".into())], ..About::default() };
+        let known = Metadata { headers: vec![("x-amz-meta-a".into(), "b".into())], ..Metadata::default() };
         for (given, expires) in [(Some(known.clone()), Some(9)), (Some(known), None), (None, Some(9))] {
             let (key, value) = (Key::new("gate/code").unwrap(), Value::Inline(b"4711".to_vec()));
             let found = match put_operation(key, value, Condition::Always, given.clone(), expires, false) {

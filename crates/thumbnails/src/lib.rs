@@ -28,7 +28,7 @@ const PICTURE_SIDE_MAX: u32 = 65_535;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Error {
-    #[error("no picture of a known kind (JPEG, PNG, WebP, GIF)")]
+    #[error("not a JPEG, PNG, WebP or GIF image")]
     NoPicture,
     #[error("the picture is damaged")]
     Damaged,
@@ -36,7 +36,7 @@ pub enum Error {
     TooLarge,
 }
 
-/// Whether a file that begins with these bytes is a picture of a known kind. Twelve bytes are enough.
+/// Whether a file that begins with these bytes has a supported image format. Twelve bytes are enough.
 pub fn is_picture(beginning: &[u8]) -> bool {
     formats::decoder(beginning).is_some()
 }

@@ -1,7 +1,8 @@
-//! Client libraries from the npm registry, for tests that run them with Node.js. Nothing is installed outside
-//! the target directory, and no install script of a package runs.
+//! Client libraries and linters from the npm registry, to be run with Node.js. Nothing is installed outside the
+//! target directory, and no install script of a package runs.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::shell;
@@ -15,8 +16,17 @@ pub fn fetch(dir: &str, packages: &[&str]) {
     }
 }
 
+/// Where [`fetch`] puts the packages.
+pub fn modules(dir: &str) -> PathBuf {
+    prefix(dir).join("node_modules")
+}
+
+fn prefix(dir: &str) -> PathBuf {
+    workspace::target_dir().join("npm").join(dir)
+}
+
 fn install(dir: &str, packages: &[&str]) -> Result<(), String> {
-    let dir = workspace::target_dir().join("npm").join(dir);
+    let dir = prefix(dir);
     let failed = |error: std::io::Error| format!("{}: {error}", dir.display());
     // Written last, because the user may interrupt the download.
     let (stamp, wanted) = (dir.join("fetched"), packages.join("\n"));

@@ -115,7 +115,7 @@ const CURL: Package =
 /// Depends on Node.js.
 const NPM: Package = Package {
     name: "npm",
-    why: "fetches and runs clients in JavaScript",
+    why: "fetches and runs clients and linters in JavaScript",
     present: || has_tool("npm") && has_tool("node"),
 };
 
@@ -124,6 +124,7 @@ const CHROMIUM: Package =
 
 /// Needed by the linters for scripts.
 pub const LINT: &[Package] = &[
+    NPM,
     PYTHON_VENV,
     Package { name: "shellcheck", why: "checks shell scripts", present: || has_tool("shellcheck") },
 ];

@@ -48,7 +48,7 @@ pub const ALL: &[Stage] = &[
     },
     Stage {
         name: "lint",
-        about: "rustdoc, ShellCheck, actionlint and Ruff",
+        about: "rustdoc, ShellCheck, actionlint, Ruff, ESLint and tsc",
         packages: packages::LINT,
         minutes: 2,
         steps: lint::steps,

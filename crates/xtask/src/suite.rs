@@ -6,8 +6,8 @@
 //! - A stage fails if it names a test that does not exist.
 //! - With `--no-skips`, the run fails if anything was skipped.
 //! - The output ends with a report: each stage with its time and, below it, the tests that were skipped or
-//!   failed; then the slowest tests. The very last line contains only the totals: `N passed, N failed, N
-//!   skipped`.
+//!   failed; then the slowest tests, and the simulator's seeds and planted bugs. The very last line contains only
+//!   the totals of the tests: `N passed, N failed, N skipped`.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{ExitCode, ExitStatus, Stdio};
@@ -50,10 +50,13 @@ pub fn run(args: &TestArgs) -> ExitCode {
     for line in times.lines() {
         println!("slowest    {line}");
     }
+    if let Some(line) = total.simulation() {
+        println!("simulator  {line}");
+    }
     if args.no_skips && total.skipped > 0 {
         println!("FAILED: --no-skips allows no skipped test");
     }
-    println!("{} passed, {} failed, {} skipped", total.passed, total.failed, total.skipped);
+    println!("{}", total.tests());
     if total.is_success(args.no_skips) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -97,8 +100,7 @@ fn run_stage(
     }
     let verdict = if tally.failed == 0 { "ok" } else { "FAILED" };
     let took = minutes_and_seconds(start.elapsed());
-    let counts = format!("{} passed, {} failed, {} skipped", tally.passed, tally.failed, tally.skipped);
-    let mut lines = vec![format!("{:<11}{verdict} in {took} ({counts})", stage.name)];
+    let mut lines = vec![format!("{:<11}{verdict} in {took} ({})", stage.name, tally.tests())];
     lines.extend(notes);
     (tally, lines)
 }

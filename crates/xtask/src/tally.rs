@@ -1,4 +1,5 @@
-//! Counts tests, based on the output of cargo's test binaries.
+//! Counts tests, based on the output of cargo's test binaries. The simulator's seeds and planted bugs are counted
+//! apart, and never as tests.
 
 /// A test that finds at run time that it cannot run on this machine prints a line that begins with this,
 /// followed by the reason.
@@ -14,6 +15,10 @@ pub struct Tally {
     /// Tests that skipped themselves in the current binary. Its result line, which is still to come, counts
     /// them as passed.
     unsettled: u64,
+    seeds_run: u64,
+    seeds_failed: u64,
+    bugs_found: u64,
+    bugs_missed: u64,
 }
 
 impl Tally {
@@ -29,6 +34,12 @@ impl Tally {
             self.unsettled = 0;
             self.failed += count(counts, "failed");
             self.ignored += count(counts, "ignored");
+        } else if let Some(counts) = line.strip_prefix("simulator seeds: ") {
+            self.seeds_run += count(counts, "run");
+            self.seeds_failed += count(counts, "failed");
+        } else if let Some(counts) = line.strip_prefix("planted bugs: ") {
+            self.bugs_found += count(counts, "found");
+            self.bugs_missed += count(counts, "missed");
         }
         None
     }
@@ -51,12 +62,31 @@ impl Tally {
         self.failed += other.failed;
         self.skipped += other.skipped;
         self.ignored += other.ignored;
+        self.seeds_run += other.seeds_run;
+        self.seeds_failed += other.seeds_failed;
+        self.bugs_found += other.bugs_found;
+        self.bugs_missed += other.bugs_missed;
+    }
+
+    pub fn tests(&self) -> String {
+        format!("{} passed, {} failed, {} skipped", self.passed, self.failed, self.skipped)
+    }
+
+    /// `None` if the simulator did not run.
+    pub fn simulation(&self) -> Option<String> {
+        let Tally { seeds_run, seeds_failed, bugs_found, bugs_missed, .. } = *self;
+        (seeds_run > 0).then(|| {
+            format!(
+                "{seeds_run} seeds, {seeds_failed} of them failed; {bugs_found} of {} planted bugs found",
+                bugs_found + bugs_missed
+            )
+        })
     }
 }
 
 /// The number before `what` in "ok. 5 passed; 0 failed; 1 ignored; ...".
 fn count(counts: &str, what: &str) -> u64 {
-    let words: Vec<&str> = counts.split([' ', ';', '.']).filter(|word| !word.is_empty()).collect();
+    let words: Vec<&str> = counts.split([' ', ';', ',', '.']).filter(|word| !word.is_empty()).collect();
     let number = words.windows(2).find(|pair| pair[1] == what).map(|pair| pair[0]);
     number.and_then(|number| number.parse().ok()).unwrap_or(0)
 }
@@ -83,6 +113,19 @@ mod tests {
              1.20s",
         ]);
         assert_eq!(tally, Tally { passed: 7, failed: 3, ignored: 1, ..Tally::default() });
+    }
+
+    #[test]
+    fn seeds_and_planted_bugs_are_not_tests() {
+        let mut total = read_all(&["test result: ok. 10 passed; 0 failed"]);
+        assert_eq!(total.simulation(), None);
+        total.add(read_all(&[
+            "simulator seeds: 5000 run, 3 failed",
+            "planted bugs: 71 found, 1 missed",
+            "test result: FAILED. 2 passed; 2 failed; 0 ignored",
+        ]));
+        assert_eq!(total.tests(), "12 passed, 2 failed, 0 skipped");
+        assert_eq!(total.simulation().unwrap(), "5000 seeds, 3 of them failed; 71 of 72 planted bugs found");
     }
 
     #[test]

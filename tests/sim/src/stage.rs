@@ -96,17 +96,30 @@ pub fn run() -> bool {
     let enough = summary.seeds >= SEEDS_MIN && summary.events >= EVENTS_MIN;
     let gaps = summary.gaps();
     gaps.iter().for_each(|gap| println!("GAP {gap}"));
-    println!("{found} of {} planted bugs found; {} s in all", found + missed, start.elapsed().as_secs());
     if !enough {
         println!("TOO FEW: {SEEDS_MIN} seeds and {EVENTS_MIN} events are demanded");
     }
-    let failures = missed + summary.failed + u64::from(!same) + u64::from(!enough) + gaps.len() as u64;
-    let passed = found + summary.seeds - summary.failed + u64::from(same);
-    let verdict = if failures == 0 { "ok" } else { "FAILED" };
+    println!("{} s in all", start.elapsed().as_secs());
+    // `cargo xtask test` reads the lines from here on. Seeds and planted bugs do not count as tests.
+    println!("simulator seeds: {} run, {} failed", summary.seeds, summary.failed);
+    println!("planted bugs: {found} found, {missed} missed");
+    let tests = [
+        ("runs_are_deterministic", same),
+        ("planted_bugs_are_found", missed == 0),
+        ("no_seed_fails", summary.failed == 0),
+        ("seeds_cover_all_faults_and_properties", enough && gaps.is_empty()),
+    ];
+    let verdict = |is_ok| if is_ok { "ok" } else { "FAILED" };
+    for (name, is_ok) in tests {
+        println!("test {name} ... {}", verdict(is_ok));
+    }
+    let failed = tests.iter().filter(|(_, is_ok)| !is_ok).count();
     println!(
-        "test result: {verdict}. {passed} passed; {failures} failed; 0 ignored; 0 measured; 0 filtered out"
+        "test result: {}. {} passed; {failed} failed; 0 ignored; 0 measured; 0 filtered out",
+        verdict(failed == 0),
+        tests.len() - failed
     );
-    failures == 0
+    failed == 0
 }
 
 fn runs_twice() -> bool {

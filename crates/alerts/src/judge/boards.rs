@@ -6,7 +6,7 @@ use node::status::{HUNG_WRITE_MS, SILENT_MS};
 use proto::v1::{Member, Role, StatusResponse};
 use raft::NodeId;
 
-use super::verdicts::{Subject, Verdict, Verdicts};
+use super::verdicts::{AlertCheck, Subject, Verdicts};
 use crate::{
     condition::Condition,
     facts::{Facts, is_plausible},
@@ -50,9 +50,9 @@ pub fn judge(verdicts: &mut Verdicts<'_>) -> Vec<Board> {
     for Board { id, name, state } in &boards {
         let (subject, status) = (Subject { name, node: Some(*id) }, facts.statuses.get(id));
         let down = match *state {
-            State::Up => Verdict::Clear,
-            State::Down { since_ms } => Verdict::Holds { message: format!("{name} is down"), since_ms },
-            State::Unknown => Verdict::Unknown,
+            State::Up => AlertCheck::Clear,
+            State::Down { since_ms } => AlertCheck::Holds { message: format!("{name} is down"), since_ms },
+            State::Unknown => AlertCheck::Unknown,
         };
         verdicts.add(Condition::BoardDown, subject, down);
         verdicts.add(Condition::MemberSuspect, subject, suspect(facts, *id, name));
@@ -63,7 +63,7 @@ pub fn judge(verdicts: &mut Verdicts<'_>) -> Vec<Board> {
         for (condition, check) in CHECKS {
             let is_open = verdicts.open(condition, subject).is_some();
             let verdict = status.map(|status| check(&Checked { facts, name, status, is_open }));
-            verdicts.add(condition, subject, verdict.unwrap_or(Verdict::Unknown));
+            verdicts.add(condition, subject, verdict.unwrap_or(AlertCheck::Unknown));
         }
     }
     boards
@@ -108,27 +108,27 @@ fn state(facts: &Facts, id: NodeId) -> State {
     State::Down { since_ms }
 }
 
-fn suspect(facts: &Facts, id: NodeId, name: &str) -> Verdict {
+fn suspect(facts: &Facts, id: NodeId, name: &str) -> AlertCheck {
     match &facts.suspects {
         Some(suspects) if suspects.contains(&id) => {
-            Verdict::holds(format!("the disk of {name} has lost data, so the board no longer counts"))
+            AlertCheck::holds(format!("the disk of {name} has lost data, so the board no longer counts"))
         }
         // A suspect node exits, so a later leader cannot find out.
-        Some(_) if facts.statuses.contains_key(&id) => Verdict::Clear,
-        _ => Verdict::Unknown,
+        Some(_) if facts.statuses.contains_key(&id) => AlertCheck::Clear,
+        _ => AlertCheck::Unknown,
     }
 }
 
 /// A learner is expected to be behind, and nothing relies on it.
-fn behind(facts: &Facts, id: NodeId, name: &str) -> Verdict {
+fn behind(facts: &Facts, id: NodeId, name: &str) -> AlertCheck {
     match facts.behind.get(&id) {
-        _ if !facts.membership.is_voter(id) => Verdict::Clear,
-        Some(time) if *time >= BEHIND && facts.own().leader_id != 0 => Verdict::Holds {
+        _ if !facts.membership.is_voter(id) => AlertCheck::Clear,
+        Some(time) if *time >= BEHIND && facts.own().leader_id != 0 => AlertCheck::Holds {
             message: format!("{name} stays behind the other boards"),
             since_ms: facts.ago_ms(*time),
         },
-        None if facts.statuses.contains_key(&id) => Verdict::Clear,
-        _ => Verdict::Unknown,
+        None if facts.statuses.contains_key(&id) => AlertCheck::Clear,
+        _ => AlertCheck::Unknown,
     }
 }
 
@@ -140,7 +140,7 @@ struct Checked<'a> {
     is_open: bool,
 }
 
-type Check = fn(&Checked<'_>) -> Verdict;
+type Check = fn(&Checked<'_>) -> AlertCheck;
 
 const CHECKS: [(Condition, Check); 5] = [
     (Condition::DiskFull, disk_full),
@@ -157,15 +157,15 @@ impl Checked<'_> {
     }
 }
 
-fn disk_full(board: &Checked<'_>) -> Verdict {
-    Verdict::when(board.status.room_low || board.has_less_than(board.status.low_mark_bytes), || {
+fn disk_full(board: &Checked<'_>) -> AlertCheck {
+    AlertCheck::when(board.status.room_low || board.has_less_than(board.status.low_mark_bytes), || {
         format!("the disk of {} is full, and accepts no new data", board.name)
     })
 }
 
-fn disk_nearly_full(board: &Checked<'_>) -> Verdict {
+fn disk_nearly_full(board: &Checked<'_>) -> AlertCheck {
     let Checked { facts, name, status, is_open } = *board;
-    let Some(data) = &facts.data else { return Verdict::Unknown };
+    let Some(data) = &facts.data else { return AlertCheck::Unknown };
     // The space that is reserved for cameras keeps a disk from ever becoming full, so no other alert would come.
     let least_bytes =
         status.low_mark_bytes / if is_open { ALLOWANCE_MIN_DIVISOR / 2 } else { ALLOWANCE_MIN_DIVISOR };
@@ -173,7 +173,7 @@ fn disk_nearly_full(board: &Checked<'_>) -> Verdict {
         && board.has_less_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR + 1))
         && !status.room_low
     {
-        return Verdict::holds(format!(
+        return AlertCheck::holds(format!(
             "the disk of {name} is nearly full: what remains is reserved for the buckets with delete-oldest"
         ));
     }
@@ -181,37 +181,39 @@ fn disk_nearly_full(board: &Checked<'_>) -> Verdict {
     let is_managed = data.evictable_bytes >= status.low_mark_bytes;
     let is_low = board.has_less_than(status.low_mark_bytes.saturating_mul(NEARLY_FULL_FACTOR));
     // A full disk has its own alert, but must not look like the end of this one.
-    Verdict::when(is_low && !is_managed && (is_open || !status.room_low), || {
+    AlertCheck::when(is_low && !is_managed && (is_open || !status.room_low), || {
         format!("the disk of {name} is nearly full: {} MiB are free", status.free_bytes >> 20)
     })
 }
 
-fn disk_slow(board: &Checked<'_>) -> Verdict {
+fn disk_slow(board: &Checked<'_>) -> AlertCheck {
     let Checked { name, status, is_open, .. } = *board;
     if status.disk_waits_ms >= HUNG_WRITE_MS {
-        return Verdict::holds(format!("the disk of {name} hangs"));
+        return AlertCheck::holds(format!("the disk of {name} hangs"));
     }
     let limit_us = if is_open { SLOW_SYNC_US / 2 } else { SLOW_SYNC_US };
     let p99_us = status.health.as_ref().and_then(|health| health.sync_p99_us);
-    Verdict::when(p99_us.is_some_and(|p99_us| p99_us > limit_us), || {
+    AlertCheck::when(p99_us.is_some_and(|p99_us| p99_us > limit_us), || {
         format!("the disk of {name} is slow: some writes take more than {} ms", limit_us / 1_000)
     })
 }
 
-fn disk_damaged(board: &Checked<'_>) -> Verdict {
+fn disk_damaged(board: &Checked<'_>) -> AlertCheck {
     let Checked { name, status, .. } = *board;
     if status.database_damaged {
-        return Verdict::holds(format!("the disk of {name} has damaged its database"));
+        return AlertCheck::holds(format!("the disk of {name} has damaged its database"));
     }
     let found = status
         .health
         .as_ref()
         .map_or(0, |health| health.blobs_damaged.saturating_add(health.values_repaired));
     let damaged = found.saturating_add(status.values_damaged);
-    Verdict::when(damaged > DAMAGED_VALUES_MAX, || format!("the disk of {name} has damaged {damaged} values"))
+    AlertCheck::when(damaged > DAMAGED_VALUES_MAX, || {
+        format!("the disk of {name} has damaged {damaged} values")
+    })
 }
 
-fn under_voltage(board: &Checked<'_>) -> Verdict {
+fn under_voltage(board: &Checked<'_>) -> AlertCheck {
     let is_low = board.status.health.as_ref().is_some_and(|health| health.under_voltage == Some(true));
-    Verdict::when(is_low, || format!("{} has had under-voltage within the last hour", board.name))
+    AlertCheck::when(is_low, || format!("{} has had under-voltage within the last hour", board.name))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     boards::{Board, State},
-    verdicts::{Subject, Verdict, Verdicts},
+    verdicts::{AlertCheck, Subject, Verdicts},
 };
 use crate::{condition::Condition, facts::Facts, history::ELECTION_MAX};
 
@@ -17,7 +17,7 @@ pub fn judge(verdicts: &mut Verdicts<'_>, boards: &[Board]) {
     verdicts.add(Condition::StatesDiffer, cluster, states_differ(facts));
 }
 
-fn no_quorum(facts: &Facts, boards: &[Board], hint_ms: Option<u64>) -> Verdict {
+fn no_quorum(facts: &Facts, boards: &[Board], hint_ms: Option<u64>) -> AlertCheck {
     let own = &facts.own().name;
     let mut down: Vec<(Option<u64>, &Board)> = Vec::new();
     for board in boards.iter().filter(|board| facts.membership.is_voter(board.id)) {
@@ -36,37 +36,37 @@ fn no_quorum(facts: &Facts, boards: &[Board], hint_ms: Option<u64>) -> Verdict {
             "no quorum: {own} cannot reach {}, so it cannot store or read anything",
             names.join(", ")
         );
-        return Verdict::Holds { message, since_ms: down[last].0 };
+        return AlertCheck::Holds { message, since_ms: down[last].0 };
     }
     if facts.statuses.values().any(|status| status.leader_id != 0) {
-        return Verdict::Clear;
+        return AlertCheck::Clear;
     }
     if facts.leaderless < ELECTION_MAX {
-        return Verdict::Unknown;
+        return AlertCheck::Unknown;
     }
     let message = format!("no quorum: {own} reaches enough boards, but they elect no leader");
-    Verdict::Holds { message, since_ms: hint_ms.or(facts.ago_ms(facts.leaderless)) }
+    AlertCheck::Holds { message, since_ms: hint_ms.or(facts.ago_ms(facts.leaderless)) }
 }
 
-fn data_lost(facts: &Facts) -> Verdict {
+fn data_lost(facts: &Facts) -> AlertCheck {
     let statuses = || facts.statuses.values();
     let lost: BTreeSet<_> =
         statuses().flat_map(|status| &status.blobs_lost).map(|lost| &lost.hash[..]).collect();
     // After a restart, a node searches for a while before it knows that a value is lost.
     let is_searching = statuses().any(|status| status.blobs_missing > 0 || status.values_damaged > 0);
     match lost.len() {
-        0 if is_searching || facts.serving < ELECTION_MAX => Verdict::Unknown,
-        0 => Verdict::Clear,
-        1 => Verdict::holds("1 value has no intact copy on any board".into()),
-        count => Verdict::holds(format!("{count} values have no intact copy on any board")),
+        0 if is_searching || facts.serving < ELECTION_MAX => AlertCheck::Unknown,
+        0 => AlertCheck::Clear,
+        1 => AlertCheck::holds("1 value has no intact copy on any board".into()),
+        count => AlertCheck::holds(format!("{count} values have no intact copy on any board")),
     }
 }
 
-fn states_differ(facts: &Facts) -> Verdict {
+fn states_differ(facts: &Facts) -> AlertCheck {
     if facts.statuses.values().any(|status| !status.alarm.is_empty()) {
-        return Verdict::holds("the boards' data differ, and no majority agrees on what is right".into());
+        return AlertCheck::holds("the boards' data differ, and no majority agrees on what is right".into());
     }
     // Only the board that has noticed it reports it.
     let is_complete = facts.membership.members().all(|id| facts.statuses.contains_key(&id));
-    if is_complete { Verdict::Clear } else { Verdict::Unknown }
+    if is_complete { AlertCheck::Clear } else { AlertCheck::Unknown }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::verdicts::{Subject, Verdict, Verdicts};
+use super::verdicts::{AlertCheck, Subject, Verdicts};
 use crate::{
     condition::Condition,
     facts::{BucketFacts, CameraFacts, Facts, is_plausible, is_short},
@@ -54,8 +54,8 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
     );
 }
 
-fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> Verdict {
-    let Some(limit_s) = camera.limit_s else { return Verdict::Clear };
+fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> AlertCheck {
+    let Some(limit_s) = camera.limit_s else { return AlertCheck::Clear };
     let last = camera.last_write.map_or(camera.added, |write| write.max(camera.added));
     // Wall clocks are needed only for the time before this node began to watch.
     let now = facts.now().filter(|now| now.is_certain && last.is_certain && !camera.saw_arrival);
@@ -65,7 +65,7 @@ fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> V
         let message = format!("the camera {} has sent nothing for more than {}", camera.name, span(limit_s));
         let since_ms =
             facts.ago_ms(silence).map(|ms| ms.max(last.ms.min(facts.now().map_or(0, |now| now.ms))));
-        return Verdict::Holds { message, since_ms };
+        return AlertCheck::Holds { message, since_ms };
     }
     // Only a new file or the owner ends the alert. A restart does not, nor does retention that deletes its last files.
     let is_sending = camera.saw_arrival && silence.as_secs() < limit_s;
@@ -76,30 +76,30 @@ fn camera_silent(facts: &Facts, camera: &CameraFacts, open: Option<&Alert>) -> V
         is_allowed || last.ms > since_ms || is_sending && since_ms - last.ms > SAME_FILE_MS
     };
     match open {
-        Some(open) if !open.since_ms.map_or(is_sending, has_ended) => Verdict::Unknown,
-        _ => Verdict::Clear,
+        Some(open) if !open.since_ms.map_or(is_sending, has_ended) => AlertCheck::Unknown,
+        _ => AlertCheck::Clear,
     }
 }
 
-fn retention_short(bucket: &BucketFacts, is_open: bool) -> Verdict {
+fn retention_short(bucket: &BucketFacts, is_open: bool) -> AlertCheck {
     let is_recent = (bucket.saw_early_deletion || is_open) && bucket.quiet.as_secs() < RETENTION_QUIET_S;
-    Verdict::when(is_recent && is_short(bucket.oldest_s, bucket.keep_s), || {
+    AlertCheck::when(is_recent && is_short(bucket.oldest_s, bucket.keep_s), || {
         let (name, keep) = (&bucket.name, span(bucket.keep_s));
         format!("the bucket {name} should keep files for {keep}, but deletes them sooner for lack of space")
     })
 }
 
 /// A cluster that never had a backup may have copies elsewhere.
-fn backup_old(facts: &Facts, last_ms: Option<u64>, open: Option<&Alert>) -> Verdict {
-    let Some(last_ms) = last_ms.filter(|ms| is_plausible(*ms)) else { return Verdict::Clear };
+fn backup_old(facts: &Facts, last_ms: Option<u64>, open: Option<&Alert>) -> AlertCheck {
+    let Some(last_ms) = last_ms.filter(|ms| is_plausible(*ms)) else { return AlertCheck::Clear };
     let due_ms = last_ms.saturating_add(BACKUP_OLD_S * 1_000);
     // Only a new backup ends the alert, not a clock that goes back.
     let is_same_backup = open.is_some_and(|open| open.since_ms == Some(due_ms));
     if !is_same_backup && facts.now().is_none_or(|now| now.ms <= due_ms) {
-        return Verdict::Clear;
+        return AlertCheck::Clear;
     }
     let message = format!("the last backup is more than {} old", span(BACKUP_OLD_S));
-    Verdict::Holds { message, since_ms: Some(due_ms) }
+    AlertCheck::Holds { message, since_ms: Some(due_ms) }
 }
 
 /// A duration in the largest unit of which it has at least two, rounded down.

@@ -6,7 +6,7 @@ use proto::v1::{StatusResponse, UploadOutcomes};
 
 use super::{
     boards::{Board, State},
-    verdicts::{Subject, Verdict, Verdicts},
+    verdicts::{AlertCheck, Subject, Verdicts},
 };
 use crate::{
     condition::Condition,
@@ -30,15 +30,15 @@ pub fn judge(verdicts: &mut Verdicts<'_>, boards: &[Board]) {
         (Condition::AddressUnheld, address_unheld(facts)),
     ] {
         let verdict = match verdict {
-            Verdict::Holds { .. } if is_led => verdict,
-            Verdict::Clear if is_led && is_complete => verdict,
-            _ => Verdict::Unknown,
+            AlertCheck::Holds { .. } if is_led => verdict,
+            AlertCheck::Clear if is_led && is_complete => verdict,
+            _ => AlertCheck::Unknown,
         };
         verdicts.add(condition, cluster, verdict);
     }
 }
 
-fn uploads_failing(facts: &Facts) -> Verdict {
+fn uploads_failing(facts: &Facts) -> AlertCheck {
     let all = || facts.statuses.values().flat_map(|status| status.uploads.iter().map(move |of| (status, of)));
     let is_failing = |(_, failing): &(&StatusResponse, &UploadOutcomes)| {
         let Some(failed_ms_ago) = failing.failed_ms_ago else { return false };
@@ -50,20 +50,20 @@ fn uploads_failing(facts: &Facts) -> Verdict {
     };
     let Some((status, last)) = all().filter(is_failing).min_by_key(|(_, failing)| failing.failed_ms_ago)
     else {
-        return Verdict::Clear;
+        return AlertCheck::Clear;
     };
     let age_ms = last.failed_ms_ago.unwrap_or(0).saturating_add(last.failing_ms);
-    Verdict::Holds {
+    AlertCheck::Holds {
         message: format!("uploads to {} keep failing; it reports: {}", status.name, last.cause),
         since_ms: facts.ago_ms(Duration::from_millis(age_ms)),
     }
 }
 
-fn address_unheld(facts: &Facts) -> Verdict {
+fn address_unheld(facts: &Facts) -> AlertCheck {
     match unheld_address(&facts.statuses) {
-        None => Verdict::Clear,
-        Some(_) if facts.unheld < UNHELD => Verdict::Unknown,
-        Some(address) => Verdict::Holds {
+        None => AlertCheck::Clear,
+        Some(_) if facts.unheld < UNHELD => AlertCheck::Unknown,
+        Some(address) => AlertCheck::Holds {
             message: format!("no board holds the shared address {address}, so nothing can be uploaded there"),
             since_ms: facts.ago_ms(facts.unheld),
         },

@@ -8,7 +8,7 @@ use crate::{
     report::{Alert, Report},
 };
 
-pub enum Verdict {
+pub enum AlertCheck {
     /// `since_ms`: when it began, if the facts show that.
     Holds {
         message: String,
@@ -31,13 +31,13 @@ pub struct Verdicts<'a> {
     report: Report,
 }
 
-impl Verdict {
-    pub fn holds(message: String) -> Verdict {
-        Verdict::Holds { message, since_ms: None }
+impl AlertCheck {
+    pub fn holds(message: String) -> AlertCheck {
+        AlertCheck::Holds { message, since_ms: None }
     }
 
-    pub fn when(holds: bool, message: impl FnOnce() -> String) -> Verdict {
-        if holds { Verdict::holds(message()) } else { Verdict::Clear }
+    pub fn when(holds: bool, message: impl FnOnce() -> String) -> AlertCheck {
+        if holds { AlertCheck::holds(message()) } else { AlertCheck::Clear }
     }
 }
 
@@ -66,16 +66,16 @@ impl<'a> Verdicts<'a> {
             .or_else(|| subject.find(condition, &self.facts.previous))
     }
 
-    pub fn add(&mut self, condition: Condition, subject: Subject<'_>, verdict: Verdict) {
+    pub fn add(&mut self, condition: Condition, subject: Subject<'_>, verdict: AlertCheck) {
         let open = self.open(condition, subject);
         let name = open.map_or_else(|| self.unused_name(condition, subject), |open| open.subject.clone());
         match verdict {
-            Verdict::Clear => {}
-            Verdict::Unknown => {
+            AlertCheck::Clear => {}
+            AlertCheck::Unknown => {
                 self.report.unknown.insert((condition, Some(name)));
                 self.report.alerts.extend(open.cloned());
             }
-            Verdict::Holds { message, since_ms } => {
+            AlertCheck::Holds { message, since_ms } => {
                 let recorded = subject.find(condition, &self.facts.recorded).and_then(|alert| alert.since_ms);
                 let previous = subject.find(condition, &self.facts.previous).and_then(|alert| alert.since_ms);
                 let earliest = previous.into_iter().chain(since_ms).min();

@@ -28,7 +28,7 @@ use node::{
     Node, auth,
     caller::{Caller, Proven},
     net::{self, ConnectionLimits, Permit},
-    revocations::Verdict,
+    revocations::LoginStatus,
     shared::tls::Secured,
 };
 use raft::NodeId;
@@ -279,17 +279,17 @@ async fn authenticate(
         (&proven, session.get_ref().1.peer_certificates())
     {
         match node.revocations().connect(*id) {
-            Verdict::Allowed(until) => {
+            LoginStatus::Allowed(until) => {
                 auth::note_login(&node, *id, grant, leaf, remote.ip());
                 revocation = Some(until);
             }
-            Verdict::Revoked => {
+            LoginStatus::Revoked => {
                 node.tls().refused(remote.ip(), &format!("the revoked login {id:016x}"));
                 proven = Proven::Revoked;
             }
             // Root must be able to look at a damaged node.
-            Verdict::Unknown if *id <= auth::LOCAL_ID_MAX => {}
-            Verdict::Unknown => return,
+            LoginStatus::Unknown if *id <= auth::LOCAL_ID_MAX => {}
+            LoginStatus::Unknown => return,
         }
     }
     let held = match proven {

@@ -13,7 +13,7 @@ use node::{
     stream::{ResponseStream, Source, response_stream},
 };
 use proto::v1::{self as wire, Reason, kv_server};
-use store::{About, Access, Download, Handle, Meta, Store, dates, now, optional};
+use store::{Access, Download, Handle, Meta, Metadata, Store, dates, now, optional};
 use tokio::sync::Semaphore;
 use tokio_stream::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
@@ -146,7 +146,7 @@ impl kv_server::Kv for KvService {
         let source = optional(store.copy_source(&from, &key).await).map_err(failure)?;
         let source =
             source.filter(|source| source.record.modified == request.revision).ok_or_else(changed)?;
-        let about = About { written: now(), ..source.record.about.clone().unwrap_or_default() };
+        let about = Metadata { written: now(), ..source.record.about.clone().unwrap_or_default() };
         let (result, meta) = match store.copy(&source, key, condition, about).await {
             Err(store::Error::SourceChanged) => Err(changed()),
             Err(store::Error::NoBucket(_)) => {
@@ -209,7 +209,7 @@ async fn receive(store: Handle, mut parts: Parts) -> Result<wire::UploadResponse
         return Err(rejected(Reason::Truncated, message).into());
     }
     let mut uploaded = upload.finish(Some(promised)).await.map_err(failure)?;
-    let about = dates::with_mtime(About::written(now()), header.mtime_ns);
+    let about = dates::with_mtime(Metadata::written(now()), header.mtime_ns);
     let (result, meta) = messages::written(store.put(key, &mut uploaded, condition, about).await)?;
     Ok(wire::UploadResponse { result, meta })
 }

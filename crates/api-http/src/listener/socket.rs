@@ -1,7 +1,7 @@
 //! A client's socket, which is given up when the client takes bytes too slowly.
 //!
-//! Whoever takes nothing of an answer for [`UNREAD_TIMEOUT_MS`] is cut off, and so is who takes less than
-//! [`RATE_MIN_BYTES`] a second for long (`rate_timeout`): the response may hold one of the few permits for
+//! Disconnects clients that stop reading for [`UNREAD_TIMEOUT_MS`], or that keep reading less than
+//! [`RATE_MIN_BYTES`] a second (`rate_timeout`): the response may hold one of the few permits for
 //! downloads, for which others wait. What the client sends is timed elsewhere, where it is known whether
 //! anything is expected.
 

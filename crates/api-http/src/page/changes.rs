@@ -5,7 +5,7 @@
 
 use serde::Serialize;
 use store::{
-    About, Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Record, Value, dates,
+    Access, Condition, Error, Handle, KEPT, KEPT_BUCKET, Key, Metadata, Record, Value, dates,
     keys::{OBJECT_KEY_MAX_BYTES, split_extension},
     now, visible,
 };
@@ -106,11 +106,11 @@ fn names(key: &str) -> Vec<String> {
 }
 
 /// The copy is written now, and keeps the time of the original in a header.
-fn about(source: &Record) -> About {
+fn about(source: &Record) -> Metadata {
     let old = source.about.clone().unwrap_or_default();
     let written_ns = i64::try_from(old.written.ms).ok().and_then(|ms| ms.checked_mul(1_000_000));
     let mtime_ns = written_ns.filter(|_| dates::is_plausible(old.written) && dates::mtime_ns(&old).is_none());
-    dates::with_mtime(About { written: now(), ..old }, mtime_ns)
+    dates::with_mtime(Metadata { written: now(), ..old }, mtime_ns)
 }
 
 async fn make_bucket(store: &Handle) -> Result<(), PageError> {
@@ -155,9 +155,9 @@ mod tests {
             modified: 1,
             expires: None,
             value: Value::Inline(Vec::new()),
-            about: Some(About {
+            about: Some(Metadata {
                 headers: headers.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect(),
-                ..About::written(WallTime { ms: 1_797_759_492_345, is_certain: false })
+                ..Metadata::written(WallTime { ms: 1_797_759_492_345, is_certain: false })
             }),
             ordinal: 0,
         };

@@ -5,7 +5,7 @@
 
 use hyper::{HeaderMap, body::Body as _, header::CONTENT_TYPE};
 use serde::Serialize;
-use store::{ADDED_NAME_MAX_BYTES, About, Added, Error, Handle, Key, dates::with_mtime, now};
+use store::{ADDED_NAME_MAX_BYTES, Added, Error, Handle, Key, Metadata, dates::with_mtime, now};
 
 use super::{
     error::{PageError, Why},
@@ -43,7 +43,7 @@ pub async fn upload(
     }
     not_empty(upload.size())?;
     let mut uploaded = upload.finish(None).await?;
-    let mut about = with_mtime(About::written(now()), mtime_ns);
+    let mut about = with_mtime(Metadata::written(now()), mtime_ns);
     about.set_header("content-type", media_type(headers));
     let Added { key, is_new, .. } = store.add(&name, &mut uploaded, about).await.map_err(refused)?;
     Ok(Stored { key, is_new })

@@ -14,7 +14,7 @@ use hyper::{
 };
 use proto::names::{numbered, stem};
 use s3s::{Body, S3Error, s3_error};
-use store::{About, Condition, Error, Handle, Key, Uploaded, WallTime, keys::OBJECT_KEY_MAX_BYTES, now};
+use store::{Condition, Error, Handle, Key, Metadata, Uploaded, WallTime, keys::OBJECT_KEY_MAX_BYTES, now};
 
 use super::damage;
 use crate::{
@@ -186,11 +186,11 @@ fn key(name: &str) -> Result<Key, S3Error> {
     Key::new(name).map_err(|_| s3_error!(KeyTooLongError, "this URL is too long"))
 }
 
-fn about(came: WallTime, content_type: Option<&str>) -> About {
+fn about(came: WallTime, content_type: Option<&str>) -> Metadata {
     let is_short = |given: &&str| given.len() <= TYPE_MAX_BYTES;
     let content_type = known_type(content_type).filter(is_short);
     let headers = content_type.map(|given| ("content-type".to_owned(), given.to_owned()));
-    About { headers: headers.into_iter().collect(), ..About::written(came) }
+    Metadata { headers: headers.into_iter().collect(), ..Metadata::written(came) }
 }
 
 /// Writes the file under the first free name after `number`, and returns it.

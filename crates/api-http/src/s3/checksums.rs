@@ -118,19 +118,19 @@ impl Sums {
 }
 
 /// What a client has said about the body that it sends.
-pub struct Promise {
+pub struct ExpectedChecksums {
     pub length: Option<u64>,
     md5: Option<[u8; 16]>,
     sums: Sums,
     trailers: Option<TrailingHeaders>,
 }
 
-impl Promise {
+impl ExpectedChecksums {
     /// `trailers`: present if the body comes in chunks. Then the length of the request is not that of the
     /// value.
     ///
     /// An error if the body is not the whole value, or not the value as it is. It would replace one that is.
-    pub fn of(headers: &HeaderMap, trailers: Option<TrailingHeaders>) -> S3Result<Promise> {
+    pub fn of(headers: &HeaderMap, trailers: Option<TrailingHeaders>) -> S3Result<ExpectedChecksums> {
         if headers.contains_key(CONTENT_RANGE) {
             return Err(s3_error!(
                 InvalidRequest,
@@ -155,16 +155,16 @@ impl Promise {
             None => headers.get(CONTENT_LENGTH),
         };
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-        Ok(Promise { length, trailers, ..Promise::of_form(headers)? })
+        Ok(ExpectedChecksums { length, trailers, ..ExpectedChecksums::of_form(headers)? })
     }
 
     /// For a file whose length is not announced. `headers`: the form's fields.
-    pub fn of_form(headers: &HeaderMap) -> S3Result<Promise> {
+    pub fn of_form(headers: &HeaderMap) -> S3Result<ExpectedChecksums> {
         let md5 = headers.get("content-md5").map(|sent| {
             let md5 = STANDARD.decode(sent.as_bytes()).ok().and_then(|md5| <[u8; 16]>::try_from(md5).ok());
             md5.ok_or_else(|| s3_error!(InvalidDigest, "Content-MD5 must be 16 bytes in base64"))
         });
-        Ok(Promise { length: None, md5: md5.transpose()?, sums: Sums::of(headers), trailers: None })
+        Ok(ExpectedChecksums { length: None, md5: md5.transpose()?, sums: Sums::of(headers), trailers: None })
     }
 }
 
@@ -178,7 +178,7 @@ pub trait Source: Send {
 pub async fn receive(
     mut upload: Upload,
     mut body: impl Source,
-    mut promise: Promise,
+    mut promise: ExpectedChecksums,
 ) -> S3Result<(Uploaded, Vec<(String, String)>)> {
     while let Some(bytes) = body.bytes().await? {
         promise.sums.update(&bytes);
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn partial_body_is_rejected() {
         let refusal = |headers: &[(&'static str, &str)], trailers| {
-            Promise::of(&map(headers), trailers).err().map(|error| error.code().clone())
+            ExpectedChecksums::of(&map(headers), trailers).err().map(|error| error.code().clone())
         };
         assert_eq!(refusal(&[("content-length", "0")], None), None);
         assert_eq!(refusal(&[("transfer-encoding", "chunked")], None), None);

@@ -22,7 +22,7 @@ use tokio_stream::StreamExt as _;
 use super::{
     access::object_key,
     checksums::Sums,
-    conditions::{Demand, listed_etag},
+    conditions::{Precondition, listed_etag},
     endpoint::Endpoint,
     errors::conflict,
     objects::TRIES_MAX,
@@ -44,7 +44,7 @@ pub async fn complete(
     let is_of_whole = request.headers.get("x-amz-checksum-type").is_some_and(|kind| kind == "FULL_OBJECT");
     let completion = Completion {
         store: store.clone(),
-        demand: Demand::of(&request.headers, store, &key)?,
+        demand: Precondition::of(&request.headers, store, &key)?,
         key,
         bucket: input.bucket.clone(),
         name: input.key.clone(),
@@ -72,7 +72,7 @@ struct Completion {
     url: Option<String>,
     key: Key,
     id: String,
-    demand: Demand,
+    demand: Precondition,
     /// The parts that the client lists.
     wanted: Vec<CompletedPart>,
     size: Option<i64>,

@@ -15,7 +15,7 @@ use s3s::{
     s3_error,
 };
 use store::{
-    About, Access, Condition, Etag, Handle, Head, HeadValue, Key, Record, Value, WallTime,
+    Access, Condition, Etag, Handle, Head, HeadValue, Key, Metadata, Record, Value, WallTime,
     dates::is_plausible,
 };
 
@@ -37,7 +37,7 @@ pub fn listed_etag(head: &Head) -> Option<ETag> {
     })
 }
 
-fn stored(about: Option<&About>) -> Option<ETag> {
+fn stored(about: Option<&Metadata>) -> Option<ETag> {
     match about?.etag {
         Etag::OfValue => None,
         Etag::Md5(md5) => Some(ETag::Strong(hex::encode(md5))),
@@ -54,7 +54,7 @@ fn of_value(value: &Value) -> ETag {
 
 /// When the value was written. Of one that was written below feature level 1, nothing is known, and it is
 /// shown as of 1970.
-pub fn written(about: Option<&About>) -> WallTime {
+pub fn written(about: Option<&Metadata>) -> WallTime {
     about.map_or(WallTime::default(), |about| about.written)
 }
 
@@ -72,7 +72,7 @@ pub struct Conditions {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ConditionResult {
     Fine,
     /// The client has the object already.
     NotModified,
@@ -97,7 +97,7 @@ impl Conditions {
     }
 
     /// An ETag decides alone, whatever the date next to it says.
-    pub fn judge(&self, etag: &ETag, written: WallTime) -> Verdict {
+    pub fn judge(&self, etag: &ETag, written: WallTime) -> ConditionResult {
         let is_newer = |than: &Timestamp| {
             let second = WallTime { ms: written.ms / 1_000 * 1_000, ..written };
             if is_plausible(written) {
@@ -117,9 +117,9 @@ impl Conditions {
             (None, None) => true,
         };
         match (is_same, is_news) {
-            (false, _) => Verdict::Failed,
-            (true, false) => Verdict::NotModified,
-            (true, true) => Verdict::Fine,
+            (false, _) => ConditionResult::Failed,
+            (true, false) => ConditionResult::NotModified,
+            (true, true) => ConditionResult::Fine,
         }
     }
 }
@@ -148,7 +148,7 @@ fn names(listed: &[ETagCondition], etag: &ETag) -> bool {
 
 /// What must hold of an object that is written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Demand {
+pub enum Precondition {
     Nothing,
     /// There is none of this key. Holds what is said otherwise.
     Absent(S3ErrorCode),
@@ -156,18 +156,18 @@ pub enum Demand {
     Same(Vec<ETagCondition>),
 }
 
-impl Demand {
+impl Precondition {
     /// What the client demands, and what its access key does: some may only store new objects.
-    pub fn of(headers: &HeaderMap, store: &Handle, key: &Key) -> S3Result<Demand> {
+    pub fn of(headers: &HeaderMap, store: &Handle, key: &Key) -> S3Result<Precondition> {
         may(store, Access::Add, key)?;
         let may_change = may(store, Access::Change, key);
         match (etags(headers, "if-match")?, etags(headers, "if-none-match")?) {
-            (None, None) if may_change.is_ok() => Ok(Demand::Nothing),
-            (None, None) => Ok(Demand::Absent(S3ErrorCode::AccessDenied)),
+            (None, None) if may_change.is_ok() => Ok(Precondition::Nothing),
+            (None, None) => Ok(Precondition::Absent(S3ErrorCode::AccessDenied)),
             (None, Some(listed)) if listed.contains(&ETagCondition::Any) => {
-                Ok(Demand::Absent(S3ErrorCode::PreconditionFailed))
+                Ok(Precondition::Absent(S3ErrorCode::PreconditionFailed))
             }
-            (Some(listed), None) => may_change.map(|()| Demand::Same(listed)),
+            (Some(listed), None) => may_change.map(|()| Precondition::Same(listed)),
             _ => Err(s3_error!(NotImplemented, "If-None-Match is only supported with *")),
         }
     }
@@ -178,8 +178,8 @@ impl Demand {
     /// object and both replace it.
     pub async fn condition(&self, store: &Handle, bucket: &str, key: &Key) -> S3Result<Condition> {
         match self {
-            Demand::Nothing => store.bucket(bucket).await.map(|_| Condition::Always).map_err(to_s3),
-            Demand::Absent(code) => match store.existing(key).await.map_err(to_s3)? {
+            Precondition::Nothing => store.bucket(bucket).await.map(|_| Condition::Always).map_err(to_s3),
+            Precondition::Absent(code) => match store.existing(key).await.map_err(to_s3)? {
                 None => Ok(Condition::Absent),
                 Some(_) if *code == S3ErrorCode::AccessDenied => Err(s3_error!(
                     AccessDenied,
@@ -187,7 +187,7 @@ impl Demand {
                 )),
                 Some(_) => Err(S3Error::with_message(code.clone(), "there is such an object already")),
             },
-            Demand::Same(wanted) => match store.find(key).await.map_err(to_s3)?.record {
+            Precondition::Same(wanted) => match store.find(key).await.map_err(to_s3)?.record {
                 record if names(wanted, &etag(&record)) => Ok(Condition::Revision(record.modified)),
                 _ => Err(s3_error!(PreconditionFailed, "the object has another ETag")),
             },
@@ -202,7 +202,7 @@ mod tests {
     const HASH: [u8; 32] = [0xab; 32];
 
     fn record(value: Value, etag: Option<Etag>) -> Record {
-        let about = etag.map(|etag| About { etag, ..About::default() });
+        let about = etag.map(|etag| Metadata { etag, ..Metadata::default() });
         Record { created: 1, modified: 1, expires: None, value, about, ordinal: 0 }
     }
 
@@ -215,7 +215,7 @@ mod tests {
     }
 
     /// Judges an object that was written half a second after noon.
-    fn judge(pairs: &[(&'static str, &str)], is_certain: bool) -> Verdict {
+    fn judge(pairs: &[(&'static str, &str)], is_certain: bool) -> ConditionResult {
         let noon = Timestamp::parse(TimestampFormat::HttpDate, "Sun, 20 Dec 2026 12:00:00 GMT").unwrap();
         let written = WallTime { ms: 1_797_768_000_500, is_certain };
         assert_eq!(date(WallTime { ms: 1_797_768_000_000, is_certain }), noon);
@@ -236,52 +236,67 @@ mod tests {
 
     #[test]
     fn cached_object_is_not_modified() {
-        assert_eq!(judge(&[], true), Verdict::Fine);
-        assert_eq!(judge(&[("if-none-match", "\"abc\"")], true), Verdict::NotModified);
-        assert_eq!(judge(&[("if-none-match", "\"abd\"")], true), Verdict::Fine);
+        assert_eq!(judge(&[], true), ConditionResult::Fine);
+        assert_eq!(judge(&[("if-none-match", "\"abc\"")], true), ConditionResult::NotModified);
+        assert_eq!(judge(&[("if-none-match", "\"abd\"")], true), ConditionResult::Fine);
         assert_eq!(
             judge(&[("if-modified-since", "Sun, 20 Dec 2026 12:00:00 GMT")], true),
-            Verdict::NotModified
+            ConditionResult::NotModified
         );
-        assert_eq!(judge(&[("if-modified-since", "Sun, 20 Dec 2026 11:59:59 GMT")], true), Verdict::Fine);
+        assert_eq!(
+            judge(&[("if-modified-since", "Sun, 20 Dec 2026 11:59:59 GMT")], true),
+            ConditionResult::Fine
+        );
     }
 
     #[test]
     fn a_client_that_wants_another_object_gets_none() {
-        assert_eq!(judge(&[("if-match", "\"abc\"")], true), Verdict::Fine);
-        assert_eq!(judge(&[("if-match", "abd")], true), Verdict::Failed);
-        assert_eq!(judge(&[("if-unmodified-since", "Sun, 20 Dec 2026 12:00:00 GMT")], true), Verdict::Fine);
-        assert_eq!(judge(&[("if-unmodified-since", "Sun, 20 Dec 2026 11:59:59 GMT")], true), Verdict::Failed);
+        assert_eq!(judge(&[("if-match", "\"abc\"")], true), ConditionResult::Fine);
+        assert_eq!(judge(&[("if-match", "abd")], true), ConditionResult::Failed);
+        assert_eq!(
+            judge(&[("if-unmodified-since", "Sun, 20 Dec 2026 12:00:00 GMT")], true),
+            ConditionResult::Fine
+        );
+        assert_eq!(
+            judge(&[("if-unmodified-since", "Sun, 20 Dec 2026 11:59:59 GMT")], true),
+            ConditionResult::Failed
+        );
     }
 
     #[test]
     fn conditions_may_list_etags() {
         let long = r#""x,y", W/"abc" ,, "abd""#;
-        assert_eq!(judge(&[("if-none-match", long)], true), Verdict::NotModified);
-        assert_eq!(judge(&[("if-match", long)], true), Verdict::Fine);
-        assert_eq!(judge(&[("if-match", r#""x,abc", "abd""#)], true), Verdict::Failed);
-        assert_eq!(judge(&[("if-match", "*")], true), Verdict::Fine);
-        assert_eq!(judge(&[("if-none-match", "*")], true), Verdict::NotModified);
+        assert_eq!(judge(&[("if-none-match", long)], true), ConditionResult::NotModified);
+        assert_eq!(judge(&[("if-match", long)], true), ConditionResult::Fine);
+        assert_eq!(judge(&[("if-match", r#""x,abc", "abd""#)], true), ConditionResult::Failed);
+        assert_eq!(judge(&[("if-match", "*")], true), ConditionResult::Fine);
+        assert_eq!(judge(&[("if-none-match", "*")], true), ConditionResult::NotModified);
         // What cannot be read is no condition that holds.
-        assert_eq!(judge(&[("if-match", "")], true), Verdict::Failed);
+        assert_eq!(judge(&[("if-match", "")], true), ConditionResult::Failed);
         assert!(Conditions::of(&headers(&[("if-match", r#""abc", "abd"#)]), "").is_err());
     }
 
     #[test]
     fn an_etag_decides_before_a_date() {
         let old = "Sun, 20 Dec 2026 11:00:00 GMT";
-        assert_eq!(judge(&[("if-match", "\"abc\""), ("if-unmodified-since", old)], true), Verdict::Fine);
+        assert_eq!(
+            judge(&[("if-match", "\"abc\""), ("if-unmodified-since", old)], true),
+            ConditionResult::Fine
+        );
         let new = "Sun, 20 Dec 2026 13:00:00 GMT";
-        assert_eq!(judge(&[("if-none-match", "\"abd\""), ("if-modified-since", new)], true), Verdict::Fine);
+        assert_eq!(
+            judge(&[("if-none-match", "\"abd\""), ("if-modified-since", new)], true),
+            ConditionResult::Fine
+        );
     }
 
     #[test]
     fn uncertain_dates_are_compared() {
         let (old, new) = ("Sun, 20 Dec 2026 11:00:00 GMT", "Sun, 20 Dec 2026 13:00:00 GMT");
-        assert_eq!(judge(&[("if-modified-since", new)], false), Verdict::NotModified);
-        assert_eq!(judge(&[("if-modified-since", old)], false), Verdict::Fine);
-        assert_eq!(judge(&[("if-unmodified-since", new)], false), Verdict::Fine);
-        assert_eq!(judge(&[("if-unmodified-since", old)], false), Verdict::Failed);
+        assert_eq!(judge(&[("if-modified-since", new)], false), ConditionResult::NotModified);
+        assert_eq!(judge(&[("if-modified-since", old)], false), ConditionResult::Fine);
+        assert_eq!(judge(&[("if-unmodified-since", new)], false), ConditionResult::Fine);
+        assert_eq!(judge(&[("if-unmodified-since", old)], false), ConditionResult::Failed);
     }
 
     #[test]
@@ -290,18 +305,18 @@ mod tests {
             let conditions = Conditions::of(&headers(&[("if-modified-since", since)]), "").unwrap();
             conditions.judge(&ETag::Strong("abc".into()), WallTime { ms, is_certain: false })
         };
-        assert_eq!(judge("Sun, 20 Dec 2026 13:00:00 GMT", 60_500), Verdict::Fine);
-        assert_eq!(judge("Thu, 01 Jan 1970 00:01:00 GMT", 60_500), Verdict::NotModified);
-        assert_eq!(judge("Thu, 01 Jan 1970 00:00:00 GMT", 0), Verdict::Fine);
+        assert_eq!(judge("Sun, 20 Dec 2026 13:00:00 GMT", 60_500), ConditionResult::Fine);
+        assert_eq!(judge("Thu, 01 Jan 1970 00:01:00 GMT", 60_500), ConditionResult::NotModified);
+        assert_eq!(judge("Thu, 01 Jan 1970 00:00:00 GMT", 0), ConditionResult::Fine);
     }
 
     #[test]
     fn obsolete_dates_are_read_and_unreadable_ones_ignored() {
         for date in ["Sunday, 20-Dec-26 13:00:00 GMT", "Sun Dec 20 13:00:00 2026"] {
-            assert_eq!(judge(&[("if-modified-since", date)], true), Verdict::NotModified, "{date}");
+            assert_eq!(judge(&[("if-modified-since", date)], true), ConditionResult::NotModified, "{date}");
         }
         for name in ["if-modified-since", "if-unmodified-since"] {
-            assert_eq!(judge(&[(name, "yesterday")], true), Verdict::Fine);
+            assert_eq!(judge(&[(name, "yesterday")], true), ConditionResult::Fine);
         }
     }
 

@@ -8,11 +8,11 @@ use s3s::{
     dto::{CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopySource, MetadataDirective},
     s3_error,
 };
-use store::{About, Access, Error, Handle, Key, Object, Record, now, optional};
+use store::{Access, Error, Handle, Key, Metadata, Object, Record, now, optional};
 
 use super::{
     access::{may, no_version, object_key},
-    conditions::{Conditions, Demand, Verdict, date, etag, written},
+    conditions::{ConditionResult, Conditions, Precondition, date, etag, written},
     errors::conflict,
     headers::{checksum, kept},
     objects::TRIES_MAX,
@@ -26,7 +26,7 @@ pub async fn copy(
 ) -> S3Result<S3Response<CopyObjectOutput>> {
     let (input, headers) = (&request.input, &request.headers);
     let key = object_key(&input.bucket, &input.key)?;
-    let demand = Demand::of(headers, store, &key)?;
+    let demand = Precondition::of(headers, store, &key)?;
     let from = source_key(store, &input.copy_source)?;
     let is_new =
         input.metadata_directive.as_ref().map(MetadataDirective::as_str) == Some(MetadataDirective::REPLACE);
@@ -55,13 +55,13 @@ pub async fn copy(
 
 /// What is known of a copy: the same as of its source, or what the client says instead. The bytes are
 /// the same, and so are their checksum and ETag.
-fn about(source: &Record, new: Option<&Vec<(String, String)>>) -> About {
+fn about(source: &Record, new: Option<&Vec<(String, String)>>) -> Metadata {
     let old = source.about.clone().unwrap_or_default();
     let headers = match new {
         Some(new) => new.iter().chain(checksum(&old)).cloned().collect(),
         None => old.headers.clone(),
     };
-    About { written: now(), etag: old.etag, headers }
+    Metadata { written: now(), etag: old.etag, headers }
 }
 
 /// The key of the object to copy. Fails if the client may not read it.
@@ -79,7 +79,7 @@ pub async fn source(store: &Handle, from: &Key, to: &Key, conditions: &Condition
     let source = optional(store.copy_source(from, to).await).map_err(to_s3)?;
     let source = source.ok_or_else(|| s3_error!(NoSuchKey, "there is no object to copy"))?;
     match conditions.judge(&etag(&source.record), written(source.record.about.as_ref())) {
-        Verdict::Fine => Ok(source),
+        ConditionResult::Fine => Ok(source),
         _ => Err(s3_error!(PreconditionFailed, "the object to copy does not meet the precondition")),
     }
 }
@@ -94,7 +94,7 @@ mod tests {
     fn a_copy_with_new_headers_keeps_what_follows_from_the_bytes() {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let headers = vec![pair("content-type", "text/plain"), pair("x-amz-checksum-crc32", "AAAAAA==")];
-        let known = About { headers, etag: Etag::Md5([1; 16]), ..About::default() };
+        let known = Metadata { headers, etag: Etag::Md5([1; 16]), ..Metadata::default() };
         let value = Value::Blob { hash: [2; 32], size: 3 };
         let source =
             Record { created: 1, modified: 1, expires: None, value, about: Some(known.clone()), ordinal: 0 };

@@ -16,7 +16,7 @@ use store::{Keyring, now};
 
 use super::{
     access::{check_headers, find_key},
-    checksums::{Promise, Source},
+    checksums::{ExpectedChecksums, Source},
     conditions::date,
     endpoint::Endpoint,
     headers::is_kept,
@@ -94,7 +94,8 @@ impl SignedForm {
             NewObject { bucket: &bucket, name, headers: &headers, is_signed: true, size: least_size };
         reader.limit(u64::MAX);
         let file = File { reader, sizes, size: 0 };
-        let (md5, _) = write(&keyring.handle(key), object, Promise::of_form(&headers)?, file).await?;
+        let (md5, _) =
+            write(&keyring.handle(key), object, ExpectedChecksums::of_form(&headers)?, file).await?;
         respond(&fields, &endpoint.url(&bucket, name), &bucket, name, &format!("\"{md5}\""))
     }
 }

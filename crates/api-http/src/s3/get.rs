@@ -24,7 +24,7 @@ use tokio_stream::{Stream, StreamExt as _};
 
 use super::{
     access::{no_version, object_key},
-    conditions::{Conditions, Verdict, date, etag, written},
+    conditions::{ConditionResult, Conditions, date, etag, written},
     headers::{KEPT, served},
     lifecycle::expiration,
 };
@@ -105,7 +105,7 @@ struct Wanted<'a> {
     headers: &'a HeaderMap,
 }
 
-struct Found {
+struct Selection {
     object: Object,
     etag: ETag,
     date: Timestamp,
@@ -160,14 +160,14 @@ fn part(number: i32, sizes: &[u64]) -> S3Result<Span> {
     Ok(Span { start: sizes[..before].iter().sum(), length, of: (length > 0).then_some(size) })
 }
 
-async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S3Result<Found> {
+async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S3Result<Selection> {
     let object = store.get(&object_key(bucket, name)?).await.map_err(to_s3)?;
     let record = &object.record;
     let (etag, written) = (etag(record), written(record.about.as_ref()));
     match Conditions::of(wanted.headers, "")?.judge(&etag, written) {
-        Verdict::Fine => {}
-        Verdict::NotModified => return Err(not_modified(&etag)),
-        Verdict::Failed => {
+        ConditionResult::Fine => {}
+        ConditionResult::NotModified => return Err(not_modified(&etag)),
+        ConditionResult::Failed => {
             return Err(s3_error!(
                 PreconditionFailed,
                 "the object does not meet the \
@@ -193,7 +193,7 @@ async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S
     let with_checksum = span.of.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case(b"ENABLED"));
     let headers = served(record.about.as_ref(), name, with_checksum);
     let expiration = expiration(&object.rules, record);
-    Ok(Found { etag, date: date(written), expiration, span, parts, headers, object })
+    Ok(Selection { etag, date: date(written), expiration, span, parts, headers, object })
 }
 
 /// Begins to read a value. It waits for the first bytes, because an error before them can still be reported.

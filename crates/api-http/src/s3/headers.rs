@@ -5,7 +5,7 @@ use hyper::{
     header::{CONTENT_TYPE, HeaderValue},
 };
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
-use store::{About, HEADERS_MAX_BYTES};
+use store::{HEADERS_MAX_BYTES, Metadata};
 
 pub use crate::parse::headers::{KEPT, is_kept, map};
 
@@ -60,7 +60,7 @@ pub fn kept(headers: &HeaderMap, is_signed: bool) -> S3Result<Vec<(String, Strin
 }
 
 /// The headers to send with an object. The listener adds those that protect its viewer.
-pub fn served(about: Option<&About>, key: &str, with_checksum: bool) -> HeaderMap {
+pub fn served(about: Option<&Metadata>, key: &str, with_checksum: bool) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(type_of(key)));
     let stored = about.into_iter().flat_map(|about| &about.headers);
@@ -73,7 +73,7 @@ pub fn served(about: Option<&About>, key: &str, with_checksum: bool) -> HeaderMa
 }
 
 /// The checksum among the headers of an object.
-pub fn checksum(about: &About) -> impl Iterator<Item = &(String, String)> {
+pub fn checksum(about: &Metadata) -> impl Iterator<Item = &(String, String)> {
     about.headers.iter().filter(|(name, _)| name.starts_with(CHECKSUM))
 }
 
@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn the_type_is_the_one_stored_or_follows_from_the_name() {
-        let about = About { headers: pairs(&[("content-type", "text/x-log")]), ..About::default() };
+        let about = Metadata { headers: pairs(&[("content-type", "text/x-log")]), ..Metadata::default() };
         assert_eq!(served(Some(&about), "a.txt", false)[CONTENT_TYPE], "text/x-log");
         assert_eq!(served(None, "front/1.JPG", false)[CONTENT_TYPE], "image/jpeg");
         assert_eq!(served(None, "jpg", false)[CONTENT_TYPE], UNKNOWN_TYPE);
@@ -108,11 +108,12 @@ mod tests {
 
     #[test]
     fn what_is_served_cannot_act_and_shows_its_checksum_only_if_asked() {
-        let about = About { headers: pairs(&[("x-amz-checksum-crc32", "AAAAAA==")]), ..About::default() };
+        let about =
+            Metadata { headers: pairs(&[("x-amz-checksum-crc32", "AAAAAA==")]), ..Metadata::default() };
         let headers = served(Some(&about), "a.svg", false);
         assert!(!headers.contains_key("x-amz-checksum-crc32"));
         let forged = [("content-security-policy", "default-src *"), ("set-cookie", "a=b")];
-        let forged = About { headers: pairs(&forged), ..About::default() };
+        let forged = Metadata { headers: pairs(&forged), ..Metadata::default() };
         let forged = served(Some(&forged), "a.svg", false);
         assert!(!forged.contains_key("content-security-policy"));
         assert!(!forged.contains_key("set-cookie"));

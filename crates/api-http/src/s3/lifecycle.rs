@@ -184,7 +184,7 @@ fn unsupported(rule: &LifecycleRule) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use s3s::dto::{AbortIncompleteMultipartUpload, Transition};
-    use store::{About, Value};
+    use store::{Metadata, Value};
 
     use super::*;
 
@@ -239,7 +239,7 @@ mod tests {
             modified: 1,
             expires: None,
             value: Value::Inline(Vec::new()),
-            about: Some(About::written(WallTime { ms: 1_797_768_000_500, is_certain })),
+            about: Some(Metadata::written(WallTime { ms: 1_797_768_000_500, is_certain })),
             ordinal: 0,
         };
         let text = "expiry-date=\"Tue, 22 Dec 2026 12:00:00 GMT\", rule-id=\"keep\"";

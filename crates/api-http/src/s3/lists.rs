@@ -22,7 +22,7 @@ use crate::errors::to_s3;
 /// Entries of one page, of whatever S3 lists.
 pub const PAGE_ITEMS_MAX: i32 = 1_000;
 
-pub async fn first_version(
+pub async fn list_objects_v1(
     store: &Handle,
     request: S3Request<ListObjectsInput>,
 ) -> S3Result<S3Response<ListObjectsOutput>> {
@@ -58,7 +58,7 @@ pub async fn first_version(
     }))
 }
 
-pub async fn second_version(
+pub async fn list_objects_v2(
     store: &Handle,
     request: S3Request<ListObjectsV2Input>,
 ) -> S3Result<S3Response<ListObjectsV2Output>> {

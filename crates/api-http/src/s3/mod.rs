@@ -152,8 +152,8 @@ calls! {
     put_bucket_cors(PutBucketCorsInput) -> PutBucketCorsOutput = cors::put;
     delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput = cors::delete;
 
-    list_objects(ListObjectsInput) -> ListObjectsOutput = lists::first_version;
-    list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = lists::second_version;
+    list_objects(ListObjectsInput) -> ListObjectsOutput = lists::list_objects_v1;
+    list_objects_v2(ListObjectsV2Input) -> ListObjectsV2Output = lists::list_objects_v2;
 
     get_object(GetObjectInput) -> GetObjectOutput = get::get;
     head_object(HeadObjectInput) -> HeadObjectOutput = get::head;

@@ -12,14 +12,14 @@ use s3s::{
     },
     s3_error,
 };
-use store::{About, Access, Condition, Handle, Key, now};
+use store::{Access, Condition, Handle, Key, Metadata, now};
 use tokio::task::JoinSet;
 
 use super::{
     access::{may, no_version, object_key},
     buckets::known,
-    checksums::{Promise, Source, receive},
-    conditions::{Demand, etags},
+    checksums::{ExpectedChecksums, Source, receive},
+    conditions::{Precondition, etags},
     errors::conflict,
     headers::{kept, map},
     payload::Payload,
@@ -39,7 +39,7 @@ pub async fn put(
     request: S3Request<PutObjectInput>,
 ) -> S3Result<S3Response<PutObjectOutput>> {
     let (input, headers) = (request.input, &request.headers);
-    let promise = Promise::of(headers, request.trailing_headers)?;
+    let promise = ExpectedChecksums::of(headers, request.trailing_headers)?;
     let is_signed = request.credentials.is_some();
     let object =
         NewObject { bucket: &input.bucket, name: &input.key, headers, is_signed, size: promise.length };
@@ -63,17 +63,17 @@ pub struct NewObject<'a> {
 pub async fn write(
     store: &Handle,
     object: NewObject<'_>,
-    promise: Promise,
+    promise: ExpectedChecksums,
     body: impl Source,
 ) -> S3Result<(String, Vec<(String, String)>)> {
     let NewObject { bucket, name, headers, is_signed, size } = object;
     let key = object_key(bucket, name)?;
-    let demand = Demand::of(headers, store, &key)?;
+    let demand = Precondition::of(headers, store, &key)?;
     let mut own = kept(headers, is_signed)?;
     // A camera cannot choose another name, and would lose the picture.
     let (path, content_type) = (format!("{bucket}/{name}"), headers.get(CONTENT_TYPE));
     let may_rename = !is_signed
-        && demand == Demand::Absent(S3ErrorCode::AccessDenied)
+        && demand == Precondition::Absent(S3ErrorCode::AccessDenied)
         && store.needs_free_name(&path, content_type.and_then(|given| given.to_str().ok()));
     // Looked at before the bytes come, so that none are sent in vain.
     let condition = match may_rename {
@@ -83,7 +83,7 @@ pub async fn write(
     let upload = store.upload(&key, size).await.map_err(to_s3)?;
     let (mut uploaded, mut sums) = receive(upload, body, promise).await?;
     own.extend(sums.iter().cloned());
-    let about = About { headers: own, ..About::written(now()) };
+    let about = Metadata { headers: own, ..Metadata::written(now()) };
     match store.put(key.clone(), &mut uploaded, condition, about.clone()).await {
         Err(store::Error::ConditionFalse(_)) if may_rename && uploaded.size() > 0 => {
             let added = store.add(&path, &mut uploaded, about).await.map_err(to_s3)?;
@@ -105,7 +105,7 @@ pub async fn delete(
 ) -> S3Result<S3Response<DeleteObjectOutput>> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
-    let demand = etags(&request.headers, "if-match")?.map_or(Demand::Nothing, Demand::Same);
+    let demand = etags(&request.headers, "if-match")?.map_or(Precondition::Nothing, Precondition::Same);
     let key = object_key(&input.bucket, &input.key)?;
     remove(store, &input.bucket, key, &demand).await?;
     Ok(S3Response::new(DeleteObjectOutput::default()))
@@ -156,16 +156,18 @@ async fn delete_one(store: &Handle, bucket: &str, object: &ObjectIdentifier) -> 
         return Err(s3_error!(NotImplemented, "only an ETag can be a condition"));
     }
     let key = object_key(bucket, &object.key)?;
-    let demand =
-        object.e_tag.clone().map_or(Demand::Nothing, |etag| Demand::Same(vec![ETagCondition::ETag(etag)]));
+    let demand = object
+        .e_tag
+        .clone()
+        .map_or(Precondition::Nothing, |etag| Precondition::Same(vec![ETagCondition::ETag(etag)]));
     remove(store, bucket, key, &demand).await
 }
 
-async fn remove(store: &Handle, bucket: &str, key: Key, demand: &Demand) -> S3Result {
+async fn remove(store: &Handle, bucket: &str, key: Key, demand: &Precondition) -> S3Result {
     may(store, Access::Change, &key)?;
     for _ in 0..TRIES_MAX {
         let condition = match demand {
-            Demand::Nothing => Condition::Always,
+            Precondition::Nothing => Condition::Always,
             _ => demand.condition(store, bucket, &key).await?,
         };
         match store.delete(key.clone(), condition).await {

@@ -12,13 +12,13 @@ use s3s::{
     },
     s3_error,
 };
-use store::{About, Access, Handle, Multipart, PARTS_MAX, Uploaded, now};
+use store::{Access, Handle, Metadata, Multipart, PARTS_MAX, Uploaded, now};
 use tokio_stream::StreamExt as _;
 
 use super::{
     access::{may, object_key},
-    checksums::{Promise, receive},
-    conditions::{Conditions, Demand, date},
+    checksums::{ExpectedChecksums, receive},
+    conditions::{Conditions, Precondition, date},
     copy::{source, source_key},
     headers::{kept, map},
     payload::Payload,
@@ -39,11 +39,11 @@ pub async fn begin(
         ));
     }
     let key = object_key(&input.bucket, &input.key)?;
-    let demand = Demand::of(&request.headers, store, &key)?;
+    let demand = Precondition::of(&request.headers, store, &key)?;
     let headers = kept(&request.headers, request.credentials.is_some())?;
     demand.condition(store, &input.bucket, &key).await?;
 
-    let about = About { headers, ..About::written(now()) };
+    let about = Metadata { headers, ..Metadata::written(now()) };
     let id = store.begin_multipart(key, about).await.map_err(to_s3)?;
     Ok(S3Response::new(CreateMultipartUploadOutput {
         bucket: Some(input.bucket.clone()),
@@ -63,7 +63,7 @@ pub async fn put(
     may(store, Access::Add, &key)?;
     let number = number(input.part_number)?;
     let upload = store.multipart(Access::Add, &input.upload_id, &key).await.map_err(to_s3)?;
-    let promise = Promise::of(&request.headers, request.trailing_headers.clone())?;
+    let promise = ExpectedChecksums::of(&request.headers, request.trailing_headers.clone())?;
     let part = store.upload_part(&upload, number, promise.length).await.map_err(to_s3)?;
     let (received, sums) =
         receive(part, Payload::of(&request.extensions, request.input.body), promise).await?;

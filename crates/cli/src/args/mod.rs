@@ -363,7 +363,7 @@ pub struct AddMember {
     #[arg(long)]
     pub learner: bool,
     #[command(flatten)]
-    pub waiting: Waiting,
+    pub waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]
@@ -372,7 +372,7 @@ pub struct PromoteMember {
     /// A learner, by its name or a prefix of its id
     pub node: String,
     #[command(flatten)]
-    pub waiting: Waiting,
+    pub waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]
@@ -383,7 +383,7 @@ pub struct ReplaceMember {
     /// A pending node or a learner
     pub new: String,
     #[command(flatten)]
-    pub waiting: Waiting,
+    pub waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]
@@ -395,11 +395,11 @@ pub struct RemoveMember {
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]
-    pub waiting: Waiting,
+    pub waiting: WaitOptions,
 }
 
 #[derive(clap::Args)]
-pub struct Waiting {
+pub struct WaitOptions {
     /// Wait until the change is complete, which is the default
     #[arg(long)]
     pub wait: bool,

@@ -46,13 +46,13 @@ pub struct Store {
     dir: PathBuf,
     for_: Use,
     folder: Arc<Folder>,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<UnsyncedFiles>,
     /// Locked as long as the folder is in use.
     _lock: File,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct UnsyncedFiles {
     files: Vec<(Kept, blake3::Hash)>,
     bytes: u64,
     /// What was written since the folder was opened.
@@ -397,7 +397,7 @@ impl Store {
         file.read_to_end(&mut bytes).map(|_| bytes)
     }
 
-    fn waiting(&self) -> std::sync::MutexGuard<'_, Waiting> {
+    fn waiting(&self) -> std::sync::MutexGuard<'_, UnsyncedFiles> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

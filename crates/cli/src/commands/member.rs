@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    args::{AddMember, PromoteMember, RemoveMember, ReplaceMember, Waiting},
+    args::{AddMember, PromoteMember, RemoveMember, ReplaceMember, WaitOptions},
     connect::connect,
     exit::Exit,
     json_output,
@@ -227,7 +227,11 @@ struct Work<'a> {
 }
 
 impl<'a> Work<'a> {
-    async fn begin(settings: &Settings, console: &'a Console, waiting: Waiting) -> Result<Work<'a>, Error> {
+    async fn begin(
+        settings: &Settings,
+        console: &'a Console,
+        waiting: WaitOptions,
+    ) -> Result<Work<'a>, Error> {
         let time = settings.timeout.unwrap_or(Duration::from_millis(DEFAULT_MS));
         let deadline = Instant::now() + time;
         let client = connect(settings).await?;

@@ -118,14 +118,14 @@ impl Drop for Calls {
 }
 
 /// A call without an answer yet. If it is dropped before it is sent, it is never sent.
-struct Waiting<'a> {
+struct PendingCall<'a> {
     shared: &'a Shared,
     tag: u64,
     answer: oneshot::Receiver<Answer>,
     answered: bool,
 }
 
-impl Waiting<'_> {
+impl PendingCall<'_> {
     /// Withdraws the call and returns whether it had already left. This is one step, so that a call reported
     /// as not sent is not sent a moment later.
     fn withdraw(&self) -> bool {
@@ -139,7 +139,7 @@ impl Waiting<'_> {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
         if !self.answered {
             self.withdraw();
@@ -149,7 +149,7 @@ impl Drop for Waiting<'_> {
 
 impl Shared {
     /// `None` if the stream has ended.
-    fn enqueue(&self, call: Call) -> Option<Waiting<'_>> {
+    fn enqueue(&self, call: Call) -> Option<PendingCall<'_>> {
         let (sender, answer) = oneshot::channel();
         let (tag, connection) = {
             let mut state = self.state.lock().unwrap();
@@ -165,7 +165,7 @@ impl Shared {
         if let Some(connection) = connection {
             connection.wake();
         }
-        Some(Waiting { shared: self, tag, answer, answered: false })
+        Some(PendingCall { shared: self, tag, answer, answered: false })
     }
 
     /// What the end of the stream means for a call.

@@ -30,14 +30,14 @@ pub struct Sink<'a> {
 }
 
 enum Output<'a> {
-    File(Box<Waiting>),
+    File(Box<PendingOutput>),
     FolderFile(Box<FolderFile>),
     Direct(Direct),
     Stream(Box<dyn AsyncWrite + Send + Unpin + 'a>),
 }
 
 /// Bytes that wait to become a file.
-struct Waiting {
+struct PendingOutput {
     writer: File,
     /// `None` once it has become the file.
     part: Option<Part>,
@@ -169,13 +169,13 @@ fn output(path: &Path, is_open: bool) -> io::Result<Output<'static>> {
     Ok(match target.part()? {
         Some(part) => {
             let writer = File::from_std(part.file.try_clone()?);
-            Output::File(Box::new(Waiting { writer, part: Some(part), target }))
+            Output::File(Box::new(PendingOutput { writer, part: Some(part), target }))
         }
         None => Output::Direct(Direct { file: File::from_std(target.open()?), is_regular }),
     })
 }
 
-impl Waiting {
+impl PendingOutput {
     async fn commit(&mut self, mtime: Option<SystemTime>) -> io::Result<()> {
         self.writer.flush().await?;
         let part = self.part.take().ok_or(ErrorKind::NotFound)?;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use proto::v1::{self as wire, Reason};
 use replica::{
-    About, Etag, HEADERS_MAX_BYTES, INLINE_VALUE_MAX_BYTES, Key, Value,
+    Etag, HEADERS_MAX_BYTES, INLINE_VALUE_MAX_BYTES, Key, Metadata, Value,
     state::{self, BlobRef, PARTS_MAX, Record},
 };
 use storage::StateStore;
@@ -20,7 +20,7 @@ pub struct Restored {
     pub key: Key,
     /// A large value is a blob here, however it was uploaded before.
     pub value: Value,
-    pub about: About,
+    pub about: Metadata,
     /// The key's remaining time to live; `None` if it does not expire.
     pub left_s: Option<u64>,
 }
@@ -71,7 +71,7 @@ fn to_wire(key: Vec<u8>, record: Record) -> wire::BackupRecord {
         }
     };
     let written = record.about.as_ref().map(|about| crate::convert::time_to_wire(about.written));
-    let About { etag, headers, .. } = record.about.unwrap_or_default();
+    let Metadata { etag, headers, .. } = record.about.unwrap_or_default();
     let (md5, parts) = match etag {
         Etag::OfValue => (Bytes::new(), 0),
         Etag::Md5(md5) => (Bytes::copy_from_slice(&md5), 0),
@@ -113,7 +113,7 @@ impl Restored {
         let left_s = (record.expires > 0).then(|| record.expires.saturating_sub(expiry_time).max(1));
         let key = crate::convert::key(&record.key[..])
             .map_err(|size| rejected(Reason::KeySize, size.to_string()))?;
-        Ok(Restored { key, value, about: About { written, etag, headers }, left_s })
+        Ok(Restored { key, value, about: Metadata { written, etag, headers }, left_s })
     }
 }
 
@@ -126,7 +126,7 @@ mod tests {
     fn record(value: Value, etag: Etag) -> Record {
         let headers = vec![("content-type".into(), "image/jpeg".into())];
         let written = WallTime { ms: 1_798_761_599_000, is_certain: true };
-        let about = Some(About { written, etag, headers });
+        let about = Some(Metadata { written, etag, headers });
         Record { created: 3, modified: 5, expires: Some(500), value, about, ordinal: 0 }
     }
 

@@ -74,7 +74,7 @@ pub async fn restore(
                 }
                 return Ok(RestoreResult::Done);
             }
-            Outcome::ConditionFalse(_) | Outcome::Untrue { .. } => {}
+            Outcome::ConditionFalse(_) | Outcome::ConditionFailed { .. } => {}
             Outcome::Object(ObjectOutcome::BucketFull) => return Ok(RestoreResult::BucketFull),
             _ => return Err(fate_unknown()),
         }

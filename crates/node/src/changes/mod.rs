@@ -31,7 +31,7 @@ use tokio::{
 
 use self::{
     ring::{Limits, Position, Ring, size},
-    waiting::Waiting,
+    waiting::Waiters,
 };
 
 pub use message::present;
@@ -60,7 +60,7 @@ pub struct Changes {
 struct Inner {
     ring: Ring,
     /// Watchers that have read everything that concerns them.
-    waiting: Waiting<Arc<Call>>,
+    waiting: Waiters<Arc<Call>>,
     /// Watchers to be woken.
     called: Vec<Arc<Call>>,
     watchers: usize,
@@ -109,7 +109,7 @@ impl Changes {
     fn within(limits: Limits) -> Changes {
         let inner = Inner {
             ring: Ring::new(limits),
-            waiting: Waiting::default(),
+            waiting: Waiters::default(),
             called: Vec::new(),
             watchers: 0,
             is_waking: false,

@@ -8,15 +8,15 @@ use std::{
 use bytes::Bytes;
 
 /// Waiters by prefix.
-pub struct Waiting<T>(BTreeMap<Bytes, Vec<T>>);
+pub struct Waiters<T>(BTreeMap<Bytes, Vec<T>>);
 
-impl<T> Default for Waiting<T> {
-    fn default() -> Waiting<T> {
-        Waiting(BTreeMap::new())
+impl<T> Default for Waiters<T> {
+    fn default() -> Waiters<T> {
+        Waiters(BTreeMap::new())
     }
 }
 
-impl<T> Waiting<T> {
+impl<T> Waiters<T> {
     pub fn add(&mut self, prefix: Bytes, who: T) {
         self.0.entry(prefix).or_default().push(who);
     }
@@ -71,7 +71,7 @@ mod tests {
     #[test]
     fn each_key_finds_exactly_the_prefixes_that_it_has() {
         for key in ["abcd", "abc", "a", "", "zz", "abcdef", "abcdz1", "abb", "abcd\u{0}"] {
-            let mut waiting = Waiting::default();
+            let mut waiting = Waiters::default();
             for prefix in PREFIXES {
                 waiting.add(Bytes::from(prefix), prefix);
                 waiting.add(Bytes::from(prefix), prefix);

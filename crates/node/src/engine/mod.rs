@@ -51,7 +51,7 @@ use self::{
     active_state::ActiveState,
     apply_pace::ApplyPace,
     run::{Jobs, Run},
-    waiting::Waiting,
+    waiting::HeldWrites,
 };
 use crate::{
     changes::Changes,
@@ -174,7 +174,7 @@ impl Engine {
             publish,
             tickets: BTreeMap::new(),
             next_ticket: 1,
-            waiting: Waiting::new(around.is_reclaiming),
+            waiting: HeldWrites::new(around.is_reclaiming),
             allowance: around.allowance,
             generation,
             blobs: around.blobs,

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::{
     Condemn, EngineStatus, OfferedSnapshot, Outbound, ReplyTo, Request, TICK, Wanted, Worker, apply,
-    apply_pace::ApplyPace, inbox::Mail, maintenance, persist, waiting::Waiting,
+    apply_pace::ApplyPace, inbox::Mail, maintenance, persist, waiting::HeldWrites,
 };
 use crate::{
     events,
@@ -47,7 +47,7 @@ pub(super) struct Run {
     pub publish: watch::Sender<Arc<EngineStatus>>,
     pub tickets: BTreeMap<Ticket, ReplyTo>,
     pub next_ticket: Ticket,
-    pub waiting: Waiting,
+    pub waiting: HeldWrites,
     pub allowance: Arc<Allowance>,
     /// Generation of the current state.
     pub generation: u64,

@@ -93,8 +93,8 @@ impl StateStore for Stalling<MemState> {
         self.wait().applied_durable()
     }
 
-    fn show(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
-        self.wait().show(key, look)
+    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        self.wait().with_value(key, look)
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<(Vec<u8>, Vec<u8>)>, Error> {

@@ -24,15 +24,15 @@ use crate::shared::disk::SPACE_TIMEOUT;
 const WRITES_MAX: usize = 512;
 
 #[derive(Debug, Default)]
-pub struct Waiting {
+pub struct HeldWrites {
     /// Whether space will be reclaimed without intervention.
     is_reclaiming: Arc<AtomicBool>,
     writes: VecDeque<(Instant, Request)>,
 }
 
-impl Waiting {
-    pub fn new(is_reclaiming: Arc<AtomicBool>) -> Waiting {
-        Waiting { is_reclaiming, writes: VecDeque::new() }
+impl HeldWrites {
+    pub fn new(is_reclaiming: Arc<AtomicBool>) -> HeldWrites {
+        HeldWrites { is_reclaiming, writes: VecDeque::new() }
     }
 
     /// Holds back a write that would be refused for lack of space, and returns any other request. `is_refusing`
@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn writes_wait_briefly_for_reclaimed_space() {
         let is_coming = Arc::new(AtomicBool::new(false));
-        let mut waiting = Waiting::new(is_coming.clone());
+        let mut waiting = HeldWrites::new(is_coming.clone());
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);
         assert!(
@@ -113,7 +113,7 @@ mod tests {
 
     #[test]
     fn only_so_many_writes_wait() {
-        let mut waiting = Waiting::new(Arc::new(AtomicBool::new(true)));
+        let mut waiting = HeldWrites::new(Arc::new(AtomicBool::new(true)));
         let now = Instant::now();
         let refused = (0..WRITES_MAX + 3).filter(|_| waiting.keep(put(), || true, now).is_some()).count();
         assert_eq!(refused, 3);

@@ -27,19 +27,19 @@ pub enum Asked {
 }
 
 /// A ticket in the wait queue, removed however the call ends.
-struct Waiting<'a> {
+struct QueuedTicket<'a> {
     node: &'a Node,
     ticket: Ticket,
     is_served: bool,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for QueuedTicket<'_> {
     fn drop(&mut self) {
         self.node.locks.queue.lock().unwrap().leave(&self.ticket, self.is_served, Instant::now());
     }
 }
 
-impl Waiting<'_> {
+impl QueuedTicket<'_> {
     fn is_first(&self) -> bool {
         self.node.locks.queue.lock().unwrap().is_first(&self.ticket)
     }
@@ -82,14 +82,14 @@ pub async fn take(node: &Arc<Node>, wanted: Lock, wait: Duration) -> Result<Aske
 }
 
 /// Whether no waiter for a free lock is ahead of this caller.
-fn is_next(node: &Node, wanted: &Lock, waiting: Option<&Waiting<'_>>) -> bool {
+fn is_next(node: &Node, wanted: &Lock, waiting: Option<&QueuedTicket<'_>>) -> bool {
     match waiting {
         Some(waiting) => waiting.is_first(),
         None => node.locks.queue.lock().unwrap().may_go_first(&wanted.name, wanted.holder),
     }
 }
 
-fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<Waiting<'a>, Error> {
+fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<QueuedTicket<'a>, Error> {
     let ticket = node.locks.queue.lock().unwrap().join(&wanted.name, wanted.holder);
     let ticket = ticket.ok_or_else(|| {
         not_executed(
@@ -98,7 +98,7 @@ fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<Waiting<'a>, Error> {
                                         again",
         )
     })?;
-    Ok(Waiting { node, ticket, is_served: false })
+    Ok(QueuedTicket { node, ticket, is_served: false })
 }
 
 /// Records that the holder is alive. Returns false if the lock is lost.

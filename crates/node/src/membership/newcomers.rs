@@ -31,7 +31,7 @@ pub enum Newcomer {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum LevelCheck {
     Welcome,
     TooOld,
     Unheard,
@@ -50,12 +50,12 @@ pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<
     };
     let name = || node.book.name_of(id).unwrap_or_else(|| format!("node {id}"));
     match judge(turn.level, level, is_member) {
-        Verdict::Welcome => Ok(turn),
-        Verdict::TooOld => {
+        LevelCheck::Welcome => Ok(turn),
+        LevelCheck::TooOld => {
             let message = format!("{} is too old for what this cluster writes by now; {UPGRADE}", name());
             Err(rejected(Reason::ProtocolVersion, message))
         }
-        Verdict::Unheard => {
+        LevelCheck::Unheard => {
             let message = "does not answer, and its version may be too old for this cluster; start it";
             Err(not_executed(Reason::UnknownNode, format!("{} {message}", name())))
         }
@@ -63,12 +63,12 @@ pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<
 }
 
 /// `reported`: the level that the node understands, if it is known.
-fn judge(active: u32, reported: Option<u32>, is_member: bool) -> Verdict {
+fn judge(active: u32, reported: Option<u32>, is_member: bool) -> LevelCheck {
     match reported {
-        Some(level) if level < active => Verdict::TooOld,
+        Some(level) if level < active => LevelCheck::TooOld,
         // A member that is off has received everything until now, so it understood the level once.
-        None if active > 0 && !is_member => Verdict::Unheard,
-        _ => Verdict::Welcome,
+        None if active > 0 && !is_member => LevelCheck::Unheard,
+        _ => LevelCheck::Welcome,
     }
 }
 
@@ -79,14 +79,14 @@ mod tests {
     #[test]
     fn nobody_comes_in_who_would_end_on_the_log() {
         for (active, reported, is_member, expected) in [
-            (0, Some(0), false, Verdict::Welcome),
-            (0, None, false, Verdict::Welcome),
-            (1, Some(0), false, Verdict::TooOld),
-            (1, None, false, Verdict::Unheard),
-            (1, Some(1), false, Verdict::Welcome),
-            (1, Some(2), false, Verdict::Welcome),
-            (1, Some(0), true, Verdict::TooOld),
-            (1, None, true, Verdict::Welcome),
+            (0, Some(0), false, LevelCheck::Welcome),
+            (0, None, false, LevelCheck::Welcome),
+            (1, Some(0), false, LevelCheck::TooOld),
+            (1, None, false, LevelCheck::Unheard),
+            (1, Some(1), false, LevelCheck::Welcome),
+            (1, Some(2), false, LevelCheck::Welcome),
+            (1, Some(0), true, LevelCheck::TooOld),
+            (1, None, true, LevelCheck::Welcome),
         ] {
             assert_eq!(judge(active, reported, is_member), expected, "{active} {reported:?} {is_member}");
         }

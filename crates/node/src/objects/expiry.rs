@@ -84,7 +84,7 @@ async fn abort(node: &Arc<Node>, upload: u64) {
 
 #[cfg(test)]
 mod tests {
-    use replica::{About, Key};
+    use replica::{Key, Metadata};
 
     use super::*;
 
@@ -103,7 +103,7 @@ mod tests {
     fn an_old_upload_ends_only_after_a_day_without_change() {
         let upload = |id, began, changed| {
             let key = Key::new("cams/film").unwrap();
-            Upload { id, key, about: About::default(), began, changed }
+            Upload { id, key, about: Metadata::default(), began, changed }
         };
         let (now, seen) = (BEGAN + 2 * OPEN_MAX_S, Instant::now());
         let first = [upload(1, BEGAN, 1), upload(2, BEGAN, 5), upload(3, now, 3)];

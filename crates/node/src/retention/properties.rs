@@ -9,7 +9,7 @@ use std::{
 
 use raft::{Entry, LogId, Payload, Term};
 use replica::{
-    About, Command, Condition, Key, LEVEL, Operation, Value, WallTime,
+    Command, Condition, Key, LEVEL, Metadata, Operation, Value, WallTime,
     state::{self, BucketChange, BucketRules, Outcome, WhenFull},
 };
 use storage::{MemState, StateStore};
@@ -185,7 +185,7 @@ impl World {
     fn store(&mut self, bucket: &str, size: u64, now: Instant) -> Option<File> {
         let (key, blob) = (self.new_key(bucket), self.below(u64::MAX));
         let value = Value::Blob { hash: *blake3::hash(&blob.to_le_bytes()).as_bytes(), size };
-        let (condition, about) = (Condition::Always, About::default());
+        let (condition, about) = (Condition::Always, Metadata::default());
         let store = Operation::Store { key: key.clone(), value, condition, about, in_bucket: true };
         if !self.has_quorum(|disk| disk.spare_bytes >= size as i64) {
             return None;
@@ -246,7 +246,7 @@ impl World {
                     {
                         *self.references.entry(file.blob).or_default() += 1;
                         self.album.push(File { key: key.clone(), ..file });
-                        let (condition, about) = (Condition::Always, About::default());
+                        let (condition, about) = (Condition::Always, Metadata::default());
                         self.apply(Operation::Copy { from, revision: file.revision, key, condition, about });
                     }
                 }
@@ -275,7 +275,7 @@ impl World {
             6..=15 if !self.pictures.is_empty() => {
                 let (at, key) = (self.below(self.pictures.len() as u64) as usize, self.new_key("cams"));
                 let File { key: from, revision, .. } = self.pictures[at].clone();
-                let (condition, about) = (Condition::Always, About::default());
+                let (condition, about) = (Condition::Always, Metadata::default());
                 let (revision, is_moved) =
                     self.apply(Operation::Move { from, revision, key: key.clone(), condition, about });
                 self.counts.moves += u64::from(is_moved);

@@ -8,7 +8,7 @@ use std::{
 
 use raft::{Entry, LogId, Payload, Term};
 use replica::{
-    About, Command, Condition, Key, Operation, Value, WallTime,
+    Command, Condition, Key, Metadata, Operation, Value, WallTime,
     state::{self, BucketChange, BucketRules, WhenFull},
 };
 use storage::{Error, MemState, Pair, Rest, Scan, StateStore, Write};
@@ -39,8 +39,8 @@ impl StateStore for Counted {
         self.state.applied_durable()
     }
 
-    fn show(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
-        self.state.show(key, look)
+    fn with_value(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        self.state.with_value(key, look)
     }
 
     fn scan_joined(&self, scan: &Scan, rest: &Rest<'_>) -> Result<Vec<Pair>, Error> {
@@ -104,7 +104,7 @@ impl Scenario {
 
     /// `date_s`: the wall clock of the board that receives the value.
     fn write(&mut self, name: &str, bytes: usize, date_s: u64) {
-        let about = About::written(WallTime { ms: date_s * 1_000, is_certain: true });
+        let about = Metadata::written(WallTime { ms: date_s * 1_000, is_certain: true });
         let (key, value) = (Key::new(name).unwrap(), Value::Inline(vec![7; bytes]));
         self.run(Operation::Store { key, value, condition: Condition::Always, about, in_bucket: true });
         self.written.insert(name.into(), self.now_s);

@@ -18,7 +18,7 @@ const IOPRIO_IDLE: libc::c_int = 3 << 13;
 const SELF: libc::c_int = 0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum BlobStatus {
     Intact,
     Damaged,
     /// It is not here, or could not be read for a reason that says nothing about the disk.
@@ -27,20 +27,20 @@ pub enum Found {
 
 /// Compares a blob on the disk with its hash, and reports it if it is damaged. `pace` gets the size of each
 /// chunk that was read, and returns how long to wait before the next one.
-pub async fn check(node: &Node, blob: BlobRef, mut pace: impl FnMut(u64) -> Duration + Send) -> Found {
+pub async fn check(node: &Node, blob: BlobRef, mut pace: impl FnMut(u64) -> Duration + Send) -> BlobStatus {
     let (files, hash) = (node.blobs.files.clone(), BlobHash(blob.hash));
     let mut next = on_disk(hash, move || at_idle_priority(|| Reading::uncached(&files, blob))).await;
     loop {
         let mut reading = match next {
             Ok(Some(reading)) => reading,
-            Ok(None) => return Found::Unread,
+            Ok(None) => return BlobStatus::Unread,
             Err(error @ storage::Error::Corrupt { .. }) => {
                 on_record(&node.blobs, hash, error).await;
-                return Found::Damaged;
+                return BlobStatus::Damaged;
             }
             Err(error) => {
                 log::debug!(blob:% = hash, error:%; "a blob cannot be verified now");
-                return Found::Unread;
+                return BlobStatus::Unread;
             }
         };
         let step = on_disk(hash, move || {
@@ -50,7 +50,7 @@ pub async fn check(node: &Node, blob: BlobRef, mut pace: impl FnMut(u64) -> Dura
         next = match step.await {
             Ok((None, _)) => {
                 node.scrub.verified.fetch_add(1, Ordering::Relaxed);
-                return Found::Intact;
+                return BlobStatus::Intact;
             }
             Ok((Some(bytes), reading)) => {
                 let pause = pace(bytes);

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use super::{
-    check::{Found, check},
+    check::{BlobStatus, check},
     database,
 };
 use crate::{
@@ -170,14 +170,14 @@ impl<'a> Run<'a> {
         })
         .await;
         match found {
-            Found::Intact => drop(self.unread.remove(&blob)),
-            Found::Damaged => {
+            BlobStatus::Intact => drop(self.unread.remove(&blob)),
+            BlobStatus::Damaged => {
                 self.unread.remove(&blob);
                 self.now.damaged += 1;
                 self.keep(blob, true);
             }
             // It may have just been written, and be on its way here.
-            Found::Unread => self.keep(blob, false),
+            BlobStatus::Unread => self.keep(blob, false),
         }
         self.now.read_bytes = before + blob.size;
     }

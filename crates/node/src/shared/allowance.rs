@@ -149,7 +149,7 @@ impl Account {
 
 #[cfg(test)]
 mod tests {
-    use replica::{About, Condition, Key, Value, WallTime, state::Transaction};
+    use replica::{Condition, Key, Metadata, Value, WallTime, state::Transaction};
 
     use super::*;
 
@@ -166,7 +166,7 @@ mod tests {
 
     /// Every kind of write of a value. Each adds `bytes` with its key.
     fn writes(name: &str, bytes: u64) -> Vec<Operation> {
-        let (key, condition, about) = (|| Key::new(name).unwrap(), Condition::Always, About::default);
+        let (key, condition, about) = (|| Key::new(name).unwrap(), Condition::Always, Metadata::default);
         let size = bytes - name.len() as u64;
         let (small, large) = (|| vec![0; size as usize], Value::Blob { hash: [1; 32], size });
         let put = TransactionWrite::Put { value: small(), expires: None };

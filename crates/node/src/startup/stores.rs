@@ -48,7 +48,7 @@ impl From<String> for OpenError {
 }
 
 /// What startup finds in a data directory.
-enum Found {
+enum DataDirState {
     Intact(Box<Stores>),
     Suspect(NodeId, Suspicion),
     Damaged(Box<Damaged>),
@@ -60,9 +60,9 @@ pub(super) fn open(config: &Config, home: HomeFactory, accept_damage: bool) -> R
     let mut set_aside = 0;
     loop {
         let (suspect, reason) = match try_open(config, home, NodeId(random()?), accept_damage) {
-            Ok(Found::Intact(stores)) => return Ok(*stores),
-            Ok(Found::Damaged(damaged)) => return Err(OpenError::Damaged(damaged)),
-            Ok(Found::Suspect(node, suspicion)) => (Some(node), suspicion.to_string()),
+            Ok(DataDirState::Intact(stores)) => return Ok(*stores),
+            Ok(DataDirState::Damaged(damaged)) => return Err(OpenError::Damaged(damaged)),
+            Ok(DataDirState::Suspect(node, suspicion)) => (Some(node), suspicion.to_string()),
             Err(error) if error.is_amnesia() => (None, error.to_string()),
             Err(error) => return Err(with_advice(error).into()),
         };
@@ -88,7 +88,7 @@ fn try_open(
     home: HomeFactory,
     node_if_new: NodeId,
     accept_damage: bool,
-) -> Result<Found, storage::Error> {
+) -> Result<DataDirState, storage::Error> {
     let Opened { dir, log, anchor, formation, created } =
         DataDir::open(&config.data_dir, node_if_new, config.cluster_name.as_str())?;
     // A database writes while it opens. On a disk that something else has filled, it has only the reserve.
@@ -111,16 +111,24 @@ fn try_open(
     {
         drop(state);
         let reached = anchor.read().reached;
-        return Ok(Found::Damaged(Box::new(Damaged { dir, log, image, reached, home, detail, opens })));
+        return Ok(DataDirState::Damaged(Box::new(Damaged {
+            dir,
+            log,
+            image,
+            reached,
+            home,
+            detail,
+            opens,
+        })));
     }
     let (applied, state) = state?;
     if let Some(suspicion) = suspicion(anchor.read(), &image, applied) {
-        return Ok(Found::Suspect(formation.node, suspicion));
+        return Ok(DataDirState::Suspect(formation.node, suspicion));
     }
     if created {
         log::info!(node:% = formation.node, data_dir:% = config.data_dir.display(); "made a new data directory");
     }
-    Ok(Found::Intact(Box::new(Stores { dir, anchor, log: Arc::new(log), image, home, state })))
+    Ok(DataDirState::Intact(Box::new(Stores { dir, anchor, log: Arc::new(log), image, home, state })))
 }
 
 pub(super) fn with_advice(error: storage::Error) -> String {
@@ -157,7 +165,7 @@ mod tests {
         let mut is_kept = |low_mark_bytes| {
             config.storage.low_mark_bytes = Some(low_mark_bytes);
             let found = try_open(&config, |_| Arc::new(MemHome::new()), NodeId(1), false);
-            assert!(matches!(found, Ok(Found::Intact(_))));
+            assert!(matches!(found, Ok(DataDirState::Intact(_))));
             reserve.exists()
         };
         is_kept(0);

@@ -16,7 +16,7 @@ use super::{
     AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
     NotifyChange, Transaction, TrustChange, UploadChange, Used,
 };
-use crate::{About, Key, Malformed, WallTime};
+use crate::{Key, Malformed, Metadata, WallTime};
 
 /// Longest value kept in the database itself; larger ones are blobs.
 pub const INLINE_VALUE_MAX_BYTES: usize = 64 << 10;
@@ -63,7 +63,7 @@ pub enum Operation<B = Vec<u8>> {
         key: Key<B>,
         value: Value<B>,
         condition: Condition,
-        about: About,
+        about: Metadata,
         /// Write only if the bucket exists that the key begins with.
         in_bucket: bool,
     },
@@ -74,7 +74,7 @@ pub enum Operation<B = Vec<u8>> {
         revision: u64,
         key: Key<B>,
         condition: Condition,
-        about: About,
+        about: Metadata,
     },
     /// Level 1; its changes from `SetRules` on level 2, and `SetCors` on level 6.
     Bucket(BucketChange),
@@ -98,7 +98,7 @@ pub enum Operation<B = Vec<u8>> {
         key: Key<B>,
         value: Value<B>,
         condition: Condition,
-        about: About,
+        about: Metadata,
         expires: u64,
     },
     /// Level 6: looks at so many more of the keys from before that level, and indexes the pictures among them.
@@ -110,7 +110,7 @@ pub enum Operation<B = Vec<u8>> {
         key: Key<B>,
         value: Value<B>,
         condition: Condition,
-        about: About,
+        about: Metadata,
         expires: Option<u64>,
     },
     /// Level 6.
@@ -132,7 +132,7 @@ pub enum Operation<B = Vec<u8>> {
         revision: u64,
         key: Key<B>,
         condition: Condition,
-        about: About,
+        about: Metadata,
     },
 }
 

@@ -106,7 +106,7 @@ impl Run<'_> {
             },
             LoginChange::Revoke { login, at, with_token } => {
                 if let Some(id) = login.token.filter(|_| with_token) {
-                    self.entrust(TrustChange::RevokeToken { id })?;
+                    self.apply_trust_change(TrustChange::RevokeToken { id })?;
                 }
                 self.merge_login(&mut table, Login { revoked: Some(at), ..login }, LOGIN_RECORDS_MAX)
             }

@@ -157,11 +157,11 @@ pub use record::{
 use record::{Held, record_key};
 pub use references::{blobs, blobs_in, keys_of_blob, refers_to, uploads_of_blob};
 pub use repair::{Owner, ValueRecord, copy_destination, copy_for_peer, owners, repair};
-use sessions::{Sessions, Verdict};
+use sessions::{SessionAction, Sessions};
 use tally::{TALLY_KEY, Tally, chain, digest};
 pub use tally::{collect, state_hash};
 pub use transactions::{
-    Check, TRANSACTION_KEYS_MAX, TRANSACTION_MAX_BYTES, Transaction, TransactionWrite, Unsound,
+    Check, InvalidTransaction, TRANSACTION_KEYS_MAX, TRANSACTION_MAX_BYTES, Transaction, TransactionWrite,
 };
 use trust::Ledger;
 pub use trust::{
@@ -172,7 +172,7 @@ pub use trust::{
 pub use uploads::{Chosen, PARTS_MAX, Part, UPLOADS_MAX, Upload, UploadChange, parts, upload, uploads};
 pub use uses::{Credential, USES_LEVEL, Used, last_use};
 
-use crate::{About, Command, Condition, Error, Key, Malformed, Operation, Value};
+use crate::{Command, Condition, Error, Key, Malformed, Metadata, Operation, Value};
 
 const KEYS: u8 = b'k';
 const REFERENCES: u8 = b'r';
@@ -437,7 +437,7 @@ struct New<B> {
     index: Index,
     value: Value<B>,
     expires: Option<u64>,
-    about: Option<About>,
+    about: Option<Metadata>,
     /// See [`Record::ordinal`].
     ordinal: u16,
     /// It comes from a backup, and `about` has the time of its first write.
@@ -447,7 +447,7 @@ struct New<B> {
 }
 
 impl<B> New<B> {
-    fn of(index: Index, value: Value<B>, expires: Option<u64>, about: Option<About>) -> New<B> {
+    fn of(index: Index, value: Value<B>, expires: Option<u64>, about: Option<Metadata>) -> New<B> {
         New { index, value, expires, about, ordinal: 0, kept: None, is_restored: false }
     }
 }
@@ -527,16 +527,16 @@ impl<'a> Run<'a> {
             }
             Payload::Command(bytes) => {
                 self.entry = Bytes::from_owner(bytes.clone());
-                command.map(|command| self.obey(entry.id, command)).transpose()
+                command.map(|command| self.apply_command(entry.id, command)).transpose()
             }
         }
     }
 
-    fn obey(&mut self, id: LogId, command: Command<&'a [u8]>) -> Result<Outcome, Error> {
+    fn apply_command(&mut self, id: LogId, command: Command<&'a [u8]>) -> Result<Outcome, Error> {
         let Some(stamp) = command.session else { return self.execute(id, command.operation) };
         match self.judge(&stamp, id.index)? {
-            Verdict::Answer(outcome) => Ok(outcome),
-            Verdict::Execute { opens } => {
+            SessionAction::Answer(outcome) => Ok(outcome),
+            SessionAction::Execute { opens } => {
                 let outcome = self.execute(id, command.operation)?;
                 self.remember(&stamp, opens, id.index, outcome)?;
                 Ok(outcome)
@@ -588,7 +588,7 @@ impl<'a> Run<'a> {
                 self.tally.collect = id.index;
                 Ok(Outcome::Housekeeping)
             }
-            Operation::Trust(change) => self.entrust(change).map(Outcome::Trust),
+            Operation::Trust(change) => self.apply_trust_change(change).map(Outcome::Trust),
             Operation::Level(level) => self.raise_level(level),
             Operation::Clock { at } => {
                 self.advance_clock(at)?;
@@ -648,7 +648,7 @@ impl<'a> Run<'a> {
         revision: u64,
         key: &'a [u8],
         condition: Condition,
-        about: About,
+        about: Metadata,
     ) -> Result<Outcome, Error> {
         let source = get(self.store, &from.owned())?.filter(|source| source.modified == revision);
         let Some(source) = source else { return Ok(Outcome::Object(ObjectOutcome::SourceChanged)) };

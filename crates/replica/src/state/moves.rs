@@ -10,7 +10,7 @@ use raft::Index;
 use storage::Write;
 
 use super::{Held, Meta, New, ObjectOutcome, Outcome, Run, Why, buckets, decode, encode, get};
-use crate::{About, Condition, Error, Key, Malformed, Value};
+use crate::{Condition, Error, Key, Malformed, Metadata, Value};
 
 /// The feature level of [`Operation::Move`](crate::Operation::Move).
 pub const MOVES_LEVEL: u32 = 8;
@@ -43,7 +43,7 @@ impl Run<'_> {
         (from, revision): (Key, Index),
         key: &[u8],
         condition: Condition,
-        about: About,
+        about: Metadata,
     ) -> Result<Outcome, Error> {
         let held = self.held(from.as_bytes())?;
         let Some(held) = held.filter(|held| held.meta.modified == revision && from.as_bytes() != key) else {

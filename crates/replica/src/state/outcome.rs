@@ -29,7 +29,7 @@ pub enum Outcome {
     Committed { revision: Index },
     /// Level 3: a condition of the transaction did not hold; this is the index of the first such one.
     /// Nothing was written.
-    Untrue { condition: u16 },
+    ConditionFailed { condition: u16 },
     /// Level 3.
     Lock(LockOutcome),
 }

@@ -9,7 +9,7 @@ use super::{
     end_of_prefix,
     pictures::has_picture_signature,
 };
-use crate::{About, Error, Etag, Key, Malformed, Value, WallTime};
+use crate::{Error, Etag, Key, Malformed, Metadata, Value, WallTime};
 
 const RECORD_FORMAT: u8 = 1;
 /// As format 1, followed by what is known about the value.
@@ -30,7 +30,7 @@ pub struct Record<B = Vec<u8>> {
     pub value: Value<B>,
     /// `None` for a value that was written below feature level 1.
     #[serde(skip)]
-    pub about: Option<About>,
+    pub about: Option<Metadata>,
     /// Distinguishes the values that one transaction wrote, because all of them have its revision. It begins at 1,
     /// is [`MOVED_ORDINAL`](super::MOVED_ORDINAL) for a value that was moved, and 0 for any other value.
     #[serde(skip)]
@@ -50,7 +50,7 @@ pub struct Meta {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
     pub meta: Meta,
-    pub about: Option<About>,
+    pub about: Option<Metadata>,
     pub value: HeadValue,
     /// See [`Record::ordinal`].
     pub ordinal: u16,
@@ -273,7 +273,7 @@ impl<'a> Record<&'a [u8]> {
         let (record, about) = Record::first_part(bytes)?;
         match (apart, &record.value) {
             (None, _) => {
-                // The beginning of an `About`, up to the number of its headers.
+                // The beginning of an `Metadata`, up to the number of its headers.
                 let has_headers =
                     matches!(postcard::from_bytes::<(WallTime, Etag, u64)>(about), Ok((_, _, 1..)));
                 let held = record.as_held(false);

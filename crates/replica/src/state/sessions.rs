@@ -47,24 +47,24 @@ pub(super) struct Session {
 pub(super) type Sessions = HashMap<u64, Option<Session>>;
 
 /// What to do with a stamped write.
-pub(super) enum Verdict {
+pub(super) enum SessionAction {
     Execute { opens: bool },
     Answer(Outcome),
 }
 
 impl Run<'_> {
     /// Whether a stamped write is to be executed at `index`.
-    pub(super) fn judge(&self, stamp: &Stamp, index: Index) -> Result<Verdict, Error> {
-        let expired = Verdict::Answer(Outcome::Expired { index });
+    pub(super) fn judge(&self, stamp: &Stamp, index: Index) -> Result<SessionAction, Error> {
+        let expired = SessionAction::Answer(Outcome::Expired { index });
         Ok(match self.session(stamp.session)? {
             Some(known) if known.opened != stamp.opened => expired,
             Some(known) if stamp.serial == known.serial && !is_planted(Bug::RetryAppliedTwice) => {
-                Verdict::Answer(known.outcome)
+                SessionAction::Answer(known.outcome)
             }
-            Some(known) if stamp.serial < known.serial => Verdict::Answer(Outcome::Superseded),
-            Some(_) => Verdict::Execute { opens: false },
+            Some(known) if stamp.serial < known.serial => SessionAction::Answer(Outcome::Superseded),
+            Some(_) => SessionAction::Execute { opens: false },
             None if self.tally.floor <= stamp.opened && stamp.opened < index => {
-                Verdict::Execute { opens: true }
+                SessionAction::Execute { opens: true }
             }
             None => expired,
         })

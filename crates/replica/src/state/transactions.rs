@@ -9,7 +9,7 @@ use raft::{
 use serde::{Deserialize, Serialize};
 
 use super::{HeadValue, New, ObjectOutcome, Outcome, Run, Why, buckets::bucket_of, head};
-use crate::{About, Error, INLINE_VALUE_MAX_BYTES, Key, Value};
+use crate::{Error, INLINE_VALUE_MAX_BYTES, Key, Metadata, Value};
 
 /// Conditions and writes of one transaction, each.
 pub const TRANSACTION_KEYS_MAX: usize = 128;
@@ -22,7 +22,7 @@ pub struct Transaction {
     conditions: Vec<(Key, Check)>,
     writes: Vec<(Key, TransactionWrite)>,
     /// What is known of all values that it writes.
-    about: About,
+    about: Metadata,
 }
 
 /// What must hold of a key.
@@ -49,7 +49,7 @@ pub enum TransactionWrite {
 
 /// Why something is no transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unsound {
+pub enum InvalidTransaction {
     #[error("a transaction writes at least one key")]
     Empty,
     #[error("a transaction has at most {TRANSACTION_KEYS_MAX} conditions and as many writes")]
@@ -67,13 +67,13 @@ pub enum Unsound {
 struct Unchecked {
     conditions: Vec<(Key, Check)>,
     writes: Vec<(Key, TransactionWrite)>,
-    about: About,
+    about: Metadata,
 }
 
 impl TryFrom<Unchecked> for Transaction {
-    type Error = Unsound;
+    type Error = InvalidTransaction;
 
-    fn try_from(unchecked: Unchecked) -> Result<Transaction, Unsound> {
+    fn try_from(unchecked: Unchecked) -> Result<Transaction, InvalidTransaction> {
         Transaction::new(unchecked.conditions, unchecked.writes, unchecked.about)
     }
 }
@@ -82,26 +82,26 @@ impl Transaction {
     pub fn new(
         conditions: Vec<(Key, Check)>,
         writes: Vec<(Key, TransactionWrite)>,
-        about: About,
-    ) -> Result<Transaction, Unsound> {
+        about: Metadata,
+    ) -> Result<Transaction, InvalidTransaction> {
         if writes.is_empty() {
-            return Err(Unsound::Empty);
+            return Err(InvalidTransaction::Empty);
         }
         if conditions.len().max(writes.len()) > TRANSACTION_KEYS_MAX {
-            return Err(Unsound::TooMany);
+            return Err(InvalidTransaction::TooMany);
         }
         let mut keys: Vec<&Key> = writes.iter().map(|(key, _)| key).collect();
         keys.sort_unstable();
         if keys.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(Unsound::KeyTwice);
+            return Err(InvalidTransaction::KeyTwice);
         }
         let transaction = Transaction { conditions, writes, about };
         if transaction.values().any(|value| value.len() > INLINE_VALUE_MAX_BYTES) {
-            return Err(Unsound::ValueTooLarge);
+            return Err(InvalidTransaction::ValueTooLarge);
         }
         let headers = transaction.about.headers_bytes().saturating_mul(transaction.writes.len());
         if transaction.bytes().saturating_add(headers) > TRANSACTION_MAX_BYTES {
-            return Err(Unsound::TooLarge);
+            return Err(InvalidTransaction::TooLarge);
         }
         Ok(transaction)
     }
@@ -114,7 +114,7 @@ impl Transaction {
         &self.conditions
     }
 
-    pub fn about(&self) -> &About {
+    pub fn about(&self) -> &Metadata {
         &self.about
     }
 
@@ -152,7 +152,7 @@ impl Run<'_> {
     pub(super) fn transact(&mut self, index: Index, transaction: Transaction) -> Result<Outcome, Error> {
         for (condition, (key, check)) in (0..).zip(&transaction.conditions) {
             if !self.is_true(key, check)? {
-                return Ok(Outcome::Untrue { condition });
+                return Ok(Outcome::ConditionFailed { condition });
             }
         }
         // Values with one revision are deleted together, so they must fit together.

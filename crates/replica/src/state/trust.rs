@@ -188,7 +188,7 @@ pub(super) struct Ledger {
 }
 
 impl Run<'_> {
-    pub(super) fn entrust(&mut self, change: TrustChange) -> Result<TrustOutcome, Error> {
+    pub(super) fn apply_trust_change(&mut self, change: TrustChange) -> Result<TrustOutcome, Error> {
         let ledger = match &mut self.trust {
             Some(ledger) => ledger,
             none => none.insert(Ledger::of(self.store)?),

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
 use super::{BlobRef, New, ObjectOutcome, Outcome, PART_REFERENCES, Run, buckets, decode, encode, features};
-use crate::{About, Condition, Error, Etag, Key, Malformed, Value, WallTime};
+use crate::{Condition, Error, Etag, Key, Malformed, Metadata, Value, WallTime};
 
 /// Uploads that are open at a time.
 pub const UPLOADS_MAX: usize = 1_000;
@@ -32,7 +32,7 @@ const PAGE_ITEMS: usize = 1_024;
 pub enum UploadChange {
     Begin {
         key: Key,
-        about: About,
+        about: Metadata,
     },
     Part {
         upload: u64,
@@ -89,7 +89,7 @@ impl Chosen {
 pub struct Upload {
     pub id: u64,
     pub key: Key,
-    pub about: About,
+    pub about: Metadata,
     /// Expiry time when it began.
     pub began: u64,
     /// Index of the entry that changed it last.
@@ -194,7 +194,7 @@ impl Run<'_> {
                         run.writes.push(Write::Delete(reference_key(&part.hash, id, part.number)));
                     }
                 })?;
-                let about = About { written: at, etag, ..known.about };
+                let about = Metadata { written: at, etag, ..known.about };
                 let value = Value::<Vec<u8>>::Parts { hash, size, list: id };
                 let new = New::of(index, value, None, Some(about));
                 let meta = self.replace(key, old, new)?.meta;

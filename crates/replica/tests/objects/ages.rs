@@ -1,7 +1,7 @@
 //! Buckets with rules: what they list by age, what is deleted, and what is refused.
 
 use replica::{
-    About, Condition, Operation, Value, WallTime,
+    Condition, Metadata, Operation, Value, WallTime,
     state::{self, Aged, BucketChange, BucketRules, BucketUsage, ObjectOutcome, Outcome, WhenFull},
 };
 use storage::MemState;
@@ -75,7 +75,7 @@ fn age_of_an_older_value_comes_from_its_date() {
         key: key(name),
         value: inline("x"),
         condition: Condition::Always,
-        about: About::written(written),
+        about: Metadata::written(written),
         in_bucket: true,
     };
     run(&db, write("cams/dated", at(9_000)));

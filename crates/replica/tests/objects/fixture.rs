@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use raft::{Entry, LogId, Payload, Term};
 use replica::{
-    About, Command, Condition, Etag, Key, Operation, Stamp, Value, WallTime,
+    Command, Condition, Etag, Key, Metadata, Operation, Stamp, Value, WallTime,
     state::{
         self, Applied, BlobRef, BucketChange, Change, Check, Chosen, MOVED_ORDINAL, Meta, ObjectOutcome,
         Outcome, Transaction, TransactionWrite, UploadChange,
@@ -69,10 +69,10 @@ pub fn inline(text: &str) -> Value {
     Value::Inline(text.as_bytes().to_vec())
 }
 
-pub fn about(ms: u64) -> About {
+pub fn about(ms: u64) -> Metadata {
     let headers =
         vec![("content-type".into(), "image/jpeg".into()), ("x-amz-meta-ms".into(), ms.to_string())];
-    About {
+    Metadata {
         written: WallTime { ms, is_certain: ms.is_multiple_of(2) },
         etag: Etag::Md5([ms as u8; 16]),
         headers,

@@ -1,7 +1,7 @@
 //! Locks, the note of the last backup, and the bytes of all records that feature level 3 adds.
 
 use replica::{
-    About, Command, Operation, WallTime,
+    Command, Metadata, Operation, WallTime,
     state::{
         self, BackupNote, BucketChange, BucketRules, LOCK_NAME_MAX_BYTES, LOCKS_MAX, Lock, LockChange,
         LockOutcome, Outcome, Transaction, TransactionWrite,
@@ -143,7 +143,7 @@ fn level_3_records_are_stable() {
         Operation::Bucket(BucketChange::SetRules { name: "b".into(), rules, now: WallTime::default() }),
     );
     let write = TransactionWrite::Put { value: b"v".to_vec(), expires: Some(300) };
-    let transaction = Transaction::new(vec![], vec![(key("b/k"), write)], About::default()).unwrap();
+    let transaction = Transaction::new(vec![], vec![(key("b/k"), write)], Metadata::default()).unwrap();
     run(&store, Operation::Transact(transaction));
     take(&store, "door", 7);
     let at = WallTime { ms: 300, is_certain: true };

@@ -1,7 +1,7 @@
 //! Moves within a bucket: a new key and a new revision, and the same age.
 
 use replica::{
-    About, Condition, LEVEL, Operation, WallTime,
+    Condition, LEVEL, Metadata, Operation, WallTime,
     state::{self, BucketChange, BucketRules, ObjectOutcome, Outcome, PictureList},
 };
 use storage::{MemState, StateStore};
@@ -56,7 +56,7 @@ fn moves_change_no_age_and_no_order() {
                 1 => both.iter().for_each(|db| _ = upload(db, &name, &[1, 2])),
                 2 | 3 => {
                     let value = if step % 2 == 0 { blob(step as u8) } else { inline(&"x".repeat(5_000)) };
-                    let (condition, about) = (Condition::Always, About::written(now));
+                    let (condition, about) = (Condition::Always, Metadata::written(now));
                     run_both(Operation::Store { key: key(&name), value, condition, about, in_bucket: true });
                 }
                 4 => {

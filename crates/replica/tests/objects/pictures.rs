@@ -1,7 +1,7 @@
 //! The index of pictures. The tests of `store::folders` check which picture is the newest.
 
 use replica::{
-    About, Condition, LEVEL, Operation, Value,
+    Condition, LEVEL, Metadata, Operation, Value,
     state::{self, PictureList},
 };
 use storage::MemState;
@@ -64,7 +64,8 @@ fn only_pictures_and_videos_are_indexed() {
     run(&state, Operation::Level(LEVEL));
     assert!(state::has_picture_index(&state).unwrap(), "a state without keys needs no build");
     let typed = |name, content_type: &str| {
-        let about = About { headers: vec![("content-type".into(), content_type.into())], ..About::default() };
+        let about =
+            Metadata { headers: vec![("content-type".into(), content_type.into())], ..Metadata::default() };
         let (value, condition) = (inline("x"), Condition::Always);
         Operation::Store { key: key(name), value, condition, about, in_bucket: false }
     };

@@ -326,7 +326,7 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
         for (_, outcome) in &effects.outcomes {
             match outcome {
                 Some(Outcome::Committed { .. }) => seen[9] += 1,
-                Some(Outcome::Untrue { .. }) => seen[10] += 1,
+                Some(Outcome::ConditionFailed { .. }) => seen[10] += 1,
                 Some(Outcome::Lock(LockOutcome::Taken { .. })) => seen[11] += 1,
                 Some(Outcome::Lock(LockOutcome::Held { .. })) => seen[12] += 1,
                 _ => {}

@@ -1,10 +1,10 @@
 //! Transactions: all or nothing, and what several values with one revision mean for the rules of buckets.
 
 use replica::{
-    About, Command, INLINE_VALUE_MAX_BYTES, Key, Operation, Stamp, WallTime,
+    Command, INLINE_VALUE_MAX_BYTES, Key, Metadata, Operation, Stamp, WallTime,
     state::{
-        self, BucketChange, BucketRules, Change, Check, ObjectOutcome, Outcome, TRANSACTION_KEYS_MAX,
-        Transaction, TransactionWrite, Unsound, What, WhenFull, Why,
+        self, BucketChange, BucketRules, Change, Check, InvalidTransaction, ObjectOutcome, Outcome,
+        TRANSACTION_KEYS_MAX, Transaction, TransactionWrite, What, WhenFull, Why,
     },
 };
 use storage::{MemState, Pair, StateStore};
@@ -51,7 +51,7 @@ fn a_transaction_is_executed_only_if_every_condition_holds() {
     for fails in failing {
         let conditions = [&holding[..], std::slice::from_ref(&fails), &[("a", Check::Absent)]].concat();
         let applied = apply_as(&db, None, transact(&conditions, &[("a", DELETE), ("b", sets("2"))]));
-        assert_eq!(applied.outcomes[0].1, Some(Outcome::Untrue { condition: 4 }), "{fails:?}");
+        assert_eq!(applied.outcomes[0].1, Some(Outcome::ConditionFailed { condition: 4 }), "{fails:?}");
         assert_eq!((applied.changes.keys, contents(&db) == before), (vec![], true), "{fails:?}");
     }
     let committed = run(&db, transact(&holding, &[("a", DELETE), ("b", sets("2"))]));
@@ -176,26 +176,30 @@ fn later_rules_cover_values_of_a_transaction() {
 fn what_is_no_transaction_cannot_be_made_and_not_be_decoded() {
     let key = |number: usize| Key::new(number.to_string()).unwrap();
     let set = |bytes| TransactionWrite::Put { value: vec![7; bytes], expires: None };
-    let about = |bytes| About { headers: vec![("a".into(), "b".repeat(bytes))], ..About::default() };
+    let about = |bytes| Metadata { headers: vec![("a".into(), "b".repeat(bytes))], ..Metadata::default() };
     let new = |conditions: Vec<_>, writes: Vec<_>, headers| {
         Transaction::new(conditions, writes, about(headers)).map(drop)
     };
     let sets = |keys, bytes| (0..keys).map(|number| (key(number), set(bytes))).collect::<Vec<_>>();
     let most = TRANSACTION_KEYS_MAX;
-    assert_eq!(new(vec![(key(1), Check::Absent)], vec![], 0), Err(Unsound::Empty));
+    assert_eq!(new(vec![(key(1), Check::Absent)], vec![], 0), Err(InvalidTransaction::Empty));
     assert_eq!(new(vec![], sets(most, 1), 0), Ok(()));
-    assert_eq!(new(vec![], sets(most + 1, 1), 0), Err(Unsound::TooMany));
-    assert_eq!(new(vec![(key(1), Check::Absent); most + 1], sets(1, 1), 0), Err(Unsound::TooMany));
+    assert_eq!(new(vec![], sets(most + 1, 1), 0), Err(InvalidTransaction::TooMany));
+    assert_eq!(new(vec![(key(1), Check::Absent); most + 1], sets(1, 1), 0), Err(InvalidTransaction::TooMany));
     assert_eq!(
         new(vec![], vec![(key(1), set(1)), (key(2), set(1)), (key(1), set(1))], 0),
-        Err(Unsound::KeyTwice)
+        Err(InvalidTransaction::KeyTwice)
     );
     assert_eq!(new(vec![], sets(1, INLINE_VALUE_MAX_BYTES), 0), Ok(()));
-    assert_eq!(new(vec![], sets(1, INLINE_VALUE_MAX_BYTES + 1), 0), Err(Unsound::ValueTooLarge));
+    assert_eq!(new(vec![], sets(1, INLINE_VALUE_MAX_BYTES + 1), 0), Err(InvalidTransaction::ValueTooLarge));
     let long = Check::Value(vec![0; INLINE_VALUE_MAX_BYTES + 1]);
-    assert_eq!(new(vec![(key(1), long)], sets(1, 1), 0), Err(Unsound::ValueTooLarge));
-    assert_eq!(new(vec![], sets(17, INLINE_VALUE_MAX_BYTES), 0), Err(Unsound::TooLarge));
-    assert_eq!(new(vec![], sets(most, 1), 9_000), Err(Unsound::TooLarge), "every value keeps the headers");
+    assert_eq!(new(vec![(key(1), long)], sets(1, 1), 0), Err(InvalidTransaction::ValueTooLarge));
+    assert_eq!(new(vec![], sets(17, INLINE_VALUE_MAX_BYTES), 0), Err(InvalidTransaction::TooLarge));
+    assert_eq!(
+        new(vec![], sets(most, 1), 9_000),
+        Err(InvalidTransaction::TooLarge),
+        "every value keeps the headers"
+    );
 
     // No conditions, the writes, and what is known of the values.
     let decode = |writes: &[u8]| Command::decode(&[&[1, 0, 11, 0], writes, &[0, 0, 0, 0]].concat()).map(drop);

@@ -1,7 +1,7 @@
 //! Uploads in parts, from their beginning to the value that they become.
 
 use replica::{
-    About, Condition, Etag, Operation, Stamp, Value, WallTime,
+    Condition, Etag, Metadata, Operation, Stamp, Value, WallTime,
     state::{self, Meta, ObjectOutcome, Outcome, PARTS_MAX, Record, UPLOADS_MAX, UploadChange},
 };
 use storage::{MemState, StateStore, Write};
@@ -35,7 +35,7 @@ fn the_chosen_parts_become_the_value_and_the_others_are_forgotten() {
 
     let meta = Meta { created: 8, modified: 8, size: WHOLE.size, blob: Some(WHOLE.hash) };
     assert_eq!(run(&db, complete(&db, id, &[2, 7, PARTS_MAX])), Outcome::Done(Some(meta)));
-    let about = About {
+    let about = Metadata {
         written: WallTime { ms: 99, is_certain: false },
         etag: Etag::Parts { md5: [7; 16], count: 3 },
         ..about(3)

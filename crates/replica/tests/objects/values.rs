@@ -1,7 +1,7 @@
 //! Values with what is known about them, and copies of values.
 
 use replica::{
-    About, Condition, Etag, Operation, Value, WallTime,
+    Condition, Etag, Metadata, Operation, Value, WallTime,
     state::{self, Meta, ObjectOutcome, Outcome, Record},
 };
 use storage::{MemState, StateStore};
@@ -25,9 +25,9 @@ fn metadata_round_trips() {
     let many = (0..200).map(|i| (format!("x-amz-meta-{i}"), "\u{e9}".repeat(i))).collect();
     let certain = WallTime { ms: u64::MAX, is_certain: true };
     let abouts = [
-        About::default(),
+        Metadata::default(),
         about(7),
-        About { written: certain, etag: Etag::Parts { md5: [9; 16], count: 10_000 }, headers: many },
+        Metadata { written: certain, etag: Etag::Parts { md5: [9; 16], count: 10_000 }, headers: many },
     ];
     for about in abouts {
         for value in [inline(""), inline("text"), blob(1)] {

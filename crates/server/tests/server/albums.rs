@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use store::{About, AccessRole, Added, Error, Handle, fixture::access_key, now};
+use store::{AccessRole, Added, Error, Handle, Metadata, fixture::access_key, now};
 
 use crate::cluster::{Cluster, key, retry};
 
@@ -18,7 +18,7 @@ async fn add(cluster: &Cluster, at: usize, bytes: &[u8]) -> Added {
         store.prepare_add(&key(NAME), bytes.len() as u64).await?;
         let mut upload = store.upload(&key(NAME), None).await?;
         upload.write(bytes.to_vec().into()).await?;
-        store.add(NAME, &mut upload.finish(None).await?, About::written(now())).await
+        store.add(NAME, &mut upload.finish(None).await?, Metadata::written(now())).await
     };
     retry(add).await.unwrap()
 }

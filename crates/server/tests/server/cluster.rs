@@ -20,7 +20,7 @@ use node::{
 };
 use raft::NodeId;
 use storage::{DataDir, LogStore as _, MemHome, MemLog, Opened, StateHome as _, testing::Scratch};
-use store::{About, Condition, Error, Handle, Key, Store};
+use store::{Condition, Error, Handle, Key, Metadata, Store};
 use tokio::runtime::Runtime;
 use tokio_stream::StreamExt as _;
 
@@ -144,7 +144,7 @@ impl Cluster {
             let mut upload = handle.upload(&key(name), Some(value.len() as u64)).await?;
             upload.write(value.to_vec().into()).await?;
             let mut uploaded = upload.finish(None).await?;
-            let about = About::written(store::now());
+            let about = Metadata::written(store::now());
             handle.put(key(name), &mut uploaded, Condition::Always, about).await.map(drop)
         })
         .await

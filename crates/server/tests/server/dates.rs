@@ -1,7 +1,7 @@
 //! A photograph keeps its EXIF time however it is stored.
 
 use store::{
-    About, Access, Condition, Error,
+    Access, Condition, Error, Metadata,
     fixture::photograph,
     folders::{Browser, File},
 };
@@ -21,7 +21,7 @@ async fn shown(cluster: &Cluster, at: usize, name: &'static str) -> String {
 /// Uploads these values one after the other as the first and only part.
 async fn upload_in_parts(cluster: &Cluster, at: usize, name: &str, attempts: &[&[u8]]) -> Result<(), Error> {
     let store = cluster.admin(at);
-    let id = store.begin_multipart(key(name), About::default()).await?;
+    let id = store.begin_multipart(key(name), Metadata::default()).await?;
     for bytes in attempts {
         let upload = store.multipart(Access::Add, &id, &key(name)).await?;
         let mut part = store.upload_part(&upload, 1, None).await?;
@@ -49,7 +49,7 @@ async fn exif_time_is_stored_on_every_write_path() {
     let copy_with_new_headers = async || {
         let (store, to) = (cluster.admin(at), key("cams/copy.jpg"));
         let source = store.copy_source(&key("cams/large.jpg"), &to).await?;
-        store.copy(&source, to, Condition::Always, About::default()).await
+        store.copy(&source, to, Condition::Always, Metadata::default()).await
     };
     retry(copy_with_new_headers).await.unwrap();
     for name in ["cams/set.jpg", "cams/small.jpg", "cams/large.jpg", "cams/parts.jpg", "cams/copy.jpg"] {

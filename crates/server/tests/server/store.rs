@@ -1,6 +1,6 @@
 //! What the crate `store` guarantees to every protocol, on a running cluster.
 
-use store::{About, AccessRole, BucketRules, Condition, Error, Handle, WhenFull, fixture::access_key};
+use store::{AccessRole, BucketRules, Condition, Error, Handle, Metadata, WhenFull, fixture::access_key};
 
 use crate::cluster::{Cluster, NODES, key, retry};
 
@@ -105,7 +105,7 @@ async fn copy(cluster: &Cluster, at: usize, from: &str, to: &str) -> Result<(), 
     retry(async || {
         let handle = cluster.admin(at);
         let source = handle.copy_source(&key(from), &key(to)).await?;
-        handle.copy(&source, key(to), Condition::Always, About::default()).await.map(drop)
+        handle.copy(&source, key(to), Condition::Always, Metadata::default()).await.map(drop)
     })
     .await
 }

@@ -1,6 +1,6 @@
 //! What is shown of a file. Nothing here opens a picture to date it.
 
-use replica::{About, state::Head};
+use replica::{Metadata, state::Head};
 use serde::Serialize;
 
 use super::{Browser, DateTime, Stamp, Time, stamp::dahua_time};
@@ -99,7 +99,7 @@ fn kind(browser: &Browser<'_>, key: &str, last_part: &str, head: &Head) -> Kind 
 
 /// The EXIF time, unless the time in the name is the same one with a time zone. A Pi camera that is set to
 /// another zone than its viewer would otherwise seem hours behind.
-fn exif_time(about: &About, in_name: Option<Time>) -> Option<Time> {
+fn exif_time(about: &Metadata, in_name: Option<Time>) -> Option<Time> {
     let datetime = DateTime::of(dates::exif_time(about)?.assume_utc())?;
     let is_same = |named: Time| {
         let apart_s = (datetime.unix() - named.datetime.unix()).abs() + NAMING_DELAY_MAX_S;
@@ -110,7 +110,7 @@ fn exif_time(about: &About, in_name: Option<Time>) -> Option<Time> {
 }
 
 /// False for a time from a device whose clock was never set, or is more than a day ahead.
-fn is_from_set_clock(time: &Time, about: &About) -> bool {
+fn is_from_set_clock(time: &Time, about: &Metadata) -> bool {
     let DateTime { year, month, day, .. } = time.datetime;
     let is_default = year == 1970 || matches!((year, month, day), (1980 | 2000, 1, 1));
     let latest_ms = i64::try_from(about.written.ms).unwrap_or(i64::MAX).saturating_add(DAY_MS);
@@ -119,7 +119,7 @@ fn is_from_set_clock(time: &Time, about: &About) -> bool {
 }
 
 /// When a file was modified, or else stored.
-fn modified(about: &About) -> Option<Time> {
+fn modified(about: &Metadata) -> Option<Time> {
     let mtime = dates::mtime_ns(about).and_then(|ns| Time::of_unix_ms(ns.div_euclid(1_000_000)));
     mtime.filter(|time| is_from_set_clock(time, about)).or_else(|| {
         let written = Some(about.written).filter(|written| dates::is_plausible(*written))?;
@@ -139,7 +139,7 @@ mod tests {
     /// 2026-12-20T09:38:12Z.
     const WRITTEN_MS: u64 = 1_797_759_492_345;
 
-    fn file(key: &str, about: Option<About>) -> Option<File> {
+    fn file(key: &str, about: Option<Metadata>) -> Option<File> {
         let value = Value::Inline(vec![0; 3]);
         of(key.as_bytes(), Record { created: 1, modified: 7, expires: None, value, about, ordinal: 0 })
     }
@@ -149,13 +149,13 @@ mod tests {
         File::of(&Browser::new(Fixture::applying([]).view(), 3_600), key, &record.into())
     }
 
-    fn about(ms: u64, is_certain: bool, headers: &[(&str, &str)]) -> Option<About> {
+    fn about(ms: u64, is_certain: bool, headers: &[(&str, &str)]) -> Option<Metadata> {
         let headers = headers.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
         let written = WallTime { ms, is_certain };
-        Some(About { headers: headers.collect(), ..About::written(written) })
+        Some(Metadata { headers: headers.collect(), ..Metadata::written(written) })
     }
 
-    fn time(key: &str, about: Option<About>) -> Option<String> {
+    fn time(key: &str, about: Option<Metadata>) -> Option<String> {
         file(key, about).unwrap().time.map(|time| time.to_string())
     }
 

@@ -49,13 +49,13 @@ pub(super) struct Search<'a> {
 }
 
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct NewestPicture {
     newest: Option<(Picture, File)>,
     /// A list has more unwanted pictures at its end than the search may pass.
     pub gave_up: bool,
 }
 
-impl Found {
+impl NewestPicture {
     /// A time in its name that did not count is not shown either.
     pub fn file(self) -> Option<File> {
         let (picture, mut file) = self.newest?;
@@ -76,7 +76,7 @@ impl Found {
 impl Search<'_> {
     /// The folder's own pictures count, with those in its day folders. Only if it has none, the folders below count:
     /// many cameras create one with their serial number.
-    pub fn in_folder(&self, folder: &[u8]) -> Result<Found> {
+    pub fn in_folder(&self, folder: &[u8]) -> Result<NewestPicture> {
         let mut found = self.in_camera(folder)?;
         if found.newest.is_none() && !found.gave_up {
             for (camera, _) in cameras_in(self.browser.view, folder)?.0.iter().take(SEARCHED_MAX) {
@@ -90,8 +90,8 @@ impl Search<'_> {
         Ok(found)
     }
 
-    fn in_camera(&self, camera: &[u8]) -> Result<Found> {
-        let mut found = Found::default();
+    fn in_camera(&self, camera: &[u8]) -> Result<NewestPicture> {
+        let mut found = NewestPicture::default();
         for list in [PictureList::Undated, PictureList::Local, PictureList::Utc] {
             let last = self.last_of(camera, list)?;
             found.gave_up |= last.gave_up;
@@ -105,18 +105,18 @@ impl Search<'_> {
         Ok(found)
     }
 
-    fn last_of(&self, camera: &[u8], list: PictureList) -> Result<Found> {
+    fn last_of(&self, camera: &[u8], list: PictureList) -> Result<NewestPicture> {
         let mut before = None;
         for _ in 0..self.passed_max {
             let Some(listed) = self.last_before(camera, list, before.as_deref())? else {
-                return Ok(Found::default());
+                return Ok(NewestPicture::default());
             };
             if let Some(file) = self.file(&listed)? {
-                return Ok(Found { newest: Some((listed.picture, file)), gave_up: false });
+                return Ok(NewestPicture { newest: Some((listed.picture, file)), gave_up: false });
             }
             before = Some(listed.position);
         }
-        Ok(Found { newest: None, gave_up: true })
+        Ok(NewestPicture { newest: None, gave_up: true })
     }
 
     /// The last picture that keeps pace with an earlier one, if both arrived after `since_ms`.

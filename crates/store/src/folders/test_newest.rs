@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use replica::{
-    About, Condition, Key, LEVEL, Operation, Value, WallTime,
+    Condition, Key, LEVEL, Metadata, Operation, Value, WallTime,
     state::{self, AccessRole, Transaction, TransactionWrite},
 };
 
@@ -25,7 +25,7 @@ fn key(name: &str) -> Key {
 }
 
 fn store_bytes(name: &str, written_s: i64, bytes: &[u8]) -> Operation {
-    let (value, about) = (Value::Inline(bytes.to_vec()), About::written(at(written_s)));
+    let (value, about) = (Value::Inline(bytes.to_vec()), Metadata::written(at(written_s)));
     Operation::Store { key: key(name), value, condition: Condition::Always, about, in_bucket: false }
 }
 
@@ -125,7 +125,7 @@ fn newest_is_the_picture_taken_last() {
                 _ => None,
             };
             let gone = gone.map(|(name, _)| name.clone()).filter(|gone| *gone != new);
-            let about = About::written(at(now_s));
+            let about = Metadata::written(at(now_s));
             match (draw.below(4), &gone) {
                 (0, Some(gone)) => {
                     let put = TransactionWrite::Put { value: JPEG.to_vec(), expires: None };
@@ -164,7 +164,7 @@ fn newest_is_the_picture_taken_last() {
             key: key(name),
             value: Value::Inline(JPEG.to_vec()),
             condition: Condition::Absent,
-            about: About::written(at(*written_s)),
+            about: Metadata::written(at(*written_s)),
             expires: None,
         }));
         assert_agrees(&restored, &model, seed);

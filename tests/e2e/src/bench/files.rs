@@ -48,10 +48,10 @@ pub async fn files() {
 
     let speed = |took: Duration| bytes as f64 / 1e6 / took.as_secs_f64();
     let mut table = Table::new("rusty-kv", "cp -r, sync");
-    table.add("10,000 pictures stored three times, MB/s", speed(stored), Some(speed(copied)), ">= 0.6x");
-    table.add("  the same command again, s", stored_again.as_secs_f64(), None, "seconds");
-    table.add("10,000 pictures fetched, MB/s", speed(fetched), Some(speed(copied_once)), ">= 0.6x");
-    table.add("  the same command again, s", fetched_again.as_secs_f64(), None, "seconds");
+    table.add("10,000 pictures stored three times, MB/s", speed(stored), Some(speed(copied)));
+    table.add("  the same command again, s", stored_again.as_secs_f64(), None);
+    table.add("10,000 pictures fetched, MB/s", speed(fetched), Some(speed(copied_once)));
+    table.add("  the same command again, s", fetched_again.as_secs_f64(), None);
     table.print();
 }
 

@@ -52,13 +52,13 @@ pub async fn over_http(cluster: &Cluster) {
 
     let mut beside_own = Table::new("HTTP", "client");
     let of = format!("of {} MiB, MB/s", FILE_BYTES >> 20);
-    beside_own.add(format!("uploads {of}"), http.up, Some(own.up), "");
-    beside_own.add(format!("downloads {of}"), http.down, Some(own.down), "");
-    beside_own.add("  written per payload byte and node", http.written, Some(own.written), "<= 1.1");
+    beside_own.add(format!("uploads {of}"), http.up, Some(own.up));
+    beside_own.add(format!("downloads {of}"), http.down, Some(own.down));
+    beside_own.add("  written per payload byte and node", http.written, Some(own.written));
     beside_own.print();
     let mut beside_copy = Table::new("HTTP", "cp, fsync");
-    beside_copy.add(format!("uploads {of}"), http.up, Some(copied), "");
-    beside_copy.add(format!("downloads {of}"), http.down, Some(copied), "");
+    beside_copy.add(format!("uploads {of}"), http.up, Some(copied));
+    beside_copy.add(format!("downloads {of}"), http.down, Some(copied));
     beside_copy.print();
 }
 

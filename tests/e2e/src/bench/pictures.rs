@@ -113,7 +113,7 @@ impl Pictures<'_> {
                         tables.push(Table::new(ours.name, other.map_or("-", |other| other.name)));
                     }
                     for (name, of) in METRICS {
-                        tables[at].add(format!("{what}, {name}"), of(ours), other.map(of), "");
+                        tables[at].add(format!("{what}, {name}"), of(ours), other.map(of));
                     }
                 }
             }

@@ -39,7 +39,7 @@ impl Connections {
     }
 }
 
-/// All results, next to those of the other store and the targets.
+/// All results, next to those of the other store.
 pub struct Table {
     ours: &'static str,
     beside: &'static str,
@@ -51,8 +51,6 @@ pub struct Line {
     pub what: String,
     pub ours: f64,
     pub theirs: Option<f64>,
-    /// The project's target; empty if there is none.
-    pub expected: &'static str,
 }
 
 impl Table {
@@ -61,26 +59,21 @@ impl Table {
         Table { ours, beside, lines: Vec::new() }
     }
 
-    pub fn add(&mut self, what: impl Into<String>, ours: f64, theirs: Option<f64>, expected: &'static str) {
-        self.lines.push(Line { what: what.into(), ours, theirs, expected });
+    pub fn add(&mut self, what: impl Into<String>, ours: f64, theirs: Option<f64>) {
+        self.lines.push(Line { what: what.into(), ours, theirs });
     }
 
     pub fn print(&self) {
         if self.lines.is_empty() {
             return;
         }
-        println!("\n{:<44} {:>10} {:>10} {:>8}   expected", "", self.ours, self.beside, "ratio");
+        println!("\n{:<44} {:>10} {:>10} {:>8}", "", self.ours, self.beside, "ratio");
         for line in &self.lines {
             let (theirs, ratio) = match line.theirs {
                 Some(theirs) => (number(theirs), format!("{:.2}x", line.ours / theirs)),
                 None => ("-".into(), "-".into()),
             };
-            println!(
-                "{:<44} {:>10} {theirs:>10} {ratio:>8}   {}",
-                line.what,
-                number(line.ours),
-                line.expected
-            );
+            println!("{:<44} {:>10} {theirs:>10} {ratio:>8}", line.what, number(line.ours));
         }
     }
 }

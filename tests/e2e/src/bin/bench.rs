@@ -36,8 +36,7 @@ only when named:
     million: the same with 1,000,000 tiny blobs, and the peak memory; --data-dir keeps and reuses them; 10 GB
     memory: only that peak memory
     catch-up: a new node beside cp -r, also of --beside-build; 4 GB
-    bulk: three nodes with ten times as much data as usual beside the usual amount; half an hour and 50 GB
-The column `expected` shows what the project aims at. A miss does not change the exit code.";
+    bulk: three nodes with ten times as much data as usual beside the usual amount; half an hour and 50 GB";
 
 const PARTS: [&str; 6] = ["writes", "reads", "each", "uploads", "http", "failover"];
 /// Takes longer than all others together.
@@ -192,8 +191,7 @@ async fn run(plan: Plan) -> ExitCode {
         interleave(&RustyKv::new(&cluster, plan.api).await, other_store.as_ref(), &plan.load()).await;
     drop(other_store);
     let mut table = Table::new("rusty-kv", plan.beside.as_ref().map_or("-", Beside::name));
-    let aims = if matches!(plan.beside, Some(Beside::Etcd(_))) { aims_beside_etcd } else { no_aims };
-    compare(&mut table, &ours, theirs.as_ref(), aims);
+    compare(&mut table, &ours, theirs.as_ref());
     if plan.does("uploads") {
         measure_uploads(&mut table, &cluster).await;
     }
@@ -203,13 +201,8 @@ async fn run(plan: Plan) -> ExitCode {
     if plan.does("failover") && plan.failovers > 0 {
         let gaps = failovers(&mut cluster, plan.failovers).await;
         let ms = |gap: Duration| gap.as_secs_f64() * 1e3;
-        table.add(
-            format!("failover median of {} kills, ms", plan.failovers),
-            ms(gaps[gaps.len() / 2]),
-            None,
-            "< 500",
-        );
-        table.add("failover worst, ms", ms(gaps[gaps.len() - 1]), None, "< 1500");
+        table.add(format!("failover median of {} kills, ms", plan.failovers), ms(gaps[gaps.len() / 2]), None);
+        table.add("failover worst, ms", ms(gaps[gaps.len() - 1]), None);
     }
     table.print();
     ExitCode::SUCCESS
@@ -236,23 +229,17 @@ async fn bulk(scale: Scale) {
         [USUAL, LARGE].map(|full| Amount { keys: scale.of(full.keys), images: scale.of(full.images) });
     let (usual, large) = (size(few).await, size(many).await);
     let mut table = Table::new("large", "usual");
-    let mut line =
-        |what: &str, large: f64, usual: f64, expected| table.add(what, large, Some(usual), expected);
+    let mut line = |what: &str, large: f64, usual: f64| table.add(what, large, Some(usual));
     let seconds = |time: Duration| time.as_secs_f64();
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
-    line("keys of 1 KiB", many.keys as f64, few.keys as f64, "");
-    line("images of 50 KiB", many.images as f64, few.images as f64, "");
-    line("start after a kill, s", seconds(large.start), seconds(usual.start), "<= 10x");
-    line("RSS when idle, largest node, MB", megabytes(large.rss), megabytes(usual.rss), "<= 10x");
-    line("list 100 keys, median, ms", 1e3 * seconds(large.page), 1e3 * seconds(usual.page), "<= 10x");
-    line("a new board has everything, s", seconds(large.new_board), seconds(usual.new_board), "<= 10x");
-    line("delete all images by prefix, s", seconds(large.deletion), seconds(usual.deletion), "<= 10x");
-    line(
-        "written for that by a node, MB",
-        megabytes(large.deletion_bytes),
-        megabytes(usual.deletion_bytes),
-        "<= 10x",
-    );
+    line("keys of 1 KiB", many.keys as f64, few.keys as f64);
+    line("images of 50 KiB", many.images as f64, few.images as f64);
+    line("start after a kill, s", seconds(large.start), seconds(usual.start));
+    line("RSS when idle, largest node, MB", megabytes(large.rss), megabytes(usual.rss));
+    line("list 100 keys, median, ms", 1e3 * seconds(large.page), 1e3 * seconds(usual.page));
+    line("a new board has everything, s", seconds(large.new_board), seconds(usual.new_board));
+    line("delete all images by prefix, s", seconds(large.deletion), seconds(usual.deletion));
+    line("written for that by a node, MB", megabytes(large.deletion_bytes), megabytes(usual.deletion_bytes));
     table.print();
 }
 
@@ -267,7 +254,7 @@ async fn beside_build(plan: &Plan, program: &Path) {
     let theirs = RustyKv::new(&other, plan.api).await.named("other");
     let (ours, theirs) = interleave(&RustyKv::new(&this, plan.api).await, Some(&theirs), &plan.load()).await;
     let mut table = Table::new("this build", "other");
-    compare(&mut table, &ours, theirs.as_ref(), no_aims);
+    compare(&mut table, &ours, theirs.as_ref());
     table.print();
 }
 
@@ -296,7 +283,7 @@ async fn beside_tls(plan: &Plan) {
         handshaken.p99.as_secs_f64() * 1e3,
         handshaken.failed
     );
-    table.add("handshakes with one node, per s", handshaken.per_second, None, "");
+    table.add("handshakes with one node, per s", handshaken.per_second, None);
     table.print();
 }
 
@@ -413,48 +400,25 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Plan, String> {
     }
 }
 
-/// The target ratios of throughput and p99 for a number of clients on shared connections.
-type Aims = fn(Kind, usize) -> (&'static str, &'static str);
-
-fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>, aims: Aims) {
+fn compare(table: &mut Table, ours: &Measured, theirs: Option<&Measured>) {
     for (at, (kind, clients, connections, stats)) in ours.runs.iter().enumerate() {
         let beside = theirs.map(|theirs| theirs.runs[at].3);
         let what = format!("{} {clients} clients, {}", kind.name(), connections.name(*clients));
-        let (rate, p99) = if *connections == Connections::OneEach { ("", "") } else { aims(*kind, *clients) };
-        let mut line = |unit: &str, of: fn(Stats) -> f64, aim| {
-            table.add(format!("{what}, {unit}"), of(*stats), beside.map(of), aim);
+        let mut line = |unit: &str, of: fn(Stats) -> f64| {
+            table.add(format!("{what}, {unit}"), of(*stats), beside.map(of));
         };
-        line("per s", |stats| stats.per_second, rate);
-        line("p50 ms", |stats| stats.p50.as_secs_f64() * 1e3, "");
-        line("p99 ms", |stats| stats.p99.as_secs_f64() * 1e3, p99);
+        line("per s", |stats| stats.per_second);
+        line("p50 ms", |stats| stats.p50.as_secs_f64() * 1e3);
+        line("p99 ms", |stats| stats.p99.as_secs_f64() * 1e3);
     }
     if let Some(written) = ours.written_per_byte {
         let beside = theirs.and_then(|theirs| theirs.written_per_byte);
-        table.add("written per payload byte and node, small", written, beside, "<= 2.2");
+        table.add("written per payload byte and node, small", written, beside);
     }
     if let Some(rss) = ours.rss {
         let beside = theirs.and_then(|theirs| theirs.rss).map(|rss| rss as f64 / 1e6);
-        table.add(
-            format!("RSS after {WRITES_MIN} writes, largest node, MB"),
-            rss as f64 / 1e6,
-            beside,
-            "< 100",
-        );
+        table.add(format!("RSS after {WRITES_MIN} writes, largest node, MB"), rss as f64 / 1e6, beside);
     }
-}
-
-fn aims_beside_etcd(kind: Kind, clients: usize) -> (&'static str, &'static str) {
-    match (kind, clients) {
-        (Kind::Writes, 1) => (">= 1x", ""),
-        (Kind::Writes, 64) => (">= 3x", "< 1x"),
-        (Kind::Writes, 500) => (">= 6x", "<= 0.5x"),
-        (Kind::Writes, _) => ("", ""),
-        (Kind::Reads, _) => (">= 3x", ""),
-    }
-}
-
-fn no_aims(_: Kind, _: usize) -> (&'static str, &'static str) {
-    ("", "")
 }
 
 async fn measure_uploads(table: &mut Table, cluster: &Cluster) {
@@ -466,7 +430,7 @@ async fn measure_uploads(table: &mut Table, cluster: &Cluster) {
             result.bytes_per_second / 1e6,
             result.written_per_byte
         );
-        table.add(format!("{what}, MB/s"), result.bytes_per_second / 1e6, None, "");
-        table.add("  written per payload byte and node", result.written_per_byte, None, "<= 1.1");
+        table.add(format!("{what}, MB/s"), result.bytes_per_second / 1e6, None);
+        table.add("  written per payload byte and node", result.written_per_byte, None);
     }
 }

@@ -33,7 +33,7 @@ fn redirects_to_https_and_live_board() {
 
         // A board reveals nothing over plain HTTP.
         browser.go(&format!("http://{}:{HTTP_PORT}/", lan.boards[0].address)).await;
-        browser.has("h1", "Go on over https").await;
+        browser.has("h1", "Continue with HTTPS").await;
         browser.screenshot(&screenshots().join("phone-lan-https.png")).await;
         browser.click("a", "Open the encrypted page").await;
         browser.has("h1", "Log in").await;

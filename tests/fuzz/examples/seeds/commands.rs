@@ -2,7 +2,7 @@
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
-    About, AuthorityRecord, Command, Condition, Etag, Key, Operation, Stamp, Value, WallTime,
+    AuthorityRecord, Command, Condition, Etag, Key, Metadata, Operation, Stamp, Value, WallTime,
     state::{
         AccessChange, AccessKey, AccessRole, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock,
         LockChange, Transaction, TransactionWrite, UploadChange,
@@ -45,7 +45,7 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
     let key = |name: &str| Key::new(name).unwrap();
     let at = WallTime { ms: 1_800_000_000_000, is_certain: true };
     let headers = vec![("content-type".into(), "image/jpeg".into())];
-    let about = About { written: at, etag: Etag::Md5([5; 16]), headers };
+    let about = Metadata { written: at, etag: Etag::Md5([5; 16]), headers };
     let part =
         |number, hash| UploadChange::Part { upload: 4, number, hash: [hash; 32], size: 7, md5: [1; 16], at };
     let mut chosen = Chosen::default();
@@ -84,7 +84,10 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
         ("part", Operation::Upload(part(1, 0))),
         ("last_part", Operation::Upload(part(2, 1))),
         ("complete_upload", Operation::Upload(completed)),
-        ("begin_another", Operation::Upload(UploadChange::Begin { key: key("a/"), about: About::default() })),
+        (
+            "begin_another",
+            Operation::Upload(UploadChange::Begin { key: key("a/"), about: Metadata::default() }),
+        ),
         ("add_access_key", Operation::Access(AccessChange::Add(access_key))),
     ];
     operations.map(|(name, operation)| (name, Command { session: None, operation })).into()
@@ -98,7 +101,7 @@ fn other_object_commands() -> Vec<(&'static str, Command)> {
         revision: 7,
         key: key("a/copy"),
         condition: Condition::Revision(9),
-        about: About::default(),
+        about: Metadata::default(),
     };
     let authority = AuthorityRecord { hash: [7; 32], cert: vec![1; 30], key: vec![2; 13] };
     let operations = [
@@ -131,7 +134,7 @@ pub fn key_commands() -> Vec<(&'static str, Command)> {
     ];
     let set = |expires| TransactionWrite::Put { value: b"2".to_vec(), expires };
     let writes = vec![(key("a/"), set(Some(2))), (key("b"), TransactionWrite::Delete), (key("c"), set(None))];
-    let transaction = Transaction::new(conditions, writes, About::written(at)).unwrap();
+    let transaction = Transaction::new(conditions, writes, Metadata::written(at)).unwrap();
     let lock =
         Lock { name: "a".into(), holder: [7; 16], who: "pi".into(), silence_s: 30, since: at, fence: 0 };
     let operations = [

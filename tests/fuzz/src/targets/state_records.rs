@@ -2,7 +2,7 @@
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
-    About, Command, Condition, Etag, Key, LEVEL, Operation, Stamp, Value, WallTime,
+    Command, Condition, Etag, Key, LEVEL, Metadata, Operation, Stamp, Value, WallTime,
     state::{
         self, AccessChange, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock, LockChange, Rules,
         Transaction, TransactionWrite, UploadChange, WhenFull,
@@ -170,7 +170,7 @@ fn one_of_few(choice: u8) -> Key {
 }
 
 fn of_level_1(kind: u8, key: Key, condition: Condition, index: u64, script: &mut Script<'_>) -> Operation {
-    let (at, about) = (WallTime::default(), About::default());
+    let (at, about) = (WallTime::default(), Metadata::default());
     match kind % 12 {
         0 => Operation::Level(script.below(u64::from(LEVEL) + 1) as u32),
         1 => Operation::Clock { at: script.near(9) },
@@ -275,7 +275,7 @@ fn transaction(key: Key, index: u64, script: &mut Script<'_>) -> Operation {
         let expires = script.flag().then(|| script.near(3));
         writes.push((key, TransactionWrite::Put { value: vec![script.byte()], expires }));
     }
-    match Transaction::new(conditions, writes, About::default()) {
+    match Transaction::new(conditions, writes, Metadata::default()) {
         Ok(transaction) => Operation::Transact(transaction),
         Err(_) => Operation::Collect,
     }

@@ -7,7 +7,7 @@ use raft::LogId;
 
 use super::{Hash, Locks, Property, Retention, Tokens, Uploads, Verdict, retention::is_in_bucket};
 use replica::{
-    About, Command, Condition, Key, Operation, Value,
+    Command, Condition, Key, Metadata, Operation, Value,
     state::{
         BucketChange, Change, Check, MOVED_ORDINAL, Meta, ObjectOutcome, Outcome, Record, Transaction,
         TransactionWrite, UploadChange, What, Why,
@@ -297,7 +297,7 @@ impl ExactlyOnce {
             }
         };
         if let Some(condition) = transaction.conditions().iter().position(fails) {
-            return Outcome::Untrue { condition: condition as u16 };
+            return Outcome::ConditionFailed { condition: condition as u16 };
         }
         let mut then = self.now.clone();
         for ((key, write), ordinal) in transaction.writes().iter().zip(1..) {
@@ -371,7 +371,7 @@ impl ExactlyOnce {
         &mut self,
         index: u64,
         operation: &Operation,
-    ) -> Option<(Value, Option<u64>, Option<About>)> {
+    ) -> Option<(Value, Option<u64>, Option<Metadata>)> {
         match operation {
             Operation::Put { value, expires, .. } => Some((value.clone(), *expires, None)),
             Operation::Store { value, about, .. } => Some((value.clone(), None, Some(about.clone()))),
@@ -387,7 +387,8 @@ impl ExactlyOnce {
                 Some((value, source.expires, Some(about.clone())))
             }
             Operation::Upload(UploadChange::Complete { upload, chosen, hash, size, etag, at, .. }) => {
-                let about = About { written: *at, etag: *etag, ..self.uploads.get(*upload)?.about.clone() };
+                let about =
+                    Metadata { written: *at, etag: *etag, ..self.uploads.get(*upload)?.about.clone() };
                 self.uploads.complete(*upload, index, chosen);
                 Some((Value::Parts { hash: *hash, size: *size, list: *upload }, None, Some(about)))
             }

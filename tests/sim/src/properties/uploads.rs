@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use replica::{
-    About, Key,
+    Key, Metadata,
     state::{Chosen, ObjectOutcome, PARTS_MAX, UploadChange},
 };
 
@@ -25,7 +25,7 @@ pub struct Uploads {
 #[derive(Clone, Debug)]
 pub struct Open {
     pub key: Key,
-    pub about: About,
+    pub about: Metadata,
     /// Index of the entry that changed it last.
     pub changed: u64,
 }

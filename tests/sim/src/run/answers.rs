@@ -116,7 +116,7 @@ impl World {
                 let value = doing.value;
                 self.finish(client, Some(Action::Write { value }));
             }
-            Reply::Written(Outcome::Untrue { .. }) => {
+            Reply::Written(Outcome::ConditionFailed { .. }) => {
                 self.answers.untrue += 1;
                 self.served(client);
             }

@@ -2,7 +2,7 @@
 
 use raft::Index;
 use replica::{
-    About, AuthorityRecord, Command, Condition, Etag, Key, LEVEL, Operation, Stamp, TokenGrant, TokenId,
+    AuthorityRecord, Command, Condition, Etag, Key, LEVEL, Metadata, Operation, Stamp, TokenGrant, TokenId,
     TokenRecord, TrustChange, Value, WallTime,
     state::{self, BucketChange, BucketRules, Lock, LockChange, UploadChange, WhenFull},
 };
@@ -198,7 +198,7 @@ impl Doing {
     fn operation(&self) -> Option<Operation> {
         let key = Key::new(KEYS[self.key]).expect("a short key");
         let at = WallTime { ms: self.value, is_certain: true };
-        let about = About::written(at);
+        let about = Metadata::written(at);
         Some(match self.what {
             What::Read => return None,
             What::Put { condition, blob, bytes, expires } => {

@@ -2,7 +2,7 @@
 //! advances the time by which keys end.
 
 use replica::{
-    About, Command, Input, Key, LEVEL, Operation, Value, WallTime,
+    Command, Input, Key, LEVEL, Metadata, Operation, Value, WallTime,
     state::{self, Check, Record, Transaction, TransactionWrite},
 };
 
@@ -78,7 +78,7 @@ impl World {
             };
             writes.push((Key::new(KEYS[(first + offset) % keys]).expect("a short key"), write));
         }
-        let about = About::written(WallTime { ms: number, is_certain: true });
+        let about = Metadata::written(WallTime { ms: number, is_certain: true });
         Transaction::new(conditions, writes, about).expect("a small transaction")
     }
 

@@ -76,12 +76,12 @@ fn item(key: Vec<u8>, head: &Head, has_hash: bool) -> wire::list_response::Item 
 
 #[cfg(test)]
 mod tests {
-    use store::{About, Record, WallTime};
+    use store::{Metadata, Record, WallTime};
 
     use super::*;
 
     fn head(value: Value, written: Option<WallTime>) -> Head {
-        let about = written.map(About::written);
+        let about = written.map(Metadata::written);
         Record { created: 3, modified: 5, expires: None, value, about, ordinal: 0 }.into()
     }
 

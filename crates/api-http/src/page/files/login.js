@@ -30,7 +30,7 @@ function toHttps() {
   return el(
     'section',
     { class: 'login', 'aria-labelledby': 'title' },
-    el('h1', { id: 'title', tabindex: '-1' }, 'Go on over https'),
+    el('h1', { id: 'title', tabindex: '-1' }, 'Continue with HTTPS'),
     el(
       'p',
       {},
@@ -88,7 +88,7 @@ function form(line) {
         'This connection is not encrypted. Use only an access key that was made for it with ',
         code('--allow-http'),
         ', or ',
-        el('a', { href: encrypted() }, 'go on over https'),
+        el('a', { href: encrypted() }, 'continue with HTTPS'),
         '.',
       ),
     el(

@@ -5,17 +5,17 @@ use std::time::Duration;
 use proto::v1::Reason;
 
 use crate::{
-    commands::powertest::{turn::Turn, verdict::Found},
+    commands::powertest::{turn::Turn, verdict::ReadResult},
     survey::{LOOK_MS, everybody},
 };
 use client::{Client, Error, Kind, Sink, view::ClusterView};
 
 /// An error says nothing about the key.
-pub async fn read(client: &Client, key: &str) -> Result<Found, Error> {
+pub async fn read(client: &Client, key: &str) -> Result<ReadResult, Error> {
     match once(client, key).await {
         // The bytes may have changed on their way.
         Err(error) if error.kind == Kind::Verification => match once(client, key).await {
-            Err(error) if error.kind == Kind::Verification => Ok(Found::Broken),
+            Err(error) if error.kind == Kind::Verification => Ok(ReadResult::Broken),
             again => again,
         },
         // A node that is down may hold the bytes.
@@ -23,7 +23,7 @@ pub async fn read(client: &Client, key: &str) -> Result<Found, Error> {
             match once(client, key).await {
                 // The nodes may have come back only after that read.
                 Err(error) if error.reason == Reason::BlobMissing && everybody_answers(client).await => {
-                    Ok(Found::Broken)
+                    Ok(ReadResult::Broken)
                 }
                 again => again,
             }
@@ -32,11 +32,11 @@ pub async fn read(client: &Client, key: &str) -> Result<Found, Error> {
     }
 }
 
-async fn once(client: &Client, key: &str) -> Result<Found, Error> {
+async fn once(client: &Client, key: &str) -> Result<ReadResult, Error> {
     let mut value = Vec::new();
     let meta =
         client.download(key.as_bytes(), &mut Sink::stream("memory", &mut value), &mut |_, _| {}).await?;
-    Ok(meta.map_or(Found::Nothing, |meta| Found::Value {
+    Ok(meta.map_or(ReadResult::Nothing, |meta| ReadResult::Value {
         turn: Turn::of(key, &value),
         revision: meta.modify_revision,
     }))

@@ -19,7 +19,7 @@ use crate::{
         reach::reach,
         reading::read,
         turn::Turn,
-        verdict::{Acknowledged, Found, Verdict, Wrong, judge},
+        verdict::{Acknowledged, KeyStatus, ReadResult, Wrong, judge},
     },
     exit::Exit,
     interrupted, json_output,
@@ -204,8 +204,8 @@ impl Test {
             State::Unknown => {
                 let found = read(client, &full).await?;
                 match (judge(key.last, found), found) {
-                    (Verdict::Fine, Found::Value { revision, .. }) => Condition::Revision(revision),
-                    (Verdict::Fine, _) => Condition::Absent,
+                    (KeyStatus::Fine, ReadResult::Value { revision, .. }) => Condition::Revision(revision),
+                    (KeyStatus::Fine, _) => Condition::Absent,
                     (verdict, _) => {
                         key.state = State::Wrong;
                         self.progress.lock().unwrap().found_wrong(&Wrong {

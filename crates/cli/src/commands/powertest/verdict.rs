@@ -14,7 +14,7 @@ pub struct Acknowledged {
 
 /// What a linearizable read found under a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum ReadResult {
     Nothing,
     Value {
         /// `None` if the test never wrote it.
@@ -26,7 +26,7 @@ pub enum Found {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum KeyStatus {
     /// The last acknowledged write, or a later one whose outcome was unknown.
     Fine,
     /// An acknowledged write is gone.
@@ -38,26 +38,26 @@ pub enum Verdict {
 /// A key that does not hold what it may hold.
 pub struct Wrong {
     pub key: String,
-    pub verdict: Verdict,
+    pub verdict: KeyStatus,
     pub last: Option<Acknowledged>,
-    pub found: Found,
+    pub found: ReadResult,
 }
 
 /// `last` is the last acknowledged write to the key, if there is one.
-pub fn judge(last: Option<Acknowledged>, found: Found) -> Verdict {
+pub fn judge(last: Option<Acknowledged>, found: ReadResult) -> KeyStatus {
     match (last, found) {
-        (None, Found::Nothing) | (None, Found::Value { turn: Some(_), .. }) => Verdict::Fine,
-        (_, Found::Value { turn: None, .. }) => Verdict::Strange,
-        (Some(_), Found::Nothing) | (_, Found::Broken) => Verdict::Lost,
-        (Some(last), Found::Value { turn: Some(turn), revision }) => {
+        (None, ReadResult::Nothing) | (None, ReadResult::Value { turn: Some(_), .. }) => KeyStatus::Fine,
+        (_, ReadResult::Value { turn: None, .. }) => KeyStatus::Strange,
+        (Some(_), ReadResult::Nothing) | (_, ReadResult::Broken) => KeyStatus::Lost,
+        (Some(last), ReadResult::Value { turn: Some(turn), revision }) => {
             if turn < last.turn {
-                Verdict::Lost
+                KeyStatus::Lost
             } else if (turn == last.turn && revision == last.revision)
                 || (turn > last.turn && revision > last.revision)
             {
-                Verdict::Fine
+                KeyStatus::Fine
             } else {
-                Verdict::Strange
+                KeyStatus::Strange
             }
         }
     }
@@ -65,21 +65,21 @@ pub fn judge(last: Option<Acknowledged>, found: Found) -> Verdict {
 
 impl fmt::Display for Wrong {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = if self.verdict == Verdict::Lost { "a write is lost" } else { "somebody else wrote" };
+        let what = if self.verdict == KeyStatus::Lost { "a write is lost" } else { "somebody else wrote" };
         write!(f, "{}: {what}: ", self.key)?;
         match self.last {
             Some(last) => write!(f, "write {} was acknowledged (revision {}), ", last.turn, last.revision)?,
             None => f.write_str("no write was acknowledged, ")?,
         }
         match self.found {
-            Found::Nothing => f.write_str("there is no such key"),
-            Found::Value { turn: Some(turn), revision } => {
+            ReadResult::Nothing => f.write_str("there is no such key"),
+            ReadResult::Value { turn: Some(turn), revision } => {
                 write!(f, "there is write {turn} (revision {revision})")
             }
-            Found::Value { turn: None, revision } => {
+            ReadResult::Value { turn: None, revision } => {
                 write!(f, "there is a value that the test never wrote (revision {revision})")
             }
-            Found::Broken => f.write_str("its bytes are gone or damaged"),
+            ReadResult::Broken => f.write_str("its bytes are gone or damaged"),
         }
     }
 }
@@ -90,38 +90,40 @@ mod tests {
 
     const LAST: Option<Acknowledged> = Some(Acknowledged { turn: Turn { run: 2, count: 5 }, revision: 70 });
 
-    fn value(run: u32, count: u32, revision: u64) -> Found {
-        Found::Value { turn: Some(Turn { run, count }), revision }
+    fn value(run: u32, count: u32, revision: u64) -> ReadResult {
+        ReadResult::Value { turn: Some(Turn { run, count }), revision }
     }
 
     #[test]
     fn the_last_acknowledged_write_or_a_later_attempt_is_fine() {
         for found in [value(2, 5, 70), value(2, 6, 71), value(2, 9, 400), value(3, 1, 71)] {
-            assert_eq!(judge(LAST, found), Verdict::Fine, "{found:?}");
+            assert_eq!(judge(LAST, found), KeyStatus::Fine, "{found:?}");
         }
     }
 
     #[test]
     fn before_anything_was_acknowledged_an_attempt_may_have_succeeded_or_not() {
-        for found in [Found::Nothing, value(1, 1, 3)] {
-            assert_eq!(judge(None, found), Verdict::Fine, "{found:?}");
+        for found in [ReadResult::Nothing, value(1, 1, 3)] {
+            assert_eq!(judge(None, found), KeyStatus::Fine, "{found:?}");
         }
     }
 
     #[test]
     fn nothing_an_older_write_and_bytes_that_are_gone_are_losses() {
         // An older value is a loss even if it was written again, at a later revision.
-        for found in [Found::Nothing, value(2, 4, 69), value(1, 900, 60), value(2, 4, 71), Found::Broken] {
-            assert_eq!(judge(LAST, found), Verdict::Lost, "{found:?}");
+        for found in
+            [ReadResult::Nothing, value(2, 4, 69), value(1, 900, 60), value(2, 4, 71), ReadResult::Broken]
+        {
+            assert_eq!(judge(LAST, found), KeyStatus::Lost, "{found:?}");
         }
     }
 
     #[test]
     fn what_the_test_did_not_write_or_not_at_this_revision_is_strange() {
-        let foreign = Found::Value { turn: None, revision: 71 };
+        let foreign = ReadResult::Value { turn: None, revision: 71 };
         for found in [value(2, 5, 71), value(2, 5, 69), value(2, 6, 70), value(2, 6, 12), foreign] {
-            assert_eq!(judge(LAST, found), Verdict::Strange, "{found:?}");
+            assert_eq!(judge(LAST, found), KeyStatus::Strange, "{found:?}");
         }
-        assert_eq!(judge(None, foreign), Verdict::Strange);
+        assert_eq!(judge(None, foreign), KeyStatus::Strange);
     }
 }

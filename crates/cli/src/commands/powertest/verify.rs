@@ -13,7 +13,7 @@ use crate::{
             ledger::{History, Ledger},
             reach::reach,
             reading::read,
-            verdict::{Found, Verdict, Wrong, judge},
+            verdict::{KeyStatus, ReadResult, Wrong, judge},
         },
     },
     exit::Exit,
@@ -101,7 +101,7 @@ async fn compare(client: &Client, history: &History) -> (Vec<Wrong>, Option<Erro
             }
         };
         let verdict = judge(Some(last), found);
-        if verdict != Verdict::Fine {
+        if verdict != KeyStatus::Fine {
             wrong.push(Wrong { key, verdict, last: Some(last), found });
         }
     }
@@ -112,9 +112,13 @@ async fn compare(client: &Client, history: &History) -> (Vec<Wrong>, Option<Erro
 fn as_json(wrong: &Wrong) -> json_output::WrongKey {
     json_output::WrongKey {
         key: wrong.key.clone(),
-        result: if wrong.verdict == Verdict::Lost { "lost" } else { "strange" },
+        result: if wrong.verdict == KeyStatus::Lost { "lost" } else { "strange" },
         acknowledged_revision: wrong.last.map(|last| last.revision),
-        found_revision: if let Found::Value { revision, .. } = wrong.found { Some(revision) } else { None },
+        found_revision: if let ReadResult::Value { revision, .. } = wrong.found {
+            Some(revision)
+        } else {
+            None
+        },
     }
 }
 

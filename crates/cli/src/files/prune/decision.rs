@@ -28,7 +28,7 @@ pub enum Entry {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum PruneAction {
     Keep,
     Delete,
     /// The file was not found, but may exist, because of what is at this path.
@@ -56,11 +56,11 @@ pub enum Evidence {
 }
 
 /// `name` is the key without the prefix.
-pub fn decide(source: &mut impl Source, name: &[u8], evidence: Evidence) -> Verdict {
+pub fn decide(source: &mut impl Source, name: &[u8], evidence: Evidence) -> PruneAction {
     let missing = match first_missing(source, name) {
         Ok(missing) => missing,
-        Err(Verdict::Hold(_, Doubt::DanglingLink)) if evidence == Evidence::Confirmed => {
-            return Verdict::Delete;
+        Err(PruneAction::Hold(_, Doubt::DanglingLink)) if evidence == Evidence::Confirmed => {
+            return PruneAction::Delete;
         }
         Err(verdict) => return verdict,
     };
@@ -69,22 +69,22 @@ pub fn decide(source: &mut impl Source, name: &[u8], evidence: Evidence) -> Verd
     if evidence == Evidence::None
         && let Some(point) = source.unreliable_mount(&missing)
     {
-        return Verdict::Hold(point, Doubt::Unmounted);
+        return PruneAction::Hold(point, Doubt::Unmounted);
     }
     if evidence != Evidence::Confirmed && !source.has_files(folder) {
-        return Verdict::Hold(folder.into(), Doubt::Empty);
+        return PruneAction::Hold(folder.into(), Doubt::Empty);
     }
     // The files that were just found may be those of a disk that has come back since the first lookup.
     match first_missing(source, name) {
-        Ok(again) if again == missing => Verdict::Delete,
-        Ok(_) => Verdict::Keep,
+        Ok(again) if again == missing => PruneAction::Delete,
+        Ok(_) => PruneAction::Keep,
         Err(verdict) => verdict,
     }
 }
 
 /// The first part of the key's path that is missing, or is a file instead of a folder or the reverse. The
 /// empty path if no file can have this name.
-fn first_missing(source: &mut impl Source, name: &[u8]) -> Result<PathBuf, Verdict> {
+fn first_missing(source: &mut impl Source, name: &[u8]) -> Result<PathBuf, PruneAction> {
     let (target, last) = match target_of(name) {
         Ok(Target::File(path)) => (path, Entry::File),
         Ok(Target::Folder(path)) => (path, Entry::Folder),
@@ -97,11 +97,11 @@ fn first_missing(source: &mut impl Source, name: &[u8]) -> Result<PathBuf, Verdi
         match source.entry(&path) {
             found if found == expected => {}
             Entry::File | Entry::Folder | Entry::Missing => return Ok(path),
-            Entry::DanglingLink => return Err(Verdict::Hold(path, Doubt::DanglingLink)),
+            Entry::DanglingLink => return Err(PruneAction::Hold(path, Doubt::DanglingLink)),
             Entry::Unreadable => {
-                return Err(Verdict::Hold(path.parent().unwrap_or(&path).into(), Doubt::Unreadable));
+                return Err(PruneAction::Hold(path.parent().unwrap_or(&path).into(), Doubt::Unreadable));
             }
         }
     }
-    Err(Verdict::Keep)
+    Err(PruneAction::Keep)
 }

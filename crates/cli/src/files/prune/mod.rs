@@ -32,7 +32,7 @@ use crate::{
 };
 use client::{Client, Condition, Deleted, Error, Item, Kind};
 pub use decision::Evidence;
-use decision::{Doubt, Verdict, decide};
+use decision::{Doubt, PruneAction, decide};
 use local::Local;
 pub use local::has_files;
 
@@ -95,13 +95,13 @@ impl Mirror<'_> {
             let judged = spawn_blocking(move || history.judge(&folder, prefix, page, evidence)).await;
             for (item, verdict) in judged.expect("looking at files does not panic") {
                 match verdict {
-                    Verdict::Keep => {}
-                    Verdict::Renamed(path) => {
+                    PruneAction::Keep => {}
+                    PruneAction::Renamed(path) => {
                         held.renamed += 1;
                         held.successor.get_or_insert(path);
                     }
-                    Verdict::Hold(path, doubt) => *held.doubts.entry((path, doubt)).or_default() += 1,
-                    Verdict::Delete => {
+                    PruneAction::Hold(path, doubt) => *held.doubts.entry((path, doubt)).or_default() += 1,
+                    PruneAction::Delete => {
                         while deleting.len() >= DELETES_MAX {
                             self.settle(deleting.join_next().await, report)?;
                         }
@@ -166,7 +166,7 @@ impl History {
         prefix: usize,
         page: Vec<Item>,
         evidence: Evidence,
-    ) -> Vec<(Item, Verdict)> {
+    ) -> Vec<(Item, PruneAction)> {
         let mut source = Local::new(folder, &self.mounts);
         let judge = |item: Item| {
             let name = &item.key[prefix..];
@@ -174,10 +174,10 @@ impl History {
             if evidence == Evidence::None {
                 verdict = self.recall(Path::new(OsStr::from_bytes(name)), item.meta.modify_revision, verdict);
             }
-            if verdict == Verdict::Delete
+            if verdict == PruneAction::Delete
                 && let Some(path) = self.unstored.successor_of(name, item.meta.size)
             {
-                verdict = Verdict::Renamed(path);
+                verdict = PruneAction::Renamed(path);
             }
             (item, verdict)
         };
@@ -185,18 +185,18 @@ impl History {
     }
 
     /// Remembers an empty folder, and holds back what was held back for one before.
-    fn recall(&self, path: &Path, revision: u64, verdict: Verdict) -> Verdict {
+    fn recall(&self, path: &Path, revision: u64, verdict: PruneAction) -> PruneAction {
         let mut emptied = self.emptied.lock().unwrap();
         match &verdict {
-            Verdict::Hold(folder, Doubt::Empty) => {
+            PruneAction::Hold(folder, Doubt::Empty) => {
                 let newest = emptied.entry(folder.clone()).or_default();
                 *newest = revision.max(*newest);
             }
-            Verdict::Delete => {
+            PruneAction::Delete => {
                 let was_held =
                     |folder: &&Path| emptied.get(*folder).is_some_and(|newest| revision <= *newest);
                 if let Some(folder) = path.ancestors().find(was_held) {
-                    return Verdict::Hold(folder.into(), Doubt::Empty);
+                    return PruneAction::Hold(folder.into(), Doubt::Empty);
                 }
             }
             _ => {}

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use super::decision::{Doubt, Entry, Evidence, Source, Verdict, decide};
+use super::decision::{Doubt, Entry, Evidence, PruneAction, Source, decide};
 
 const SEEDS: u64 = 3_000;
 
@@ -135,18 +135,18 @@ impl World {
         }
     }
 
-    fn verdict(&mut self, key: &Path, evidence: Evidence) -> Verdict {
+    fn verdict(&mut self, key: &Path, evidence: Evidence) -> PruneAction {
         let evidence = if self.bug == Some(Bug::IgnoresConfirmation) { Evidence::None } else { evidence };
         self.was_missing.clear();
         match (decide(self, key.as_os_str().as_bytes(), evidence), self.bug) {
-            (_, Some(Bug::KeepsWhatBecameAFolder)) if self.folders.contains(key) => Verdict::Keep,
-            (Verdict::Delete, Some(Bug::DistrustsMissingFolders))
+            (_, Some(Bug::KeepsWhatBecameAFolder)) if self.folders.contains(key) => PruneAction::Keep,
+            (PruneAction::Delete, Some(Bug::DistrustsMissingFolders))
                 if evidence == Evidence::None && !self.folders.contains(key.parent().unwrap()) =>
             {
-                Verdict::Hold(key.into(), Doubt::Empty)
+                PruneAction::Hold(key.into(), Doubt::Empty)
             }
-            (Verdict::Hold(..), Some(Bug::ConfirmsUnreadable)) if evidence == Evidence::Confirmed => {
-                Verdict::Delete
+            (PruneAction::Hold(..), Some(Bug::ConfirmsUnreadable)) if evidence == Evidence::Confirmed => {
+                PruneAction::Delete
             }
             (verdict, _) => verdict,
         }
@@ -200,7 +200,7 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
     let (was_away, is_steady) = (world.is_away, world.changes_in.is_none());
     for key in world.keys.clone() {
         let verdict = world.verdict(&key, evidence);
-        let (is_deleted, exists) = (verdict == Verdict::Delete, world.files.contains(&key));
+        let (is_deleted, exists) = (verdict == PruneAction::Delete, world.files.contains(&key));
         let is_affected = (was_away || !is_steady) && key.starts_with(&world.disk);
         let is_unreadable = is_affected && world.outage == Outage::Unreadable;
         let nearest = key.ancestors().skip(1).find(|folder| world.folders.contains(*folder)).unwrap();
@@ -208,10 +208,12 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
             file.starts_with(nearest) && (!was_away && is_steady || !file.starts_with(&world.disk))
         });
         let broken = match evidence {
-            _ if exists && !is_affected && verdict != Verdict::Keep => "a file that is there keeps its key",
+            _ if exists && !is_affected && verdict != PruneAction::Keep => {
+                "a file that is there keeps its key"
+            }
             _ if exists && is_unreadable && is_deleted => "what cannot be read is never deleted",
             Evidence::None if exists && is_deleted => "a disk that is away loses no key",
-            Evidence::None if exists && is_affected && is_steady && verdict == Verdict::Keep => {
+            Evidence::None if exists && is_affected && is_steady && verdict == PruneAction::Keep => {
                 "a key that is held back is reported"
             }
             Evidence::None if !exists && !is_affected && has_neighbours && !is_deleted => {

@@ -38,13 +38,13 @@ pub enum Sign {
 
 #[derive(Default)]
 pub struct Queue {
-    paths: BTreeMap<PathBuf, Waiting>,
+    paths: BTreeMap<PathBuf, PendingFile>,
     /// When the whole folder is to be scanned.
     scan_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
-struct Waiting {
+struct PendingFile {
     sign: Sign,
     first: Instant,
     due: Instant,
@@ -87,7 +87,7 @@ impl Queue {
             self.scan(due);
             return;
         }
-        let new = Waiting { sign, first: now, due };
+        let new = PendingFile { sign, first: now, due };
         let waiting = self.paths.entry(path).or_insert(new);
         // Only what ends again and again must not wait for ever.
         if ![waiting.sign, sign].iter().all(|sign| matches!(sign, Sign::Ended | Sign::Removed)) {

@@ -26,7 +26,7 @@ use self::kind::Kind;
 pub(super) use self::kind::has_picture_signature;
 pub use self::names::{EXIF_TIME, Taken, camera_of};
 use super::{HeadValue, Held, Outcome, Run, decode, encode, end_of_prefix, features, heads, record::Head};
-use crate::{About, Error, Malformed, Value, WallTime};
+use crate::{Error, Malformed, Metadata, Value, WallTime};
 
 /// The feature level of the index.
 pub const PICTURES_LEVEL: u32 = 6;
@@ -213,7 +213,7 @@ pub(super) struct Candidate<'a> {
     pub size: u64,
     /// `None` if apply cannot see them.
     pub bytes: Option<&'a [u8]>,
-    pub about: Option<&'a About>,
+    pub about: Option<&'a Metadata>,
     /// It was first written before this entry.
     pub is_old: bool,
     /// The arrival that it had under the key from which it is moved.

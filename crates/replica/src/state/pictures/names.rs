@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 
 use super::HOUR_MS;
-use crate::{About, WallTime};
+use crate::{Metadata, WallTime};
 
 const DAY_MS: u64 = 24 * HOUR_MS;
 /// A camera whose clock has been reset names its pictures after 1970 or 2000.
@@ -40,7 +40,7 @@ pub enum Taken {
 impl Taken {
     /// The first plausible one of: the time in the name, the EXIF time, the day in the name. `name` is the part
     /// of the key after its camera.
-    pub(super) fn of(name: &[u8], about: Option<&About>) -> Taken {
+    pub(super) fn of(name: &[u8], about: Option<&Metadata>) -> Taken {
         let file_name = name.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
         let exif = about.and_then(|about| about.header(EXIF_TIME)).unwrap_or_default();
         let written = about.map(|about| about.written).unwrap_or_default();
@@ -184,7 +184,7 @@ mod tests {
         let headers = exif.iter().map(|time| (EXIF_TIME.to_owned(), (*time).to_owned())).collect();
         Taken::of(
             name.as_bytes(),
-            Some(&About { headers, ..About::written(WallTime { ms, is_certain: false }) }),
+            Some(&Metadata { headers, ..Metadata::written(WallTime { ms, is_certain: false }) }),
         )
     }
 

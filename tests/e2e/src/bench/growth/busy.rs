@@ -50,7 +50,7 @@ pub async fn measure(node: &mut CameraNode, time: Duration) {
     );
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
     let mut table = Table::new("rusty-kv", "-");
-    table.add("peak resident memory of the node, MB", megabytes(memory.peak), None, "< 200");
+    table.add("peak resident memory of the node, MB", megabytes(memory.peak), None);
     for (what, value) in [
         ("  at the end, MB", megabytes(memory.resident)),
         ("pictures uploaded", uploads.len() as f64),
@@ -61,7 +61,7 @@ pub async fn measure(node: &mut CameraNode, time: Duration) {
         ("  files that backups wrote", backups.files as f64),
         ("  peak memory of the command, MB", megabytes(backups.peak_bytes)),
     ] {
-        table.add(what, value, None, "");
+        table.add(what, value, None);
     }
     table.print();
 }

@@ -61,14 +61,14 @@ async fn measure(program: &Path, pictures: u64) {
     println!("\na new node, {pictures} pictures of {} KB: {}", PICTURE_BYTES / 1_000, program.display());
     let speed = |took: Duration| pictures as f64 * PICTURE_BYTES as f64 / 1e6 / took.as_secs_f64();
     let mut table = Table::new("new node", "cp -r, sync");
-    table.add("catches up, s", took.as_secs_f64(), Some(copied.as_secs_f64()), "");
-    table.add("catches up, MB/s", speed(took), Some(speed(copied)), ">= 0.7x");
-    table.add("  while a client writes, s", beside_writes.as_secs_f64(), Some(copied.as_secs_f64()), "");
+    table.add("catches up, s", took.as_secs_f64(), Some(copied.as_secs_f64()));
+    table.add("catches up, MB/s", speed(took), Some(speed(copied)));
+    table.add("  while a client writes, s", beside_writes.as_secs_f64(), Some(copied.as_secs_f64()));
     table.print();
     let mut table = Table::new("meanwhile", "before");
     for percent in [50, 99] {
         let [during, before] = [&mut during, &mut before].map(|times| ms(percentile(times, percent)));
-        table.add(format!("small writes of one client, p{percent} ms"), during, Some(before), "");
+        table.add(format!("small writes of one client, p{percent} ms"), during, Some(before));
     }
     table.print();
 }

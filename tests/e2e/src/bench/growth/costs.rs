@@ -28,7 +28,6 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const AFTERMATH: Duration = Duration::from_millis(5);
 const SNAPSHOT_REMOVAL: Duration = Duration::from_millis(200);
 const SMALL_KEY: &[u8] = b"counter";
-const FLAT: &str = "<= 2x";
 
 /// How often a request is repeated, and the pause before each time.
 type Repeat = (usize, Duration);
@@ -40,7 +39,6 @@ const UNCACHED: Repeat = (5, Duration::from_millis(2_100));
 pub struct Figure {
     pub what: &'static str,
     pub value: f64,
-    pub expected: &'static str,
 }
 
 struct Meter {
@@ -92,24 +90,24 @@ pub async fn measure(node: &mut CameraNode) -> Vec<Figure> {
     node.stop();
 
     let figures = [
-        ("pictures", pictures as f64, ""),
-        ("free one deleted picture, CPU ms", ms(freeing), FLAT),
-        ("clean restart until idle, CPU ms", ms(percentile(&mut restarts, 50)), FLAT),
-        ("  the stop before it, ms", ms(percentile(&mut stops, 50)), ""),
-        ("start after SIGKILL until idle, CPU ms", ms(killed.cpu), ""),
-        ("  until the first write, ms", ms(killed.first_write), ""),
-        ("  until the blobs are complete, ms", ms(killed.complete), ""),
-        ("snapshot, CPU ms", ms(snapshot), ""),
-        ("  its pause: the slowest write, ms", ms(pause), FLAT),
-        ("status, CPU ms", ms(status), FLAT),
-        ("latest, CPU ms", ms(latest), FLAT),
-        ("page: first view, CPU ms", ms(first_view), FLAT),
-        ("page: list of days, CPU ms", ms(days), "30 days at most"),
-        ("page: day view, CPU ms", ms(day_view), FLAT),
-        ("  each of its thumbnails, CPU ms", ms(thumbnails) / files.len() as f64, FLAT),
-        ("idle, CPU ms per s", meter.baseline * 1e3, ""),
+        ("pictures", pictures as f64),
+        ("free one deleted picture, CPU ms", ms(freeing)),
+        ("clean restart until idle, CPU ms", ms(percentile(&mut restarts, 50))),
+        ("  the stop before it, ms", ms(percentile(&mut stops, 50))),
+        ("start after SIGKILL until idle, CPU ms", ms(killed.cpu)),
+        ("  until the first write, ms", ms(killed.first_write)),
+        ("  until the blobs are complete, ms", ms(killed.complete)),
+        ("snapshot, CPU ms", ms(snapshot)),
+        ("  its pause: the slowest write, ms", ms(pause)),
+        ("status, CPU ms", ms(status)),
+        ("latest, CPU ms", ms(latest)),
+        ("page: first view, CPU ms", ms(first_view)),
+        ("page: list of up to 30 days, CPU ms", ms(days)),
+        ("page: day view, CPU ms", ms(day_view)),
+        ("  each of its thumbnails, CPU ms", ms(thumbnails) / files.len() as f64),
+        ("idle, CPU ms per s", meter.baseline * 1e3),
     ];
-    figures.map(|(what, value, expected)| Figure { what, value, expected }).into()
+    figures.map(|(what, value)| Figure { what, value }).into()
 }
 
 impl Meter {

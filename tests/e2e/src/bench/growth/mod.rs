@@ -49,7 +49,7 @@ pub async fn growth(scale: Scale, other_build: Option<&Path>) {
         println!("\none node, pictures of {} KB: {}", PICTURE_BYTES / 1_000, program.display());
         let mut table = Table::new("large", "usual");
         for (usual, large) in figures[0].iter().zip(&figures[1]) {
-            table.add(large.what, large.value, Some(usual.value), large.expected);
+            table.add(large.what, large.value, Some(usual.value));
         }
         table.print();
     }
@@ -64,7 +64,7 @@ pub async fn million(scale: Scale, kept: Option<&Path>, with_costs: bool) {
         println!("\none node, blobs of {TINY_BYTES} bytes");
         let mut table = Table::new("rusty-kv", "-");
         for figure in figures {
-            table.add(figure.what, figure.value, None, "");
+            table.add(figure.what, figure.value, None);
         }
         table.print();
     }
