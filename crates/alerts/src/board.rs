@@ -36,7 +36,7 @@ pub enum BoardState {
 pub struct Readings {
     pub version: String,
     pub free_bytes: u64,
-    pub low_mark_bytes: u64,
+    pub available_bytes: u64,
     pub full_in_s: Option<u64>,
     /// Older nodes report neither of these.
     pub health: Option<BoardHealth>,

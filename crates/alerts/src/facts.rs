@@ -11,9 +11,6 @@ use replica::WallTime;
 
 use crate::report::Alert;
 
-/// The start of 2020. A clock that shows less was never set.
-const EARLIEST_MS: u64 = 1_577_836_800_000;
-
 #[derive(Clone, Debug)]
 pub struct Facts {
     pub me: NodeId,
@@ -113,7 +110,7 @@ pub fn unheld_address(statuses: &BTreeMap<NodeId, StatusResponse>) -> Option<&st
 }
 
 pub fn is_plausible(ms: u64) -> bool {
-    ms >= EARLIEST_MS
+    ms >= rules::board::CLOCK_SET_FROM_MS
 }
 
 /// Whether an age falls clearly short of `--keep`. Ages are known only to within a 24th of it.

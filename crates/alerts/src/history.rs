@@ -106,7 +106,7 @@ impl History {
             let watched = &self.cameras[&stored.camera.name];
             CameraFacts {
                 name: stored.camera.name.clone(),
-                limit_s: stored.watch.limit_s,
+                limit_s: rules::silence_limit_s(stored.watch.limit_s),
                 is_limit_set: stored.camera.silent_after_s.is_some(),
                 added: stored.camera.added,
                 last_write: stored.watch.last_writes.iter().max().copied(),
@@ -152,7 +152,7 @@ mod tests {
             let (name, key_id, added) = ("front".into(), String::new(), WallTime::default());
             let camera = Camera { name, key_id, silent_after_s: None, added, request: None };
             let last_writes = writes.iter().map(|ms| WallTime { ms: *ms, is_certain: false }).collect();
-            let cameras = vec![StoredCamera { camera, watch: CameraWatch { last_writes, limit_s: None } }];
+            let cameras = vec![StoredCamera { camera, watch: CameraWatch { last_writes, limit_s: 600 } }];
             let (stored, now) = (Stored { cameras, ..Stored::default() }, start + SECOND * at_s);
             history.note_stored(&stored, now);
             let camera = history.data(&stored, now).cameras.remove(0);

@@ -34,8 +34,6 @@ pub struct Report {
     pub unchecked: Vec<String>,
     /// This node is a member, and does not report `no-quorum`.
     pub has_quorum: bool,
-    /// The free space above the low mark, of each board that responded.
-    pub spare_bytes: BTreeMap<NodeId, i64>,
     /// All members, sorted by name.
     pub boards: Vec<Board>,
     /// The time since the last complete backup, as far as this node knows.

@@ -36,10 +36,7 @@ mod upload;
 
 use std::sync::Arc;
 
-use node::{
-    Node,
-    net::{self, ConnectionLimits},
-};
+use node::net::{self, ConnectionLimits};
 
 use crate::session::{Server, Session};
 
@@ -53,14 +50,15 @@ pub const SOCKETS_MAX: usize = 3 * CONNECTIONS_MAX + TURNED_AWAY_MAX;
 
 /// Serves FTP at the configured address until the node stops, and ends once the transfers in progress have
 /// gone.
-pub async fn serve(node: Arc<Node>) {
+pub async fn serve(store: store::Store) {
+    let node = store.node().clone();
     let Some(address) = node.config().network.ftp else { return };
     let listener = tokio::select! {
         listener = net::bind(address, "network.ftp", "FTP clients") => listener,
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over FTP");
-    let server = Arc::new(Server::new(node.clone()));
+    let server = Arc::new(Server::new(store));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
     let accepted = ConnectionLimits::new(
         CONNECTIONS_MAX + TURNED_AWAY_MAX,

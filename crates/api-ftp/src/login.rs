@@ -1,29 +1,18 @@
 //! Who comes in: the user name is the id of an access key, and the password is its secret.
 //!
 //! Beyond this board the secret crosses the network in clear. So it opens nothing there, unless its access
-//! key is made for that. Wrong secrets are answered later each time.
-
-use std::time::Duration;
-
-use tokio::time::sleep;
+//! key is made for that.
 
 use crate::{
     error::FtpError,
     session::{Session, User},
 };
 
-const FIRST_DELAY_MS: u64 = 500;
-const DELAY_MAX_MS: u64 = 10_000;
-/// After so many doublings, the delay is as long as it gets.
-const DOUBLINGS_MAX: u32 = 5;
-
 /// The login of one connection.
 #[derive(Default)]
 pub struct Login {
     /// From USER, for the next PASS.
     id: Option<String>,
-    /// How many secrets were wrong.
-    wrong: u32,
 }
 
 impl Login {
@@ -41,16 +30,12 @@ impl Login {
             FtpError::from(error).replying(421, "The cluster is unavailable; try again later")
         };
         let keyring = server.store.keyring_for_upload(&id, &secret).await.map_err(unavailable)?;
-        let Some(key) = keyring.verify(&id, &secret).await.map_err(unavailable)? else {
-            server.store.node().tls().refused(*from, "a wrong access key or secret, over FTP");
+        let Some(key) = keyring.verify(&id, &secret, *from).await.map_err(unavailable)? else {
             // An unknown user name stays out of the log: it may be the secret, entered in the wrong field.
             let why = match keyring.find(&id).await.map_err(unavailable)? {
                 Some(key) => format!("the password is not the secret of the access key {}", key.id),
                 None => "the user name is not the id of an access key".to_owned(),
             };
-            let delay_ms = (FIRST_DELAY_MS << self.wrong).min(DELAY_MAX_MS);
-            self.wrong = (self.wrong + 1).min(DOUBLINGS_MAX);
-            sleep(Duration::from_millis(delay_ms)).await;
             return Err(rejected(why));
         };
         if !from.is_loopback() && !key.allow_http {

@@ -62,9 +62,17 @@ pub async fn rename(
                 ));
             }
         },
-        // A camera checks the size under the name that it knows.
-        copied if new_name.is_some() => session.note_own(&asked, copied?, written, Right::See),
-        copied => session.note_own(&to, copied?, written, Right::Continue),
+        copied => {
+            let (meta, is_moved) = copied?;
+            // A camera checks the size under the name that it knows.
+            let (known, right) =
+                if new_name.is_some() { (&asked, Right::See) } else { (&to, Right::Continue) };
+            session.note_own(known, meta, written, right);
+            if is_moved {
+                session.own.lock().unwrap().forget(from.as_bytes());
+                return Ok(new_name);
+            }
+        }
     }
     match remove(&session, &deleting, from, Condition::Revision(source.record.modified)).await {
         // A new file that somebody has written under the old name meanwhile stays.

@@ -5,7 +5,6 @@ use std::{
     sync::{Arc, Mutex, atomic::AtomicUsize},
 };
 
-use node::Node;
 use store::{AccessKey, AccessRole, Handle, Key, Meta, Store, WallTime};
 use tokio::time::Instant;
 
@@ -56,8 +55,8 @@ pub struct Session {
 }
 
 impl Server {
-    pub fn new(node: Arc<Node>) -> Server {
-        Server { store: Store::new(node), ports: AtomicUsize::default(), rejections: Rejections::default() }
+    pub fn new(store: Store) -> Server {
+        Server { store, ports: AtomicUsize::default(), rejections: Rejections::default() }
     }
 }
 

@@ -8,10 +8,8 @@
 
 use std::time::Duration;
 
-use store::{
-    Access, Comparison, Condition, Download, Error, Handle, Head, Key, Metadata, Uploaded,
-    media_type::is_picture, now,
-};
+use rules::media::is_picture;
+use store::{Access, Comparison, Condition, Download, Error, Handle, Head, Key, Metadata, Uploaded, now};
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep},

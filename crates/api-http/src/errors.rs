@@ -28,6 +28,7 @@ pub fn to_s3(error: Error) -> S3Error {
         Error::KeptBucket | Error::NeedsBucket => s3_error!(InvalidRequest, "{error}"),
         // Not a code that clients retry, which would keep them busy for ever.
         Error::TooMany => s3_error!(InvalidRequest, "{error}; remove some"),
+        Error::TooLarge(error) if error.kind() == node::error::Kind::BucketFull => to_s3(Error::BucketFull),
         Error::TooLarge(_) => s3_error!(
             EntityTooLarge,
             "the file is larger than its whole bucket; `rusty-kv bucket set NAME --max SIZE` raises the limit"

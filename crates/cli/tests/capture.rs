@@ -158,6 +158,19 @@ fn rejected_pictures_are_kept() {
     }
 }
 
+/// Nodes up to 0.3.0 report a picture that exceeds its bucket like a full disk.
+#[test]
+fn picture_without_space_is_passed_and_kept() {
+    let (user, node) = (User::new("capture-no-space"), node());
+    *node.state.never_fits.lock().unwrap() = Some(b"GIF81\n".to_vec());
+    let capture =
+        Capture::start(&user, &node, &["--every", "200ms"], "echo >> runs; printf GIF8; wc -l < runs");
+    capture.wait_for("stored cam/");
+    assert_eq!(stored(&node)[0].1, b"GIF82\n");
+    *node.state.never_fits.lock().unwrap() = None;
+    until("the first picture", || stored(&node)[0].1 == b"GIF81\n");
+}
+
 #[test]
 fn stdin_is_named_by_its_time() {
     let (user, node) = (User::new("capture-stdin"), node());

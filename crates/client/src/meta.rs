@@ -6,9 +6,6 @@ use proto::v1;
 
 use crate::fault::Fault;
 
-/// 2025-01-01. A clock that nobody has set yet shows an earlier time.
-const FIRST_PLAUSIBLE_MS: u64 = 1_735_689_600_000;
-
 /// A key's revisions, size and hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Meta {
@@ -67,7 +64,7 @@ impl WallTime {
 
     /// The time, unless the clock was evidently never set. Good enough to show, but not to delete by.
     pub fn plausible_ms(&self) -> Option<u64> {
-        (self.is_certain || self.ms >= FIRST_PLAUSIBLE_MS).then_some(self.ms)
+        (self.is_certain || self.ms >= rules::board::CLOCK_SET_FROM_MS).then_some(self.ms)
     }
 }
 

@@ -23,7 +23,8 @@ pub struct Error {
 pub enum Kind {
     /// The request was not executed and will not be. It is safe to repeat.
     NotExecuted,
-    /// Like `NotExecuted`, because of the size limit of a bucket. gRPC reports it like a full disk.
+    /// Like `NotExecuted`, because of the size limit of a bucket. gRPC reports it like a full disk, but rejects a
+    /// value that exceeds the whole bucket.
     BucketFull,
     /// The request itself is wrong.
     Invalid,
@@ -38,6 +39,7 @@ pub enum Kind {
 impl Error {
     fn new(kind: Kind, reason: Reason, message: impl Into<String>) -> Error {
         let outcome = match kind {
+            Kind::BucketFull if reason == Reason::ValueSize => Outcome::Rejected,
             Kind::NotExecuted | Kind::BucketFull => Outcome::NotExecuted,
             Kind::Invalid | Kind::Forbidden | Kind::Unauthenticated => Outcome::Rejected,
             Kind::Unknown | Kind::DeadlineExceeded => Outcome::Unknown,
@@ -135,6 +137,11 @@ pub fn rejected(reason: Reason, message: impl Into<String>) -> Error {
     Error::new(Kind::Invalid, reason, message)
 }
 
+/// The request is wrong in a way that has no [`Reason`] of its own.
+pub fn malformed(message: impl ToString) -> Error {
+    rejected(Reason::Malformed, message.to_string())
+}
+
 /// The caller has not proven an identity with the necessary permission.
 pub fn forbidden(message: impl Into<String>) -> Error {
     Error::new(Kind::Forbidden, Reason::Permission, message)
@@ -183,6 +190,16 @@ pub fn bucket_full() -> Error {
         "the bucket would be larger than its rules allow (`rusty-kv bucket list`); raise its size with \
          `rusty-kv bucket set NAME --max SIZE`, or delete values",
     )
+}
+
+/// A value is larger than its whole bucket. If the bucket `refuses` values when it is full, HTTP answers as for a
+/// full one, which its clients rely on.
+pub fn exceeds_bucket(max_bytes: u64, refuses: bool) -> Error {
+    let message = format!(
+        "the file is larger than its whole bucket ({max_bytes} bytes), so nothing was stored; raise the limit \
+         with `rusty-kv bucket set NAME --max SIZE`, or use another bucket"
+    );
+    Error::new(if refuses { Kind::BucketFull } else { Kind::Invalid }, Reason::ValueSize, message)
 }
 
 /// A write would take the working space of the buckets that delete their oldest values.

@@ -1,8 +1,7 @@
-//! The wire protocol: types generated from the definitions in the top-level `proto/`, the encoding of
-//! error details, and the names of pictures.
+//! The wire protocol: types generated from the definitions in the top-level `proto/`, and the encoding of
+//! error details.
 
 pub mod details;
-pub mod names;
 
 /// Version 1 of the wire protocol. Generated: nothing is written by hand here.
 #[allow(clippy::all)]
@@ -11,4 +10,12 @@ pub mod v1 {
 
     /// Encoded descriptors of every service, for gRPC reflection.
     pub const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("rustykv");
+}
+
+impl v1::StatusResponse {
+    /// What the node can store before it refuses new data: its free space above the low mark. Every command and
+    /// the page show this figure as "available".
+    pub fn available_bytes(&self) -> u64 {
+        self.free_bytes.saturating_sub(self.low_mark_bytes)
+    }
 }

@@ -40,8 +40,9 @@ pub fn start(prepared: Prepared, listeners: Vec<TcpListener>) -> io::Result<(Run
         monitor.clone(),
         listener::open(node.clone(), listeners, local),
     ));
-    running.serve(api_http::serve(node.clone(), monitor));
-    running.serve_until_leaving(crate::address::report::serve(node.clone()));
-    running.serve(api_ftp::serve(node));
+    let store = store::Store::new(node.clone());
+    running.serve(api_http::serve(store.for_listener(), monitor));
+    running.serve_until_leaving(crate::address::report::serve(node));
+    running.serve(api_ftp::serve(store));
     Ok((running, listen))
 }

@@ -1,11 +1,13 @@
 //! Access keys: authentication with them, and their administration.
 
+use std::net::IpAddr;
+
 use node::{
     clock::now,
     requests::{blocking, fate_unknown, read_barrier},
 };
 use replica::{
-    Operation, WallTime,
+    Operation, WallTime, levels,
     state::{self, AccessChange, AccessKey, Credential, NewSecret, Rotation},
 };
 use tokio::time::Instant;
@@ -15,9 +17,6 @@ use crate::{
     handle::{Handle, Store},
     principal::Principal,
 };
-
-/// The feature level of rotations and of the last use.
-const LEVEL: u32 = 7;
 
 pub struct KeyActivity {
     /// The first one of its day.
@@ -43,7 +42,7 @@ impl Store {
     /// Begins a request with an access key. Waits for a read barrier, so a revoked key is never accepted.
     pub async fn keyring(&self) -> Result<Keyring> {
         let keyring = self.local_keyring();
-        self.require_level(1).await?;
+        self.require_level(levels::OBJECTS).await?;
         read_barrier(&self.node).await?;
         Ok(Keyring { is_current: true, ..keyring })
     }
@@ -65,8 +64,18 @@ impl Keyring {
         Ok(blocking(move || state::access_key(&*state, &id)).await?)
     }
 
-    /// The access key with this id, if the secret is right. A truncated secret is logged.
-    pub async fn verify(&self, id: &str, secret: &str) -> Result<Option<AccessKey>> {
+    /// The access key with this id, if the secret is right. Only a wrong id or secret is answered with a delay.
+    pub async fn verify(&self, id: &str, secret: &str, from: IpAddr) -> Result<Option<AccessKey>> {
+        let key = self.proven(id, secret).await?;
+        if key.is_none() {
+            self.store.node.tls().refused(from, "a wrong access key or secret");
+            self.store.verifier.delay(from).await;
+        }
+        Ok(key)
+    }
+
+    /// As [`Keyring::verify`] without the delay, so no client may learn the result.
+    pub(crate) async fn proven(&self, id: &str, secret: &str) -> Result<Option<AccessKey>> {
         let key = self.find(id).await?.filter(|key| self.store.verifier.is_right(key, secret));
         Ok(key.inspect(|key| self.note_use(key)))
     }
@@ -99,10 +108,10 @@ impl Handle {
     /// All access keys, and in the same order their activity, which is empty below its feature level.
     pub async fn access_keys_with_activity(&self) -> Result<(Vec<AccessKey>, Vec<KeyActivity>)> {
         self.principal().check_admin()?;
-        self.store.require_level(1).await?;
+        self.store.require_level(levels::OBJECTS).await?;
         self.view(|view| {
             let (keys, mut activity) = (state::access_keys(view.state)?, Vec::new());
-            if state::level(view.state)? >= LEVEL {
+            if state::level(view.state)? >= levels::USES {
                 for key in &keys {
                     let last_use = state::last_use(view.state, &Credential::AccessKey(key.id.clone()))?;
                     activity.push(KeyActivity {
@@ -136,7 +145,6 @@ impl Handle {
         request: u64,
     ) -> Result<Option<RotatedKey>> {
         self.principal().check_admin()?;
-        self.store.require_level(LEVEL).await?;
         let rotation = Rotation { number: rotations.saturating_add(1), request, at: now() };
         let change = AccessChange::Rotate { id: id.clone(), secret: NewSecret(secret), rotation };
         let is_rotated = self.change_access(change).await?;
@@ -156,7 +164,6 @@ impl Handle {
 
     pub(crate) async fn change_access(&self, change: AccessChange) -> Result<bool> {
         self.principal().check_admin()?;
-        self.store.require_level(1).await?;
         changed(self.commit(Operation::Access(change), None).await?)
     }
 }

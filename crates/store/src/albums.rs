@@ -13,7 +13,6 @@ use crate::{
     error::{Error, Result},
     handle::Handle,
     keys::{OBJECT_KEY_MAX_BYTES, bucket_of, split_extension},
-    media_type::{is_picture, is_video},
     principal::Access,
     upload::Uploaded,
     view::View,
@@ -81,7 +80,7 @@ impl Handle {
     pub fn needs_free_name(&self, name: &str, content_type: Option<&str>) -> bool {
         let has_space = name.split_once('/').is_some_and(|(_, path)| path.len() <= ADDED_NAME_MAX_BYTES);
         has_space
-            && (is_picture(name, content_type) || is_video(name, content_type))
+            && rules::media::Kind::of(name, content_type).is_some()
             && !self.principal().may(Access::Change, name.as_bytes())
     }
 

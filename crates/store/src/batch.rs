@@ -6,6 +6,7 @@ use replica::{
     state::{Meta, Outcome},
 };
 
+pub use crate::write::why_not_fitting;
 use crate::{
     dates::{with_exif_time, with_mtime},
     error::{Result, done},

@@ -3,10 +3,9 @@
 
 use node::{clock::now, requests::fate_unknown};
 use replica::{
-    Operation,
+    Operation, levels,
     state::{
-        self, ARRIVALS_LEVEL, AccessKey, AccessRole, Bucket, CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, Camera,
-        CameraChange,
+        self, AccessKey, AccessRole, Bucket, CAMERA_BUCKET, CAMERA_NAME_MAX_BYTES, Camera, CameraChange,
     },
 };
 
@@ -17,8 +16,6 @@ use crate::{
     principal::Access,
     view::View,
 };
-
-const LEVEL: u32 = 6;
 
 /// A name that needs no escaping in a key, a URL or a shell.
 pub struct CameraName(String);
@@ -95,7 +92,6 @@ impl Handle {
     /// `None` lets the cluster choose the time. Returns false if there is no such camera.
     pub async fn set_camera(&self, name: CameraName, silent_after_s: Option<u64>) -> Result<bool> {
         self.principal().check_admin()?;
-        self.store.require_level(ARRIVALS_LEVEL).await?;
         self.change_cameras(CameraChange::Set { name: name.0, silent_after_s }).await
     }
 
@@ -112,13 +108,12 @@ impl Handle {
     /// The cameras whose folders the principal may read.
     pub async fn cameras(&self) -> Result<Vec<CameraStatus>> {
         self.principal().check_any(Access::Read)?;
-        self.store.require_level(LEVEL).await?;
+        self.store.require_level(levels::CAMERAS).await?;
         self.view(|view| view.camera_statuses()).await
     }
 
     async fn change_cameras(&self, change: CameraChange) -> Result<bool> {
         self.principal().check_admin()?;
-        self.store.require_level(LEVEL).await?;
         changed(self.commit(Operation::Camera(change), None).await?)
     }
 }
@@ -159,7 +154,8 @@ impl View<'_> {
             let watch = state::camera_watch(self.state, &camera)?;
             let arrived = watch.last_writes.into_iter().filter(|written| written.ms > 0).max();
             summary.last_write = summary.last_write.max(arrived);
-            Ok(CameraStatus { camera, has_key, summary, silence_limit_s: watch.limit_s.filter(|_| has_key) })
+            let silence_limit_s = rules::silence_limit_s(watch.limit_s).filter(|_| has_key);
+            Ok(CameraStatus { camera, has_key, summary, silence_limit_s })
         };
         self.readable_cameras()?.into_iter().map(status).collect()
     }

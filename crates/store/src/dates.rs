@@ -3,7 +3,7 @@
 
 use node::Node;
 pub(crate) use replica::state::EXIF_TIME;
-use replica::{Metadata, WallTime, state::PICTURES_LEVEL};
+use replica::{Metadata, WallTime, levels};
 use thumbnails::exif;
 use time::{PrimitiveDateTime, format_description::BorrowedFormatItem, macros::format_description};
 
@@ -16,12 +16,10 @@ const EXIF_FORMAT: &[BorrowedFormatItem<'_>] =
 /// Enough to recognize a format.
 const SIGNATURE_BYTES: usize = 12;
 const SECOND_NS: u64 = 1_000_000_000;
-/// 2025-01-01. A clock that nobody has set yet shows an earlier time.
-const FIRST_PLAUSIBLE_MS: u64 = 1_735_689_600_000;
 
 /// Whether a time is good enough to show and to compare. Only deletion needs a certain one.
 pub fn is_plausible(time: WallTime) -> bool {
-    time.is_certain || time.ms >= FIRST_PLAUSIBLE_MS
+    time.is_certain || time.ms >= rules::board::CLOCK_SET_FROM_MS
 }
 
 /// The modification time in nanoseconds since 1970.
@@ -47,7 +45,7 @@ pub(crate) fn exif_time(about: &Metadata) -> Option<PrimitiveDateTime> {
 
 /// The value of [`EXIF_TIME`] for a picture that was taken at this time, if the cluster stores such times.
 pub(crate) fn exif_header(node: &Node, taken: Option<PrimitiveDateTime>) -> Option<String> {
-    taken.filter(|_| node.features().level() >= PICTURES_LEVEL)?.format(EXIF_FORMAT).ok()
+    taken.filter(|_| node.features().level() >= levels::PICTURES)?.format(EXIF_FORMAT).ok()
 }
 
 /// `about` with the EXIF time of a value that is in memory.

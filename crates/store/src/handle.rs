@@ -48,6 +48,11 @@ impl Store {
         }
     }
 
+    /// A store for another listener, which counts wrong secrets together with this one.
+    pub fn for_listener(&self) -> Store {
+        Store { verifier: self.verifier.clone(), ..Store::new(self.node.clone()) }
+    }
+
     pub fn node(&self) -> &Arc<Node> {
         &self.node
     }
@@ -178,6 +183,8 @@ impl Handle {
 
     /// Commits an operation whose permissions have been checked. `blob`: the one that it refers to.
     pub(crate) async fn commit(&self, operation: Operation, blob: Option<&mut Confirmed>) -> Result<Outcome> {
+        // The leader would refuse it too, but without naming the members that need an upgrade.
+        self.store.require_level(operation.spec().level).await?;
         let outcome = match self.route {
             Route::Relayed => objects::write(self.node(), operation, blob).await,
             Route::Direct(session) => {

@@ -118,7 +118,7 @@ impl Store {
                 None => keyring.await,
             }
         };
-        match self.local_keyring().verify(id, secret).await {
+        match self.local_keyring().proven(id, secret).await {
             Ok(Some(key)) if key.role != AccessRole::Read => {
                 Attempt::default().observe(&self.node, 0, Location::ThisNode, rest).await
             }

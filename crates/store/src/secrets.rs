@@ -1,9 +1,14 @@
-//! Compares secrets in constant time, and logs those that a device has truncated. No part of a secret is logged.
+//! Compares secrets in constant time, delays the answer to a wrong one, and logs those that a device has truncated.
+//! No part of a secret is logged.
 
-use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+mod throttle;
+
+use std::{collections::BTreeMap, net::IpAddr, sync::Mutex, time::Duration};
 
 use replica::state::AccessKey;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+
+use self::throttle::Throttle;
 
 /// A shorter beginning is not reported, so that the log cannot confirm a guess character by character.
 const TRUNCATED_MIN_BYTES: usize = 15;
@@ -21,9 +26,15 @@ enum SecretMatch {
 pub(crate) struct Verifier {
     /// When each access key was last logged. Only existing keys get here, which bounds it.
     logged: Mutex<BTreeMap<String, Instant>>,
+    throttle: Throttle,
 }
 
 impl Verifier {
+    /// Waits before the answer to a wrong secret from this address.
+    pub(crate) async fn delay(&self, from: IpAddr) {
+        sleep(self.throttle.note(from, Instant::now())).await;
+    }
+
     pub(crate) fn is_right(&self, key: &AccessKey, given: &str) -> bool {
         let verdict = compare(key.secret.as_bytes(), given.as_bytes());
         if verdict == SecretMatch::Truncated && self.is_due(&key.id, Instant::now()) {

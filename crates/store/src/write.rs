@@ -1,6 +1,9 @@
 //! Writes to keys. The state evaluates their conditions when it applies them.
 
+use std::collections::BTreeMap;
+
 use node::{
+    Node,
     clock::now,
     error::rejected,
     objects,
@@ -9,7 +12,7 @@ use node::{
 use proto::v1::Reason;
 use raft::Index;
 use replica::{
-    Condition, Key, Metadata, Operation, Value,
+    Condition, Key, Metadata, Operation, Value, levels,
     state::{self, Check, InvalidTransaction, Meta, Outcome, Transaction, TransactionWrite},
 };
 
@@ -63,16 +66,11 @@ impl Handle {
         self.stored_or_too_large(outcome, &key, size).await
     }
 
-    /// Apply reports a value that can never fit like a full bucket, which clients would retry.
     async fn stored_or_too_large(&self, outcome: Outcome, key: &Key, size: u64) -> Result<Meta> {
-        let result = stored(outcome);
-        if let Err(Error::BucketFull) = result
-            && let Err(error) = Limit::check_copy(self.node(), key.as_bytes(), size).await
-            && error.reason() == Reason::ValueSize
-        {
-            return Err(Error::TooLarge(error));
+        match stored(outcome) {
+            Err(Error::BucketFull) => Err(why_not_fitting(self.node(), key.as_bytes(), size).await),
+            result => result,
         }
-        result
     }
 
     /// Returns what the key held, if the state reports it.
@@ -131,9 +129,6 @@ impl Handle {
         if let Value::Parts { .. } = record.value {
             return Err(Error::NeedsBucket);
         }
-        if record.expires.is_some() {
-            self.store.require_level(3).await?;
-        }
         let mut blob = objects::Confirmed::of_value(self.node(), &record.value);
         let operation = self.put_operation(to, record.value.clone(), condition, about, record.expires);
         stored(self.commit(operation, blob.as_mut()).await?)
@@ -158,9 +153,7 @@ impl Handle {
         self.check_leader()?;
         let (from, key) = (from.clone(), to.clone());
         let operation = self.view(move |view| {
-            if state::level(view.state)? < state::MOVES_LEVEL
-                || !state::has_bucket(view.state, key.as_bytes())?
-            {
+            if state::level(view.state)? < levels::MOVES || !state::has_bucket(view.state, key.as_bytes())? {
                 return Ok(None);
             }
             // Apply needs the value, so an entry for one that no board has intact would block them all.
@@ -171,24 +164,24 @@ impl Handle {
         stored(self.commit(operation, None).await?).map(Some)
     }
 
-    /// As [`Handle::copy`], for a caller that deletes the source afterwards if it is still there. In another bucket
-    /// the value counts as written now.
+    /// As [`Handle::copy`], for a move. Also returns whether the source is gone; if not, the caller deletes it. In
+    /// another bucket the value counts as written now.
     pub async fn copy_to_move(
         &self,
         source: &Object,
         to: Key,
         condition: Condition,
         mut about: Metadata,
-    ) -> Result<Meta> {
+    ) -> Result<(Meta, bool)> {
         if let Some(meta) = self.move_in_bucket(&source.key, source.record.modified, &to, condition).await? {
-            return Ok(meta);
+            return Ok((meta, true));
         }
         if !state::is_same_bucket(source.key.as_bytes(), to.as_bytes())
-            && self.node().features().level() >= state::MOVES_LEVEL
+            && self.node().features().level() >= levels::MOVES
         {
             about.written = now();
         }
-        self.copy(source, to, condition, about).await
+        Ok((self.copy(source, to, condition, about).await?, false))
     }
 
     /// Applies all writes if all conditions hold. Returns the revision, or the position of a false condition.
@@ -204,7 +197,7 @@ impl Handle {
         writes.iter().try_for_each(|(key, _)| self.principal().check(Access::Change, key.as_bytes()))?;
         conditions.iter().try_for_each(|(key, _)| self.principal().check(Access::Read, key.as_bytes()))?;
         self.check_leader()?;
-        self.store.require_level(3).await?;
+        self.store.require_level(levels::TRANSACTIONS).await?;
         let mut expiries: Vec<&mut u64> = writes
             .iter_mut()
             .filter_map(|(_, write)| match write {
@@ -217,6 +210,7 @@ impl Handle {
             expiries.iter_mut().for_each(|expires| **expires = now.saturating_add(**expires));
         }
         let first_expiry = expiries.into_iter().map(|expires| *expires).min();
+        let sizes = bytes_by_bucket(&writes);
         let transaction = Transaction::new(conditions, writes, Metadata::written(now())).map_err(unsound)?;
         let outcome = self.commit(Operation::Transact(transaction), None).await?;
         if let Some(expires) = first_expiry {
@@ -225,13 +219,21 @@ impl Handle {
         match outcome {
             Outcome::Committed { revision } => Ok(Ok(revision)),
             Outcome::ConditionFailed { condition } => Ok(Err(condition.into())),
+            Outcome::Object(state::ObjectOutcome::BucketFull) => {
+                for (folder, size) in sizes {
+                    if let error @ Error::TooLarge(_) = why_not_fitting(self.node(), &folder, size).await {
+                        return Err(error);
+                    }
+                }
+                Err(Error::BucketFull)
+            }
             other => Err(other.into()),
         }
     }
 
     /// Whether all members store times and headers with values. Access keys exist only then.
     fn keeps_about(&self) -> bool {
-        self.principal().is_limited_to_buckets() || self.node().features().level() >= 1
+        self.principal().is_limited_to_buckets() || self.node().features().level() >= levels::OBJECTS
     }
 
     fn put_operation(
@@ -244,6 +246,15 @@ impl Handle {
     ) -> Operation {
         let about = self.keeps_about().then_some(about);
         put_operation(key, value, condition, about, expires, self.principal().is_limited_to_buckets())
+    }
+}
+
+/// The error for a write that apply has refused for the size of its bucket. Apply reports a value that can never fit
+/// like a full bucket, which clients would retry.
+pub async fn why_not_fitting(node: &Node, key: &[u8], size: u64) -> Error {
+    match Limit::check_copy(node, key, size).await {
+        Err(error) if error.reason() == Reason::ValueSize => Error::TooLarge(error),
+        _ => Error::BucketFull,
     }
 }
 
@@ -261,6 +272,18 @@ pub(crate) fn put_operation(
         (Some(about), None) => Operation::Store { key, value, condition, about, in_bucket },
         (None, expires) => Operation::Put { key, value, condition, expires },
     }
+}
+
+/// The bytes that a transaction writes into each bucket, by `BUCKET/`.
+fn bytes_by_bucket(writes: &[(Key, TransactionWrite)]) -> BTreeMap<Vec<u8>, u64> {
+    let mut sizes = BTreeMap::new();
+    for (key, write) in writes {
+        if let (Some(bucket), TransactionWrite::Put { value, .. }) = (state::bucket_of(key.as_bytes()), write)
+        {
+            *sizes.entry([bucket, b"/"].concat()).or_default() += value.len() as u64;
+        }
+    }
+    sizes
 }
 
 fn unsound(unsound: InvalidTransaction) -> Error {

@@ -17,31 +17,34 @@ const LAYERS: &[(&str, &str)] = &[
     ("storage", "raft"),
     ("storage-rocks", "raft storage"),
     ("replica", "raft storage"),
+    // Not for `replica`: these rules may change with a release, and what apply writes must not.
+    ("rules", ""),
     ("proto", ""),
     ("discovery", ""),
     ("trust", ""),
     ("dial", "trust"),
-    ("client", "proto discovery trust dial"),
-    ("rusty-kv", "proto discovery trust dial client"),
+    ("client", "rules proto discovery trust dial"),
+    ("rusty-kv", "rules proto discovery trust dial client"),
     ("config", "discovery"),
-    ("thumbnails", ""),
-    ("node", "raft storage replica proto discovery trust dial config"),
-    ("store", "raft storage replica proto trust thumbnails node"),
-    ("alerts", "raft storage replica proto trust node store"),
+    ("thumbnails", "rules"),
+    ("node", "raft storage replica rules proto discovery trust dial config"),
+    ("store", "raft storage replica rules proto trust thumbnails node"),
+    ("alerts", "raft storage replica rules proto trust node store"),
     // The protocols are siblings: none uses another.
     ("api-grpc", "raft storage replica proto discovery trust dial config node store alerts"),
-    ("api-http", "raft proto thumbnails node store alerts"),
-    ("api-ftp", "proto node store"),
+    ("api-http", "raft rules proto thumbnails node store alerts"),
+    ("api-ftp", "rules proto node store"),
     (
         "rusty-kvd",
-        "raft storage storage-rocks replica discovery trust config thumbnails node store alerts api-grpc api-http api-ftp",
+        "raft storage storage-rocks replica rules discovery trust config thumbnails node store alerts api-grpc api-http api-ftp",
     ),
     ("programs", "rusty-kv rusty-kvd"),
     ("xtask", ""),
     ("linearizability", ""),
-    ("sim", "raft storage replica linearizability"),
+    ("samples", "storage replica"),
+    ("sim", "raft storage replica linearizability samples"),
     ("fuzz", "raft storage replica proto discovery trust client config node store api-http api-ftp"),
-    ("e2e", "proto discovery trust dial client linearizability"),
+    ("e2e", "rules proto discovery trust dial client linearizability"),
 ];
 
 /// Third-party crates, by the prefix of their names, with the only crates that may use them. Asynchronous IO
@@ -95,7 +98,11 @@ fn crates_use_only_what_they_may() {
             let used = text(&dependency["name"]);
             let table = if dependency["source"].is_null() { LAYERS } else { CLOSED };
             // A crate's tests may depend on the crate itself, to turn on one of its features.
-            let listed = used == name || lookup(table, name).is_none_or(|allowed| contains(allowed, used));
+            // The tests of `replica` also use the samples of its commands.
+            let is_sample = used == "samples" && dependency["kind"] == "dev";
+            let listed = used == name
+                || is_sample
+                || lookup(table, name).is_none_or(|allowed| contains(allowed, used));
             let restricted =
                 RESTRICTED.iter().any(|(prefix, users)| used.starts_with(prefix) && !contains(users, name));
             if !listed || restricted {

@@ -13,8 +13,6 @@ mod uploads;
 mod verdicts;
 
 use node::status::HUNG_WRITE_MS;
-use proto::v1::StatusResponse;
-use raft::NodeId;
 
 use self::verdicts::Verdicts;
 use crate::{facts::Facts, report::Report};
@@ -25,15 +23,11 @@ pub fn judge(facts: &Facts) -> Report {
     cluster::judge(&mut verdicts, &boards);
     uploads::judge(&mut verdicts, &boards);
     data::judge(&mut verdicts);
-    let spare = |(id, status): (&NodeId, &StatusResponse)| {
-        (*id, status.free_bytes.cast_signed().saturating_sub_unsigned(status.low_mark_bytes))
-    };
     let hung = facts.statuses.iter().filter(|(_, status)| status.disk_waits_ms >= HUNG_WRITE_MS);
     let outages: Option<Vec<u64>> =
         facts.statuses.values().map(|status| status.unreported_outage_ms).collect();
     let report = verdicts.into_report();
     Report {
-        spare_bytes: facts.statuses.iter().map(spare).collect(),
         boards: overview::describe(facts, &report, boards),
         backup_age_s: facts.own().backup_age_s,
         hung: hung.map(|(id, _)| *id).collect(),

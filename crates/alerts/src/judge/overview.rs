@@ -48,7 +48,7 @@ fn readings(status: &StatusResponse) -> Readings {
     Readings {
         version: status.version.clone(),
         free_bytes: status.free_bytes,
-        low_mark_bytes: status.low_mark_bytes,
+        available_bytes: status.available_bytes(),
         full_in_s: status.full_in_s,
         health: status.health,
         shared: status.shared.clone(),

@@ -202,6 +202,8 @@ fn start_time_comes_from_the_best_clock() {
     assert_eq!(facts.since_ms(BoardDown), Some(ago(6).ms));
     (facts.of(1).clock_ms, facts.of(2).clock_ms) = (90_000, 90_000);
     assert_eq!(facts.since_ms(BoardDown), None);
+    facts.of(1).clock_ms = rules::board::CLOCK_SET_FROM_MS - 1;
+    assert_eq!(facts.since_ms(BoardDown), None);
 }
 
 #[test]

@@ -17,7 +17,6 @@ mod browser;
 mod queue;
 mod server;
 mod socket;
-mod throttle;
 
 use std::{
     convert::Infallible,
@@ -33,10 +32,7 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
-use node::{
-    Node,
-    net::{self, ConnectionLimits},
-};
+use node::net::{self, ConnectionLimits};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -65,14 +61,15 @@ const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Serves HTTP at the configured address until the node stops, and ends once the requests in flight are
 /// answered.
-pub async fn serve(node: Arc<Node>, monitor: Arc<alerts::Monitor>) {
+pub async fn serve(store: store::Store, monitor: Arc<alerts::Monitor>) {
+    let node = store.node().clone();
     let Some(address) = node.config().network.http else { return };
     let listener = tokio::select! {
         listener = net::bind(address, "network.http", "HTTP clients") => listener,
         () = node.stopped() => return,
     };
     log::info!(address:%; "answering over http and https");
-    let server = Arc::new(Server::new(node.clone(), monitor));
+    let server = Arc::new(Server::new(store, monitor));
     let limits = ConnectionLimits::new(CONNECTIONS_MAX, CONNECTIONS_PER_ADDRESS_MAX);
     let keep_alive = Arc::new(ConnectionLimits::new(KEEP_ALIVE_MAX, KEEP_ALIVE_PER_ADDRESS_MAX));
     let handle = |socket, from| converse(server.clone(), keep_alive.clone(), socket, from);

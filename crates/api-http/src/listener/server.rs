@@ -19,15 +19,11 @@ use hyper::{
     body::Incoming,
     header::{CONNECTION, HeaderValue},
 };
-use node::{Node, web_access::authority::Https};
+use node::web_access::authority::Https;
 use s3s::{Body, S3Error, s3_error, service::S3Service};
 use store::{AccessKey, Keyring, Store};
-use tokio::time::{Instant, sleep};
 
-use super::{
-    queue::{Permitted, Queue},
-    throttle::Throttle,
-};
+use super::queue::{Permitted, Queue};
 use crate::{
     body::RequestBody,
     cors,
@@ -53,7 +49,6 @@ pub struct Server {
     pub https: Https,
     pub page: Page,
     pub(super) s3: S3Service,
-    throttle: Throttle,
     queue: Queue,
 }
 
@@ -100,17 +95,9 @@ impl Client {
 }
 
 impl Server {
-    pub fn new(node: Arc<Node>, monitor: Arc<Monitor>) -> Server {
-        let store = Store::new(node);
+    pub fn new(store: Store, monitor: Arc<Monitor>) -> Server {
         let s3 = s3::service(&store);
-        Server {
-            store,
-            https: Https::default(),
-            page: Page::new(monitor),
-            s3,
-            throttle: Throttle::default(),
-            queue: Queue::new(),
-        }
+        Server { store, https: Https::default(), page: Page::new(monitor), s3, queue: Queue::new() }
     }
 
     pub async fn answer(&self, client: Client, request: Request<Incoming>) -> Response<Permitted<Body>> {
@@ -210,7 +197,7 @@ impl Server {
         if self.store.node().member().is_none() {
             return Err(s3_error!(ServiceUnavailable, "this node is starting, or belongs to no cluster yet"));
         }
-        self.store.require_level(1).await.map_err(to_s3)
+        self.store.require_level(store::levels::OBJECTS).await.map_err(to_s3)
     }
 
     /// All access keys; an error if there are none.
@@ -239,15 +226,13 @@ impl Server {
         id: &str,
         secret: &str,
     ) -> Result<AccessKey, S3Error> {
-        let Some(key) = keyring.verify(id, secret).await.map_err(to_s3)? else {
+        let Some(key) = keyring.verify(id, secret, client.from).await.map_err(to_s3)? else {
             let mut refusal = unproven(client, &self.keys().await?);
             if refusal.status_code() == Some(StatusCode::UNAUTHORIZED) {
                 refusal.set_message(
                     "the user or the password is wrong; they are the id and the secret of an access key",
                 );
             }
-            self.store.node().tls().refused(client.from, "a wrong access key or secret");
-            sleep(self.throttle.note(client.from, Instant::now())).await;
             return Err(refusal);
         };
         if client.is_private() || key.allow_http {

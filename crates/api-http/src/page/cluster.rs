@@ -77,10 +77,11 @@ impl Cluster {
         };
         let boards: Vec<Board> = report.boards.iter().map(board).collect();
         let outages = boards.iter().filter(|board| !board.is_up).filter_map(|board| board.silent_s);
-        let spare = report.spare_bytes.iter().map(|(id, bytes)| (*bytes, *id));
-        let own = || (disk_of(node).spare_bytes, node.id());
-        let (spare_bytes, fullest) = spare.min().unwrap_or_else(own);
-        let spare_bytes = u64::try_from(spare_bytes).unwrap_or(0);
+        let spaces = report.boards.iter().filter_map(|board| {
+            board.readings.as_ref().map(|readings| (readings.available_bytes, readings.free_bytes, board.id))
+        });
+        let own = || (u64::try_from(disk_of(node).spare_bytes).unwrap_or(0), 0, node.id());
+        let (spare_bytes, _, fullest) = spaces.min().unwrap_or_else(own);
         let is_certain = report.boards.iter().all(|board| board.state != BoardState::Unresponsive);
         Some(Cluster {
             name: node.config().cluster_name.to_string(),

@@ -79,7 +79,7 @@ impl BoardDetails {
             readings: board.readings.as_ref().map(|readings| Readings {
                 version: readings.version.clone(),
                 free_bytes: readings.free_bytes,
-                spare_bytes: readings.free_bytes.saturating_sub(readings.low_mark_bytes),
+                spare_bytes: readings.available_bytes,
                 full_in_s: readings.full_in_s,
                 disk_bytes: readings.health.map(|health| health.disk_bytes),
                 uptime_s: readings.health.map(|health| health.uptime_s),

@@ -67,7 +67,7 @@ fn checked(name: &str) -> Result<Key, PageError> {
 /// The type that the browser gave, if it is that of a picture or a video.
 fn media_type(headers: &HeaderMap) -> Option<String> {
     let given = headers.get(CONTENT_TYPE)?.to_str().ok()?;
-    let is_media = given.starts_with("image/") || given.starts_with("video/");
+    let is_media = rules::media::Kind::of_type(given).is_some();
     (is_media && given.len() <= TYPE_MAX_BYTES).then(|| given.to_owned())
 }
 

@@ -5,7 +5,7 @@
 
 use bytes::{Buf as _, Bytes, BytesMut};
 
-use store::media_type::is_image;
+use rules::media::Kind;
 
 /// Longest head of a part, with the empty line at its end. A form with a longer one is malformed.
 pub const HEAD_MAX_BYTES: usize = 8 << 10;
@@ -66,7 +66,8 @@ pub struct Part {
 impl Part {
     /// Some devices give their pictures no file name.
     pub fn is_file(&self) -> bool {
-        self.file_name.is_some() || self.content_type.as_deref().is_some_and(is_image)
+        self.file_name.is_some()
+            || self.content_type.as_deref().and_then(Kind::of_type) == Some(Kind::Picture)
     }
 }
 

@@ -6,7 +6,7 @@ use http::{
     header::{HeaderName, HeaderValue},
 };
 
-use store::media_type::CURL_TYPE;
+use rules::media::CURL_TYPE;
 
 const OF_THE_CLIENT: &str = "x-amz-meta-";
 const ENCODING: &str = "content-encoding";

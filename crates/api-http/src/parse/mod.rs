@@ -4,7 +4,7 @@
 //! - [`form`]: the parts of posted forms; [`chunks`]: bodies that come in chunks with a length each;
 //! - [`claim`]: who a request says that it is from; [`signature`]: what its signature covers;
 //! - [`policy`]: the signature and the conditions of a presigned form;
-//! - [`percent`]: text in URLs; [`media_type`]: what kind of file something is;
+//! - [`percent`]: text in URLs; [`media_type`]: the extension of a file;
 //! - [`headers`]: the headers that are kept with a file;
 //! - [`host`], [`query`], [`lifecycle`]: what `s3s` would misread in an S3 request.
 //!

@@ -4,12 +4,10 @@
 //! and GIF have some of these bytes near their beginning, and a picture without them cannot be read.
 
 use hyper::{HeaderMap, Request, header::CONTENT_TYPE};
+use rules::media::{CURL_TYPE, sniff};
 use s3s::{S3Error, s3_error};
 
-use crate::{
-    body::RequestBody,
-    parse::media_type::{CURL_TYPE, extension},
-};
+use crate::body::RequestBody;
 
 /// How much of a picture is looked at. The longest name of a first segment of a JPEG ends after 35 bytes, with a
 /// zero.
@@ -35,8 +33,8 @@ fn is_from_curl(headers: &HeaderMap) -> bool {
 }
 
 fn is_damaged(begins: &[u8]) -> bool {
-    let is_picture = ["jpg", "png", "gif"].contains(&extension(None, None, begins).as_str());
-    is_picture
+    // An intact WebP need not have any of these bytes.
+    sniff(begins).is_some_and(|extension| extension != "webp")
         && begins.len() == BEGINNING_BYTES
         && begins[3] != COMMENT
         && !begins.iter().any(|byte| TAKEN_OUT.contains(byte))

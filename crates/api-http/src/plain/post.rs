@@ -12,7 +12,10 @@ use hyper::{
     HeaderMap, Request, Response, StatusCode,
     header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, LOCATION},
 };
-use proto::names::{numbered, stem};
+use rules::{
+    media::{is_picture, known_type},
+    names::{numbered, stem},
+};
 use s3s::{Body, S3Error, s3_error};
 use store::{Condition, Error, Handle, Key, Metadata, Uploaded, WallTime, keys::OBJECT_KEY_MAX_BYTES, now};
 
@@ -23,7 +26,7 @@ use crate::{
     form_reader::{FormReader, boundary_of, broken_off},
     parse::{
         form::Part,
-        media_type::{EXTENSION_MAX_BYTES, extension, is_picture, known_type},
+        media_type::{EXTENSION_MAX_BYTES, extension},
         percent::{decoded, encoded},
     },
     responses::text_response,

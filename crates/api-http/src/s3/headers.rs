@@ -4,6 +4,7 @@ use hyper::{
     HeaderMap,
     header::{CONTENT_TYPE, HeaderValue},
 };
+use rules::media::{self, UNKNOWN_TYPE};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use store::{HEADERS_MAX_BYTES, Metadata};
 
@@ -13,37 +14,22 @@ pub use crate::parse::headers::{KEPT, is_kept, map};
 const CHECKSUM_MAX_BYTES: usize = 256;
 /// Beginning of the headers with checksums.
 pub const CHECKSUM: &str = "x-amz-checksum-";
-const UNKNOWN_TYPE: &str = "application/octet-stream";
-/// Types by the extension of a key, for objects that came without one.
-const TYPES: [(&str, &str); 30] = [
-    ("avif", "image/avif"),
-    ("bmp", "image/bmp"),
+/// Types by the extension of a key, for objects that came without one and are no pictures or videos.
+const TYPES: [(&str, &str); 16] = [
     ("css", "text/css"),
     ("csv", "text/csv"),
-    ("gif", "image/gif"),
     ("gz", "application/gzip"),
-    ("heic", "image/heic"),
     ("htm", "text/html"),
     ("html", "text/html"),
-    ("jpeg", "image/jpeg"),
-    ("jpg", "image/jpeg"),
     ("js", "text/javascript"),
     ("json", "application/json"),
     ("log", "text/plain"),
     ("md", "text/markdown"),
-    ("mkv", "video/x-matroska"),
-    ("mov", "video/quicktime"),
     ("mp3", "audio/mpeg"),
-    ("mp4", "video/mp4"),
     ("pdf", "application/pdf"),
-    ("png", "image/png"),
     ("svg", "image/svg+xml"),
-    ("tif", "image/tiff"),
-    ("tiff", "image/tiff"),
     ("txt", "text/plain"),
     ("wav", "audio/wav"),
-    ("webm", "video/webm"),
-    ("webp", "image/webp"),
     ("xml", "application/xml"),
     ("zip", "application/zip"),
 ];
@@ -80,7 +66,7 @@ pub fn checksum(about: &Metadata) -> impl Iterator<Item = &(String, String)> {
 fn type_of(key: &str) -> &'static str {
     let extension = key.rsplit_once('.').map_or("", |(_, extension)| extension);
     let known = TYPES.iter().find(|(known, _)| known.eq_ignore_ascii_case(extension));
-    known.map_or(UNKNOWN_TYPE, |(_, content_type)| content_type)
+    known.map(|(_, content_type)| *content_type).or_else(|| media::type_of(key)).unwrap_or(UNKNOWN_TYPE)
 }
 
 #[cfg(test)]
@@ -103,6 +89,7 @@ mod tests {
         let about = Metadata { headers: pairs(&[("content-type", "text/x-log")]), ..Metadata::default() };
         assert_eq!(served(Some(&about), "a.txt", false)[CONTENT_TYPE], "text/x-log");
         assert_eq!(served(None, "front/1.JPG", false)[CONTENT_TYPE], "image/jpeg");
+        assert_eq!(served(None, "front/1.m4v", false)[CONTENT_TYPE], "video/mp4");
         assert_eq!(served(None, "jpg", false)[CONTENT_TYPE], UNKNOWN_TYPE);
     }
 

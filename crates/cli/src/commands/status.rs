@@ -1,7 +1,7 @@
 //! `status`: every member, reachable or not, and one verdict.
 //!
 //! On a terminal the members are sorted by name, and the text fits its width. A pipe gets all columns and
-//! unwrapped lines, in the order of the ids, because scripts read them.
+//! unwrapped lines, in the order of the ids, because scripts read them. For them it also keeps the raw `FREE`.
 
 use discovery::DEFAULT_PORT;
 use proto::v1::DiskUsage;
@@ -20,7 +20,7 @@ use crate::{
         console::Console,
         escape::escape,
         fit,
-        text::{age, clean, name_or_id, natural_order, size, table},
+        text::{age, clean, name_or_id, natural_order, precise_size, size, table},
     },
 };
 use client::{
@@ -49,18 +49,15 @@ pub async fn status(args: Status, settings: &Settings, console: &Console) -> Res
     view.warnings.extend(caveat.filter(|_| view.id.is_some()).map(|caveat| caveat.describe(&view)));
     let listed = alerts::beside(client.as_ref(), &survey, settings).await;
     view.verdict = alerts::with_outcomes(view.verdict, listed.as_ref().map_or(&[], |listed| &listed.alerts));
-    let printed = match console.is_json() {
-        true => {
-            console.object(&json_output::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })
+    let printed = if console.is_json() {
+        console.object(&json_output::Status { alerts: listed.as_ref().map(Into::into), ..(&view).into() })
+    } else {
+        let width = console.width();
+        if width.is_some() {
+            view.members.sort_by_key(|member| natural_order(&member.name));
         }
-        false => {
-            let width = console.width();
-            if width.is_some() {
-                view.members.sort_by_key(|member| natural_order(&member.name));
-            }
-            let text = report(&view, console.colours(), width) + &alerts::report(&listed.unwrap_or_default());
-            console.text(&text)
-        }
+        let text = report(&view, console.colours(), width) + &alerts::report(&listed.unwrap_or_default());
+        console.text(&text)
     };
     match view.verdict {
         _ if !args.check => printed.map(|()| Exit::Done),
@@ -95,7 +92,8 @@ fn details(view: &ClusterView, width: Option<usize>) -> String {
         let members = view.members.iter();
         text += &match width {
             Some(width) => {
-                fit::table(HEAD, members.map(|member| short_row(member, view)).collect(), &OPTIONAL, width)
+                let head = HEAD.map(|name| if name == "FREE" { "AVAILABLE" } else { name });
+                fit::table(head, members.map(|member| short_row(member, view)).collect(), &OPTIONAL, width)
             }
             None => table(HEAD, members.map(|member| row(member, view)).collect()),
         };
@@ -208,9 +206,10 @@ fn row(member: &MemberView, view: &ClusterView) -> [String; 9] {
     ]
 }
 
-/// The row on a terminal: without the default port, and with how long a member has been down.
+/// The row on a terminal: without the default port, with the available space, and with how long a member has been down.
 fn short_row(member: &MemberView, view: &ClusterView) -> [String; 9] {
     let [_, id, address, role, lag, free, contact, version, hash] = row(member, view);
+    let available = member.status.as_ref().map_or(free, |status| precise_size(status.available_bytes()));
     let address = address.strip_suffix(&format!(":{DEFAULT_PORT}")).unwrap_or(&address).to_owned();
     let now_ms = view.members.iter().filter_map(|member| Some(member.status.as_ref()?.clock_ms)).max();
     let contact = view.down_since_ms(member.node_id).map_or(contact, |since_ms| {
@@ -218,7 +217,7 @@ fn short_row(member: &MemberView, view: &ClusterView) -> [String; 9] {
             .and_then(|now_ms| now_ms.checked_sub(since_ms))
             .map_or("down".into(), |ms| format!("down {}", age(ms)))
     });
-    [clean(&member.label), id, address, role, lag, free, contact, version, hash]
+    [clean(&member.label), id, address, role, lag, available, contact, version, hash]
 }
 
 #[cfg(test)]
@@ -253,6 +252,7 @@ mod tests {
             applied_index: 42,
             state_hash: vec![0xcd; 32].into(),
             free_bytes: 13_207_024_640,
+            low_mark_bytes: 1 << 30,
             members: vec![member(1, Some(0)), member(2, Some(35)), member(3, None)],
             ..StatusResponse::default()
         };
@@ -272,5 +272,7 @@ pi3   00000003  10.0.0.3:50051  unreachable  2    -         never    -        -
 "
         );
         assert!(report(&view, true, None).contains("\x1b[33mdegraded"));
+        let on_terminal = report(&view, false, Some(120));
+        assert!(on_terminal.contains("AVAILABLE") && on_terminal.contains("11.3 GiB"), "{on_terminal}");
     }
 }

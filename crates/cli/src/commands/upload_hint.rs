@@ -4,6 +4,7 @@
 use std::{path::Path, time::Duration};
 
 use client::Client;
+use rules::media;
 use tokio::time::timeout;
 
 use crate::{
@@ -15,10 +16,10 @@ use crate::{
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Files of an upload among which a picture is looked for.
 const FILES_MAX: usize = 100;
-const EXTENSIONS: [&str; 9] = ["jpg", "jpeg", "png", "gif", "webp", "heic", "avif", "mp4", "mov"];
 
 pub fn is_media(path: &Path) -> bool {
-    path.extension().is_some_and(|own| EXTENSIONS.iter().any(|known| own.eq_ignore_ascii_case(known)))
+    let name = path.to_string_lossy();
+    media::Kind::of(&name, None).is_some() && !media::is_ambiguous(&name)
 }
 
 pub fn has_media(files: Walk) -> bool {
@@ -47,19 +48,21 @@ fn hint(key: &str, buckets: &[&str]) -> Option<String> {
     let is_name = (3..=63).contains(&folder.len())
         && folder.starts_with(is_plain)
         && folder.chars().all(|c| is_plain(c) || ".-".contains(c));
-    Some(match is_name {
-        true => {
-            format!("to see {folder}/ on the web page, make it a bucket: rusty-kv bucket create {folder}")
-        }
-        false => {
-            "the web page shows only buckets, which are top-level folders with names such as photos/".into()
-        }
+    Some(if is_name {
+        format!("to see {folder}/ on the web page, make it a bucket: rusty-kv bucket create {folder}")
+    } else {
+        "the web page shows only buckets, which are top-level folders with names such as photos/".into()
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn source_code_is_no_reason_for_a_hint() {
+        assert_eq!(["1.MKV", "1.tiff", "main.ts"].map(|name| is_media(Path::new(name))), [true, true, false]);
+    }
 
     #[test]
     fn hint_names_the_missing_bucket() {

@@ -23,8 +23,6 @@ const FILES_MAX: usize = 200_000;
 const ROOTS_MAX: usize = 16;
 /// For a watch, a file this young is new, so that not every picture causes a listing of the bucket.
 const RECENT: Duration = Duration::from_secs(600);
-/// 2020. A board that dates a write earlier does not know the time.
-const PLAUSIBLE_MS: u64 = 1_577_836_800_000;
 
 /// 1990. An earlier modification time is that of a device without a clock.
 const MODIFIED_MIN_MS: u64 = 631_152_000_000;
@@ -94,7 +92,7 @@ impl<'a> ByAge<'a> {
         });
         match (local, item.written.zip(node_now)) {
             (Some(time_ms), _) => time_ms,
-            (None, Some((written, now))) if written.ms.min(now.ms) >= PLAUSIBLE_MS => {
+            (None, Some((written, now))) if written.ms.min(now.ms) >= rules::board::CLOCK_SET_FROM_MS => {
                 millis(SystemTime::now()).saturating_sub(now.ms.saturating_sub(written.ms))
             }
             (None, Some(_)) => NEW,

@@ -152,6 +152,8 @@ pub struct SelfReport {
     pub version: String,
     pub free_bytes: u64,
     pub low_mark_bytes: u64,
+    /// The free space above the low mark, as in `df`.
+    pub available_bytes: u64,
     pub room_low: bool,
     /// What the store and what other files take of its disk; only while it is short of space.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -314,6 +316,7 @@ impl From<&proto::v1::StatusResponse> for SelfReport {
             version: status.version.clone(),
             free_bytes: status.free_bytes,
             low_mark_bytes: status.low_mark_bytes,
+            available_bytes: status.available_bytes(),
             room_low: status.room_low,
             store_bytes: status.disk_usage.map(|usage| usage.store_bytes),
             other_bytes: status.disk_usage.map(|usage| usage.other_bytes),

@@ -81,6 +81,8 @@ pub struct State {
     pub written: Mutex<BTreeMap<Vec<u8>, v1::WallTime>>,
     /// The times to live that values were written with.
     pub lives_s: Mutex<BTreeMap<Vec<u8>, u64>>,
+    /// A value that is always refused for lack of space.
+    pub never_fits: Mutex<Option<Vec<u8>>>,
     orders: Mutex<VecDeque<Order>>,
     /// Names of the data calls, in the order in which they arrived.
     pub calls: Mutex<Vec<&'static str>>,
@@ -166,6 +168,7 @@ impl Fake {
             clock: Mutex::new(Some(CLOCK)),
             written: Mutex::default(),
             lives_s: Mutex::default(),
+            never_fits: Mutex::default(),
             orders: Mutex::default(),
             calls: Mutex::default(),
             stamps: Mutex::default(),
@@ -348,6 +351,9 @@ impl Service {
     async fn set_as(&self, order: Option<Order>, request: v1::SetRequest) -> Result<v1::SetResponse, Status> {
         let stamp = self.0.stamped(request.session);
         let order = self.0.obey(order).await?;
+        if self.0.never_fits.lock().unwrap().as_deref() == Some(&request.value[..]) {
+            return Err(refusal(Outcome::NotExecuted, Reason::NoRoom, ""));
+        }
         let (result, meta) =
             self.0.once(stamp, || self.0.put(&request.key, &request.value, &request.condition));
         match order {

@@ -10,7 +10,7 @@ use crate::fault::Effect;
 
 impl Client {
     /// The `silent_after_s` of a camera that is not watched.
-    pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;
+    pub const SILENT_AFTER_OFF_S: u64 = rules::SILENT_AFTER_OFF_S;
 
     /// Adds a camera with its access key, and the bucket `cams` if it is missing. A camera that has lost its access
     /// key gets a new one. `silent_after_s`: 0 lets the cluster choose. Returns `None` if the name is taken.

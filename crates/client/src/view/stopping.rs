@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::v1::StatusResponse;
 
 use crate::view::verdict::{halves, quorum};
-use crate::view::{ClusterView, LAG_ENTRIES, MemberView, Standing};
+use crate::view::{ClusterView, MemberView, Standing, member::LAG_ENTRIES};
 
 impl ClusterView {
     /// Why this node must not be stopped now, as sentences for the user; empty if it may be stopped.

@@ -35,8 +35,6 @@ const RETIRED_MAX: usize = 250;
 const PAGES_MAX: usize = 4;
 /// How many keys of a blob are looked at to find one in another bucket.
 const SHARING_KEYS_MAX: usize = 16;
-/// A bucket over its size limit is shrunk to 1/n below it, so that not every new value causes an entry.
-const SLACK_DIVISOR: u64 = 256;
 
 /// The next change that the leader should make.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -242,10 +240,7 @@ pub fn holds_values(bucket: &Bucket) -> bool {
 /// Bytes to delete to bring the bucket back within its size.
 fn excess(bucket: &Bucket) -> u64 {
     let (Some(usage), Some(max)) = (bucket.usage, bucket.rules.deletes_above()) else { return 0 };
-    match usage.bytes > max {
-        true => usage.bytes - (max - max / SLACK_DIVISOR),
-        false => 0,
-    }
+    if usage.bytes > max { usage.bytes - (max - rules::eviction_slack_bytes(max)) } else { 0 }
 }
 
 /// The first values of the list, while `goes` returns true for the next value and the bytes before it.

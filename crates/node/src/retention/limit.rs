@@ -14,7 +14,7 @@ use replica::{
 use super::choice::held_by_giving;
 use crate::{
     Error, Node,
-    error::{bucket_full, not_executed, rejected},
+    error::{exceeds_bucket, not_executed},
     requests::{blocking, refused},
 };
 
@@ -109,15 +109,11 @@ impl Limit {
     /// `bytes`: how much of the value has arrived.
     pub fn check(&self, bytes: u64) -> Result<(), Error> {
         let bytes = bytes.saturating_add(self.other_parts_bytes);
-        if let Some(most) = self.rules.deletes_above().filter(|most| bytes > *most) {
-            let message = format!(
-                "the file is larger than its whole bucket ({most} bytes), so nothing was stored; raise the limit \
-                 with `rusty-kv bucket set NAME --max SIZE`, or use another bucket"
-            );
-            return Err(rejected(Reason::ValueSize, message));
-        }
-        match self.rules.refuses_above() {
-            Some(most) if bytes > most.max(self.replaced_bytes) => Err(bucket_full()),
+        // `replaced_bytes` lets a value shrink in a bucket that refuses, and is 0 in others.
+        match self.rules.max_bytes {
+            Some(most) if bytes > most.max(self.replaced_bytes) => {
+                Err(exceeds_bucket(most, self.rules.refuses_above().is_some()))
+            }
             _ => Ok(()),
         }
     }
@@ -171,7 +167,7 @@ mod tests {
         let rules = BucketRules { max_bytes: Some(100), ..BucketRules::default() };
         let limit = Limit { rules, replaced_bytes: 500, ..Limit::default() };
         assert!(limit.check(500).is_ok());
-        assert_eq!(limit.check(501).unwrap_err().reason(), Reason::NoRoom);
+        assert_eq!(limit.check(501).unwrap_err().outcome(), proto::v1::Outcome::Rejected);
     }
 
     #[test]

@@ -3,16 +3,16 @@
 
 use std::{
     fs,
-    path::{Path, PathBuf},
+    path::Path,
     sync::Arc,
     time::{Duration, Instant},
 };
 
+use rules::board::{SENSORS, voltage_alarm};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::Node;
 
-const SENSORS: &str = "/sys/class/hwmon";
 const SYNC_PERIOD: Duration = Duration::from_secs(60);
 /// The kernel asks the firmware every 2 s, and shows only the last result.
 const VOLTAGE_READS_PER_PERIOD: u32 = 30;
@@ -34,15 +34,6 @@ pub async fn watch_hardware(node: Arc<Node>) {
             sleep(SYNC_PERIOD / VOLTAGE_READS_PER_PERIOD).await;
         }
     }
-}
-
-/// The file in which a Raspberry Pi reports under-voltage.
-fn voltage_alarm(sensors: &Path) -> Option<PathBuf> {
-    let is_supply = |sensor: &PathBuf| {
-        fs::read_to_string(sensor.join("name")).is_ok_and(|name| name.trim() == "rpi_volt")
-    };
-    let sensor = fs::read_dir(sensors).ok()?.flatten().map(|entry| entry.path()).find(is_supply)?;
-    Some(sensor.join("in0_lcrit_alarm"))
 }
 
 #[cfg(test)]

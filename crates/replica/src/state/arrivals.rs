@@ -6,12 +6,11 @@
 use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
 
-use super::{CAMERA_BUCKET, Camera, Run, camera, camera_totals, decode, encode, features, pictures_per_hour};
-use crate::{Error, WallTime};
-
-pub const ARRIVALS_LEVEL: u32 = 8;
-/// A `silent_after_s` from this on means that the camera is not watched. Older nodes simply wait that long.
-pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;
+use super::{
+    CAMERA_BUCKET, Camera, Run, camera, camera_totals, decode, encode, features, layout::ARRIVALS,
+    pictures_per_hour,
+};
+use crate::{Error, WallTime, levels};
 
 const HOUR_S: u64 = 3_600;
 const DAY_S: u64 = 24 * HOUR_S;
@@ -31,8 +30,6 @@ const SILENT_MAX_S: u64 = 90 * DAY_S;
 /// Folders of one camera that are read while its record cannot answer.
 const FOLDERS_MAX: usize = 1_000;
 
-const ARRIVALS: &[u8] = b"aarrivals";
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Arrivals {
     last: WallTime,
@@ -47,8 +44,8 @@ struct Arrivals {
 pub struct CameraWatch {
     /// When its last picture or video arrived. Without a record, that of each folder.
     pub last_writes: Vec<WallTime>,
-    /// `None` if it is not watched.
-    pub limit_s: Option<u64>,
+    /// The camera's own setting, or else what its pauses suggest.
+    pub limit_s: u64,
 }
 
 pub fn camera_watch(store: &dyn StateStore, camera: &Camera) -> Result<CameraWatch, Error> {
@@ -68,7 +65,7 @@ pub fn camera_watch(store: &dyn StateStore, camera: &Camera) -> Result<CameraWat
     let of_folders = || folders.iter().map(|(_, totals)| totals.last_write).collect();
     Ok(CameraWatch {
         last_writes: record.map_or_else(of_folders, |record| vec![record.last]),
-        limit_s: Some(limit_s.unwrap_or(SILENT_DEFAULT_S)).filter(|limit_s| *limit_s < SILENT_AFTER_OFF_S),
+        limit_s: limit_s.unwrap_or(SILENT_DEFAULT_S),
     })
 }
 
@@ -121,7 +118,7 @@ impl Run<'_> {
     /// Notes a picture or a video, if `key` is a camera's. An old one, restored or moved, counts only by its own time.
     pub(super) fn note_arrival(&mut self, key: &[u8], written: WallTime, is_old: bool) -> Result<(), Error> {
         let Some(name) = camera_name(key).filter(|_| written.ms > 0) else { return Ok(()) };
-        if features::level(self.store)? < ARRIVALS_LEVEL || camera(self.store, name)?.is_none() {
+        if features::level(self.store)? < levels::ARRIVALS || camera(self.store, name)?.is_none() {
             return Ok(());
         }
         let known: Option<Arrivals> = self.index_record(&arrivals_key(name))?;
@@ -135,7 +132,7 @@ impl Run<'_> {
     }
 
     pub(super) fn forget_arrivals(&mut self, name: &str) -> Result<(), Error> {
-        if features::level(self.store)? >= ARRIVALS_LEVEL {
+        if features::level(self.store)? >= levels::ARRIVALS {
             self.writes.push(Write::Delete(arrivals_key(name)));
         }
         Ok(())

@@ -1,5 +1,7 @@
 //! Access keys on a running cluster: rotation and the last use.
 
+use std::time::{Duration, Instant};
+
 use node::{Node, web_access::pass::Pass};
 use store::{AccessKey, AccessRole, Error, fixture::access_key, now};
 use tokio::{io::BufReader, net::TcpStream};
@@ -42,11 +44,31 @@ async fn get(node: &Node, path: &str, header: &str, status: u16) {
 }
 
 async fn ftp_login(node: &Node, id: &str, secret: &str) -> BufReader<TcpStream> {
+    ftp_attempt(node, id, secret, "230").await
+}
+
+async fn ftp_attempt(node: &Node, id: &str, secret: &str, code: &str) -> BufReader<TcpStream> {
     let mut ftp = BufReader::new(TcpStream::connect(node.config().network.ftp.unwrap()).await.unwrap());
     exchange(&mut ftp, "", "220").await;
     exchange(&mut ftp, &format!("USER {id}\r\n"), "331").await;
-    exchange(&mut ftp, &format!("PASS {secret}\r\n"), "230").await;
+    exchange(&mut ftp, &format!("PASS {secret}\r\n"), code).await;
     ftp
+}
+
+#[tokio::test]
+async fn wrong_secrets_count_across_connections_and_protocols() {
+    let cluster = start(&["id"]).await;
+    let node = cluster.node(0);
+    for _ in 0..2 {
+        // id:wrong
+        get(node, "/cams/file", "Authorization: Basic aWQ6d3Jvbmc=", 401).await;
+        ftp_attempt(node, "id", "wrong", "530").await;
+        // Another camera behind the same address still gets in, and does not reset the delay.
+        ftp_login(node, "id", "secret").await;
+    }
+    let begun = Instant::now();
+    ftp_attempt(node, "id", "wrong", "530").await;
+    assert!(begun.elapsed() >= Duration::from_millis(800), "50 ms, doubled four times");
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Cameras on a running cluster: retries and permissions.
 
 use node::caller::{Caller, Proven};
-use replica::state::SILENT_AFTER_OFF_S;
+use rules::SILENT_AFTER_OFF_S;
 use store::{CameraName, Error, NewCamera};
 use trust::{Grant, Role};
 

@@ -9,7 +9,7 @@ use tokio::{
 };
 
 use crate::{
-    cluster::{Cluster, retry},
+    cluster::{Cluster, key, retry},
     shutdown::exchange,
 };
 
@@ -127,6 +127,26 @@ async fn stor_and_rnto_get_a_free_name() {
     assert!(!ftp.stor(NAME, "summer", "226").await.contains("stored as"));
     ftp.stor("cams/notes.txt", "spring", "550").await;
     assert_stored(&cluster, &["in winter", "renamed"]).await;
+}
+
+#[tokio::test]
+async fn rename_within_a_bucket_is_one_entry() {
+    let cluster = start().await;
+    retry(async || cluster.store(0).require_level(replica::LEVEL).await).await.unwrap();
+    let mut ftp = Ftp::log_in(&cluster).await;
+    let revision = async |name: &str| {
+        retry(async || cluster.admin(0).existing(&key(name)).await).await.unwrap().unwrap().meta.modified
+    };
+    ftp.stor("cams/0", "bytes", "226").await;
+    let mut revisions = Vec::new();
+    for n in 0..10 {
+        ftp.command(&format!("RNFR /cams/{n}"), "350").await;
+        ftp.command(&format!("RNTO /cams/{}", n + 1), "250").await;
+        revisions.push(revision(&format!("cams/{}", n + 1)).await);
+    }
+    // The nodes' own entries may come between some of them.
+    assert!(revisions.windows(2).any(|pair| pair[1] == pair[0] + 1), "{revisions:?}");
+    ftp.command("SIZE /cams/9", "550").await;
 }
 
 #[tokio::test]

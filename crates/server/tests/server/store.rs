@@ -77,9 +77,8 @@ async fn bucket_limit_applies_to_uploads_and_copies() {
     assert!(matches!(copy(&cluster, at, "loose", "cams/huge").await, Err(Error::TooLarge(_))));
 
     set_limit(WhenFull::Refuse).await;
-    // Rejected before the commit, but not as a full disk: FTP clients retry that.
-    assert!(matches!(cluster.write(at, "cams/huge", &huge).await, Err(Error::BucketFull)));
-    assert!(matches!(copy(&cluster, at, "loose", "cams/huge").await, Err(Error::BucketFull)));
+    assert!(matches!(cluster.write(at, "cams/huge", &huge).await, Err(Error::TooLarge(_))));
+    assert!(matches!(copy(&cluster, at, "loose", "cams/huge").await, Err(Error::TooLarge(_))));
     let most = vec![2; MAX_BYTES * 2 / 3];
     cluster.write(at, "cams/first", &most).await.unwrap();
     assert!(matches!(cluster.write(at, "cams/second", &most).await, Err(Error::BucketFull)));
@@ -98,6 +97,11 @@ async fn small_value_larger_than_its_bucket_is_rejected() {
     let set = retry(async || cluster.admin(at).set(key("cams/a"), vec![1; 1_001], Condition::Always).await);
     assert!(matches!(set.await, Err(Error::TooLarge(_))));
     assert!(matches!(cluster.write(at, "cams/a", &[1; 1_001]).await, Err(Error::TooLarge(_))));
+    let (leader, _) = cluster.roles().await;
+    let put = |name| (key(name), store::TransactionWrite::Put { value: vec![1; 501], expires: None });
+    let both =
+        retry(async || cluster.admin(leader).transact(Vec::new(), vec![put("cams/a"), put("cams/b")]).await);
+    assert!(matches!(both.await, Err(Error::TooLarge(_))));
     cluster.write(at, "cams/a", &[1; 1_000]).await.unwrap();
 }
 

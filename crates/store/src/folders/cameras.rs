@@ -123,9 +123,8 @@ fn has_media(browser: &Browser<'_>, files: &[(Vec<u8>, Head)]) -> bool {
     browser.with_sniff_limit(SNIFFED_MAX, || files.any(|file| file.kind == Kind::Picture || is_video(&file)))
 }
 
-/// Most folders with `.ts` files hold source code.
 fn is_video(file: &File) -> bool {
-    file.kind == Kind::Video && !file.key.ends_with(".ts")
+    file.kind == Kind::Video && !rules::media::is_ambiguous(&file.key)
 }
 
 #[cfg(test)]

@@ -1,14 +1,11 @@
 //! What is shown of a file. Nothing here opens a picture to date it.
 
 use replica::{Metadata, state::Head};
+use rules::media;
 use serde::Serialize;
 
 use super::{Browser, DateTime, Stamp, Time, stamp::dahua_time};
-use crate::{
-    dates,
-    keys::OBJECT_KEY_MAX_BYTES,
-    media_type::{is_picture, known_type},
-};
+use crate::{dates, keys::OBJECT_KEY_MAX_BYTES};
 
 const DAY_MS: i64 = 86_400_000;
 /// Time zones differ from UTC by multiples of the first, up to the second.
@@ -16,7 +13,6 @@ const ZONE_STEP_S: i64 = 900;
 const ZONE_MAX_S: i64 = 14 * 3_600;
 /// From taking a picture to naming it by the time of its arrival.
 const NAMING_DELAY_MAX_S: i64 = 60;
-const VIDEOS: [&str; 7] = ["avi", "m4v", "mkv", "mov", "mp4", "ts", "webm"];
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct File {
@@ -81,20 +77,14 @@ impl File {
 
 fn kind(browser: &Browser<'_>, key: &str, last_part: &str, head: &Head) -> Kind {
     let content_type = head.about.as_ref().and_then(|about| about.header("content-type"));
-    if is_picture(key, content_type) {
-        return Kind::Picture;
-    }
-    let extension = last_part.rsplit_once('.').map(|(_, extension)| extension);
-    let is_video = content_type.is_some_and(|given| given.starts_with("video/"))
-        || VIDEOS
-            .iter()
-            .any(|known| extension.is_some_and(|extension| known.eq_ignore_ascii_case(extension)));
-    if is_video {
-        return Kind::Video;
-    }
     // `rusty-kv upload holiday/beach beach.jpg` leaves nothing but the bytes to go by.
-    let is_nameless = extension.is_none() && known_type(content_type).is_none();
-    if is_nameless && browser.is_picture(key.as_bytes(), &head.value) { Kind::Picture } else { Kind::Other }
+    let is_nameless = !last_part.contains('.') && media::known_type(content_type).is_none();
+    match media::Kind::of(key, content_type) {
+        Some(media::Kind::Picture) => Kind::Picture,
+        Some(media::Kind::Video) => Kind::Video,
+        None if is_nameless && browser.is_picture(key.as_bytes(), &head.value) => Kind::Picture,
+        None => Kind::Other,
+    }
 }
 
 /// The EXIF time, unless the time in the name is the same one with a time zone. A Pi camera that is set to
@@ -245,7 +235,9 @@ mod tests {
     fn a_file_is_a_picture_a_video_or_something_else() {
         let kind = |key, content_type: &[(&str, &str)]| file(key, about(1, true, content_type)).unwrap().kind;
         assert_eq!(kind("cams/1.JPG", &[]), Kind::Picture);
+        assert_eq!(kind("cams/1.tiff", &[]), Kind::Picture);
         assert_eq!(kind("cams/1.MKV", &[]), Kind::Video);
+        assert_eq!(kind("cams/1.dav", &[]), Kind::Video);
         assert_eq!(kind("cams/1", &[("content-type", "video/mp4")]), Kind::Video);
         assert_eq!(kind("cams/mp4", &[]), Kind::Other);
     }

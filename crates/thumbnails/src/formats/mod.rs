@@ -12,11 +12,11 @@ type Drawn = Result<(Bitmap, Vec<u8>), Error>;
 
 /// The decoder for a picture that begins with these bytes.
 pub fn decoder(beginning: &[u8]) -> Option<fn(&[u8]) -> Drawn> {
-    match beginning {
-        [0xFF, 0xD8, 0xFF, ..] => Some(jpeg::draw),
-        [0x89, b'P', b'N', b'G', ..] => Some(png::draw),
-        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some(webp::draw),
-        [b'G', b'I', b'F', b'8', ..] => Some(gif::draw),
+    match rules::media::sniff(beginning)? {
+        "jpg" => Some(jpeg::draw),
+        "png" => Some(png::draw),
+        "webp" => Some(webp::draw),
+        "gif" => Some(gif::draw),
         _ => None,
     }
 }

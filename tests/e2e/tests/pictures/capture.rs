@@ -84,7 +84,7 @@ async fn capture_survives_outage_and_kill() {
     let has_grown = |now: &[usize; 2]| now.iter().zip(before).all(|(now, before)| *now >= before + 2);
     eventually(SOON_S, "more pictures wait", lengths, has_grown).await;
     let [of_curl, of_ffmpeg] = waiting();
-    let back = proto::names::stem(now_ms());
+    let back = rules::names::stem(now_ms());
 
     cluster.start();
     cluster.settled().await;
@@ -112,7 +112,7 @@ async fn capture_survives_outage_and_kill() {
     cluster.assert_no_panics();
 }
 
-/// Nodes reject it in different ways, by its size and by the bucket's rules.
+/// Small and large values take different paths to their rejection.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `pictures`"]
 async fn oversized_picture_does_not_block_the_spool() {
@@ -124,6 +124,8 @@ async fn oversized_picture_does_not_block_the_spool() {
                   case $n in 0) head -c 20000 /dev/zero;; 1) head -c 200000 /dev/zero;; esac";
     for rule in ["refuse", "delete-oldest"] {
         user.run_ok(&["bucket", "create", rule, "--max", "10kB", "--when-full", rule]);
+        let (key, value) = (format!("{rule}/value"), "x".repeat(20_000));
+        assert!(cluster.cli(&["set", &key, &value], 5).contains("larger than its whole bucket"));
         let capture = user.start(&[
             "capture",
             rule,

@@ -30,18 +30,22 @@ use node::{
     Error, Node,
     caller::Caller,
     engine::{ReplyTo, Request},
-    error::{rejected, session_expired},
+    error::{malformed, session_expired},
     requests::{
         READ_RETRY_PAUSE, WRITE_TIMEOUT, count_write, fate_unknown, member, refused, unconfirmed_write,
     },
 };
 use proto::v1::{
-    CallRequest, CallResponse, DeleteResponse, Reason, SetResponse, call_request::Call, call_response::Answer,
+    CallRequest, CallResponse, DeleteResponse, SetResponse, call_request::Call, call_response::Answer,
 };
-use replica::{Command, Reply, WallTime, state::Outcome};
+use replica::{
+    Command, Reply, WallTime,
+    state::{ObjectOutcome, Outcome},
+};
 use store::batch;
 use tokio::{
     sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel},
+    task::JoinSet,
     time::{Instant, sleep},
 };
 use tokio_stream::Stream;
@@ -81,6 +85,8 @@ pub struct Calls {
     /// In the order of their deadlines.
     writes: BTreeMap<u64, Write>,
     writes_bytes: usize,
+    /// Writes that did not fit into their buckets, while the reason is read from the state.
+    not_fitting: JoinSet<(Write, Answer)>,
     reads: Reads,
     answers: VecDeque<CallResponse>,
     alarm: Alarm,
@@ -92,6 +98,8 @@ pub struct Calls {
 struct Write {
     tag: u64,
     kind: Kind,
+    key: Vec<u8>,
+    /// Of the key and the value.
     bytes: usize,
     begun: Instant,
 }
@@ -134,6 +142,7 @@ impl Calls {
             reply_to,
             writes: BTreeMap::new(),
             writes_bytes: 0,
+            not_fitting: JoinSet::new(),
             answers: VecDeque::new(),
             alarm: Alarm::new(),
             farewell,
@@ -141,7 +150,7 @@ impl Calls {
     }
 
     fn in_flight(&self) -> usize {
-        self.writes.len() + self.reads.len() + self.answers.len()
+        self.writes.len() + self.not_fitting.len() + self.reads.len() + self.answers.len()
     }
 
     fn take_requests(&mut self, cx: &mut Context<'_>) {
@@ -170,7 +179,8 @@ impl Calls {
         let taken = member(&self.node).and_then(|_| self.allowed(call.as_ref())).and_then(|()| match call {
             Some(Call::Set(request)) => {
                 let bytes = request.key.len() + request.value.len();
-                let write = Write { tag, kind: Kind::Set, bytes, begun: arrivals.now };
+                let write =
+                    Write { tag, kind: Kind::Set, key: request.key.to_vec(), bytes, begun: arrivals.now };
                 let written = *arrivals.written.get_or_init(|| self.node.features().time_of_write());
                 let mtime_ns = request.mtime_ns;
                 messages::set(request).map(|(Put { key, condition, session }, value)| {
@@ -180,7 +190,8 @@ impl Calls {
             }
             Some(Call::Delete(request)) => {
                 let bytes = request.key.len();
-                let write = Write { tag, kind: Kind::Delete, bytes, begun: arrivals.now };
+                let write =
+                    Write { tag, kind: Kind::Delete, key: request.key.to_vec(), bytes, begun: arrivals.now };
                 messages::delete(request).map(|Put { key, condition, session }| {
                     self.write(write, batch::delete(key, condition, session), arrivals)
                 })
@@ -188,7 +199,7 @@ impl Calls {
             Some(Call::Get(request)) => messages::key(&request.key).map(|key| {
                 arrivals.reads.push(Read { tag, key, begun: arrivals.now, refusal: None });
             }),
-            None => Err(rejected(Reason::Malformed, "a call of a kind that this node does not know")),
+            None => Err(malformed("a call of a kind that this node does not know")),
         });
         if let Err(error) = taken {
             self.answers.push_back(failed(tag, error));
@@ -234,8 +245,11 @@ impl Calls {
             match self.writes.remove(&number) {
                 Some(write) => {
                     self.writes_bytes -= write.bytes;
-                    let answer = wrote(&self.node, write.kind, reply);
-                    self.answer_write(&write, answer);
+                    if let Reply::Written(Outcome::Object(ObjectOutcome::BucketFull)) = reply {
+                        self.not_fitting.spawn(not_fitting(self.node.clone(), write));
+                    } else {
+                        self.answer_write(&write, wrote(&self.node, write.kind, reply));
+                    }
                 }
                 None => match reply {
                     Reply::ReadNow => self.reads.confirmed(number),
@@ -244,6 +258,11 @@ impl Calls {
                     _ => {}
                 },
             }
+        }
+        while let Poll::Ready(Some(explained)) = self.not_fitting.poll_join_next(cx) {
+            // A task is cancelled only when the process ends.
+            let Ok((write, answer)) = explained else { continue };
+            self.answer_write(&write, answer);
         }
     }
 
@@ -323,6 +342,11 @@ fn wrote(node: &Node, kind: Kind, reply: Reply) -> Answer {
         (Reply::NotExecuted(failure), _) => Answer::Error(refused(node, failure).into()),
         _ => unreachable!("a write is not answered as anything else"),
     }
+}
+
+async fn not_fitting(node: Arc<Node>, write: Write) -> (Write, Answer) {
+    let error = batch::why_not_fitting(&node, &write.key, (write.bytes - write.key.len()) as u64).await;
+    (write, Answer::Error(messages::failure(error).into()))
 }
 
 fn failed(tag: u64, error: Error) -> CallResponse {

@@ -1,7 +1,7 @@
 // The card of one board in the cluster view.
 
 import { elsewhere, withCommands } from './cluster.js';
-import { el, name, size } from './dom.js';
+import { diskSize, el, name } from './dom.js';
 import { shortTime, span } from './times.js';
 
 const ROLES = { leader: 'Leader', voter: 'Follower', learner: 'Learner' };
@@ -10,10 +10,11 @@ const STATES = { up: 'Up', down: 'Down', unresponsive: 'Not responding' };
 const FORECAST_AFTER_S = 3_600;
 
 // `outage`: its alert `board-down`. `isStale`: the board that serves the page is silent, so all of this is from before.
+/** @param {BoardDetails} board @param {{ details?: Details, outage?: Alert, isStale: boolean }} context */
 export function boardCard(board, { details, outage, isStale }) {
   const state = isStale && board.is_here ? 'unresponsive' : board.state;
   const since = state === board.state && (board.since_ms ?? outage?.since_ms);
-  const role = board.role === 'learner' || board.state === 'up' ? ROLES[board.role] : null;
+  const role = board.role && (board.role === 'learner' || board.state === 'up') ? ROLES[board.role] : null;
   const tag = role && el('span', { class: `tag ${board.role}` }, role);
   return el(
     'li',
@@ -21,39 +22,43 @@ export function boardCard(board, { details, outage, isStale }) {
     el('div', { class: 'title' }, el('h3', {}, name(board.name)), tag),
     el('p', { class: 'state' }, STATES[state], since ? ` since ${shortTime(new Date(since))}` : null),
     el('div', { class: 'advice', 'data-alert': outage?.alert }, outage && withCommands(outage.advice)),
-    el('dl', {}, board.readings && [readings(board), shared(board, details)].flat()),
+    el('dl', {}, board.readings && details && [...readings(board.name, board.readings), ...shared(board, details)]),
     el('p', { class: 'own' }, link(board)),
   );
 }
 
+/** @param {string} term @param {...Child} value */
 const row = (term, ...value) => [el('dt', {}, term), el('dd', {}, ...value)];
 
 // With a shared address, every board announces the name.
+/** @param {BoardDetails} board @param {Details} details */
 function shared(board, { shared_address: address, shared_name: common }) {
   if (board.holds_address) return [row('Holds', el('strong', {}, 'shared address ', address))];
   if (board.announces_name && !address) return [row('Announces', el('strong', {}, name(common ?? 'shared name')))];
   return [];
 }
 
-function readings({ name: board, readings: values }) {
+/** @param {string} board @param {Readings} values */
+function readings(board, values) {
   const { version, free_bytes: free, spare_bytes: spare, disk_bytes: disk, sync_p99_us: sync } = values;
   // The colour changes where the alerts about free space begin.
   const reserve = free - spare;
-  const marks = { max: disk, low: disk - 2 * reserve, high: disk - reserve - 1, optimum: 0 };
+  const marks = disk && { max: disk, low: disk - 2 * reserve, high: disk - reserve - 1, optimum: 0 };
   const used = disk && [
-    `${size(disk - free)} of ${size(disk)} used`,
+    `${diskSize(disk - free)} of ${diskSize(disk)} used`,
     el('meter', { ...marks, value: disk - free, 'aria-label': `Disk use of ${board}` }),
   ];
   const quiet = values.uptime_s === null ? 'not reported' : 'too few recent writes';
   return [
     used ? row('Disk', used) : null,
-    row('Space left', spare ? size(spare) : el('strong', { class: 'problem' }, 'none')),
+    row('Available', spare ? diskSize(spare) : el('strong', { class: 'problem' }, 'none')),
     row('Forecast', forecast(values)),
     row('Sync latency', sync === null ? quiet : `99\u00a0% within ${sync / 1000}\u00a0ms`),
     row('Version', name(version)),
   ];
 }
 
+/** @param {Readings} readings */
 function forecast({ spare_bytes: spare, full_in_s: seconds, uptime_s: uptime }) {
   if (!spare) return 'full now';
   if (seconds !== null) return `full in about ${span(seconds)}`;
@@ -61,8 +66,9 @@ function forecast({ spare_bytes: spare, full_in_s: seconds, uptime_s: uptime }) 
   return uptime < FORECAST_AFTER_S ? 'not known yet' : 'not filling up';
 }
 
+/** @param {Board} board */
 function link(board) {
-  const href = board.address && elsewhere(board);
+  const href = elsewhere(board);
   if (board.is_here && (!href || new URL(href).host === location.host)) return 'Serves this page';
   return href && [el('a', { href }, 'Open the page of ', name(board.name)), board.is_here && ' (serves this one)'];
 }

@@ -1,7 +1,7 @@
 // The line about the cluster, and its alerts with their advice. The node judges; this only shows.
 
-import { call, events } from './calls.js';
-import { el, name, sentence, size } from './dom.js';
+import { call, emit, events } from './calls.js';
+import { diskSize, el, find, name, sentence } from './dom.js';
 import { shortTime } from './times.js';
 
 const PERIOD_MS = 5_000;
@@ -13,9 +13,11 @@ const PROBE_AFTER_MS = 1_500;
 const PROBE_TIMEOUT_MS = 3_000;
 
 // What the node reported last, and when.
+/** @type {ClusterState | null} */
 export let cluster = null;
-export let received = null;
+export let received = new Date(0);
 // Why the last call failed, if that was the board's fault.
+/** @type {{ why?: Why, message: string } | null} */
 export let trouble = null;
 let shown = '';
 let wake = () => {};
@@ -34,14 +36,15 @@ export async function watch() {
     }
   });
   events.addEventListener('refused', ({ detail }) => {
-    if (['silent', 'away'].includes(detail.why)) trouble = detail;
-    else if (['login', 'ended'].includes(detail.why)) [cluster, trouble] = [null, null];
+    if (detail.why === 'silent' || detail.why === 'away') trouble = detail;
+    else if (detail.why === 'login' || detail.why === 'ended') [cluster, trouble] = [null, null];
     else return;
     show();
   });
   document.addEventListener('visibilitychange', lookNow);
   events.addEventListener('login', lookNow);
   for (;;) {
+    /** @type {Promise<void>} */
     const next = new Promise((resolve) => {
       wake = resolve;
     });
@@ -55,10 +58,11 @@ async function look() {
   let isPending = true;
   const probe = async () => {
     while (isPending && isWatchedClosely()) {
+      /** @type {RequestInit} */
       const options = { method: 'HEAD', cache: 'no-store', signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) };
       const response = await fetch('/-/page/icon.svg', options).catch(() => null);
       if (!response && isPending) {
-        trouble = { why: 'silent' };
+        trouble = { why: 'silent', message: '' };
         return show();
       }
       await new Promise((resolve) => {
@@ -75,17 +79,17 @@ async function look() {
 }
 
 function show() {
-  const line = document.getElementById('cluster');
+  const line = find(HTMLElement, '#cluster');
   const text = summary();
   if (line.textContent !== text) line.textContent = text;
   const problems = found();
-  const list = document.getElementById('trouble');
+  const list = find(HTMLElement, '#trouble');
   const now = problems.map((problem) => problem.textContent).join('\n');
   // Screen readers read everything again that is replaced.
   if (now !== shown) list.replaceChildren(...problems);
   list.hidden = !problems.length;
   shown = now;
-  events.dispatchEvent(new Event('state'));
+  emit('state');
 }
 
 function summary() {
@@ -94,10 +98,10 @@ function summary() {
   const up = boards.filter((board) => board.is_up).length;
   if (trouble?.why === 'silent') return 'No answer';
   const count = up === boards.length ? `All ${up} boards up` : `${up} of ${boards.length} boards up`;
-  const free = size(space.spare_bytes);
-  if (boards.length === 1) return `The board is up · ${free} free`;
+  const available = `${diskSize(space.spare_bytes)} available`;
+  if (boards.length === 1) return `The board is up · ${available}`;
   // Each picture is on all boards.
-  const least = space.is_certain ? `least free space: ${free} on ${space.board}` : `${free} free on ${space.board}`;
+  const least = space.is_certain ? `${available} on the fullest, ${space.board}` : `${available} on ${space.board}`;
   // On a phone, the line may end between the two, but not within the second.
   return `${count} · ${least.replaceAll(' ', '\u00a0')}`;
 }
@@ -117,6 +121,7 @@ function found() {
   return alerts;
 }
 
+/** @param {Alert} alert */
 export function alertOf({ alert: condition, subject, severity, message, advice, since_ms: since }) {
   const when = since !== null && `Since ${shortTime(new Date(since))}.`;
   // A board's name keeps its spelling.
@@ -127,10 +132,12 @@ export function alertOf({ alert: condition, subject, severity, message, advice, 
 }
 
 // Commands come between backticks.
+/** @param {string} text */
 export const withCommands = (text) => text.split('`').map((part, at) => (at % 2 ? el('code', {}, part) : part));
 
+/** @param {Leaf[]} what @param {...(Leaf | Leaf[])} hints */
 const problem = (what, ...hints) =>
-  el('p', {}, el('strong', {}, ...what), ...hints.flatMap((hint) => hint && [' ', hint]));
+  el('p', {}, el('strong', {}, ...what), ...hints.flatMap((hint) => (hint ? [' ', hint] : [])));
 
 // Links to the same view at the other boards, which log the browser in there.
 export function others() {
@@ -143,7 +150,10 @@ export function others() {
   return links.length ? links : 'You can open another board instead.';
 }
 
+// The same view at another board; `null` if its address is unknown.
+/** @param {Board} board */
 export function elsewhere({ name: board, address }) {
+  if (!address || !cluster) return null;
   const here = cluster.boards.find((other) => other.is_here)?.name;
   const [, domain] = location.hostname.match(/^[^.]+(\.(?:local|lan|home\.arpa))$/) ?? [];
   const isByName = domain && location.hostname === (here + domain).toLowerCase();

@@ -1,12 +1,14 @@
 // Builds what is shown. Text from outside only ever becomes text, never markup.
 
 // `on...` are listeners, everything else is an attribute. What is missing or false is left out.
+/** @type {<T extends keyof HTMLElementTagNameMap>(name: T, attributes?: Attributes, ...children: Child[]) =>
+ *   HTMLElementTagNameMap[T]} */
 export function el(name, attributes = {}, ...children) {
   const element = document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) {
     if (value === undefined || value === null || value === false) continue;
     if (typeof value === 'function') element.addEventListener(key.slice(2), value);
-    else element.setAttribute(key, value === true ? '' : value);
+    else element.setAttribute(key, value === true ? '' : String(value));
   }
   element.append(
     ...children.flat(2).filter((child) => child !== undefined && child !== null && child !== false),
@@ -14,33 +16,52 @@ export function el(name, attributes = {}, ...children) {
   return element;
 }
 
+// An element that the page is known to have.
+/** @type {<T extends Element>(type: new () => T, selector: string, root?: ParentNode) => T} */
+export function find(type, selector, root = document) {
+  const element = root.querySelector(selector);
+  if (element instanceof type) return element;
+  throw new Error(`the page has no ${selector}`);
+}
+
 // A name as somebody has typed it. Its direction of writing does not spread to what stands around it.
+/** @param {string} text */
 export const name = (text) => el('bdi', {}, text);
 
 // The URL of a call or of a view on this page. Slashes stay readable.
+/** @param {string} path @param {Query} query */
 export function address(path, query = {}) {
-  const pairs = Object.entries(query).filter(([, value]) => value !== undefined && value !== null);
-  const text = (value) => encodeURIComponent(value).replaceAll('%2F', '/');
-  return path + (pairs.length ? '?' : '') + pairs.map(([key, value]) => `${key}=${text(value)}`).join('&');
+  const pairs = Object.entries(query).flatMap(([key, value]) =>
+    value === undefined || value === null ? [] : `${key}=${encodeURIComponent(value).replaceAll('%2F', '/')}`,
+  );
+  return path + (pairs.length ? '?' : '') + pairs.join('&');
 }
 
+/** @param {string} key */
 export const toFile = (key) => address('/', { file: key });
+/** @param {string} folder @param {Query} more */
 export const toFolder = (folder, more = {}) => address('/', { folder, ...more });
 
 // Where the bytes of a file are. Browsers would change a URL with `..` in it.
+/** @param {string} key */
 export function raw(key) {
   const isPlain = key.split('/').every((part) => part !== '.' && part !== '..');
   return '/' + (isPlain ? key.split('/').map(encodeURIComponent).join('/') : encodeURIComponent(key));
 }
 
 // The node sends its reasons without a capital letter and a full stop.
+/** @param {string} line */
 export const sentence = (line) => `${line.slice(0, 1).toUpperCase()}${line.slice(1)}.`;
 
+/** @param {Error} error */
 export const problem = ({ message }) => el('p', { class: 'problem' }, sentence(message));
 
+/** @param {string} key */
 export const parent = (key) => key.slice(0, key.lastIndexOf('/', key.length - 2) + 1);
-export const lastPart = (key) => key.replace(/\/$/, '').split('/').pop();
+/** @param {string} key */
+export const lastPart = (key) => key.replace(/\/$/, '').split('/').pop() ?? '';
 
+/** @param {number} bytes */
 export function size(bytes) {
   const units = ['bytes', 'kB', 'MB', 'GB', 'TB'];
   const step = bytes < 1000 ? 0 : Math.min(Math.floor(Math.log10(bytes) / 3), 4);
@@ -48,9 +69,17 @@ export function size(bytes) {
   return `${step && number < 10 ? number.toFixed(1) : Math.round(number)} ${units[step]}`;
 }
 
+// The space of a disk, in the units of `rusty-kv status` and `df`, so that the figures can be compared.
+/** @param {number} bytes */
+export function diskSize(bytes) {
+  const step = Math.min(Math.max(Math.floor(Math.log2(bytes) / 10), 0), 4);
+  return `${(bytes / 1024 ** step).toFixed(step && 1)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][step]}`;
+}
+
 // Says something to those who do not see what has changed.
+/** @param {string} text */
 export function announce(text) {
-  const news = document.getElementById('news');
+  const news = find(HTMLElement, '#news');
   news.textContent = '';
   setTimeout(() => {
     news.textContent = text;
@@ -59,6 +88,7 @@ export function announce(text) {
 
 // A button that goes on with a list, and does so by itself whenever the end of the list comes near. `more`
 // returns whether there is still more.
+/** @param {() => Promise<boolean>} more @param {string} label */
 export function endless(more, label) {
   let isLoading = false;
   async function load() {

@@ -34,7 +34,7 @@ pub async fn check(client: &Client) -> Result<(), Error> {
                 "try again when `rusty-kv status` is healthy",
             ));
         };
-        let available = status.free_bytes.saturating_sub(status.low_mark_bytes);
+        let available = status.available_bytes();
         if available < needed {
             let message = format!(
                 "{name} has {} available, and the benchmark needs {} so that {risk}; nothing was written",

@@ -24,7 +24,7 @@ static BOOT_ID: LazyLock<u64> = LazyLock::new(|| {
 
 pub fn read() -> Reading {
     // First, so that a time from before the synchronization does not count as certain.
-    let is_certain = is_synchronized();
+    let is_certain = rules::board::is_clock_synchronized();
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // Unlike the monotonic clock, this one continues while the machine is suspended.
     let up = clock_gettime(ClockId::Boottime);
@@ -49,14 +49,4 @@ pub async fn ask_nodes(client: &Client, boot: &mut Boot) {
             return boot.compare(now, answers.iter().map(|(_, status)| clock(status)));
         }
     }
-}
-
-#[allow(unsafe_code)]
-fn is_synchronized() -> bool {
-    // SAFETY: all fields of the structure may be zero, and without modes the call only reads the clock.
-    let state = unsafe {
-        let mut clock: libc::timex = std::mem::zeroed();
-        libc::adjtimex(&mut clock)
-    };
-    state != -1 && state != libc::TIME_ERROR
 }

@@ -13,8 +13,6 @@ use client::WallTime;
 pub const TOLERANCE_MS: u64 = 2_000;
 /// After a power cut, the router needs some minutes before any clock is synchronized.
 const SYNCHRONIZED_WITHIN_MS: u64 = 5 * 60_000;
-/// 2026-01-01. An earlier clock has never been set.
-const PLAUSIBLE_FROM_MS: u64 = 1_767_225_600_000;
 
 /// The time since a boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +77,8 @@ impl Boot {
 
     /// Learns from the clocks that the nodes had at this instant.
     pub fn compare(&mut self, now: Reading, nodes: impl IntoIterator<Item = WallTime>) {
-        let mut clocks: Vec<_> = nodes.into_iter().filter(|clock| clock.ms >= PLAUSIBLE_FROM_MS).collect();
+        let mut clocks: Vec<_> =
+            nodes.into_iter().filter(|clock| clock.ms >= rules::board::CLOCK_SET_FROM_MS).collect();
         let has_certain = clocks.iter().any(|clock| clock.is_certain);
         clocks.retain(|clock| clock.is_certain == has_certain);
         clocks.sort_by_key(|clock| clock.ms);

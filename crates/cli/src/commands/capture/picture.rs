@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
-use proto::names;
+use rules::names;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::{clock, dating::Taken};
@@ -12,7 +12,7 @@ use client::{Client, Condition, Error, KEY_BYTES, Kind, Meta, Source, Value, Wri
 
 /// A picture is held in memory.
 pub const PICTURE_MAX_BYTES: u64 = 64 << 20;
-const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-1000000.jpg".len();
+const NAME_MAX_BYTES: usize = "2026-12-20T09-38-12.345Z-100000.webp".len();
 
 pub struct Picture {
     pub bytes: Bytes,

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use proto::names;
+use rules::names;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{

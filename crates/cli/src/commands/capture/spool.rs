@@ -18,7 +18,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use proto::names;
+use rules::names;
 use rustix::fs::statvfs;
 
 use super::{
@@ -45,6 +45,8 @@ pub struct Spool {
     boot: Boot,
     /// By sequence number, which no clock affects.
     entries: BTreeMap<u64, Entry>,
+    /// Where the search for the next upload begins.
+    first_id: u64,
     next_id: u64,
     /// Whether the names in the directory are durable.
     is_synced: bool,
@@ -97,8 +99,17 @@ impl Spool {
         })?;
         let entries = scan(&dir).map_err(failed)?;
         let next_id = entries.last_key_value().map_or(1, |(id, _)| id.saturating_add(1));
-        let mut spool =
-            Spool { dir, prefix: prefix.into(), lock, max_bytes, boot, entries, next_id, is_synced: false };
+        let mut spool = Spool {
+            dir,
+            prefix: prefix.into(),
+            lock,
+            max_bytes,
+            boot,
+            entries,
+            first_id: 0,
+            next_id,
+            is_synced: false,
+        };
         match fs::read(spool.dir.join(OWNER)) {
             Ok(owner) if owner == prefix => {}
             Ok(owner) if spool.count() > 0 => {
@@ -244,7 +255,13 @@ impl Spool {
     /// The oldest picture that is not postponed.
     pub fn next(&self, now: Instant) -> Option<(u64, Taken)> {
         let is_due = |entry: &Entry| entry.postponed_until.is_none_or(|until| until <= now);
-        self.entries.iter().find(|(_, entry)| is_due(entry)).map(|(id, entry)| (*id, entry.taken))
+        let mut entries = self.entries.range(self.first_id..).chain(self.entries.range(..self.first_id));
+        entries.find(|(_, entry)| is_due(entry)).map(|(id, entry)| (*id, entry.taken))
+    }
+
+    /// Lets the later pictures go before this one and those that were passed over earlier.
+    pub fn pass_over(&mut self, id: u64) {
+        self.first_id = id + 1;
     }
 
     /// Makes the picture's time final, and reads it for an upload.

@@ -15,6 +15,8 @@ pub struct Finding {
     pub node_id: Option<u64>,
     /// The name of the alert that it shows.
     pub alert: Option<String>,
+    /// The name of an alert that says all that `detail` does.
+    pub same_as: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +51,7 @@ impl Finding {
             next: String::new(),
             node_id: None,
             alert: None,
+            same_as: None,
         }
     }
 

@@ -13,7 +13,6 @@ use crate::commands::doctor::{
 const BOARD: &str = "/proc/device-tree/model";
 const PROCESSOR: &str = "/proc/cpuinfo";
 const INTERFACES: &str = "/sys/class/net";
-const SENSORS: &str = "/sys/class/hwmon";
 const SYNCHRONISED: &str = "/run/systemd/timesync/synchronized";
 const FIREWALL: &str = "/etc/ufw/ufw.conf";
 const AVAHI: &str = "/etc/avahi/avahi-daemon.conf";
@@ -92,13 +91,7 @@ fn power_save(interface: String) -> Wifi {
 /// start; the kernel's sensor shows only the present.
 fn throttled() -> Option<u32> {
     let output = answer("vcgencmd", &["get_throttled"]).and_then(|output| bits(&output));
-    output.or_else(|| {
-        let sensors = fs::read_dir(SENSORS).ok()?.flatten().map(|entry| entry.path());
-        let sensor = sensors
-            .into_iter()
-            .find(|path| read(path.join("name")).is_some_and(|name| name.trim() == "rpi_volt"))?;
-        bits(&read(sensor.join("in0_lcrit_alarm"))?)
-    })
+    output.or_else(|| bits(&read(rules::board::voltage_alarm(rules::board::SENSORS.as_ref())?)?))
 }
 
 /// Reads `throttled=0x50005`, or the same number alone.

@@ -49,7 +49,7 @@ fn disk(member: &MemberView) -> Disk {
         node_id: json_output::node_id(member.node_id),
         size_bytes: status.and_then(|status| status.health).map(|health| health.disk_bytes),
         free_bytes: status.map(|status| status.free_bytes),
-        available_bytes: status.map(|status| status.free_bytes.saturating_sub(status.low_mark_bytes)),
+        available_bytes: status.map(|status| status.available_bytes()),
         full_in_s: status.and_then(|status| status.full_in_s),
     }
 }

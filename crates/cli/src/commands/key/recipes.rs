@@ -18,8 +18,6 @@ use crate::terminal::quote::quote;
 const AUTHORITY_FILE: &str = "rusty-kv-ca.pem";
 /// Placeholder for an unknown folder.
 const SOME_CAMERA: &str = "CAMERA/";
-/// File extensions of pictures.
-const PICTURE_EXTENSIONS: [&str; 7] = ["avif", "gif", "heic", "jpeg", "jpg", "png", "webp"];
 
 /// What the access key opens, and what the examples use.
 #[derive(Debug, PartialEq, Eq)]
@@ -58,13 +56,9 @@ impl Scope {
 
     /// The scope, with the folder of the first picture among these keys.
     pub fn with_camera<'a>(self, keys: impl IntoIterator<Item = &'a [u8]>) -> Scope {
-        let is_picture = |name: &str| {
-            let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
-            PICTURE_EXTENSIONS.iter().any(|known| known.eq_ignore_ascii_case(extension))
-        };
         let folder = |key: &'a [u8]| {
             let path = str::from_utf8(key).ok()?.strip_prefix(&self.bucket)?.strip_prefix('/')?;
-            let name = path.rsplit('/').next().filter(|name| is_picture(name))?;
+            let name = path.rsplit('/').next().filter(|name| rules::media::is_picture(name, None))?;
             Some(path[..path.len() - name.len()].to_owned())
                 .filter(|folder| !folder.contains(char::is_control))
         };

@@ -21,8 +21,6 @@ pub const NEW: u64 = u64::MAX;
 /// What to do about skipped files.
 pub const NEXT: &str = "raise the bucket's --max, free disk space, or add --evict-newer";
 
-/// A bucket that exceeds its size shrinks by one part in this many.
-const SLACK_DIVISOR: u64 = 256;
 /// Nodes delete before their low mark: by a margin, and by what arrives in some seconds. Each is at most this.
 const RESERVE_MAX_BYTES: u64 = 1 << 30;
 /// How much of a short burst of uploads the nodes expect to follow.
@@ -128,7 +126,7 @@ impl<'a> Evicting<'a> {
             survey.answers.iter().map(|(_, status)| status).filter(|status| !status.cluster_id.is_empty());
         let free = members.map(|status| {
             let reserve_bytes = status.low_mark_bytes.min(RESERVE_MAX_BYTES) + burst_bytes;
-            status.free_bytes.saturating_sub(status.low_mark_bytes.saturating_add(reserve_bytes))
+            status.available_bytes().saturating_sub(reserve_bytes)
         });
         Some(Space { free_bytes: signed(free.min().unwrap_or(0)), slack_bytes: 0, capacity_bytes: u64::MAX })
     }
@@ -169,7 +167,7 @@ impl<'a> Evicting<'a> {
     }
 }
 
-pub fn max_bytes(bucket: &Bucket) -> Option<u64> {
+fn max_bytes(bucket: &Bucket) -> Option<u64> {
     bucket.rules.map(|rules| rules.max_bytes).filter(|max| *max > 0)
 }
 
@@ -179,7 +177,7 @@ fn space_of(bucket: &Bucket) -> Option<Space> {
     let used = bucket.usage.filter(|usage| !usage.counting).map_or(max, |usage| usage.bytes);
     Some(Space {
         free_bytes: signed(max) - signed(used),
-        slack_bytes: max / SLACK_DIVISOR,
+        slack_bytes: rules::eviction_slack_bytes(max),
         capacity_bytes: max,
     })
 }

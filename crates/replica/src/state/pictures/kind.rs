@@ -1,4 +1,4 @@
-//! Which values the index holds. Frozen at feature level 6, so it shares no table with the code that serves files.
+//! Which values the index holds. Frozen at feature level 6, so it does not use the table in `rules::media`.
 
 use super::Candidate;
 

@@ -16,7 +16,8 @@ const AHEAD_MAX_MS: u64 = 14 * HOUR_MS;
 const BEHIND_MAX_MS: u64 = 12 * HOUR_MS;
 /// How far a camera's clock may be ahead of a board's.
 const SKEW_MAX_MS: u64 = 60_000;
-/// 2025-01-01. A board whose clock nobody has set shows an earlier time.
+/// 2025-01-01. A board whose clock nobody has set shows an earlier time. Apply depends on it, so it is frozen,
+/// even if `rules::board::CLOCK_SET_FROM_MS` moves.
 const FIRST_LIKELY_MS: u64 = 1_735_689_600_000;
 /// The header in which the node that received a picture has noted its EXIF time.
 pub const EXIF_TIME: &str = "exif-time";

@@ -28,7 +28,7 @@ pub fn add(facts: &Facts, findings: &mut Vec<Finding>) {
                 && Some(finding.check) == check_of(alert)
                 && finding.node_id.map_or(is_local, |id| id == alert.node_id)
         };
-        match findings.iter_mut().find(is_same) {
+        match findings.iter_mut().filter(is_same).min_by_key(|finding| !repeats(finding, alert)) {
             Some(same) => *same = joined(alert, same),
             None => findings.push(shown(CHECK, alert)),
         }
@@ -67,7 +67,12 @@ fn joined(alert: &Alert, own: &Finding) -> Finding {
     if own.state < State::Attention {
         return shown;
     }
-    Finding { detail: format!("{}; {}", shown.detail, own.detail), alert: shown.alert, ..own.clone() }
+    let detail = if repeats(own, alert) { shown.detail } else { format!("{}; {}", shown.detail, own.detail) };
+    Finding { detail, alert: shown.alert, ..own.clone() }
+}
+
+fn repeats(finding: &Finding, alert: &Alert) -> bool {
+    finding.same_as == Some(alert.alert.as_str())
 }
 
 #[cfg(test)]

@@ -8,8 +8,6 @@ use crate::{
     terminal::text::name_or_id,
 };
 
-/// The beginning of 2026, the year in which this program was made. A clock that shows less is wrong.
-const EARLIEST_S: u64 = 1_767_225_600;
 const YEAR_S: u64 = 31_556_952;
 const HOUR_S: u64 = 3_600;
 /// The cluster learns the time once an hour, from the leader's clock.
@@ -67,7 +65,7 @@ fn clock(machine: &Machine, cluster_time_s: u64, is_for_a_node: bool) -> Finding
     };
     let behind_s = cluster_time_s.saturating_sub(now_s);
     match is_synchronised {
-        _ if now_s < EARLIEST_S => Finding::attention(
+        _ if now_s < rules::board::CLOCK_SET_FROM_MS / 1_000 => Finding::attention(
             CHECK,
             format!("it says that it is the year {}", 1970 + now_s / YEAR_S),
             COSTS,
@@ -291,6 +289,7 @@ mod tests {
         };
         assert_eq!(clock(30, Some(false), Some(true)).detail, "it says that it is the year 1970");
         assert!(clock(1_600_000_000, Some(true), None).detail.contains("2020"));
+        assert_eq!(clock(rules::board::CLOCK_SET_FROM_MS / 1_000, None, None).state, State::Unknown);
         assert_eq!(clock(TODAY, Some(false), Some(false)).next, "sudo timedatectl set-ntp true");
         assert!(clock(TODAY, Some(false), Some(true)).next.contains("timesync-status"));
         assert_eq!(clock(TODAY, None, None).state, State::Unknown);

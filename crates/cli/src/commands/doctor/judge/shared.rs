@@ -74,13 +74,16 @@ fn holders(shared: &Shared) -> Option<Finding> {
     let address = shared.address.as_ref()?;
     match &shared.holders[..] {
         [_] => None,
-        [] => Some(Finding::attention(
-            CHECK,
-            format!("no board that answers holds the shared address {address}"),
-            "Cameras that use it store nothing. Its service may be off, the address may be outside the boards' \
+        [] => Some(Finding {
+            same_as: Some("address-unheld"),
+            ..Finding::attention(
+                CHECK,
+                format!("no board that answers holds the shared address {address}"),
+                "Cameras that use it store nothing. Its service may be off, the address may be outside the boards' \
              subnet, or another device may have it.",
-            "on every board: sudo systemctl enable --now rusty-kv-address; journalctl -u rusty-kv-address",
-        )),
+                "on every board: sudo systemctl enable --now rusty-kv-address; journalctl -u rusty-kv-address",
+            )
+        }),
         several => Some(Finding::attention(
             CHECK,
             format!("several boards hold the shared address {address}: {}", several.join(", ")),
@@ -169,6 +172,19 @@ mod tests {
         let expected = "shared address 10.0.0.50: held by pi1\nshared name cams.local: announced by pi1\n";
         assert_eq!(lines(&facts), expected);
         assert_eq!(judge(&facts), [Finding::ok(CHECK, expected.trim_end().replace('\n', "; "))]);
+    }
+
+    #[test]
+    fn unheld_address_is_worded_once() {
+        // The differing port is another finding of the same check.
+        let mut facts = facts(|n, shared| (shared.holds_address, shared.http_port) = (false, n as u32));
+        let message = "no board holds the shared address 10.0.0.50".into();
+        let alerts = vec![proto::v1::Alert { alert: "address-unheld".into(), message, ..Default::default() }];
+        facts.cluster.alerts =
+            Some(Ok(Some(proto::v1::ListAlertsResponse { alerts, unchecked: Vec::new() })));
+        let findings = crate::commands::doctor::judge::judge(&facts);
+        let details: String = findings.iter().map(|finding| finding.detail.as_str()).collect();
+        assert_eq!(details.matches("holds the shared address").count(), 1, "{details}");
     }
 
     #[test]

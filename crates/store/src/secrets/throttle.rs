@@ -1,8 +1,8 @@
-//! Makes guessing of secrets slow.
+//! Makes guessing of secrets slow, over HTTP and FTP together.
 //!
 //! A wrong secret is answered later each time, a right one always at once: nobody can lock out others, not
-//! even those behind the same address. The requests of one address are limited, so guessing at the same
-//! time does not help much.
+//! even those behind the same address. The connections and requests of one address are limited, so
+//! guessing at the same time does not help much.
 
 use std::{
     collections::BTreeMap,

@@ -6,8 +6,6 @@ use time::{UtcDateTime, macros::format_description};
 
 /// The extension of a file of an unknown kind.
 pub const UNKNOWN_EXTENSION: &str = "bin";
-/// How pictures begin.
-const BEGINNINGS: [(&[u8], &str); 3] = [(b"\xff\xd8\xff", "jpg"), (b"\x89PNG", "png"), (b"GIF8", "gif")];
 
 /// The name of a picture of this time, without its extension: `2026-12-20T09-38-12.345Z`. Such names sort by
 /// time, and no file system refuses them. Saturates at the year 9999.
@@ -24,8 +22,7 @@ pub fn numbered(stem: &str, number: usize, extension: &str) -> String {
 
 /// The extension for a file that begins with these bytes.
 pub fn extension(begins: &[u8]) -> &'static str {
-    let known = BEGINNINGS.iter().find(|(known, _)| begins.starts_with(known));
-    known.map_or(UNKNOWN_EXTENSION, |(_, extension)| extension)
+    crate::media::sniff(begins).unwrap_or(UNKNOWN_EXTENSION)
 }
 
 #[cfg(test)]

@@ -1,0 +1,50 @@
+//! The values that no voter holds.
+
+use std::collections::BTreeMap;
+
+use crate::survey::Survey;
+
+/// A large value that no voter holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LostView {
+    pub hash: Vec<u8>,
+    /// Some of the keys that refer to it.
+    pub keys: Vec<Vec<u8>>,
+    /// Some of the uploads that have it as a part and are not complete.
+    pub uploads: Vec<UploadView>,
+}
+
+/// An upload in parts that is not complete.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UploadView {
+    /// Its id in S3 begins with this number.
+    pub number: u64,
+    /// What it is to be stored under.
+    pub key: Vec<u8>,
+}
+
+impl UploadView {
+    pub fn of(part: &proto::v1::LostPart) -> UploadView {
+        UploadView { number: part.upload, key: part.key.to_vec() }
+    }
+}
+
+/// Lost values that at least one node reports. If the reports differ, the one with the most keys is used.
+pub(super) fn lost(survey: &Survey) -> Vec<LostView> {
+    let mut lost: BTreeMap<Vec<u8>, Vec<Vec<u8>>> = BTreeMap::new();
+    for blob in survey.answers.iter().flat_map(|(_, status)| &status.blobs_lost) {
+        let keys = lost.entry(blob.hash.to_vec()).or_default();
+        if blob.keys.len() > keys.len() {
+            *keys = blob.keys.iter().map(|key| key.to_vec()).collect();
+        }
+    }
+    let parts = survey.answers.iter().flat_map(|(_, status)| &status.parts_lost);
+    let uploads = |hash: &[u8]| {
+        let mut uploads: Vec<UploadView> =
+            parts.clone().filter(|part| part.hash[..] == *hash).map(UploadView::of).collect();
+        uploads.sort_by_key(|upload| upload.number);
+        uploads.dedup();
+        uploads
+    };
+    lost.into_iter().map(|(hash, keys)| LostView { uploads: uploads(&hash), hash, keys }).collect()
+}

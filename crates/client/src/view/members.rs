@@ -1,0 +1,136 @@
+//! Builds the list of members from the nodes' answers, and finds the leader in it.
+
+use discovery::Peer;
+use proto::v1::{Member, Role, StatusResponse};
+
+use super::features;
+use super::member::{CONTACT_FRESH_MS, MemberView, Standing, short_id};
+use crate::survey::{Survey, is_shared};
+
+pub(super) fn members(best: &StatusResponse, survey: &Survey) -> Vec<MemberView> {
+    let own = Member {
+        node_id: best.node_id,
+        name: best.name.clone(),
+        voter: true,
+        last_contact_ms: Some(0),
+        ..Member::default()
+    };
+    let alone = [own];
+    let listed = if best.members.is_empty() { &alone[..] } else { &best.members };
+    let mut views: Vec<MemberView> = listed
+        .iter()
+        .map(|member| {
+            let answer = survey
+                .answers
+                .iter()
+                .find(|(_, status)| status.node_id == member.node_id && status.cluster_id == best.cluster_id);
+            view(member, answer, best, survey)
+        })
+        .collect();
+    views.sort_by_key(|member| member.node_id);
+    label(&mut views);
+    views
+}
+
+fn label(views: &mut [MemberView]) {
+    let names: Vec<String> = views.iter().map(|member| member.name.clone()).collect();
+    for member in views {
+        let alone = names.iter().filter(|name| **name == member.name).count() == 1;
+        member.label = match (member.name.is_empty(), alone) {
+            (true, _) => short_id(member.node_id),
+            (false, true) => member.name.clone(),
+            (false, false) => format!("{} ({})", member.name, short_id(member.node_id)),
+        };
+    }
+}
+
+/// The name that other nodes report for this one. If it died before it was heard from, only the nodes that it
+/// had contacted know its name.
+fn reported_name(node_id: u64, survey: &Survey) -> String {
+    let statuses = || survey.answers.iter().map(|(_, status)| status);
+    let as_member =
+        statuses().flat_map(|status| &status.members).map(|member| (member.node_id, &member.name));
+    let as_pending = statuses().flat_map(|status| &status.pending).map(|node| (node.node_id, &node.name));
+    let reported = as_member.chain(as_pending).find(|(id, name)| *id == node_id && !name.is_empty());
+    reported.map(|(_, name)| name.clone()).unwrap_or_default()
+}
+
+fn view(
+    member: &Member,
+    answer: Option<&(Peer, StatusResponse)>,
+    best: &StatusResponse,
+    survey: &Survey,
+) -> MemberView {
+    let status = answer.map(|(_, status)| status.clone());
+    let mut addresses = member.addresses.clone();
+    match answer {
+        // It may lead to another node by now. A node does not list its own addresses, but the others do.
+        Some((peer, status)) if is_shared(peer, status) => {
+            let listed = survey.answers.iter().flat_map(|(_, other)| &other.members);
+            let own = listed.filter(|listed| listed.node_id == member.node_id);
+            addresses.extend(own.flat_map(|own| own.addresses.clone()).chain([peer.to_string()]));
+        }
+        Some((peer, _)) => addresses.insert(0, peer.to_string()),
+        None => {}
+    }
+    let mut seen = Vec::new();
+    addresses.retain(|address| {
+        !seen.contains(address) && {
+            seen.push(address.clone());
+            true
+        }
+    });
+    let own = status.as_ref().map(|status| best.commit_index.saturating_sub(status.durable_index));
+    // The two answers were given at slightly different times, and a busy cluster writes much in between. The
+    // smaller number is therefore closer to the truth.
+    let behind = match (own, member.lag) {
+        (Some(own), Some(reported)) => Some(own.min(reported)),
+        (own, reported) => own.or(reported),
+    };
+    let name = status
+        .as_ref()
+        .map(|status| &status.name)
+        .filter(|name| !name.is_empty())
+        .unwrap_or(&member.name)
+        .clone();
+    let applied = status.as_ref().map(|status| best.commit_index.saturating_sub(status.applied_index));
+    MemberView {
+        node_id: member.node_id,
+        name: if name.is_empty() { reported_name(member.node_id, survey) } else { name },
+        label: String::new(),
+        voter: member.voter,
+        standing: Standing::of(member),
+        outgoing_voter: member.outgoing_voter,
+        behind,
+        whole_index: member.whole_index,
+        snapshot_under_way: member.snapshot_under_way,
+        why_silent: answer
+            .is_none()
+            .then(|| survey.why_silent(&addresses).map(ToString::to_string))
+            .flatten(),
+        addresses,
+        lag: applied
+            .max(member.lag)
+            .or(member.durable_index.map(|durable| best.last_index.saturating_sub(durable))),
+        last_contact_ms: if member.node_id == best.node_id { Some(0) } else { member.last_contact_ms },
+        feature_level: features::understood(member, status.as_ref()),
+        status,
+    }
+}
+
+/// The current leader: a node that answers as such, or else one that another node heard from recently.
+pub(super) fn leader(members: &[MemberView]) -> Option<&MemberView> {
+    let answers =
+        |member: &&MemberView| member.status.as_ref().is_some_and(|status| status.role() == Role::Leader);
+    let by_itself =
+        members.iter().filter(answers).max_by_key(|member| member.status.as_ref().map(|status| status.term));
+    let reported = || {
+        let statuses = members.iter().filter_map(|member| member.status.as_ref());
+        let led = statuses.filter(|status| status.leader_id != 0).max_by_key(|status| status.term)?;
+        let heard = led.members.iter().find(|member| member.node_id == led.leader_id)?.last_contact_ms?;
+        let leader = members.iter().find(|member| member.node_id == led.leader_id)?;
+        // If this node answers and does not lead, the other node's report is out of date.
+        (heard <= CONTACT_FRESH_MS && leader.status.is_none()).then_some(leader)
+    };
+    by_itself.or_else(reported)
+}

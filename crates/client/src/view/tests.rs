@@ -1,0 +1,312 @@
+use proto::v1::{Member, MemberKind, StatusResponse};
+
+use super::{member::DISK_STALL_MS, *};
+
+const ID: &[u8] = &[7; 16];
+
+/// Node `n` of `voters`, which are named pi1 and so on. It is at index 10 and hears from all others.
+fn node(n: u64, voters: u64, leader: u64) -> StatusResponse {
+    let member = |id| Member {
+        node_id: id,
+        name: format!("pi{id}"),
+        addresses: vec![format!("pi{id}:50051")],
+        voter: true,
+        last_contact_ms: Some(if id == n { 0 } else { 40 }),
+        durable_index: (n == leader).then_some(10),
+        ..Member::default()
+    };
+    StatusResponse {
+        node_id: n,
+        name: format!("pi{n}"),
+        cluster_name: "home".into(),
+        cluster_id: ID.into(),
+        role: if n == leader { Role::Leader } else { Role::Follower }.into(),
+        term: 3,
+        leader_id: leader,
+        last_index: 10,
+        durable_index: 10,
+        commit_index: 10,
+        applied_index: 10,
+        state_hash: vec![1; 32].into(),
+        members: (1..=voters).map(member).collect(),
+        ..StatusResponse::default()
+    }
+}
+
+fn survey(statuses: Vec<StatusResponse>) -> Survey {
+    let answers = statuses
+        .into_iter()
+        .map(|status| (format!("pi{}", status.node_id).parse().unwrap(), status))
+        .collect();
+    Survey { answers, silent: Vec::new() }
+}
+
+fn lost(status: &mut StatusResponse, id: u64) {
+    status.members.iter_mut().find(|member| member.node_id == id).unwrap().last_contact_ms = Some(60_000);
+}
+
+#[test]
+fn all_three_are_up() {
+    let view = ClusterView::of(&survey(vec![node(1, 3, 2), node(2, 3, 2), node(3, 3, 2)]));
+    assert_eq!(view.verdict, Verdict::Healthy { can_lose: 1 });
+    assert_eq!((view.name.as_str(), view.leader_id, view.warnings.len()), ("home", Some(2), 0));
+    assert!(view.members.iter().all(|member| member.lag == Some(0)));
+}
+
+#[test]
+fn one_of_three_lost_power_a_minute_ago() {
+    let mut leader = node(2, 3, 2);
+    lost(&mut leader, 3);
+    leader.members[2].durable_index = Some(4);
+    let view = ClusterView::of(&survey(vec![node(1, 3, 2), leader]));
+    assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: vec!["pi3 does not answer".into()] });
+    assert_eq!(
+        (view.members.len(), view.members[2].lag, view.members[2].last_contact_ms),
+        (3, Some(6), Some(60_000))
+    );
+}
+
+#[test]
+fn one_of_five_lost_power_just_now() {
+    let view = ClusterView::of(&survey((1..=4).map(|n| node(n, 5, 1)).collect()));
+    assert_eq!(view.verdict, Verdict::Degraded { can_lose: 1, why: vec!["pi5 does not answer".into()] });
+}
+
+#[test]
+fn only_one_of_three_is_left() {
+    let mut last = node(1, 3, 0);
+    last.role = Role::Candidate.into();
+    let view = ClusterView::of(&survey(vec![last]));
+    let Verdict::Unavailable { why } = view.verdict else { panic!("{:?}", view.verdict) };
+    assert_eq!(why, ["1 of 3 voters is up, a quorum needs 2", "pi2 does not answer", "pi3 does not answer"]);
+}
+
+#[test]
+fn a_leader_that_lost_its_quorum_and_does_not_know_yet_serves_nobody() {
+    let mut leader = node(2, 3, 2);
+    lost(&mut leader, 1);
+    lost(&mut leader, 3);
+    assert!(matches!(ClusterView::of(&survey(vec![leader])).verdict, Verdict::Unavailable { .. }));
+}
+
+#[test]
+fn duplicate_names_get_id_suffixes() {
+    let mut alone = node(1, 3, 0);
+    for member in &mut alone.members[1..] {
+        member.name = "pi".into();
+        member.node_id <<= 32;
+    }
+    let Verdict::Unavailable { why } = ClusterView::of(&survey(vec![alone])).verdict else {
+        panic!("it serves")
+    };
+    assert_eq!(why[1..], ["pi (00000002) does not answer", "pi (00000003) does not answer"]);
+}
+
+#[test]
+fn an_election_is_running() {
+    let view = ClusterView::of(&survey((1..=3).map(|n| node(n, 3, 0)).collect()));
+    assert_eq!(view.verdict, Verdict::Unavailable { why: vec!["no leader is elected".into()] });
+}
+
+#[test]
+fn the_leader_is_up_but_this_machine_does_not_reach_it() {
+    let view = ClusterView::of(&survey(vec![node(1, 3, 2), node(3, 3, 2)]));
+    assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: vec!["pi2 does not answer".into()] });
+    assert_eq!(view.leader_id, Some(2));
+}
+
+#[test]
+fn the_leader_died_a_while_ago_and_the_rest_still_name_it() {
+    let (mut one, mut three) = (node(1, 3, 2), node(3, 3, 2));
+    lost(&mut one, 2);
+    lost(&mut three, 2);
+    assert!(matches!(ClusterView::of(&survey(vec![one, three])).verdict, Verdict::Unavailable { .. }));
+}
+
+#[test]
+fn a_follower_cut_off_from_its_leader_counts_as_lost() {
+    let mut leader = node(2, 3, 2);
+    lost(&mut leader, 3);
+    let view = ClusterView::of(&survey(vec![node(1, 3, 2), leader, node(3, 3, 2)]));
+    let why = vec!["pi3 answers, but the leader pi2 has not heard it lately".into()];
+    assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why });
+}
+
+#[test]
+fn the_old_leader_of_an_older_term_is_not_the_leader() {
+    let mut old = node(1, 3, 1);
+    old.term = 2;
+    let view = ClusterView::of(&survey(vec![old, node(2, 3, 2), node(3, 3, 2)]));
+    assert_eq!(view.leader_id, Some(2));
+}
+
+#[test]
+fn a_full_disk_degrades_and_says_what_is_refused() {
+    let mut follower = node(3, 3, 2);
+    follower.room_low = true;
+    let view = ClusterView::of(&survey(vec![node(1, 3, 2), node(2, 3, 2), follower]));
+    assert_eq!(view.verdict, Verdict::Degraded { can_lose: 0, why: vec!["short of disk space: pi3".into()] });
+
+    let mut leader = node(2, 3, 2);
+    leader.room_low = true;
+    let view = ClusterView::of(&survey(vec![node(1, 3, 2), leader, node(3, 3, 2)]));
+    let Verdict::Degraded { why, .. } = view.verdict else { panic!("{:?}", view.verdict) };
+    assert!(why[0].contains("new values are refused"), "{why:?}");
+}
+
+#[test]
+fn hung_disks_do_not_count_towards_quorum() {
+    let hanging = |ids: &[usize], ms: u64| {
+        let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();
+        ids.iter().for_each(|index| nodes[*index].disk_waits_ms = ms);
+        ClusterView::of(&survey(nodes)).verdict
+    };
+    assert_eq!(hanging(&[0, 2], DISK_STALL_MS), Verdict::Healthy { can_lose: 1 });
+    let why = vec!["the disk of pi3 has not finished a write for 7 s".into()];
+    assert_eq!(hanging(&[2], 7_100), Verdict::Degraded { can_lose: 0, why });
+    let Verdict::Unavailable { why } = hanging(&[0, 2], 7_100) else { panic!("it is said to serve") };
+    assert!(why.len() == 3 && why[0].contains("nothing can be written"), "{why:?}");
+}
+
+#[test]
+fn a_cluster_whose_states_differ_is_not_healthy() {
+    let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 1)).collect();
+    nodes[2].state_hash = vec![2; 32].into();
+    let view = ClusterView::of(&survey(nodes));
+    let Verdict::Degraded { why, .. } = view.verdict else { panic!("{:?}", view.verdict) };
+    assert!(why[0].contains("differ at index 10"), "{why:?}");
+}
+
+#[test]
+fn warnings_do_not_change_the_verdict() {
+    let mut nodes: Vec<StatusResponse> = (1..=4).map(|n| node(n, 4, 1)).collect();
+    nodes[0].insecure = true;
+    nodes[1].blobs_missing = 2;
+    nodes[1].certificate_left_s = Some(9 * DAY_S);
+    nodes[3].certificate_left_s = Some(CERTIFICATE_WARNING_S);
+    nodes[3].authorities = vec![vec![1; 32].into(), vec![2; 32].into()];
+    let view = ClusterView::of(&survey(nodes));
+    assert_eq!(view.verdict, Verdict::Healthy { can_lose: 1 });
+    assert!(!view.warnings.iter().any(|warning| warning.contains("of pi4 expires")), "{:?}", view.warnings);
+    for part in [
+        "of pi2 expires in 9 days",
+        "two authorities",
+        "4 voters survive the loss of 1, as 3 do",
+        "--insecure",
+        "pi2 has yet to fetch 2",
+    ] {
+        assert!(view.warnings.iter().any(|warning| warning.contains(part)), "{part}: {:?}", view.warnings);
+    }
+}
+
+/// Voters 1 to 3 become 3 to 5; node 3 leads.
+fn changing() -> Vec<StatusResponse> {
+    let mut nodes: Vec<StatusResponse> = (1..=5).map(|n| node(n, 5, 3)).collect();
+    for member in nodes.iter_mut().flat_map(|status| &mut status.members) {
+        let kind = if member.node_id < 3 { MemberKind::Outgoing } else { MemberKind::Voter };
+        (member.kind, member.outgoing_voter) = (kind.into(), member.node_id <= 3);
+    }
+    nodes
+}
+
+#[test]
+fn while_voters_are_changed_each_half_needs_a_quorum_of_its_own() {
+    assert_eq!(ClusterView::of(&survey(changing())).verdict, Verdict::Healthy { can_lose: 1 });
+    // Three of five voters are up, but only one of the new three.
+    let mut nodes = changing();
+    nodes.truncate(3);
+    [4, 5].into_iter().for_each(|id| lost(&mut nodes[2], id));
+    let Verdict::Unavailable { why } = ClusterView::of(&survey(nodes)).verdict else { panic!("it serves") };
+    assert_eq!(why[0], "1 of 3 new voters is up, a quorum needs 2");
+}
+
+#[test]
+fn suspect_voter_counts_as_lost() {
+    let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();
+    nodes[2].suspect = "its log ends at 4".into();
+    let why = vec!["pi3 is suspect: its log ends at 4".into()];
+    assert_eq!(ClusterView::of(&survey(nodes.clone())).verdict, Verdict::Degraded { can_lose: 0, why });
+    nodes[0].suspect = "its log ends at 5".into();
+    assert!(matches!(ClusterView::of(&survey(nodes)).verdict, Verdict::Unavailable { .. }));
+}
+
+#[test]
+fn lagging_voter_only_degrades() {
+    let behind = |entries: u64, ids: &[usize]| {
+        let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();
+        for status in &mut nodes {
+            (status.last_index, status.commit_index, status.durable_index) = (10_000, 10_000, 10_000);
+        }
+        for index in ids {
+            nodes[*index].durable_index -= entries;
+            nodes[1].members[*index].lag = Some(entries);
+        }
+        nodes
+    };
+    assert_eq!(ClusterView::of(&survey(behind(1_000, &[2]))).verdict, Verdict::Healthy { can_lose: 1 });
+    let why = vec!["pi3 is 1001 entries behind".into()];
+    assert_eq!(ClusterView::of(&survey(behind(1_001, &[2]))).verdict, Verdict::Degraded { can_lose: 0, why });
+    assert!(matches!(
+        ClusterView::of(&survey(behind(5_000, &[0, 2]))).verdict,
+        Verdict::Degraded { can_lose: 0, .. }
+    ));
+    // It was asked a moment before the leader was, and has received all entries since.
+    let mut asked_early = behind(5_000, &[2]);
+    asked_early[1].members[2].lag = Some(3);
+    assert_eq!(ClusterView::of(&survey(asked_early)).verdict, Verdict::Healthy { can_lose: 1 });
+}
+
+#[test]
+fn label_falls_back_to_reported_name_or_id() {
+    let mut nodes: Vec<StatusResponse> = (1..=2).map(|n| node(n, 3, 2)).collect();
+    nodes[1].members[2].name.clear();
+    assert_eq!(ClusterView::of(&survey(nodes.clone())).members[2].label, "pi3");
+    nodes[0].members[2].name.clear();
+    let view = ClusterView::of(&survey(nodes));
+    assert_eq!(view.members[2].label, short_id(3));
+    assert!(matches!(view.verdict, Verdict::Degraded { why, .. } if why == ["00000000 does not answer"]));
+}
+
+#[test]
+fn lost_value_is_reported_once() {
+    let blob = |keys: &[&'static [u8]]| proto::v1::LostBlob {
+        hash: vec![9; 32].into(),
+        keys: keys.iter().map(|key| (*key).into()).collect(),
+    };
+    let mut nodes: Vec<StatusResponse> = (1..=3).map(|n| node(n, 3, 2)).collect();
+    nodes[0].blobs_lost = vec![blob(&[b"a"])];
+    nodes[1].blobs_lost = vec![blob(&[b"a", b"b"])];
+    let lost = ClusterView::of(&survey(nodes)).lost;
+    let keys = vec![b"a".to_vec(), b"b".to_vec()];
+    assert_eq!(lost, [LostView { hash: vec![9; 32], keys, uploads: Vec::new() }]);
+}
+
+#[test]
+fn nodes_that_wait_to_form_are_shown_with_what_they_wait_for() {
+    let blank = |n: u64| StatusResponse {
+        node_id: n,
+        name: format!("pi{n}"),
+        waits_for: "sees 2 of 3".into(),
+        ..Default::default()
+    };
+    let mut first = blank(1);
+    first.pending.push(proto::v1::Pending {
+        node_id: 9,
+        name: "pi9".into(),
+        address: "pi9:50051".into(),
+        why: "other name".into(),
+        ..Default::default()
+    });
+    let view = ClusterView::of(&survey(vec![first, blank(2)]));
+    assert_eq!(view.verdict, Verdict::Unavailable { why: vec!["no cluster is formed yet".into()] });
+    assert_eq!(view.pending.iter().map(|node| node.node_id).collect::<Vec<_>>(), [1, 2, 9]);
+    let waits: Vec<&str> = view.waits.iter().map(|wait| wait.text.as_str()).collect();
+    assert_eq!(waits, ["pi1 (00000000) waits: sees 2 of 3", "pi2 (00000000) waits: sees 2 of 3"]);
+}
+
+#[test]
+fn nobody_answers() {
+    let view = ClusterView::of(&Survey::default());
+    assert!(matches!(view.verdict, Verdict::Unavailable { .. }));
+    assert_eq!((view.id, view.members.len()), (None, 0));
+}

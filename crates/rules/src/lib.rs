@@ -1,0 +1,21 @@
+//! The rules on which nodes, the command line and the client library must agree. Each is defined only here.
+//!
+//! They may change with a release, whereas what apply writes must not. So `replica` cannot use this crate, and its
+//! index of pictures has frozen rules of its own.
+
+pub mod board;
+pub mod media;
+pub mod names;
+
+/// A camera whose `silent_after_s` is at least this is not watched. Older nodes simply wait that long.
+pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;
+
+/// After how long a camera with this `silent_after_s` is silent; `None` if it is not watched.
+pub fn silence_limit_s(silent_after_s: u64) -> Option<u64> {
+    (silent_after_s < SILENT_AFTER_OFF_S).then_some(silent_after_s)
+}
+
+/// How far below its maximum a bucket is shrunk, so that not every new value causes a deletion.
+pub fn eviction_slack_bytes(max_bytes: u64) -> u64 {
+    max_bytes / 256
+}

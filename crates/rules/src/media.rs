@@ -1,0 +1,132 @@
+//! What counts as a picture or a video.
+
+/// The extensions of pictures and videos, with their media types. The first extension of a type is its usual one.
+/// The page learns the kind of each file from the node.
+const FORMATS: [(&str, Kind, Option<&str>); 21] = [
+    ("jpg", Kind::Picture, Some("image/jpeg")),
+    ("jpeg", Kind::Picture, Some("image/jpeg")),
+    ("png", Kind::Picture, Some("image/png")),
+    ("gif", Kind::Picture, Some("image/gif")),
+    ("webp", Kind::Picture, Some("image/webp")),
+    ("heic", Kind::Picture, Some("image/heic")),
+    ("avif", Kind::Picture, Some("image/avif")),
+    ("bmp", Kind::Picture, Some("image/bmp")),
+    ("tif", Kind::Picture, Some("image/tiff")),
+    ("tiff", Kind::Picture, Some("image/tiff")),
+    ("mp4", Kind::Video, Some("video/mp4")),
+    ("m4v", Kind::Video, Some("video/mp4")),
+    ("mov", Kind::Video, Some("video/quicktime")),
+    ("avi", Kind::Video, Some("video/x-msvideo")),
+    ("mkv", Kind::Video, Some("video/x-matroska")),
+    ("webm", Kind::Video, Some("video/webm")),
+    // Raw streams of cameras. Browsers play none of them.
+    ("264", Kind::Video, None),
+    ("h264", Kind::Video, None),
+    ("dav", Kind::Video, None),
+    ("mjpeg", Kind::Video, None),
+    ("ts", Kind::Video, None),
+];
+/// What curl says of everything that it sends with `-d` or `--data-binary`.
+pub const CURL_TYPE: &str = "application/x-www-form-urlencoded";
+/// The type of a file about which nothing is known.
+pub const UNKNOWN_TYPE: &str = "application/octet-stream";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Picture,
+    Video,
+}
+
+impl Kind {
+    /// The kind of a file by its type, or else by its name. Cameras give videos all sorts of types, so for these
+    /// the name is enough.
+    pub fn of(name: &str, content_type: Option<&str>) -> Option<Kind> {
+        let by_name = format(name).map(|(_, kind, _)| kind);
+        match known_type(content_type) {
+            Some(given) => Kind::of_type(given).or(by_name.filter(|kind| *kind == Kind::Video)),
+            None => by_name,
+        }
+    }
+
+    /// Types are the same in capitals (RFC 9110, section 8.3.1).
+    pub fn of_type(content_type: &str) -> Option<Kind> {
+        let (top, _) = content_type.split_once('/')?;
+        let kinds = [("image", Kind::Picture), ("video", Kind::Video)];
+        kinds.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(top)).map(|(_, kind)| kind)
+    }
+}
+
+pub fn is_picture(name: &str, content_type: Option<&str>) -> bool {
+    Kind::of(name, content_type) == Some(Kind::Picture)
+}
+
+/// Whether the name of a video says too little about its folder: most `.ts` files are source code.
+pub fn is_ambiguous(name: &str) -> bool {
+    name.ends_with(".ts")
+}
+
+/// The type, if it says anything.
+pub fn known_type(content_type: Option<&str>) -> Option<&str> {
+    let says_nothing =
+        |given: &str| ["", UNKNOWN_TYPE, CURL_TYPE].iter().any(|unknown| is_type(given, unknown));
+    content_type.map(str::trim).filter(|given| !says_nothing(given))
+}
+
+/// Whether a `Content-Type` names this type, with any parameters.
+pub fn is_type(content_type: &str, wanted: &str) -> bool {
+    content_type.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case(wanted)
+}
+
+/// The type of a picture or a video with this name.
+pub fn type_of(name: &str) -> Option<&'static str> {
+    format(name)?.2
+}
+
+/// The usual extension of a picture or a video of this type.
+pub fn extension_of_type(content_type: &str) -> Option<&'static str> {
+    let found = FORMATS.iter().find(|(.., known)| known.is_some_and(|known| is_type(content_type, known)));
+    found.map(|(extension, ..)| *extension)
+}
+
+/// The extension of a picture that begins with these bytes. Twelve are enough.
+pub fn sniff(beginning: &[u8]) -> Option<&'static str> {
+    match beginning {
+        [0xff, 0xd8, 0xff, ..] => Some("jpg"),
+        [0x89, b'P', b'N', b'G', ..] => Some("png"),
+        [b'G', b'I', b'F', b'8', ..] => Some("gif"),
+        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some("webp"),
+        _ => None,
+    }
+}
+
+fn format(name: &str) -> Option<(&'static str, Kind, Option<&'static str>)> {
+    let (_, extension) = name.rsplit_once('.')?;
+    FORMATS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(extension))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_and_type_agree_for_every_format() {
+        for (extension, kind, content_type) in FORMATS {
+            let name = format!("cams/1.{}", extension.to_uppercase());
+            assert_eq!(Kind::of(&name, None), Some(kind), "{name}");
+            assert_eq!(Kind::of(&name, Some("Application/Octet-Stream; q=1")), Some(kind), "{name}");
+            let Some(content_type) = content_type else { continue };
+            assert_eq!(Kind::of("cams/1", Some(&content_type.to_uppercase())), Some(kind), "{name}");
+            let usual = format!("1.{}", extension_of_type(content_type).unwrap());
+            assert_eq!(type_of(&usual), Some(content_type));
+        }
+    }
+
+    #[test]
+    fn another_type_overrules_only_the_name_of_a_picture() {
+        assert_eq!(Kind::of("cams/1.jpg", Some("text/html")), None);
+        assert_eq!(Kind::of("cams/1.dav", Some("application/x-dav")), Some(Kind::Video));
+        for name in ["cams/notes.txt", "cams/mp4", "cams.jpg/1"] {
+            assert_eq!(Kind::of(name, None), None, "{name}");
+        }
+    }
+}

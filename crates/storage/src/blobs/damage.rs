@@ -1,0 +1,68 @@
+//! Remembers which blobs are damaged, also across a restart.
+
+use std::{
+    fs::{self, File},
+    path::PathBuf,
+};
+
+use super::{BlobHash, Blobs, Store, names_in};
+use crate::{Error, durable};
+
+const DAMAGED: &str = "damaged";
+
+impl Blobs {
+    /// Marks a blob as damaged because the bytes read do not match its hash. From now on it counts as missing
+    /// until it is written again. Returns whether it counted as present before. After an error, the next start
+    /// does not know of the damage.
+    pub fn doubt(&self, hash: &BlobHash) -> Result<bool, Error> {
+        if self.0.is_gone(hash) || !self.0.doubted().insert(*hash) {
+            return Ok(false);
+        }
+        let (dir, marker) = (self.0.dir.join(DAMAGED), self.0.marker(hash));
+        durable::create_dirs(&dir)?;
+        File::create(&marker).map_err(Error::io("cannot create", &marker))?;
+        durable::sync_dir(&dir)?;
+        Ok(true)
+    }
+
+    /// Accepts a doubted blob again if its file can be read after all and matches its hash, because an SD
+    /// card may fail only once. Returns `false` if there is no such file.
+    pub fn reconsider(&self, hash: &BlobHash) -> Result<bool, Error> {
+        let Some(reader) = self.open_blob(hash)? else { return Ok(false) };
+        reader.verify(hash)?;
+        // The blob may be doubted because its name was never synced.
+        reader.file.sync_all().map_err(Error::io("cannot sync", &reader.path))?;
+        durable::sync_dir(reader.path.parent().unwrap_or(&self.0.dir))?;
+        self.0.trust(hash);
+        Ok(true)
+    }
+}
+
+impl Store {
+    /// The blob's file is intact, or gone.
+    pub(super) fn trust(&self, hash: &BlobHash) {
+        self.doubted().remove(hash);
+        // If this fails, the blob counts as damaged after the next start, and is fetched once more.
+        let _ = fs::remove_file(self.marker(hash));
+    }
+
+    /// Doubts the blobs that an earlier process found damaged.
+    pub(super) fn recall_damaged(&self) -> Result<(), Error> {
+        let dir = self.dir.join(DAMAGED);
+        if !dir.is_dir() {
+            return Ok(());
+        }
+        for hash in names_in(&dir)?.iter().filter_map(|name| name.parse().ok()) {
+            match self.is_gone(&hash) {
+                true => self.trust(&hash),
+                false => drop(self.doubted().insert(hash)),
+            }
+        }
+        Ok(())
+    }
+
+    /// The empty file that marks a blob as damaged.
+    pub(super) fn marker(&self, hash: &BlobHash) -> PathBuf {
+        self.dir.join(DAMAGED).join(hash.to_string())
+    }
+}

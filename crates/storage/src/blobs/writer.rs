@@ -1,0 +1,271 @@
+//! Writes blobs: uploads, whose hash is not known yet, and pulls from other nodes, which can be resumed.
+
+use std::{
+    collections::BTreeSet,
+    fs::{self, File},
+    io::{Read as _, Write as _},
+    path::{Path, PathBuf},
+    sync::{Arc, MutexGuard, PoisonError, atomic::Ordering},
+};
+
+use super::{BlobHash, Blobs, Hold, PULL_PREFIX, READ_BUFFER_BYTES, Store, TEMP, len_of, names_in, remove};
+use crate::{Error, durable};
+
+/// A long blob is synced in steps of this size while it is written.
+pub const SYNC_STEP_BYTES: u64 = 4 << 20;
+
+/// A blob being written. If the writer is dropped before it has finished, an upload is deleted, but a pull is
+/// kept and can be resumed.
+#[derive(Debug)]
+pub struct BlobWriter {
+    store: Arc<Store>,
+    pub(super) file: File,
+    temp: PathBuf,
+    /// Only for a pull: the claim on the hash that the content must have.
+    claim: Option<PullClaim>,
+    hasher: blake3::Hasher,
+    len: u64,
+    unsynced: u64,
+    state: WriterState,
+}
+
+/// The exclusive right to write the partial file of one hash.
+#[derive(Debug)]
+struct PullClaim {
+    store: Arc<Store>,
+    hash: BlobHash,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum WriterState {
+    Open,
+    /// A write or sync failed, or the content is not what it should be.
+    Failed,
+    Finished,
+}
+
+impl Blobs {
+    /// Starts writing a blob whose hash is not known yet.
+    pub fn create(&self) -> Result<BlobWriter, Error> {
+        let number = self.0.next_upload.fetch_add(1, Ordering::Relaxed);
+        let temp = self.0.dir.join(TEMP).join(format!("upload-{number}"));
+        let file = File::create_new(&temp).map_err(Error::io("cannot create", &temp))?;
+        Ok(BlobWriter::new(self.0.clone(), file, temp, None))
+    }
+
+    /// Starts or resumes fetching the blob `hash` from elsewhere; continue at the writer's
+    /// [`len`](BlobWriter::len). The part already here is hashed again, which takes a while. Returns `None`
+    /// while another writer has the blob.
+    pub fn pull(&self, hash: &BlobHash) -> Result<Option<BlobWriter>, Error> {
+        let Some(claim) = PullClaim::new(&self.0, *hash) else { return Ok(None) };
+        let temp = self.0.pull_path(hash);
+        let file = File::options()
+            .create(true)
+            .read(true)
+            .append(true)
+            .open(&temp)
+            .map_err(Error::io("cannot open", &temp))?;
+        let mut writer = BlobWriter::new(self.0.clone(), file, temp, Some(claim));
+        if len_of(&writer.temp)? != Some(0) {
+            writer.take_up()?;
+        }
+        Ok(Some(writer))
+    }
+
+    /// The blobs that [`pull`](Blobs::pull) has started and that are not finished.
+    pub fn unfinished_pulls(&self) -> Result<Vec<BlobHash>, Error> {
+        let names = names_in(&self.0.dir.join(TEMP))?;
+        Ok(names.iter().filter_map(|name| name.strip_prefix(PULL_PREFIX)?.parse().ok()).collect())
+    }
+
+    /// How many bytes of an unfinished pull are here.
+    pub fn pulled_bytes(&self, hash: &BlobHash) -> Result<u64, Error> {
+        Ok(len_of(&self.0.pull_path(hash))?.unwrap_or(0))
+    }
+
+    /// Deletes an unfinished pull that is no longer needed. It is no error if there is none. A pull that is
+    /// being written is kept.
+    pub fn forget_pull(&self, hash: &BlobHash) -> Result<(), Error> {
+        match PullClaim::new(&self.0, *hash) {
+            Some(_claim) => durable::unlink(&self.0.pull_path(hash)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl BlobWriter {
+    fn new(store: Arc<Store>, file: File, temp: PathBuf, claim: Option<PullClaim>) -> BlobWriter {
+        BlobWriter {
+            store,
+            file,
+            temp,
+            claim,
+            hasher: blake3::Hasher::new(),
+            len: 0,
+            unsynced: 0,
+            state: WriterState::Open,
+        }
+    }
+
+    /// Bytes written so far, including those of earlier attempts.
+    pub fn len(&self) -> u64 {
+        self.len
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Appends the bytes. After an error the writer can only be dropped.
+    pub fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
+        assert_eq!(self.state, WriterState::Open, "a blob written after it failed or finished");
+        self.state = WriterState::Failed;
+        while !bytes.is_empty() {
+            let (step, rest) = bytes.split_at(bytes.len().min((SYNC_STEP_BYTES - self.unsynced) as usize));
+            self.file.write_all(step).map_err(Error::io("cannot write", &self.temp))?;
+            self.hasher.update(step);
+            self.len += step.len() as u64;
+            self.store.written_bytes.fetch_add(step.len() as u64, Ordering::Relaxed);
+            self.unsynced += step.len() as u64;
+            if self.unsynced == SYNC_STEP_BYTES {
+                self.sync()?;
+            }
+            bytes = rest;
+        }
+        self.state = WriterState::Open;
+        Ok(())
+    }
+
+    /// Makes the blob durable under the hash of the bytes written. A pull fails if this is not the hash that
+    /// it was started for. Once this returns, [`Blobs::has`] reports the blob.
+    pub fn finish(self) -> Result<(BlobHash, u64), Error> {
+        match self.claim.as_ref().map(|claim| claim.hash) {
+            Some(expected) => self.finish_as(&expected),
+            None => {
+                let hash = self.hash();
+                self.keep(hash)
+            }
+        }
+    }
+
+    /// Like [`finish`](BlobWriter::finish), but content with any other hash is deleted and reported as
+    /// [`Error::Corrupt`].
+    pub fn finish_as(mut self, expected: &BlobHash) -> Result<(BlobHash, u64), Error> {
+        let hash = self.hash();
+        if hash == *expected {
+            return self.keep(hash);
+        }
+        self.state = WriterState::Failed;
+        let detail = format!("{} bytes arrived whose hash is {hash}", self.len);
+        Err(Error::Corrupt { what: format!("the copy of blob {expected}"), detail })
+    }
+
+    fn hash(&self) -> BlobHash {
+        BlobHash(self.hasher.finalize().into())
+    }
+
+    fn keep(mut self, hash: BlobHash) -> Result<(BlobHash, u64), Error> {
+        assert_eq!(self.state, WriterState::Open, "a blob finished after it failed");
+        self.sync()?;
+        self.store.name(&self.temp, hash, self.len)?;
+        self.state = WriterState::Finished;
+        Ok((hash, self.len))
+    }
+
+    /// After a failed sync the kernel may treat data as written that is only in memory: the next sync
+    /// succeeds, and the bytes are still not on the disk. So this file must not be used any more, and
+    /// dropping the writer removes it.
+    fn sync(&mut self) -> Result<(), Error> {
+        let before = std::mem::replace(&mut self.state, WriterState::Failed);
+        self.file.sync_data().map_err(Error::io("cannot sync", &self.temp))?;
+        self.state = before;
+        self.unsynced = 0;
+        Ok(())
+    }
+
+    /// Hashes what an earlier attempt left in the file.
+    fn take_up(&mut self) -> Result<(), Error> {
+        // If the file cannot be read, dropping the writer removes it. Otherwise every later attempt would
+        // fail at the same point.
+        self.state = WriterState::Failed;
+        durable::sync_and_evict(&self.file).map_err(Error::io("cannot sync", &self.temp))?;
+        let mut buffer = vec![0; READ_BUFFER_BYTES];
+        loop {
+            let read = self.file.read(&mut buffer).map_err(Error::io("cannot read", &self.temp))?;
+            if read == 0 {
+                self.state = WriterState::Open;
+                return Ok(());
+            }
+            self.hasher.update(&buffer[..read]);
+            self.len += read as u64;
+        }
+    }
+}
+
+impl Drop for BlobWriter {
+    fn drop(&mut self) {
+        let resumable = self.claim.is_some() && self.state == WriterState::Open;
+        if self.state != WriterState::Finished && !resumable {
+            // A file that cannot be removed only takes up space until the next start removes it.
+            let _ = fs::remove_file(&self.temp);
+        }
+    }
+}
+
+impl Store {
+    /// Gives a synced file its final name and makes the name durable.
+    fn name(self: &Arc<Store>, temp: &Path, hash: BlobHash, len: u64) -> Result<(), Error> {
+        let path = self.path_of(&hash);
+        let dir = path.parent().unwrap_or(&self.dir);
+        let _hold = Hold::new(self, hash);
+        // A removal that began before has ended then.
+        drop(self.keeping());
+        {
+            let _alone = self.making_dirs.lock().unwrap_or_else(PoisonError::into_inner);
+            durable::create_dirs(dir)?;
+        }
+        // The new file always replaces an existing one, because that one may be damaged. If the existing file
+        // has the right length, its name stays durable meanwhile: after a power cut it refers to one of the
+        // two files.
+        if self.size_of(&hash)? != Some(len) {
+            self.doubted().insert(hash);
+        }
+        if path.is_dir() {
+            // A file cannot replace a directory.
+            remove(&path).map_err(Error::io("cannot remove", &path))?;
+        }
+        fs::rename(temp, &path).map_err(Error::io("cannot rename", temp))?;
+        self.sync_names(dir)?;
+        // If the sync failed, `has` does not report the blob until a start has synced its name.
+        self.trust(&hash);
+        Ok(())
+    }
+
+    fn sync_names(&self, dir: &Path) -> Result<(), Error> {
+        #[cfg(feature = "planted")]
+        if self.no_directory_sync.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        durable::sync_dir(dir)
+    }
+
+    pub(super) fn pull_path(&self, hash: &BlobHash) -> PathBuf {
+        self.dir.join(TEMP).join(format!("{PULL_PREFIX}{hash}"))
+    }
+
+    fn pulls(&self) -> MutexGuard<'_, BTreeSet<BlobHash>> {
+        self.pulls.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl PullClaim {
+    fn new(store: &Arc<Store>, hash: BlobHash) -> Option<PullClaim> {
+        store.pulls().insert(hash).then(|| PullClaim { store: store.clone(), hash })
+    }
+}
+
+impl Drop for PullClaim {
+    fn drop(&mut self) {
+        self.store.pulls().remove(&self.hash);
+    }
+}
