@@ -1,92 +1,86 @@
-//! Whether an S3 client may have put a bucket into the host name: `cams.pi1.lan/1.jpg` for
-//! `pi1.lan/cams/1.jpg`. Nothing else in a request says so, and a board does not know all of its names.
+//! Where an S3 client may have put a bucket into the host name: `cams.pi1.lan/1.jpg` for `pi1.lan/cams/1.jpg`.
+//! Nothing else in a request says so, and a board does not know all of its names.
 
 use std::net::Ipv4Addr;
 
-/// Domains of home networks, in which a device has a name of one label.
-const PRIVATE_DOMAINS: [&str; 7] =
-    ["local", "lan", "home", "home.arpa", "internal", "localdomain", "fritz.box"];
+use node::web_access::authority::DOMAINS;
+
 /// A longer host is no name in DNS.
 const HOST_MAX_BYTES: usize = 253;
-/// `example.com` is a domain, and `pi1.example.com` a device in it.
-const PUBLIC_DEVICE_MIN_LABELS: usize = 3;
 
-/// What follows the part of a host name that may be a bucket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Endpoint {
-    /// A name of this board, or an address.
-    Own,
-    /// A device in a home network.
-    Private,
-    /// A device in another domain, or just a long domain.
-    Public,
+/// The beginning of a host name, up to a dot.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Split {
+    pub bucket: String,
+    /// The rest is an address, or one of the cluster's own names.
+    pub is_before_own_name: bool,
 }
 
-/// Each way to read the header `Host` as a bucket and an endpoint. `own`: the names of this board, without
-/// domains. `shared`: the cluster's name. It is often that of a bucket too, so it counts only as an endpoint.
-pub fn splits(host: &str, own: &[&str], shared: Option<&str>) -> Vec<(String, Endpoint)> {
+/// Each way to read the header `Host` as a bucket and an endpoint; none for an address or an own name.
+///
+/// `board`: the names of this board, which are its own in any domain. `shared`: the cluster's name. It is often that of
+/// a bucket too, so it is an own name only in the domains of the certificate.
+pub fn splits(host: &str, board: &[&str], shared: Option<&str>) -> Vec<Split> {
     let name = host.split(':').next().unwrap_or_default().trim_end_matches('.').to_ascii_lowercase();
-    let is_own = |name: &str| {
-        let first = name.split('.').next().unwrap_or_default();
-        first == "localhost"
-            || own.iter().any(|own| own.eq_ignore_ascii_case(first))
-            || name.parse::<Ipv4Addr>().is_ok()
-    };
-    if name.len() > HOST_MAX_BYTES || is_own(&name) {
+    if name.len() > HOST_MAX_BYTES {
         return Vec::new();
     }
-    let split = |(dot, _)| {
-        let (bucket, rest): (&str, &str) = (&name[..dot], &name[dot + 1..]);
-        let endpoint = match rest.split_once('.') {
-            _ if PRIVATE_DOMAINS.contains(&rest) => return None,
-            _ if is_own(rest) || rest.split('.').next() == shared => Endpoint::Own,
-            Some((_, domain)) if PRIVATE_DOMAINS.contains(&domain) => Endpoint::Private,
-            _ if rest.split('.').count() >= PUBLIC_DEVICE_MIN_LABELS => Endpoint::Public,
-            _ => return None,
-        };
-        Some((bucket.to_owned(), endpoint))
+    let is_own = |name: &str| {
+        let (first, domain) = name.split_once('.').unwrap_or((name, DOMAINS[0]));
+        first == "localhost"
+            || board.iter().any(|own| own.eq_ignore_ascii_case(first))
+            || shared == Some(first) && DOMAINS.contains(&domain)
+            || name.parse::<Ipv4Addr>().is_ok()
     };
-    name.match_indices('.').filter_map(split).collect()
+    let split = |(dot, _)| {
+        let rest: &str = &name[dot + 1..];
+        let is_shared = rest.split('.').next() == shared;
+        let is_before_own_name = (is_own(rest) || is_shared) && !DOMAINS.contains(&rest);
+        Split { bucket: name[..dot].into(), is_before_own_name }
+    };
+    let splits = name.match_indices('.').map(split);
+    splits.filter(|split| split.is_before_own_name || !is_own(&name)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn splits_of(host: &str) -> Vec<Split> {
+        splits(host, &["pi1", "home"], Some("cams"))
+    }
+
     #[test]
-    fn ordinary_hosts_have_no_bucket() {
+    fn addresses_and_own_names_have_no_bucket() {
         for host in [
             "",
-            "pi1",
+            "nas",
             "PI1.local:50080",
-            "pi1.home.example.com",
-            "cams",
+            "pi1.fritz.box",
             "cams.local:50080",
-            "cams.lan",
             "cams.home.arpa.",
-            "cams.fritz.box",
-            "cams.example.com",
             "192.168.100.200:50080",
             "[::ffff:10.0.0.1]:50080",
         ] {
-            assert_eq!(splits(host, &["pi1"], Some("cams")), [], "{host}");
+            assert_eq!(splits_of(host), [], "{host}");
         }
     }
 
     #[test]
     fn bucket_before_an_endpoint() {
-        for (host, bucket, endpoint) in [
-            ("cams.pi1", "cams", Endpoint::Own),
-            ("Cams.PI1.lan.:50080", "cams", Endpoint::Own),
-            ("my.cams.pi1.example.com", "my.cams", Endpoint::Own),
-            ("cams.localhost:50080", "cams", Endpoint::Own),
-            ("cams.cams.local:50080", "cams", Endpoint::Own),
-            ("photos.cams", "photos", Endpoint::Own),
-            ("cams.10.0.0.1", "cams", Endpoint::Own),
-            ("cams.nas.home.arpa", "cams", Endpoint::Private),
-            ("cams.nas.example.com", "cams", Endpoint::Public),
+        for (host, bucket, is_before_own_name) in [
+            ("cams.pi1", "cams", true),
+            ("Cams.PI1.lan.:50080", "cams", true),
+            ("my.cams.pi1.example.com", "my.cams", true),
+            ("cams.localhost:50080", "cams", true),
+            ("cams.cams.local:50080", "cams", true),
+            ("pi1.pi1.lan", "pi1", true),
+            ("photos.cams", "photos", true),
+            ("cams.10.0.0.1", "cams", true),
+            ("cams.nas.lan", "cams", false),
+            ("photos.home.arpa", "photos", false),
         ] {
-            assert!(splits(host, &["pi1"], Some("cams")).contains(&(bucket.into(), endpoint)), "{host}");
+            assert!(splits_of(host).contains(&Split { bucket: bucket.into(), is_before_own_name }), "{host}");
         }
     }
 }

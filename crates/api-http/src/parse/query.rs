@@ -2,72 +2,130 @@
 //!
 //! `s3s` ignores parameters that it does not know. So `DELETE /cams?lifecyle` would delete the bucket,
 //! `PUT /cams/1.jpg?taging` would replace the picture, and `GET /?list-type=2` would be an empty listing.
+//! But cameras and web applications add parameters of their own to the URL of a file, with or without a value. So
+//! there only the names of S3 count, and typos of them.
 
 use http::Uri;
 
-use crate::parse::percent::decoded;
+use crate::parse::{percent::decoded, signature::parameters};
 
 /// Parameters of signatures of version 2. Those of version 4 begin with `X-`.
 const SIGNATURE: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];
 /// Parameters with a value that turn the upload or the deletion of an object into something else.
 const SELECTORS: [&str; 3] = ["partnumber", "uploadid", "versionid"];
+/// Parameters without a value that do. Their typos count too.
+const OBJECT_SUBRESOURCES: [&str; 8] =
+    ["acl", "annotation", "encryption", "legalhold", "lifecycle", "renameobject", "retention", "tagging"];
+/// Those that are close to everyday words, and only get here with a wrong method or path.
+const OTHER_SUBRESOURCES: [&str; 6] = ["cors", "objectlock", "policy", "restore", "uploads", "versioning"];
+/// Parameters of a listing of objects that the list of buckets does not have.
+const LISTING: [&str; 5] = ["delimiter", "encoding-type", "list-type", "marker", "start-after"];
 
-/// The first such parameter. `call`: the name in the API of S3.
-pub fn unexpected(call: &str, uri: &Uri, is_signed: bool) -> Option<String> {
-    // Cameras and web applications add parameters of their own to the URL of a file.
-    let (known, allows_own): (&[&str], bool) = match call {
-        "ListBuckets" => (&["bucket-region", "continuation-token", "max-buckets", "prefix"], false),
+/// The first such parameter of a call that changes something. `call`: the name in the API of S3.
+pub fn unexpected<'a>(call: &str, uri: &'a Uri, is_signed: bool) -> Option<&'a str> {
+    let (known, is_of_object): (&[&str], bool) = match call {
         "CreateBucket" | "DeleteBucket" => (&[], false),
         "PutBucketLifecycleConfiguration" | "DeleteBucketLifecycle" => (&["lifecycle"], false),
         "PutBucketCors" | "DeleteBucketCors" => (&["cors"], false),
-        "DeleteObject" => (&["versionId"], !is_signed),
+        "DeleteObject" => (&["versionId"], true),
         "PutObject" | "CopyObject" => (&[], true),
         _ => return None,
     };
-    let is_expected = |name: &str, value: &str| match name {
-        // Some libraries name the call that they mean.
-        "x-id" => value == call,
-        _ if known.contains(&name) || SIGNATURE.contains(&name) => true,
-        _ if name.starts_with("x-") || name.starts_with("X-") => true,
-        _ => allows_own && !is_subresource(name, value),
+    // A password cannot begin a multipart upload, so a camera's `upload_id=7` is its own.
+    let may_mistype_selector = is_signed || call == "DeleteObject";
+    let is_unexpected = |name: &str, value: &str| {
+        let word = name.replace(['-', '_'], "").to_ascii_lowercase();
+        let resembles = |names: &[&str]| names.iter().any(|right| is_typo_of(&word, right));
+        match name {
+            // Some libraries name the call that they mean.
+            "x-id" => is_signed && value != call,
+            _ if known.contains(&name) || is_of_signature(name) => false,
+            _ if !is_of_object || SELECTORS.iter().any(|right| right.eq_ignore_ascii_case(name)) => true,
+            _ if may_mistype_selector && resembles(&SELECTORS) => true,
+            _ => {
+                value.is_empty() && (resembles(&OBJECT_SUBRESOURCES) || OTHER_SUBRESOURCES.contains(&&*word))
+            }
+        }
     };
-    uri.query()?.split('&').filter(|parameter| !parameter.is_empty()).find_map(|parameter| {
-        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-        (!is_expected(&decoded(name).unwrap_or_default(), value)).then(|| name.to_owned())
+    let mut named = parameters(uri).filter(|(name, _)| !name.is_empty());
+    named.find(|(name, value)| is_unexpected(&decoded(name).unwrap_or_default(), value)).map(|(name, _)| name)
+}
+
+/// Whether `GET /` has a parameter that only a listing of objects has.
+pub fn lists_objects(uri: &Uri) -> bool {
+    parameters(uri).any(|(name, _)| LISTING.contains(&name))
+}
+
+/// Whether `GET /` has a parameter that it may have because it is meant for a bucket.
+pub fn may_be_for_bucket(uri: &Uri) -> bool {
+    parameters(uri).any(|parameter| match parameter {
+        // WinSCP connects with `max-keys=1`, and no client mirrors a bucket with it.
+        ("max-keys", "1") | ("" | "bucket-region" | "continuation-token" | "max-buckets", _) => false,
+        (name, _) => !is_of_signature(name),
     })
 }
 
-/// Subresources are words without a value, such as `?tagging`.
-fn is_subresource(name: &str, value: &str) -> bool {
-    let word = name.replace(['-', '_'], "").to_ascii_lowercase();
-    let is_word = !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphabetic());
-    is_word && value.is_empty() || SELECTORS.contains(&word.as_str())
+fn is_of_signature(name: &str) -> bool {
+    SIGNATURE.contains(&name) || name.starts_with("x-") || name.starts_with("X-")
+}
+
+/// Whether the two are equal but for one added, missing or wrong letter, or two swapped ones. A word of three letters
+/// with a wrong one is another word.
+fn is_typo_of(word: &str, right: &str) -> bool {
+    let (mut word_rest, mut right_rest) = (word.as_bytes(), right.as_bytes());
+    loop {
+        (word_rest, right_rest) = match (word_rest, right_rest) {
+            ([a, word @ ..], [b, right @ ..]) | ([word @ .., a], [right @ .., b]) if a == b => (word, right),
+            ([a, b], [c, d]) => return (a, b) == (d, c),
+            ([_], [_]) | ([], [_]) => return right.len() > 3,
+            ([] | [_], []) => return true,
+            _ => return false,
+        };
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn found(call: &str, query: &str, is_signed: bool) -> Option<String> {
+        unexpected(call, &format!("/?{query}").parse().unwrap(), is_signed).map(String::from)
+    }
+
     #[test]
     fn mistyped_parameters_are_found() {
-        for (call, query, is_signed, found) in [
+        for (call, query, is_signed, name) in [
             ("DeleteBucket", "lifecyle", true, Some("lifecyle")),
             ("DeleteBucketLifecycle", "lifecycle=&id=old", true, Some("id")),
-            ("DeleteBucketLifecycle", "lifecycle", true, None),
+            ("DeleteBucketLifecycle", "lifecycle&", true, None),
             ("DeleteObject", "uplaodId=7", true, Some("uplaodId")),
             ("DeleteObject", "upload_id=7", false, Some("upload_id")),
             ("DeleteObject", "versionId=null&x-id=DeleteObject", true, None),
-            ("PutObject", "renameObject", true, Some("renameObject")),
-            ("PutObject", "partNumber=1", true, Some("partNumber")),
-            ("PutObject", "camera=front&1797759492", false, None),
+            ("PutObject", "partNumber=1", false, Some("partNumber")),
+            ("PutObject", "part_number=1&upload_id=7", true, Some("part_number")),
+            ("PutObject", "part_number=1&upload_id=7&uploaded=1&x-id=front", false, None),
             ("PutObject", "AWSAccessKeyId=a&Signature=b&Expires=1&content-type=c", true, None),
             ("CreateBucket", "x-id=PutObject", true, Some("x-id")),
-            ("ListBuckets", "prefix=&list-type=2", true, Some("list-type")),
-            ("ListBuckets", "X-Amz-Signature=0&max-buckets=5&", true, None),
             ("GetObject", "download", false, None),
         ] {
-            let uri = format!("/?{query}").parse().unwrap();
-            assert_eq!(unexpected(call, &uri, is_signed).as_deref(), found, "{call} {query}");
+            assert_eq!(found(call, query, is_signed).as_deref(), name, "{call} {query}");
+        }
+    }
+
+    #[test]
+    fn a_file_may_have_any_parameter_but_those_of_s3() {
+        let own = "camera=front&event=&motion&1797759492&_=1&t=&tag=&all&location=&upload&version=2&=&retention_days=";
+        let of_s3 =
+            "taging tagginng taggign Tagging alc acls legalhold retension renameObject lifecycle policy";
+        for (call, is_signed) in
+            ["PutObject", "CopyObject", "DeleteObject"].map(|call| [(call, false), (call, true)]).concat()
+        {
+            assert_eq!(found(call, own, is_signed), None, "{call}");
+            for name in of_s3.split(' ') {
+                for query in [name.into(), format!("{own}&{name}=")] {
+                    assert_eq!(found(call, &query, is_signed).as_deref(), Some(name), "{call} {query}");
+                }
+            }
         }
     }
 }

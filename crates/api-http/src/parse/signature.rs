@@ -109,7 +109,8 @@ fn has_parameter(uri: &Uri, wanted: &str) -> bool {
     parameters(uri).any(|(name, _)| name == wanted)
 }
 
-fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
+/// The names and values in the query, still encoded.
+pub fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
     uri.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }
 

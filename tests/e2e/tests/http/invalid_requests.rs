@@ -1,4 +1,5 @@
 //! Requests that are mistyped, or come from a client with the wrong settings, fail and change nothing.
+//! Ordinary requests that resemble them succeed.
 
 use e2e::web::{Endpoint, Request};
 use e2e::{Cluster, Discovery};
@@ -29,32 +30,44 @@ async fn bucket_in_the_host_is_rejected() {
         headers: vec![("host".into(), format!("{host}:50080"))],
         ..endpoint.request(method, path)
     };
-    let mut rejected = vec![
-        at("cams.example.com", "GET", "").query("list-type", "2"),
-        at("cams.example.com", "PUT", "copy.jpg").header("x-amz-copy-source", "photos/1.jpg"),
-    ];
-    for host in ["cams.node1.lan", "cams.node1", "cams.nas.local"] {
-        rejected.extend([at(host, "PUT", "photos/1.jpg").body("other"), at(host, "DELETE", "photos/1.jpg")]);
-    }
-    for host in ["cams.node1.lan", "mistyped.node1.lan", "cams.nas.example.com"] {
-        rejected.extend([at(host, "GET", ""), at(host, "PUT", "empty.txt"), at(host, "DELETE", "cams")]);
-    }
-    for request in rejected {
-        let response = endpoint.send(request.clone()).await.unwrap();
-        assert!(response.status == 400 && response.text().contains("path-style"), "{request:?}: {response}");
-    }
-    assert_unchanged(&cluster, &endpoint).await;
-
-    for host in ["node1.local", "s3.node1.lan", "cams.lan", "cams.example.com", "nas.home.lan", "10.0.0.1"] {
-        for (method, path) in [("GET", ""), ("PUT", "new"), ("GET", "photos/1.jpg")] {
-            endpoint.send(at(host, method, path)).await.unwrap().expect("200");
+    // From the calls that are rejected at the most hosts to those that are rejected at the fewest.
+    let calls = |host| {
+        let root = |name, value| at(host, "GET", "").query(name, value);
+        [
+            vec![root("list-type", "2"), root("delimiter", "/"), root("encoding-type", "url")],
+            vec![
+                root("prefix", "a"),
+                root("max-keys", "1000"),
+                at(host, "PUT", "new"),
+                at(host, "DELETE", "new"),
+            ],
+            vec![at(host, "GET", ""), root("max-keys", "1"), root("x-id", "ListBuckets")],
+            vec![
+                at(host, "PUT", "cams"),
+                at(host, "PUT", "cams/1.jpg").body("picture"),
+                at(host, "GET", "cams/1.jpg"),
+                at(host, "GET", "cams").query("list-type", "2"),
+                at(host, "DELETE", "cams/1.jpg"),
+            ],
+        ]
+    };
+    // Each kind of host, with the number of these groups that it rejects.
+    for (hosts, rejected) in [
+        (&["10.0.0.1", "[::1]", "localhost", "node1", "node1.local", "node1.example.com", "nas"][..], 0),
+        (&["nas.home.lan", "s3.node1.lan", "mistyped.example.com"], 1),
+        (&["cams.home.lan", "cams.nas.local", "cams.lan", "cams.example.com", "cams.nas.example.com"], 2),
+        (&["mistyped.node1.lan"], 3),
+        (&["cams.node1.lan", "cams.node1", "cams.localhost", "cams.10.0.0.1"], 4),
+    ] {
+        for (group, requests) in hosts.iter().flat_map(|host| calls(host).into_iter().enumerate()) {
+            for request in requests {
+                let response = endpoint.send(request.clone()).await.unwrap();
+                let is_rejected = response.status == 400 && response.text().contains("path-style");
+                let is_right = if group < rejected { is_rejected } else { response.status < 300 };
+                assert!(is_right, "{request:?}: {response}");
+            }
         }
-        endpoint.send(at(host, "DELETE", "new")).await.unwrap().expect("204");
-    }
-    for host in ["files.node1.lan", "cams.home.example.com"] {
-        for (method, path) in [("PUT", "cams"), ("PUT", "cams/1.jpg"), ("GET", "photos")] {
-            endpoint.send(at(host, method, path)).await.unwrap().expect("200");
-        }
+        assert_unchanged(&cluster, &endpoint).await;
     }
     at("cams.node1.lan", "GET", "photos/1.jpg")
         .with_password(&endpoint.key)
@@ -88,6 +101,7 @@ async fn mistyped_request_changes_nothing() {
         endpoint.request("DELETE", "cams").query("lifecyle", ""),
         lifecycle("DELETE").query("id", "other"),
         endpoint.request("PUT", "photos/1.jpg").query("lifecycle", "").body(RULE),
+        endpoint.request("PUT", "photos/1.jpg").query("taging", "").body("<Tagging/>"),
         endpoint.request("PUT", "photos/1.jpg").query("partNumber", "2").body("part"),
         endpoint.request("DELETE", "photos/1.jpg").query("uploadid", "7"),
     ]);
@@ -102,5 +116,20 @@ async fn mistyped_request_changes_nothing() {
     endpoint.send(lifecycle("DELETE")).await.unwrap().expect("204");
     let post = endpoint.request("POST", "cams/").body(vec![7; 2_000]).with_password(&endpoint.key);
     post.send().await.unwrap().expect("507");
+    cluster.assert_no_panics();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `http`"]
+async fn own_parameters_are_ignored() {
+    let (cluster, endpoint) = one_node("http-parameters").await;
+    for (name, value) in [("event", ""), ("camera", "front"), ("_", "1797759492"), ("location", "")] {
+        for authorize in [Request::signed, Request::with_password] {
+            let request = |method| endpoint.request(method, "cams/1.jpg").query(name, value);
+            authorize(request("PUT").body("picture"), &endpoint.key).send().await.unwrap().expect("200");
+            assert_eq!(endpoint.get("cams/1.jpg").await.unwrap().text(), "picture");
+            authorize(request("DELETE"), &endpoint.key).send().await.unwrap().expect("204");
+        }
+    }
     cluster.assert_no_panics();
 }
