@@ -224,6 +224,8 @@ fn a_mirror_distrusts_unplugged_disks() {
     fill(&user, &["dir/one/1", "dir/one/sub/2", "dir/two/3", "dir/two/day/4", "dir/moved/5"]);
     let sync = ["sync", "dir", "x", "--delete"];
     run(&user, &node, &sync, 0);
+    // Without the record of the first run.
+    fs::remove_dir_all(user.home.join(".local/state/rusty-kv/sync")).unwrap();
     let unplug = "cd dir; rm -r one/1 one/sub/2 two/day moved; touch one/.DS_Store; ln -s /nowhere moved";
     expect(user.shell(&node.addr, unplug), 0);
     let (_, stderr) = run(&user, &node, &sync, 7);
@@ -236,6 +238,54 @@ fn a_mirror_distrusts_unplugged_disks() {
     let line = &stderr[stderr.find("rusty-kv sync").unwrap()..];
     expect(user.shell(&node.addr, line), 0);
     assert_eq!(keys(&node), ["x/one/.DS_Store", "x/two/3"]);
+}
+
+#[test]
+fn a_mirror_follows_an_emptied_folder() {
+    let (user, node) = (User::new("mirror-emptied"), Fake::start());
+    fill(&user, &["dir/may/1/a", "dir/june/1/b", "dir/june/2/c"]);
+    let sync = ["sync", "dir", "x", "--delete"];
+    run(&user, &node, &sync[..3], 0);
+    expect(user.shell(&node.addr, "rm dir/may/1/a dir/june/1/b"), 0);
+    run(&user, &node, &sync, 0);
+    assert_eq!(keys(&node), ["x/june/2/c"]);
+    fs::remove_file(user.home.join("dir/june/2/c")).unwrap();
+    run(&user, &node, &sync, 7);
+    assert_eq!(keys(&node), ["x/june/2/c"], "the source has no file at all");
+}
+
+#[test]
+fn one_of_two_disks_is_unplugged() {
+    let (user, node) = (User::new("mirror-mounts"), Fake::start());
+    let unshare = "unshare --map-root-user --mount";
+    if !user.shell(&node.addr, &format!("{unshare} true")).status.success() {
+        return println!("SKIPPED: `{unshare}` does not work here");
+    }
+    let script = r#"
+        mirror() { code=0; rusty-kv sync dir x --delete || code=$?; [ $code = $1 ]; }
+        plug() { mount -t tmpfs none dir/$1; mkdir dir/$1/day; touch dir/$1/day/$2; }
+        mkdir -p dir/{one,two,bound,later} elsewhere
+        plug one 1; plug two 2; mount --bind elsewhere dir/bound
+        mkdir dir/one/old; touch dir/one/old/3 dir/bound/4 dir/later/5
+        mirror 0
+        # An ordinary folder becomes a mount point, which only a run without --delete sees.
+        rm dir/later/5; plug later 6; rusty-kv sync dir x
+        # The disk that stays gets another device number, and one of its folders is emptied.
+        plug one 1; mkdir dir/one/old
+        umount dir/two dir/bound dir/later
+        mirror 7
+        # A camera creates its folder again, next to a stray file.
+        mkdir dir/two/day; touch dir/two/stray
+        mirror 7
+        # A record that cannot be updated is not believed.
+        mkdir dir/kept; touch dir/kept/7; mirror 7; rm dir/kept/7
+        mount --bind -o ro .local .local
+        mirror 7
+    "#;
+    fs::write(user.home.join("script"), script).unwrap();
+    expect(user.shell(&node.addr, &format!("export -f rusty-kv; {unshare} bash -ex script")), 0);
+    let kept = ["bound/4", "kept/7", "later/5", "later/day/6", "one/day/1", "two/day/2", "two/stray"];
+    assert_eq!(keys(&node), kept.map(|name| format!("x/{name}")));
 }
 
 #[test]

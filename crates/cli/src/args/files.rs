@@ -74,9 +74,9 @@ pub struct Sync {
     pub evict_newer: bool,
     /// Also delete the keys below PREFIX/ whose files are not in the folder
     ///
-    /// Keys stay where the folder looks like an unplugged disk: a folder without files, a mount point without
-    /// its disk, or a dangling link. They also stay if their files may have been renamed to files that were
-    /// not uploaded. The command counts them and exits with 7.
+    /// Keys stay where the folder looks like an unplugged disk: an empty folder that no earlier run saw as an
+    /// ordinary one with files, a mount point without its disk, or a dangling link. They also stay if their files
+    /// may have been renamed to files that were not uploaded. The command counts them and exits with 7.
     #[arg(long)]
     pub delete: bool,
     /// Confirm that the missing files are gone, even where the folder looks like an unplugged disk

@@ -63,7 +63,10 @@ pub async fn sync(args: Sync, settings: &Settings, console: &Console) -> Result<
         Mirror { client: &client, folder, prefix: &prefix, history, reports_each: false, console, bar: &bar };
     let evidence = if args.yes { Evidence::Confirmed } else { Evidence::None };
     let ended = unless_interrupted(async {
+        history.survey(folder).await;
         to.send(Walk::within(folder, Vec::new()), &mut report).await?;
+        // An upload can take hours, in which folders are emptied and disks are mounted.
+        history.survey(folder).await;
         if args.delete { mirror.prune_all(evidence, &mut report).await } else { Ok(()) }
     });
     let mut ended = ended.await?;

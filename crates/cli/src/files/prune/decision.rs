@@ -2,7 +2,7 @@
 //!
 //! A key is deleted only if its file is missing, and its location does not look like an unplugged disk. A
 //! missing folder is an ordinary deletion. A folder without files is not, because that is what a disk leaves
-//! behind.
+//! behind, unless an earlier run saw that it is an ordinary folder.
 
 use std::path::{Path, PathBuf};
 
@@ -13,6 +13,8 @@ pub trait Source {
     fn entry(&mut self, path: &Path) -> Entry;
     /// Whether there is a file in this folder, at any depth.
     fn has_files(&mut self, folder: &Path) -> bool;
+    /// Whether an earlier run saw this empty folder with files, on its parent's device. Never true for the top.
+    fn was_ordinary(&mut self, folder: &Path) -> bool;
     /// The mount point at or above a missing path whose disk may be missing, or another one.
     fn unreliable_mount(&mut self, missing: &Path) -> Option<PathBuf>;
 }
@@ -71,7 +73,7 @@ pub fn decide(source: &mut impl Source, name: &[u8], evidence: Evidence) -> Prun
     {
         return PruneAction::Hold(point, Doubt::Unmounted);
     }
-    if evidence != Evidence::Confirmed && !source.has_files(folder) {
+    if evidence != Evidence::Confirmed && looks_unplugged(source, folder) {
         return PruneAction::Hold(folder.into(), Doubt::Empty);
     }
     // The files that were just found may be those of a disk that has come back since the first lookup.
@@ -80,6 +82,13 @@ pub fn decide(source: &mut impl Source, name: &[u8], evidence: Evidence) -> Prun
         Ok(_) => PruneAction::Keep,
         Err(verdict) => verdict,
     }
+}
+
+/// Whether the folder is empty, and it or an empty folder around it may be a mount point.
+fn looks_unplugged(source: &mut impl Source, folder: &Path) -> bool {
+    !source.has_files(folder)
+        && (!source.was_ordinary(folder)
+            || folder.parent().is_none_or(|parent| looks_unplugged(source, parent)))
 }
 
 /// The first part of the key's path that is missing, or is a file instead of a folder or the reverse. The

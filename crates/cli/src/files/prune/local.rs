@@ -1,6 +1,6 @@
 //! The facts for the decision, from the file system.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
 use std::fs::{metadata, read_dir, symlink_metadata};
 use std::io::{self, ErrorKind};
@@ -18,6 +18,7 @@ const CLUTTER: [&str; 6] = [".DS_Store", ".directory", ".gitkeep", ".keep", "Thu
 pub struct Local<'a> {
     top: &'a Path,
     mounts: &'a Mutex<Mounts>,
+    ordinary: &'a BTreeSet<PathBuf>,
     /// The opposite is never cached, because a disk can be unplugged at any time.
     empty: HashSet<PathBuf>,
     /// The names in folders that ignore case.
@@ -25,8 +26,8 @@ pub struct Local<'a> {
 }
 
 impl<'a> Local<'a> {
-    pub fn new(top: &'a Path, mounts: &'a Mutex<Mounts>) -> Local<'a> {
-        Local { top, mounts, empty: HashSet::new(), names: HashMap::new() }
+    pub fn new(top: &'a Path, mounts: &'a Mutex<Mounts>, ordinary: &'a BTreeSet<PathBuf>) -> Local<'a> {
+        Local { top, mounts, ordinary, empty: HashSet::new(), names: HashMap::new() }
     }
 
     /// FAT and SMB still find `A.JPG` after it was renamed to `a.jpg`, which is another key.
@@ -69,6 +70,10 @@ impl Source for Local<'_> {
         found
     }
 
+    fn was_ordinary(&mut self, folder: &Path) -> bool {
+        self.ordinary.contains(folder)
+    }
+
     fn unreliable_mount(&mut self, missing: &Path) -> Option<PathBuf> {
         let folder = self.top.join(missing.parent().unwrap_or(missing)).canonicalize().ok()?;
         let mut mounts = self.mounts.lock().unwrap();
@@ -84,14 +89,16 @@ pub fn has_files(folder: &Path) -> bool {
         for entry in read_dir(folder).into_iter().flatten().map_while(Result::ok) {
             match entry.file_type() {
                 Ok(kind) if kind.is_dir() => folders.push(entry.path()),
-                Ok(kind) if kind.is_file() && !CLUTTER.iter().any(|name| entry.file_name() == *name) => {
-                    return true;
-                }
+                Ok(kind) if kind.is_file() && !is_clutter(&entry.file_name()) => return true,
                 _ => {}
             }
         }
     }
     false
+}
+
+pub fn is_clutter(name: &OsStr) -> bool {
+    CLUTTER.iter().any(|clutter| name == *clutter)
 }
 
 fn is_absent(error: &io::Error) -> bool {

@@ -12,8 +12,9 @@ mod decision;
 mod local;
 #[cfg(test)]
 mod properties;
+mod seen;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,7 @@ use crate::{
     json_output,
     terminal::{console::Console, escape::escape, files_bar::FilesBar, quote::quote, text::counted},
 };
-use client::{Client, Condition, Deleted, Error, Item, Kind};
+use client::{Client, Condition, Deleted, Error, Item, Kind, home};
 pub use decision::Evidence;
 use decision::{Doubt, PruneAction, decide};
 use local::Local;
@@ -58,6 +59,8 @@ pub struct Mirror<'a> {
 pub struct History {
     pub mounts: Mutex<Mounts>,
     pub unstored: Unstored,
+    /// The empty folders that earlier runs saw to be ordinary.
+    ordinary: Mutex<BTreeSet<PathBuf>>,
     /// The folders that were found empty, each with the newest revision among the keys that were held back.
     emptied: Mutex<BTreeMap<PathBuf, u64>>,
 }
@@ -156,8 +159,23 @@ impl History {
         Arc::new(History {
             mounts: Mutex::new(Mounts::read()),
             unstored: Unstored::default(),
+            ordinary: Mutex::default(),
             emptied: Mutex::default(),
         })
+    }
+
+    /// Notes for later runs which subfolders are ordinary, and learns it from earlier ones. Even a run that deletes
+    /// nothing must do so before it uploads, because a folder may have become a mount point.
+    pub async fn survey(self: &Arc<Self>, folder: &Path) {
+        let (history, folder) = (self.clone(), folder.to_path_buf());
+        let surveyed = spawn_blocking(move || {
+            let emptied = home::state().and_then(|state| {
+                let emptied = seen::update(&state.join("sync"), &folder);
+                emptied.inspect_err(|error| log::debug!("cannot keep a record of the folders: {error}")).ok()
+            });
+            *history.ordinary.lock().unwrap() = emptied.unwrap_or_default();
+        });
+        surveyed.await.expect("looking at files does not panic");
     }
 
     fn judge(
@@ -167,7 +185,8 @@ impl History {
         page: Vec<Item>,
         evidence: Evidence,
     ) -> Vec<(Item, PruneAction)> {
-        let mut source = Local::new(folder, &self.mounts);
+        let ordinary = self.ordinary.lock().unwrap();
+        let mut source = Local::new(folder, &self.mounts, &ordinary);
         let judge = |item: Item| {
             let name = &item.key[prefix..];
             let mut verdict = decide(&mut source, name, evidence);

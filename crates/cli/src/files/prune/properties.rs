@@ -62,6 +62,8 @@ enum Bug {
     DistrustsMissingFolders,
     IgnoresConfirmation,
     ConfirmsUnreadable,
+    TrustsEveryEmptyFolder,
+    ForgetsEarlierRuns,
 }
 
 #[derive(Debug)]
@@ -70,6 +72,8 @@ struct World {
     files: BTreeSet<PathBuf>,
     folders: BTreeSet<PathBuf>,
     keys: BTreeSet<PathBuf>,
+    /// Whether an earlier run has left its record.
+    is_recorded: bool,
     disk: PathBuf,
     outage: Outage,
     is_away: bool,
@@ -110,7 +114,20 @@ impl World {
         let outage = OUTAGES[random.below(if disk.parent().is_none() { 3 } else { OUTAGES.len() })];
         let (is_away, changes_in) = (random.below(2) == 0, (random.below(2) == 0).then(|| random.below(60)));
         let (had_files, was_missing) = Default::default();
-        World { files, folders, keys, disk, outage, is_away, changes_in, bug, had_files, was_missing }
+        let is_recorded = random.below(2) == 0;
+        World {
+            files,
+            folders,
+            keys,
+            is_recorded,
+            disk,
+            outage,
+            is_away,
+            changes_in,
+            bug,
+            had_files,
+            was_missing,
+        }
     }
 
     fn tick(&mut self) {
@@ -184,6 +201,17 @@ impl Source for World {
         has_files
     }
 
+    /// Folders on the disk count too, as if it were replaced by one with the same folders.
+    fn was_ordinary(&mut self, folder: &Path) -> bool {
+        let had_files = self.keys.iter().any(|key| key.starts_with(folder) && !key.starts_with(&self.disk));
+        let is_ordinary = folder != self.disk && (had_files || folder.starts_with(&self.disk));
+        match self.bug {
+            Some(Bug::TrustsEveryEmptyFolder) => true,
+            Some(Bug::ForgetsEarlierRuns) => false,
+            _ => self.is_recorded && is_ordinary && folder.parent().is_some(),
+        }
+    }
+
     fn unreliable_mount(&mut self, missing: &Path) -> Option<PathBuf> {
         self.tick();
         let is_known = matches!(self.outage, Outage::StrayFile | Outage::NoMountPoint);
@@ -207,6 +235,9 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
         let has_neighbours = world.files.iter().any(|file| {
             file.starts_with(nearest) && (!was_away && is_steady || !file.starts_with(&world.disk))
         });
+        let is_known_ordinary = world.is_recorded
+            && !key.starts_with(&world.disk)
+            && world.files.iter().any(|file| !file.starts_with(&world.disk));
         let broken = match evidence {
             _ if exists && !is_affected && verdict != PruneAction::Keep => {
                 "a file that is there keeps its key"
@@ -218,6 +249,9 @@ fn violation(seed: u64, bug: Option<Bug>) -> Option<String> {
             }
             Evidence::None if !exists && !is_affected && has_neighbours && !is_deleted => {
                 "an ordinary deletion needs no confirmation"
+            }
+            Evidence::None if !exists && is_known_ordinary && !is_deleted => {
+                "an emptied ordinary folder is mirrored"
             }
             Evidence::Confirmed if is_steady && !is_unreadable && (!exists || is_affected) && !is_deleted => {
                 "a confirmed mirror is exact"
@@ -248,6 +282,8 @@ fn planted_bugs_are_found() {
         (Bug::DistrustsMissingFolders, "ordinary deletion"),
         (Bug::IgnoresConfirmation, "is exact"),
         (Bug::ConfirmsUnreadable, "never deleted"),
+        (Bug::TrustsEveryEmptyFolder, "loses no key"),
+        (Bug::ForgetsEarlierRuns, "emptied ordinary folder"),
     ] {
         let mut found = (0..SEEDS).filter_map(|seed| violation(seed, Some(bug)));
         assert!(found.any(|violation| violation.contains(property)), "{bug:?} is not found");

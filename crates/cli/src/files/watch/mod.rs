@@ -162,6 +162,7 @@ impl Watch<'_> {
         loop {
             noted.wait(|queue, now| queue.take_scan(now).then_some(())).await;
             let (mut held, mut report) = (Held::default(), Report::default());
+            self.history.survey(self.folder).await;
             let within = Walk::within(self.folder, Vec::new());
             let mut looked = self.send(within, noted, &mut report).await;
             if looked.is_ok() && deletes {
