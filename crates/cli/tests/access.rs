@@ -125,7 +125,9 @@ fn a_member_that_does_not_know_buckets_yet_is_waited_for_and_then_named() {
 fn the_authority_for_https_is_exported_as_a_file_that_programs_read() {
     let (user, node) = (User::new("ca-export"), Fake::start());
     let pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-    assert_eq!(run(&user, &node, &["ca", "export"], 0).0, pem);
+    let (stdout, stderr) = run(&user, &node, &["ca", "export"], 0);
+    assert_eq!(stdout, pem);
+    assert!(stderr.contains("no quorum"), "the fake never confirms its root: {stderr}");
     assert_eq!(json_of(&user, &node, &["ca", "export"], 0), json!({"certificate": pem}));
 }
 

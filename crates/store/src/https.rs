@@ -1,23 +1,31 @@
 //! The root certificate that devices trust for https, and its replacement.
 
+use std::time::Duration;
+
 use node::{requests::read_barrier, web_access::authority};
+use tokio::time::timeout;
+
+use replica::levels;
 
 use crate::{error::Result, handle::Handle};
 
+/// Well below the time that a client gives one attempt.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
+
 impl Handle {
-    /// The current root, as DER. It is no secret. Creates the authority if there is none yet.
-    pub async fn https_root(&self) -> Result<Vec<u8>> {
-        self.store.require_level(1).await?;
-        // A node that missed a rotation must not hand out a root whose key may be stolen.
-        read_barrier(self.node()).await?;
-        Ok(authority::authority(self.node()).await?.root_der().to_vec())
+    /// The root, as DER, and whether a quorum has confirmed that it is the current one. It is no secret, and is needed
+    /// to open the page of a cluster that is in trouble. Creates the authority if there is none yet.
+    pub async fn https_root(&self) -> Result<(Vec<u8>, bool)> {
+        self.store.require_level(levels::OBJECTS).await?;
+        let is_confirmed = matches!(timeout(CONFIRM_TIMEOUT, read_barrier(self.node())).await, Ok(Ok(())));
+        Ok((authority::authority(self.node()).await?.root_der().to_vec(), is_confirmed))
     }
 
     /// Replaces the authority if `old_root` is still its root, so a repeated request changes nothing. Returns
     /// whether it did.
     pub async fn rotate_https(&self, old_root: &[u8]) -> Result<bool> {
         self.principal().check_admin()?;
-        self.store.require_level(authority::INTERMEDIATE_LEVEL).await?;
+        self.store.require_level(levels::HTTPS_ROTATION).await?;
         let change = authority::replacement(self.node(), old_root).await?;
         self.change_access(change).await
     }

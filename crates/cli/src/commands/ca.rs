@@ -79,8 +79,11 @@ async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) ->
             return Ok(Exit::Done);
         }
     }
-    // If somebody else replaces it at the same time, the old root is gone all the same.
-    client.rotate_http_authority(client.http_authority().await?).await?;
+    let rotate = async || client.rotate_http_authority(client.http_authority().await?).await;
+    // The first root may have come from a node that had missed a rotation.
+    if !rotate().await? {
+        rotate().await?;
+    }
     if console.is_json() {
         console.object(&json!({"result": "done"}))?;
     }
@@ -95,7 +98,13 @@ async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) ->
 
 /// Prints the certificate that HTTP clients have to trust. Nodes and logins do not use it.
 pub async fn export(settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let root = connect(settings).await?.http_authority().await?;
+    let v1::GetHttpAuthorityResponse { certificate: root, unconfirmed } =
+        connect(settings).await?.http_authority_response().await?;
+    if unconfirmed {
+        console.warn(
+            "warning: the board reached no quorum; if it missed a `ca rotate --https`, this is the old root",
+        );
+    }
     let certificate = pem(&root);
     if console.is_json() {
         console.object(&json!({"certificate": certificate}))?;

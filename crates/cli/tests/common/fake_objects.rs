@@ -161,7 +161,7 @@ impl objects_server::Objects for Service {
         _: Request<v1::GetHttpAuthorityRequest>,
     ) -> Result<Response<v1::GetHttpAuthorityResponse>, Status> {
         self.0.enter("get_http_authority").await?;
-        Ok(Response::new(v1::GetHttpAuthorityResponse { certificate: vec![0; 3].into() }))
+        Ok(Response::new(v1::GetHttpAuthorityResponse { certificate: vec![0; 3].into(), unconfirmed: true }))
     }
 
     async fn rotate_http_authority(

@@ -128,12 +128,17 @@ impl Client {
         done.await.map(|done| done.revoked)
     }
 
-    /// The root certificate that devices trust for https: X.509, DER.
+    /// The root certificate that devices trust for https: X.509, DER. Without a quorum, the last one that a node knows.
     pub async fn http_authority(&self) -> Result<Bytes, Error> {
+        Ok(self.http_authority_response().await?.certificate)
+    }
+
+    /// The [root](Client::http_authority), and whether it may have been replaced.
+    pub async fn http_authority_response(&self) -> Result<v1::GetHttpAuthorityResponse, Error> {
         let found = self.manage(Effect::None, v1::GetHttpAuthorityRequest {}, async |node, request| {
             node.objects().get_http_authority(request).await
         });
-        found.await.map(|found| found.certificate)
+        found.await
     }
 
     /// Replaces the authority for https on all nodes, if `old` is still its [root](Client::http_authority). From

@@ -1,16 +1,31 @@
-//! Replacing the authority for https, on a running cluster.
+//! Reading and replacing the authority for https, on a running cluster.
 
 use std::sync::Arc;
 
 use node::web_access::authority::Https;
 use store::{AccessRole, Error, Store, fixture::access_key};
 
-use crate::cluster::{Cluster, NODES, retry};
+use crate::cluster::{Cluster, NODES, retry, wait_for};
+
+async fn confirmed_root(cluster: &Cluster, at: usize) -> Vec<u8> {
+    let root = async || cluster.admin(at).https_root().await.ok().filter(|(_, is_confirmed)| *is_confirmed);
+    wait_for("a quorum confirms the root", root).await.0
+}
+
+#[tokio::test]
+async fn root_is_known_without_a_quorum() {
+    let mut cluster = Cluster::start().await;
+    let root = confirmed_root(&cluster, 0).await;
+    for other in 1..NODES {
+        cluster.stop(other).await;
+    }
+    assert_eq!(cluster.admin(0).https_root().await.unwrap(), (root, false));
+}
 
 #[tokio::test]
 async fn rotation_reaches_every_node_and_keeps_upload_ids() {
     let cluster = Cluster::start().await;
-    let root = async |at| retry(async || cluster.admin(at).https_root().await).await.unwrap();
+    let root = async |at| confirmed_root(&cluster, at).await;
     // A new store has nothing cached, as after a restart.
     let upload_id = async |at| {
         let key = access_key(AccessRole::Write, "");
