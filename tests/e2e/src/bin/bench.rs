@@ -9,9 +9,9 @@ use std::{
 use e2e::{
     Cluster,
     bench::{
-        Amount, Api, Connections, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Kind, Load, Measured, Nats, OtherStore,
-        Pictures, RustyKv, Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, catch_up, failovers, files, growth,
-        handshakes, idle, interleave, million, over_http, size, uploads, use_batch_scheduling,
+        Amount, Api, Etcd, IMAGE_BYTES, KEY_BYTES, KEYS, Load, Measured, Nats, OtherStore, Pictures, RustyKv,
+        Scale, Stats, Table, VALUE_BYTES, WRITES_MIN, catch_up, failovers, files, growth, handshakes, idle,
+        interleave, million, over_http, size, uploads, use_batch_scheduling,
     },
 };
 use tokio::{
@@ -271,7 +271,7 @@ async fn beside_tls(plan: &Plan) {
     .await;
     drop(open);
     let mut table = Table::new("with TLS", "without");
-    compare(&mut table, &with, without.as_ref(), |_, _| (">= 0.8x", ""));
+    compare(&mut table, &with, without.as_ref());
     if plan.does("uploads") {
         measure_uploads(&mut table, &closed).await;
     }
