@@ -108,10 +108,7 @@ impl Control {
     ) -> Result<T, FtpError> {
         let aborted = async {
             while !self.has_abort() {
-                match self.is_closed {
-                    true => pending().await,
-                    false => self.receive().await,
-                }
+                if self.is_closed { pending().await } else { self.receive().await }
             }
         };
         tokio::select! {

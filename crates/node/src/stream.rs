@@ -20,6 +20,9 @@ use tokio_stream::Stream;
 
 use crate::{Error, error::not_executed};
 
+/// What a gRPC call returns. `T` is a message or a [`ResponseStream`].
+pub type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
+
 const UNREAD_TIMEOUT_MS: u64 = 30_000;
 /// Messages produced and not yet read.
 const MESSAGES_QUEUED: usize = 2;

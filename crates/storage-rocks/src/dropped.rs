@@ -160,12 +160,11 @@ impl Dropped {
         let is_much = |bytes: u64, divisor: u64, buffers: u64| {
             bytes >= (sizes.table_bytes / divisor).max(buffers * sizes.write_buffer_bytes)
         };
-        let is_enough = match is_short(space) {
-            true => sum.bytes >= sizes.short_threshold_bytes(SHORT_BUFFERS_MIN, space),
-            false => {
-                is_much(sum.unmatched_in_tables_bytes, PART_DIVISOR, BUFFERS_MIN)
-                    || is_much(sum.unmatched_bytes, 1, BUFFERS_MIN)
-            }
+        let is_enough = if is_short(space) {
+            sum.bytes >= sizes.short_threshold_bytes(SHORT_BUFFERS_MIN, space)
+        } else {
+            is_much(sum.unmatched_in_tables_bytes, PART_DIVISOR, BUFFERS_MIN)
+                || is_much(sum.unmatched_bytes, 1, BUFFERS_MIN)
         };
         is_enough && sizes.compaction_fits(0, space)
     }

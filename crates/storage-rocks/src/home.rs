@@ -286,10 +286,7 @@ impl StateStore for Open {
     }
 
     fn flush(&self) -> Result<(), Error> {
-        let flushed = match self.staged {
-            true => self.state().flush_with_names(),
-            false => self.state().flush(),
-        };
+        let flushed = if self.staged { self.state().flush_with_names() } else { self.state().flush() };
         self.home.noting(self.generation, flushed)
     }
 

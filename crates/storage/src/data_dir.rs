@@ -130,10 +130,8 @@ impl DataDir {
         }
         let log = SegmentLog::open(&path.join(RAFT))?;
         let anchor_path = path.join(ANCHOR);
-        let reached = match anchor_path.exists() {
-            true => Anchor::open(&anchor_path)?.read().reached,
-            false => LogId::ZERO,
-        };
+        let reached =
+            if anchor_path.exists() { Anchor::open(&anchor_path)?.read().reached } else { LogId::ZERO };
         let applied = home.open(log.generation())?.applied()?;
         if log.last_index() > 0 || applied != LogId::ZERO || reached != LogId::ZERO {
             let detail = "this node belongs to a cluster, whose other members count on it; forget-formation \
@@ -164,11 +162,6 @@ impl DataDir {
         durable::replace_file(&path.join(SUSPECT), reason.as_bytes())
     }
 
-    /// The directory that holds the states of all generations.
-    pub fn state_dir(&self) -> &Path {
-        &self.path
-    }
-
     /// The generation of the state that was active when the directory was opened.
     pub fn generation(&self) -> u64 {
         self.generation
@@ -176,10 +169,6 @@ impl DataDir {
 
     pub fn path(&self) -> &Path {
         &self.path
-    }
-
-    pub fn raft_path(&self) -> PathBuf {
-        self.path.join(RAFT)
     }
 
     /// The path of the state of that generation.
@@ -259,10 +248,7 @@ fn is_blank(path: &Path) -> Result<bool, Error> {
     if path.join(RAFT).is_dir() {
         return Ok(false);
     }
-    match path.join(ANCHOR).exists() || has_later_parts(path)? {
-        true => Err(foreign(path, LOST_LOG)),
-        false => Ok(true),
-    }
+    if path.join(ANCHOR).exists() || has_later_parts(path)? { Err(foreign(path, LOST_LOG)) } else { Ok(true) }
 }
 
 /// Whether the directory holds anything that is created only after the anchor.

@@ -610,13 +610,12 @@ impl<'a> ScanReader<'a> {
         let (before, after) = (self.meta, head.meta);
         // Without a cut or a snapshot, a segment begins where the previous one ended. With one, the log may
         // be shorter or start again at the mark.
-        let is_sound = match before == after {
-            true => head.last == last,
-            false => {
-                after.mark.index >= before.mark.index
-                    && after.generation >= before.generation
-                    && (after.mark.index..=last.max(after.mark.index)).contains(&head.last)
-            }
+        let is_sound = if before == after {
+            head.last == last
+        } else {
+            after.mark.index >= before.mark.index
+                && after.generation >= before.generation
+                && (after.mark.index..=last.max(after.mark.index)).contains(&head.last)
         };
         if !is_sound {
             return Err(self.damaged(&format!("{segment} does not continue the segment before it")));

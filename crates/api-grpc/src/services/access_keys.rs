@@ -5,7 +5,7 @@ use node::{
     bucket_name::check_bucket_name,
     clock,
     convert::{shown, time_to_wire},
-    error::{not_executed, rejected},
+    error::{malformed, not_executed, rejected},
 };
 use proto::v1::{self as wire, Reason};
 use replica::state::ACCESS_KEYS_MAX;
@@ -50,13 +50,10 @@ pub async fn rotate_key(
 ) -> Result<wire::RotateAccessKeyResponse, Error> {
     let keys = store.access_keys().await.map_err(failure)?;
     let Some(key) = keys.into_iter().find(|key| key.id == asked.id) else {
-        return Err(rejected(
-            Reason::Malformed,
-            "there is no such access key; `rusty-kv key list` shows the ids",
-        ));
+        return Err(malformed("there is no such access key; `rusty-kv key list` shows the ids"));
     };
     if asked.request_id == 0 {
-        return Err(rejected(Reason::Malformed, "set `request_id` to a random number other than 0"));
+        return Err(malformed("set `request_id` to a random number other than 0"));
     }
     let (_, secret) = credentials(key.allow_http)?;
     let rotated = store.rotate_access_key(key.id, secret, asked.rotations, asked.request_id).await;
@@ -87,7 +84,7 @@ pub fn shown_activity(KeyActivity { last_use, last_rotation }: KeyActivity) -> w
 
 /// Creates an access key with a random id and secret.
 pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
-    let malformed = |message: String| rejected(Reason::Malformed, message);
+    let malformed = |message: String| malformed(message);
     // An unknown role from a later version must not become the default one, which may have more rights.
     let role = match wire::AccessRole::try_from(asked.role) {
         Ok(wire::AccessRole::Read) => AccessRole::Read,

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use node::{Node, admin, caller::Caller, error::rejected, membership::changes::change_member, status};
-use proto::v1::{self as wire, Reason, admin_server};
+use node::{
+    Node, admin, caller::Caller, error::malformed, membership::changes::change_member, status, stream::Reply,
+};
+use proto::v1::{self as wire, admin_server};
 use raft::NodeId;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 use trust::Role;
 
 pub struct AdminService {
@@ -20,44 +22,35 @@ impl AdminService {
 
 #[tonic::async_trait]
 impl admin_server::Admin for AdminService {
-    async fn status(
-        &self,
-        request: Request<wire::StatusRequest>,
-    ) -> Result<Response<wire::StatusResponse>, Status> {
+    async fn status(&self, request: Request<wire::StatusRequest>) -> Reply<wire::StatusResponse> {
         Ok(Response::new(status::report(&self.node, &Caller::of(&request)).await?))
     }
 
     async fn change_member(
         &self,
         request: Request<wire::ChangeMemberRequest>,
-    ) -> Result<Response<wire::ChangeMemberResponse>, Status> {
+    ) -> Reply<wire::ChangeMemberResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         let change = request.into_inner().change;
-        let change = change.ok_or_else(|| rejected(Reason::Malformed, "the request names no change"))?;
+        let change = change.ok_or_else(|| malformed("the request names no change"))?;
         Ok(Response::new(change_member(&self.node, change).await?))
     }
 
     async fn transfer_leader(
         &self,
         request: Request<wire::TransferLeaderRequest>,
-    ) -> Result<Response<wire::TransferLeaderResponse>, Status> {
+    ) -> Reply<wire::TransferLeaderResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         let to = request.into_inner().node_id;
         Ok(Response::new(admin::transfer_leader(&self.node, (to != 0).then_some(NodeId(to))).await?))
     }
 
-    async fn compact(
-        &self,
-        request: Request<wire::CompactRequest>,
-    ) -> Result<Response<wire::CompactResponse>, Status> {
+    async fn compact(&self, request: Request<wire::CompactRequest>) -> Reply<wire::CompactResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         Ok(Response::new(admin::compact(&self.node).await?))
     }
 
-    async fn can_stop(
-        &self,
-        request: Request<wire::CanStopRequest>,
-    ) -> Result<Response<wire::CanStopResponse>, Status> {
+    async fn can_stop(&self, request: Request<wire::CanStopRequest>) -> Reply<wire::CanStopResponse> {
         Caller::of(&request).may(Role::Read, None)?;
         Ok(Response::new(admin::can_stop(&self.node, NodeId(request.into_inner().node_id))?))
     }

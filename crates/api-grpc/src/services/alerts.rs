@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use alerts::Monitor;
-use node::caller::Caller;
+use node::{caller::Caller, stream::Reply};
 use proto::v1::{self as wire, alerts_server};
 use store::Principal;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 use trust::Role;
 
 pub struct AlertsService {
@@ -24,7 +24,7 @@ impl alerts_server::Alerts for AlertsService {
     async fn list_alerts(
         &self,
         request: Request<wire::ListAlertsRequest>,
-    ) -> Result<Response<wire::ListAlertsResponse>, Status> {
+    ) -> Reply<wire::ListAlertsResponse> {
         let caller = Caller::of(&request);
         caller.may_somewhere(Role::Read)?;
         let report = self.monitor.current().await.visible_to(&Principal::Caller(caller));

@@ -6,13 +6,14 @@ use node::{
     Error, Node,
     caller::Caller,
     convert::{shown_bucket, shown_camera, time_from_wire, time_to_wire},
-    error::{not_executed, rejected},
+    error::{malformed, not_executed, rejected},
     peers::{public_address, public_host},
+    stream::Reply,
 };
 use proto::v1::{self as wire, Reason, cameras_server};
 use replica::state::{ACCESS_KEYS_MAX, BUCKETS_MAX, CAMERAS_MAX};
 use store::{Camera, CameraName, CameraStatus, Handle, NewCamera, Store};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 
 use super::{access_keys::credentials, messages};
 
@@ -33,10 +34,7 @@ impl CamerasService {
 
 #[tonic::async_trait]
 impl cameras_server::Cameras for CamerasService {
-    async fn add_camera(
-        &self,
-        request: Request<wire::AddCameraRequest>,
-    ) -> Result<Response<wire::AddCameraResponse>, Status> {
+    async fn add_camera(&self, request: Request<wire::AddCameraRequest>) -> Reply<wire::AddCameraResponse> {
         let (store, asked) = (self.handle(&request), request.into_inner());
         let (key_id, secret) = credentials(true)?;
         let new = NewCamera {
@@ -68,7 +66,7 @@ impl cameras_server::Cameras for CamerasService {
     async fn list_cameras(
         &self,
         request: Request<wire::ListCamerasRequest>,
-    ) -> Result<Response<wire::ListCamerasResponse>, Status> {
+    ) -> Reply<wire::ListCamerasResponse> {
         let cameras = self.handle(&request).cameras().await.map_err(failure)?;
         Ok(Response::new(wire::ListCamerasResponse {
             cameras: cameras.into_iter().map(shown_status).collect(),
@@ -76,10 +74,7 @@ impl cameras_server::Cameras for CamerasService {
         }))
     }
 
-    async fn set_camera(
-        &self,
-        request: Request<wire::SetCameraRequest>,
-    ) -> Result<Response<wire::SetCameraResponse>, Status> {
+    async fn set_camera(&self, request: Request<wire::SetCameraRequest>) -> Reply<wire::SetCameraResponse> {
         let (store, asked) = (self.handle(&request), request.into_inner());
         let found = store.set_camera(name(&asked.name)?, nonzero(asked.silent_after_s)).await;
         Ok(Response::new(wire::SetCameraResponse { found: found.map_err(failure)? }))
@@ -88,7 +83,7 @@ impl cameras_server::Cameras for CamerasService {
     async fn remove_camera(
         &self,
         request: Request<wire::RemoveCameraRequest>,
-    ) -> Result<Response<wire::RemoveCameraResponse>, Status> {
+    ) -> Reply<wire::RemoveCameraResponse> {
         let name = name(&request.get_ref().name)?;
         let removed = self.handle(&request).remove_camera(name).await.map_err(failure)?;
         Ok(Response::new(wire::RemoveCameraResponse { removed }))
@@ -97,7 +92,7 @@ impl cameras_server::Cameras for CamerasService {
     async fn restore_camera(
         &self,
         request: Request<wire::RestoreCameraRequest>,
-    ) -> Result<Response<wire::RestoreCameraResponse>, Status> {
+    ) -> Reply<wire::RestoreCameraResponse> {
         let (store, saved) = (self.handle(&request), request.into_inner().camera.unwrap_or_default());
         name(&saved.name)?;
         let camera = Camera {
@@ -113,9 +108,8 @@ impl cameras_server::Cameras for CamerasService {
 }
 
 fn name(given: &str) -> Result<CameraName, Error> {
-    CameraName::new(given).map_err(|rule| {
-        rejected(Reason::Malformed, format!("\"{}\" cannot be a camera's name: {rule}", given.escape_debug()))
-    })
+    CameraName::new(given)
+        .map_err(|rule| malformed(format!("\"{}\" cannot be a camera's name: {rule}", given.escape_debug())))
 }
 
 fn nonzero(number: u64) -> Option<u64> {

@@ -2,11 +2,11 @@
 
 use std::{pin::Pin, sync::Arc};
 
-use node::{Node, caller::Caller};
+use node::{Node, caller::Caller, stream::Reply};
 use proto::v1::{self as wire, keys_server};
 use store::Store;
 use tokio_stream::Stream;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
 #[derive(Clone)]
 pub struct KeysService {
@@ -23,17 +23,11 @@ impl KeysService {
 impl keys_server::Keys for KeysService {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
 
-    async fn watch(
-        &self,
-        request: Request<wire::WatchRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(&self, request: Request<wire::WatchRequest>) -> Reply<Self::WatchStream> {
         super::watch::watch(self.store.handle(Caller::of(&request)), request.into_inner()).await
     }
 
-    async fn transact(
-        &self,
-        request: Request<wire::TransactRequest>,
-    ) -> Result<Response<wire::TransactResponse>, Status> {
+    async fn transact(&self, request: Request<wire::TransactRequest>) -> Reply<wire::TransactResponse> {
         super::transact::transact(self.store.handle(Caller::of(&request)), request.into_inner()).await
     }
 }

@@ -8,9 +8,9 @@ use node::{
     Node,
     blobs::CHUNK_BYTES,
     caller::Caller,
-    error::{not_executed, rejected},
+    error::{malformed, not_executed, rejected},
     requests::{member, try_permit},
-    stream::{ResponseStream, Source, response_stream},
+    stream::{Reply, ResponseStream, Source, response_stream},
 };
 use proto::v1::{self as wire, Reason, kv_server};
 use store::{Access, Download, Handle, Meta, Metadata, Store, dates, now, optional};
@@ -47,7 +47,7 @@ impl kv_server::Kv for KvService {
     type ListStream = ResponseStream<wire::ListResponse>;
     type DownloadStream = ResponseStream<wire::DownloadResponse>;
 
-    async fn set(&self, request: Request<wire::SetRequest>) -> Result<Response<wire::SetResponse>, Status> {
+    async fn set(&self, request: Request<wire::SetRequest>) -> Reply<wire::SetResponse> {
         let store = self.handle(&request);
         let mtime_ns = request.get_ref().mtime_ns;
         let (Put { key, condition, session }, value) = messages::set(request.into_inner())?;
@@ -56,28 +56,25 @@ impl kv_server::Kv for KvService {
         Ok(Response::new(wire::SetResponse { result, meta }))
     }
 
-    async fn get(&self, request: Request<wire::GetRequest>) -> Result<Response<wire::GetResponse>, Status> {
+    async fn get(&self, request: Request<wire::GetRequest>) -> Reply<wire::GetResponse> {
         let key = messages::key(&request.get_ref().key)?;
         let object = optional(self.handle(&request).get(&key).await).map_err(failure)?;
         Ok(Response::new(messages::found(object.map(|object| object.record))))
     }
 
-    async fn delete(
-        &self,
-        request: Request<wire::DeleteRequest>,
-    ) -> Result<Response<wire::DeleteResponse>, Status> {
+    async fn delete(&self, request: Request<wire::DeleteRequest>) -> Reply<wire::DeleteResponse> {
         let store = self.handle(&request);
         let Put { key, condition, session } = messages::delete(request.into_inner())?;
         let (result, meta) = messages::written(store.at_leader(session).delete(key, condition).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
     }
 
-    async fn calls(&self, request: Request<Streaming<wire::CallRequest>>) -> Result<Response<Calls>, Status> {
+    async fn calls(&self, request: Request<Streaming<wire::CallRequest>>) -> Reply<Calls> {
         let caller = Caller::of(&request);
         Ok(Response::new(Calls::new(self.store.node().clone(), caller, request.into_inner())))
     }
 
-    async fn list(&self, request: Request<wire::ListRequest>) -> Result<Response<Self::ListStream>, Status> {
+    async fn list(&self, request: Request<wire::ListRequest>) -> Reply<Self::ListStream> {
         let store = self.handle(&request);
         // A caller that may not list these keys must not take a permit.
         store.principal().readable(&request.get_ref().prefix).map_err(failure)?;
@@ -91,19 +88,13 @@ impl kv_server::Kv for KvService {
         Ok(Response::new(stream))
     }
 
-    async fn upload(
-        &self,
-        request: Request<Streaming<wire::UploadRequest>>,
-    ) -> Result<Response<wire::UploadResponse>, Status> {
+    async fn upload(&self, request: Request<Streaming<wire::UploadRequest>>) -> Reply<wire::UploadResponse> {
         let store = self.handle(&request);
         store.principal().check_any(Access::Change).map_err(failure)?;
         Ok(Response::new(receive(store, Parts { stream: request.into_inner() }).await?))
     }
 
-    async fn download(
-        &self,
-        request: Request<wire::DownloadRequest>,
-    ) -> Result<Response<Self::DownloadStream>, Status> {
+    async fn download(&self, request: Request<wire::DownloadRequest>) -> Reply<Self::DownloadStream> {
         let store = self.handle(&request);
         let wire::DownloadRequest { key, revision, offset, length } = request.into_inner();
         let object = optional(store.get(&messages::key(&key)?).await).map_err(failure)?;
@@ -124,10 +115,7 @@ impl kv_server::Kv for KvService {
     }
 
     /// A copy has the headers of its source, but its own write time.
-    async fn copy(
-        &self,
-        request: Request<wire::CopyRequest>,
-    ) -> Result<Response<wire::CopyResponse>, Status> {
+    async fn copy(&self, request: Request<wire::CopyRequest>) -> Reply<wire::CopyResponse> {
         let (store, request) = (self.handle(&request), request.into_inner());
         let Put { key, condition, session } = Put::parse(&request.to, request.condition, request.session)?;
         let (store, from) = (store.at_leader(session), messages::key(&request.from)?);
@@ -153,7 +141,7 @@ impl kv_server::Kv for KvService {
                 Err(rejected(Reason::Changed, "the bucket was deleted meanwhile; copy again"))
             }
             Err(error @ store::Error::NeedsBucket) => {
-                Err(rejected(Reason::Malformed, format!("{error}: `rusty-kv bucket create NAME` makes one")))
+                Err(malformed(format!("{error}: `rusty-kv bucket create NAME` makes one")))
             }
             copied => messages::written(copied),
         }?;
@@ -172,21 +160,21 @@ impl Parts {
             || not_executed(Reason::Truncated, "the upload ended before its end marker; nothing was stored");
         match self.stream.message().await {
             Err(broken) if broken.code() == tonic::Code::OutOfRange => {
-                Err(rejected(Reason::Malformed, broken.message()).into())
+                Err(malformed(broken.message()).into())
             }
             // The upload arrived too slowly, or there was no memory for it.
             Err(ours) if !ours.details().is_empty() => Err(ours),
             Err(_) | Ok(None) => Err(truncated().into()),
-            Ok(Some(request)) => Ok(request
-                .part
-                .ok_or_else(|| rejected(Reason::Malformed, "an upload message without content"))?),
+            Ok(Some(request)) => {
+                Ok(request.part.ok_or_else(|| malformed("an upload message without content"))?)
+            }
         }
     }
 }
 
 async fn receive(store: Handle, mut parts: Parts) -> Result<wire::UploadResponse, Status> {
     use wire::upload_request::Part;
-    let out_of_order = || rejected(Reason::Malformed, "an upload is one header, chunks, one end");
+    let out_of_order = || malformed("an upload is one header, chunks, one end");
     let Part::Header(header) = parts.next().await? else { return Err(out_of_order().into()) };
     let Put { key, condition, session } = Put::parse(&header.key, header.condition, header.session)?;
     let store = store.at_leader(session);
@@ -195,15 +183,14 @@ async fn receive(store: Handle, mut parts: Parts) -> Result<wire::UploadResponse
         match parts.next().await? {
             Part::Chunk(chunk) if chunk.len() > CHUNK_BYTES => {
                 let message = format!("a chunk of {} bytes; at most {CHUNK_BYTES}", chunk.len());
-                return Err(rejected(Reason::Malformed, message).into());
+                return Err(malformed(message).into());
             }
             Part::Chunk(chunk) => upload.write(chunk).await.map_err(failure)?,
             Part::End(end) => break end.hash,
             Part::Header(_) => return Err(out_of_order().into()),
         }
     };
-    let promised = node::convert::hash(&promised)
-        .map_err(|malformed| rejected(Reason::Malformed, malformed.to_string()))?;
+    let promised = node::convert::hash(&promised).map_err(malformed)?;
     if let Some(announced) = header.size.filter(|size| *size != upload.size()) {
         let message = format!("{} bytes arrived where {announced} were announced", upload.size());
         return Err(rejected(Reason::Truncated, message).into());

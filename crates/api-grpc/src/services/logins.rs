@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use node::{Node, auth, caller::Caller};
+use node::{Node, auth, caller::Caller, stream::Reply};
 use proto::v1::{self as wire, logins_server};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 use trust::Role;
 
 #[derive(Clone)]
@@ -23,7 +23,7 @@ impl logins_server::Logins for LoginsService {
     async fn new_named_token(
         &self,
         request: Request<wire::NewNamedTokenRequest>,
-    ) -> Result<Response<wire::NewTokenResponse>, Status> {
+    ) -> Reply<wire::NewTokenResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         let wire::NewNamedTokenRequest { token, name } = request.into_inner();
         Ok(Response::new(auth::new_token(&self.node, token.unwrap_or_default(), Some(name)).await?))
@@ -32,7 +32,7 @@ impl logins_server::Logins for LoginsService {
     async fn list_logins(
         &self,
         request: Request<wire::ListLoginsRequest>,
-    ) -> Result<Response<wire::ListLoginsResponse>, Status> {
+    ) -> Reply<wire::ListLoginsResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         Ok(Response::new(wire::ListLoginsResponse { logins: auth::list_logins(&self.node).await? }))
     }
@@ -40,26 +40,20 @@ impl logins_server::Logins for LoginsService {
     async fn revoke_login(
         &self,
         request: Request<wire::RevokeLoginRequest>,
-    ) -> Result<Response<wire::RevokeLoginResponse>, Status> {
+    ) -> Reply<wire::RevokeLoginResponse> {
         let caller = Caller::of(&request);
         caller.may(Role::Admin, None)?;
         let found = auth::revoke_login(&self.node, &caller, request.into_inner().id).await?;
         Ok(Response::new(wire::RevokeLoginResponse { found }))
     }
 
-    async fn log_out(
-        &self,
-        request: Request<wire::LogOutRequest>,
-    ) -> Result<Response<wire::LogOutResponse>, Status> {
+    async fn log_out(&self, request: Request<wire::LogOutRequest>) -> Reply<wire::LogOutResponse> {
         let caller = Caller::of(&request);
         auth::log_out(&self.node, &caller).await?;
         Ok(Response::new(wire::LogOutResponse {}))
     }
 
-    async fn who_am_i(
-        &self,
-        request: Request<wire::WhoAmIRequest>,
-    ) -> Result<Response<wire::WhoAmIResponse>, Status> {
+    async fn who_am_i(&self, request: Request<wire::WhoAmIRequest>) -> Reply<wire::WhoAmIResponse> {
         let caller = Caller::of(&request);
         Ok(Response::new(auth::who_am_i(&self.node, &caller).await?))
     }
@@ -67,7 +61,7 @@ impl logins_server::Logins for LoginsService {
     async fn restore_logins(
         &self,
         request: Request<wire::RestoreLoginsRequest>,
-    ) -> Result<Response<wire::RestoreLoginsResponse>, Status> {
+    ) -> Reply<wire::RestoreLoginsResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         auth::restore_logins(&self.node, auth::parse_logins(request.into_inner().logins)?).await?;
         Ok(Response::new(wire::RestoreLoginsResponse {}))
@@ -76,7 +70,7 @@ impl logins_server::Logins for LoginsService {
     async fn recreate_cluster_with_logins(
         &self,
         request: Request<wire::RecreateClusterRequest>,
-    ) -> Result<Response<wire::CreateClusterResponse>, Status> {
+    ) -> Reply<wire::CreateClusterResponse> {
         super::trust::recreate(&self.node, request).await
     }
 }

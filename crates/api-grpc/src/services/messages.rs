@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use node::{
     Error,
-    error::{bucket_full, forbidden, rejected},
+    error::{bucket_full, forbidden, malformed, rejected},
     requests::fate_unknown,
 };
 use proto::v1::{self as wire, Reason};
@@ -23,8 +23,7 @@ impl Put {
         condition: Option<wire::Condition>,
         session: Option<wire::Session>,
     ) -> Result<Put, Error> {
-        let condition = node::convert::condition(condition)
-            .map_err(|malformed| rejected(Reason::Malformed, malformed.to_string()))?;
+        let condition = node::convert::condition(condition).map_err(malformed)?;
         Ok(Put { key: key(key_bytes)?, condition, session: node::convert::stamp(session) })
     }
 }
@@ -83,7 +82,7 @@ pub fn failure(error: store::Error) -> Error {
     match error {
         store::Error::Denied(message) => forbidden(message),
         store::Error::BucketFull => bucket_full(),
-        store::Error::KeptBucket => rejected(Reason::Malformed, error.to_string()),
+        store::Error::KeptBucket => malformed(error),
         store::Error::TooLarge(error) | store::Error::NeedsUpgrade(error) | store::Error::Node(error) => {
             error
         }

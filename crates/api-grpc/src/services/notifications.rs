@@ -7,14 +7,15 @@ use node::{
     Error, Node,
     caller::Caller,
     convert::receivers::{format_from_wire, to_wire},
-    error::{not_executed, rejected},
+    error::{malformed, not_executed, rejected},
     requests::try_permit,
+    stream::Reply,
 };
 use proto::v1::{self as wire, Reason, notifications_server, test_receivers_response::Attempt};
 use replica::state::{RECEIVERS_MAX, ReceiverFormat, ReceiverSettings};
 use store::{Handle, Store};
 use tokio::{sync::Semaphore, task::JoinSet};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 
 use super::messages;
 
@@ -42,11 +43,11 @@ impl notifications_server::Notifications for NotificationsService {
     async fn add_receiver(
         &self,
         request: Request<wire::AddReceiverRequest>,
-    ) -> Result<Response<wire::AddReceiverResponse>, Status> {
+    ) -> Reply<wire::AddReceiverResponse> {
         let store = self.handle(&request);
         let wire::AddReceiverRequest { url, format, after_s } = request.into_inner();
-        check_url(&url).map_err(|invalid| rejected(Reason::Malformed, invalid.to_string()))?;
-        let unknown = || rejected(Reason::Malformed, "a format that this node does not know");
+        check_url(&url).map_err(malformed)?;
+        let unknown = || malformed("a format that this node does not know");
         let format = (format != 0).then(|| format_from_wire(format).ok_or_else(unknown)).transpose()?;
         let receivers = store.receivers().await.map_err(failure)?;
         let known = receivers.into_iter().map(|known| known.settings).find(|known| known.url == url);
@@ -58,7 +59,7 @@ impl notifications_server::Notifications for NotificationsService {
     async fn list_receivers(
         &self,
         request: Request<wire::ListReceiversRequest>,
-    ) -> Result<Response<wire::ListReceiversResponse>, Status> {
+    ) -> Reply<wire::ListReceiversResponse> {
         let receivers = self.handle(&request).receivers().await.map_err(failure)?;
         Ok(Response::new(wire::ListReceiversResponse {
             receivers: receivers.into_iter().map(to_wire).collect(),
@@ -68,7 +69,7 @@ impl notifications_server::Notifications for NotificationsService {
     async fn remove_receiver(
         &self,
         request: Request<wire::RemoveReceiverRequest>,
-    ) -> Result<Response<wire::RemoveReceiverResponse>, Status> {
+    ) -> Reply<wire::RemoveReceiverResponse> {
         let existed = self.handle(&request).remove_receiver(request.get_ref().id).await.map_err(failure)?;
         Ok(Response::new(wire::RemoveReceiverResponse { existed }))
     }
@@ -76,7 +77,7 @@ impl notifications_server::Notifications for NotificationsService {
     async fn test_receivers(
         &self,
         request: Request<wire::TestReceiversRequest>,
-    ) -> Result<Response<wire::TestReceiversResponse>, Status> {
+    ) -> Reply<wire::TestReceiversResponse> {
         let id = request.get_ref().id;
         let receivers = self.handle(&request).receivers().await.map_err(failure)?;
         let _permit = try_permit(&self.tests, "tests of receivers")?;
@@ -105,7 +106,7 @@ fn settings(
     if known.is_some_and(|known| is_heartbeat != (known.format == ReceiverFormat::Heartbeat)) {
         let message =
             "a URL gets either alerts or heartbeats; to change that, run `rusty-kv notify remove` first";
-        return Err(rejected(Reason::Malformed, message));
+        return Err(malformed(message));
     }
     let format = format.or(known.map(|known| known.format)).unwrap_or(ReceiverFormat::Json);
     let after_s = after_s.or(known.map(|known| known.after_s)).unwrap_or(AFTER_DEFAULT_S);

@@ -10,13 +10,14 @@ use node::{
     Error, Node,
     caller::Caller,
     convert::{shown, shown_bucket},
-    error::rejected,
+    error::{malformed, rejected},
     peers::{http_addresses, public_address, public_host},
+    stream::Reply,
 };
 use proto::v1::{self as wire, Reason, objects_server};
 use replica::state::BUCKETS_MAX;
 use store::{BucketRules, Handle, Store, WhenFull};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 use trust::Role;
 
 use super::{
@@ -44,13 +45,12 @@ impl objects_server::Objects for ObjectsService {
     async fn create_bucket(
         &self,
         request: Request<wire::CreateBucketRequest>,
-    ) -> Result<Response<wire::CreateBucketResponse>, Status> {
+    ) -> Reply<wire::CreateBucketResponse> {
         let name = &request.get_ref().name;
         let created = self.handle(&request).create_bucket(name).await.map_err(|error| match error {
-            store::Error::BucketName(rule) => rejected(
-                Reason::Malformed,
-                format!("\"{}\" cannot be a bucket's name: {rule}", name.escape_debug()),
-            ),
+            store::Error::BucketName(rule) => {
+                malformed(format!("\"{}\" cannot be a bucket's name: {rule}", name.escape_debug()))
+            }
             store::Error::TooMany => rejected(
                 Reason::Overloaded,
                 format!(
@@ -65,23 +65,19 @@ impl objects_server::Objects for ObjectsService {
     async fn list_buckets(
         &self,
         request: Request<wire::ListBucketsRequest>,
-    ) -> Result<Response<wire::ListBucketsResponse>, Status> {
+    ) -> Reply<wire::ListBucketsResponse> {
         let buckets = self.handle(&request).buckets().await.map_err(failure)?.into_iter();
         Ok(Response::new(wire::ListBucketsResponse { buckets: buckets.map(shown_bucket).collect() }))
     }
 
-    async fn set_bucket(
-        &self,
-        request: Request<wire::SetBucketRequest>,
-    ) -> Result<Response<wire::SetBucketResponse>, Status> {
+    async fn set_bucket(&self, request: Request<wire::SetBucketRequest>) -> Reply<wire::SetBucketResponse> {
         let store = self.handle(&request);
         let wire::SetBucketRequest { name, rules } = request.into_inner();
         store.check_bucket_owner(&name).map_err(failure)?;
         let changed = store.set_rules(&name, rules_of(rules)?).await.map_err(|error| match error {
-            store::Error::NoBucket(_) => rejected(
-                Reason::Malformed,
-                format!("there is no bucket {name}; `rusty-kv bucket create {name}` makes it"),
-            ),
+            store::Error::NoBucket(_) => {
+                malformed(format!("there is no bucket {name}; `rusty-kv bucket create {name}` makes it"))
+            }
             other => failure(other),
         })?;
         Ok(Response::new(wire::SetBucketResponse { changed }))
@@ -90,7 +86,7 @@ impl objects_server::Objects for ObjectsService {
     async fn delete_bucket(
         &self,
         request: Request<wire::DeleteBucketRequest>,
-    ) -> Result<Response<wire::DeleteBucketResponse>, Status> {
+    ) -> Reply<wire::DeleteBucketResponse> {
         let name = &request.get_ref().name;
         let deleted = match self.handle(&request).delete_bucket(name).await {
             Err(store::Error::NoBucket(_)) => false,
@@ -108,7 +104,7 @@ impl objects_server::Objects for ObjectsService {
     async fn new_access_key(
         &self,
         request: Request<wire::NewAccessKeyRequest>,
-    ) -> Result<Response<wire::NewAccessKeyResponse>, Status> {
+    ) -> Reply<wire::NewAccessKeyResponse> {
         let store = self.handle(&request);
         store.principal().check_admin().map_err(failure)?;
         let key = add_key(&store, request.into_inner()).await?;
@@ -123,7 +119,7 @@ impl objects_server::Objects for ObjectsService {
     async fn list_access_keys(
         &self,
         request: Request<wire::ListAccessKeysRequest>,
-    ) -> Result<Response<wire::ListAccessKeysResponse>, Status> {
+    ) -> Reply<wire::ListAccessKeysResponse> {
         let (keys, activity) = self.handle(&request).access_keys_with_activity().await.map_err(failure)?;
         Ok(Response::new(wire::ListAccessKeysResponse {
             keys: keys.iter().map(shown).collect(),
@@ -134,7 +130,7 @@ impl objects_server::Objects for ObjectsService {
     async fn revoke_access_key(
         &self,
         request: Request<wire::RevokeAccessKeyRequest>,
-    ) -> Result<Response<wire::RevokeAccessKeyResponse>, Status> {
+    ) -> Reply<wire::RevokeAccessKeyResponse> {
         let revoked =
             self.handle(&request).revoke_access_key(request.into_inner().id).await.map_err(failure)?;
         Ok(Response::new(wire::RevokeAccessKeyResponse { revoked }))
@@ -143,7 +139,7 @@ impl objects_server::Objects for ObjectsService {
     async fn rotate_access_key(
         &self,
         request: Request<wire::RotateAccessKeyRequest>,
-    ) -> Result<Response<wire::RotateAccessKeyResponse>, Status> {
+    ) -> Reply<wire::RotateAccessKeyResponse> {
         let store = self.handle(&request);
         let rotated = rotate_key(&store, request.into_inner()).await?;
         let (node, config) = (store.node(), store.node().config());
@@ -162,16 +158,19 @@ impl objects_server::Objects for ObjectsService {
     async fn get_http_authority(
         &self,
         request: Request<wire::GetHttpAuthorityRequest>,
-    ) -> Result<Response<wire::GetHttpAuthorityResponse>, Status> {
+    ) -> Reply<wire::GetHttpAuthorityResponse> {
         Caller::of(&request).may_somewhere(Role::Read)?;
-        let root = self.handle(&request).https_root().await.map_err(failure)?;
-        Ok(Response::new(wire::GetHttpAuthorityResponse { certificate: root.into() }))
+        let (root, is_confirmed) = self.handle(&request).https_root().await.map_err(failure)?;
+        Ok(Response::new(wire::GetHttpAuthorityResponse {
+            certificate: root.into(),
+            unconfirmed: !is_confirmed,
+        }))
     }
 
     async fn rotate_http_authority(
         &self,
         request: Request<wire::RotateHttpAuthorityRequest>,
-    ) -> Result<Response<wire::RotateHttpAuthorityResponse>, Status> {
+    ) -> Reply<wire::RotateHttpAuthorityResponse> {
         let store = self.handle(&request);
         let rotated = store.rotate_https(&request.get_ref().old_certificate).await.map_err(failure)?;
         if rotated {
@@ -184,13 +183,13 @@ impl objects_server::Objects for ObjectsService {
 fn rules_of(asked: Option<wire::BucketRules>) -> Result<BucketRules, Error> {
     let Some(asked) = asked else {
         let message = "the request has no rules; to remove all rules, send the field `rules` with zeros";
-        return Err(rejected(Reason::Malformed, message));
+        return Err(malformed(message));
     };
     let when_full = match wire::WhenFull::try_from(asked.when_full) {
         Ok(wire::WhenFull::Refuse) => WhenFull::Refuse,
         Ok(wire::WhenFull::DeleteOldest) => WhenFull::DeleteOldest,
         Err(_) => {
-            return Err(rejected(Reason::Malformed, "this node does not know that rule; update it"));
+            return Err(malformed("this node does not know that rule; update it"));
         }
     };
     let some = |number: u64| (number > 0).then_some(number);

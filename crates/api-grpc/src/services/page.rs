@@ -8,13 +8,14 @@ use node::{
     Node,
     caller::Caller,
     convert::shown,
-    error::rejected,
+    error::malformed,
     peers::http_addresses,
+    stream::Reply,
     web_access::{links::link, pass::LINK_S},
 };
-use proto::v1::{self as wire, Reason, page_server};
+use proto::v1::{self as wire, page_server};
 use store::{AccessKey, AccessRole, Store};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 
 use super::{access_keys::add_key, messages::failure};
 
@@ -34,16 +35,12 @@ impl PageService {
 
 #[tonic::async_trait]
 impl page_server::Page for PageService {
-    async fn new_link(
-        &self,
-        request: Request<wire::NewLinkRequest>,
-    ) -> Result<Response<wire::NewLinkResponse>, Status> {
+    async fn new_link(&self, request: Request<wire::NewLinkRequest>) -> Reply<wire::NewLinkResponse> {
         let store = self.store.handle(Caller::of(&request));
         let mut keys = store.access_keys().await.map_err(failure)?.into_iter();
         let addresses = http_addresses(store.node());
         if addresses.is_empty() {
-            return Err(rejected(
-                Reason::Malformed,
+            return Err(malformed(
                 "this node shows no page, because it does not answer HTTP: set network.http, or ask another",
             )
             .into());
@@ -57,16 +54,12 @@ impl page_server::Page for PageService {
                     add_key(&store, asked).await?
                 }
             },
-            false => keys.find(|key| key.id == id).ok_or_else(|| {
-                rejected(Reason::Malformed, "there is no such access key; `rusty-kv key list` shows the ids")
-            })?,
+            false => keys
+                .find(|key| key.id == id)
+                .ok_or_else(|| malformed("there is no such access key; `rusty-kv key list` shows the ids"))?,
         };
         if key.role == AccessRole::Add {
-            return Err(rejected(
-                Reason::Malformed,
-                "this access key only adds files (role add), so it cannot show any",
-            )
-            .into());
+            return Err(malformed("this access key only adds files (role add), so it cannot show any").into());
         }
         let mut links = Vec::new();
         for address in addresses {

@@ -9,10 +9,10 @@ use node::{
     requests::member,
     scrub::verify_now,
     shared::{lost_blob::Named, scrub::Progress},
-    stream::{ResponseStream, response_stream},
+    stream::{Reply, ResponseStream, response_stream},
 };
 use proto::v1::{self as wire, Reason, scrub_server};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 use trust::Role;
 
 #[derive(Clone)]
@@ -30,10 +30,7 @@ impl ScrubService {
 impl scrub_server::Scrub for ScrubService {
     type ScrubNowStream = ResponseStream<wire::ScrubNowResponse>;
 
-    async fn scrub_now(
-        &self,
-        request: Request<wire::ScrubNowRequest>,
-    ) -> Result<Response<Self::ScrubNowStream>, Status> {
+    async fn scrub_now(&self, request: Request<wire::ScrubNowRequest>) -> Reply<Self::ScrubNowStream> {
         Caller::of(&request).may(Role::Admin, None)?;
         member(&self.node)?;
         let mut seen = verify_now(&self.node);

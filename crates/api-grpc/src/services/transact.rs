@@ -1,16 +1,13 @@
 //! `Keys.Transact`: changes several keys at once, if all conditions hold.
 
-use node::error::rejected;
-use proto::v1::{self as wire, Reason};
+use node::{error::malformed, stream::Reply};
+use proto::v1::{self as wire};
 use store::{Check, Handle, Key, TransactionWrite};
 use tonic::{Response, Status};
 
 use super::messages::{self, failure};
 
-pub async fn transact(
-    store: Handle,
-    request: wire::TransactRequest,
-) -> Result<Response<wire::TransactResponse>, Status> {
+pub async fn transact(store: Handle, request: wire::TransactRequest) -> Reply<wire::TransactResponse> {
     let conditions = request.conditions.into_iter().map(condition).collect::<Result<_, _>>()?;
     let writes = request.writes.into_iter().map(change).collect::<Result<_, _>>()?;
     let store = store.at_leader(node::convert::stamp(request.session));
@@ -27,7 +24,7 @@ fn condition(condition: wire::transact_request::Condition) -> Result<(Key, Check
         Some(Must::Absent(false)) => Check::Present,
         Some(Must::Revision(revision)) => Check::Revision(revision),
         Some(Must::Value(value)) => Check::Value(value.into()),
-        None => return Err(rejected(Reason::Malformed, "a condition has no check").into()),
+        None => return Err(malformed("a condition has no check").into()),
     };
     Ok((messages::key(&condition.key)?, check))
 }
@@ -39,7 +36,7 @@ fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite
             TransactionWrite::Put { value: value.into(), expires }
         }
         None if write.ttl_s > 0 => {
-            return Err(rejected(Reason::Malformed, "a delete cannot have a time to live").into());
+            return Err(malformed("a delete cannot have a time to live").into());
         }
         None => TransactionWrite::Delete,
     };

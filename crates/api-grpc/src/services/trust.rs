@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use node::{Node, auth, caller::Caller};
+use node::{Node, auth, caller::Caller, stream::Reply};
 use proto::v1::{self as wire, trust_server};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response};
 use trust::Role;
 
 #[derive(Clone)]
@@ -20,18 +20,12 @@ impl TrustService {
 
 #[tonic::async_trait]
 impl trust_server::Trust for TrustService {
-    async fn admit(
-        &self,
-        request: Request<wire::AdmitRequest>,
-    ) -> Result<Response<wire::AdmitResponse>, Status> {
+    async fn admit(&self, request: Request<wire::AdmitRequest>) -> Reply<wire::AdmitResponse> {
         let caller = Caller::of(&request);
         Ok(Response::new(auth::admit(&self.node, &caller, request.into_inner()).await?))
     }
 
-    async fn renew(
-        &self,
-        request: Request<wire::RenewRequest>,
-    ) -> Result<Response<wire::Certificate>, Status> {
+    async fn renew(&self, request: Request<wire::RenewRequest>) -> Reply<wire::Certificate> {
         let caller = Caller::of(&request);
         Ok(Response::new(auth::renew(&self.node, &caller, &request.into_inner().csr).await?))
     }
@@ -39,7 +33,7 @@ impl trust_server::Trust for TrustService {
     async fn create_cluster(
         &self,
         request: Request<wire::CreateClusterRequest>,
-    ) -> Result<Response<wire::CreateClusterResponse>, Status> {
+    ) -> Reply<wire::CreateClusterResponse> {
         Caller::of(&request).is_local()?;
         Ok(Response::new(auth::create(&self.node, request.into_inner().voters, None).await?))
     }
@@ -47,14 +41,14 @@ impl trust_server::Trust for TrustService {
     async fn recreate_cluster(
         &self,
         request: Request<wire::RecreateClusterRequest>,
-    ) -> Result<Response<wire::CreateClusterResponse>, Status> {
+    ) -> Reply<wire::CreateClusterResponse> {
         recreate(&self.node, request).await
     }
 
     async fn save_authority(
         &self,
         request: Request<wire::SaveAuthorityRequest>,
-    ) -> Result<Response<wire::SavedAuthority>, Status> {
+    ) -> Reply<wire::SavedAuthority> {
         Caller::of(&request).is_local()?;
         Ok(Response::new(auth::save_authority(&self.node).await?))
     }
@@ -62,23 +56,17 @@ impl trust_server::Trust for TrustService {
     async fn join_cluster(
         &self,
         request: Request<wire::JoinClusterRequest>,
-    ) -> Result<Response<wire::JoinClusterResponse>, Status> {
+    ) -> Reply<wire::JoinClusterResponse> {
         Caller::of(&request).is_local()?;
         Ok(Response::new(auth::join(&self.node, request.into_inner()).await?))
     }
 
-    async fn local_login(
-        &self,
-        request: Request<wire::RenewRequest>,
-    ) -> Result<Response<wire::AdmitResponse>, Status> {
+    async fn local_login(&self, request: Request<wire::RenewRequest>) -> Reply<wire::AdmitResponse> {
         Caller::of(&request).is_local()?;
         Ok(Response::new(auth::local_login(&self.node, &request.into_inner().csr).await?))
     }
 
-    async fn new_token(
-        &self,
-        request: Request<wire::NewTokenRequest>,
-    ) -> Result<Response<wire::NewTokenResponse>, Status> {
+    async fn new_token(&self, request: Request<wire::NewTokenRequest>) -> Reply<wire::NewTokenResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         Ok(Response::new(auth::new_token(&self.node, request.into_inner(), None).await?))
     }
@@ -86,7 +74,7 @@ impl trust_server::Trust for TrustService {
     async fn list_tokens(
         &self,
         request: Request<wire::ListTokensRequest>,
-    ) -> Result<Response<wire::ListTokensResponse>, Status> {
+    ) -> Reply<wire::ListTokensResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         Ok(Response::new(auth::list_tokens(&self.node).await?))
     }
@@ -94,7 +82,7 @@ impl trust_server::Trust for TrustService {
     async fn revoke_token(
         &self,
         request: Request<wire::RevokeTokenRequest>,
-    ) -> Result<Response<wire::RevokeTokenResponse>, Status> {
+    ) -> Reply<wire::RevokeTokenResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         Ok(Response::new(auth::revoke_token(&self.node, &request.into_inner().id).await?))
     }
@@ -102,7 +90,7 @@ impl trust_server::Trust for TrustService {
     async fn rotate_authority(
         &self,
         request: Request<wire::RotateAuthorityRequest>,
-    ) -> Result<Response<wire::RotateAuthorityResponse>, Status> {
+    ) -> Reply<wire::RotateAuthorityResponse> {
         Caller::of(&request).may(Role::Admin, None)?;
         Ok(Response::new(auth::rotate(&self.node, request.into_inner().step()).await?))
     }
@@ -111,7 +99,7 @@ impl trust_server::Trust for TrustService {
 pub(super) async fn recreate(
     node: &Arc<Node>,
     request: Request<wire::RecreateClusterRequest>,
-) -> Result<Response<wire::CreateClusterResponse>, Status> {
+) -> Reply<wire::CreateClusterResponse> {
     Caller::of(&request).is_local()?;
     let wire::RecreateClusterRequest { voters, authority } = request.into_inner();
     let earlier = auth::SavedAuthority::parse(authority.unwrap_or_default())?;

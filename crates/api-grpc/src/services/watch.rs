@@ -20,8 +20,9 @@ use std::{
 use node::{
     Error, Node,
     changes::{Batch, Missed, Refusal, WATCHERS_MAX, Watcher},
-    error::{not_executed, rejected, too_old},
+    error::{malformed, not_executed, too_old},
     requests::{member, not_leader},
+    stream::Reply,
 };
 use proto::v1::{self as wire, Reason};
 use raft::Index;
@@ -46,18 +47,14 @@ const AGE_MS: u64 = 3_600_000;
 
 type Changes = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
 
-pub async fn watch(store: Handle, request: wire::WatchRequest) -> Result<Response<Changes>, Status> {
+pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<Changes> {
     let wire::WatchRequest { prefix, after, listed } = request;
     let (node, changes) = (store.node(), store.changes(&prefix).await.map_err(failure)?);
     let lists = after == Some(0);
     let begin = if lists { listed.as_ref().map(|listed| listed.revision) } else { after };
     let newest = changes.through();
     if begin.is_some_and(|begin| begin > newest) {
-        return Err(rejected(
-            Reason::Malformed,
-            format!("there is no such revision yet; the newest one is {newest}"),
-        )
-        .into());
+        return Err(malformed(format!("there is no such revision yet; the newest one is {newest}")).into());
     }
     let watcher = changes.watch(prefix.clone(), begin).map_err(|refusal| match refusal {
         Refusal::Missed(missed) => missed_by(node, missed),

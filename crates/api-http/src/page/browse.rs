@@ -287,13 +287,10 @@ impl Order {
     fn page(&self, browser: &Browser<'_>, folder: &Folder<'_>) -> store::Result<Page> {
         let (begin, end) = (folder.readable, prefix_end(folder.readable));
         let from = self.from.as_deref();
-        match self.is_up {
-            true => {
-                folders::forwards(browser, folder, from.map_or(begin, |from| from.max(begin)), &end, ENTRIES)
-            }
-            false => {
-                folders::backwards(browser, folder, begin, from.map_or(&end, |from| from.min(&end)), ENTRIES)
-            }
+        if self.is_up {
+            folders::forwards(browser, folder, from.map_or(begin, |from| from.max(begin)), &end, ENTRIES)
+        } else {
+            folders::backwards(browser, folder, begin, from.map_or(&end, |from| from.min(&end)), ENTRIES)
         }
     }
 }

@@ -11,7 +11,7 @@ use s3s::{
 };
 use store::{Bucket, Error, Handle};
 
-use super::{conditions::date, text::readable};
+use super::{Reply, conditions::date, text::readable};
 use crate::errors::to_s3;
 
 /// Clients may name any region; responses name this one.
@@ -23,10 +23,7 @@ pub fn owner() -> Owner {
 }
 
 /// All buckets that the caller may know of. There are too few of them to show them in pages.
-pub async fn list(
-    store: &Handle,
-    request: S3Request<ListBucketsInput>,
-) -> S3Result<S3Response<ListBucketsOutput>> {
+pub async fn list(store: &Handle, request: S3Request<ListBucketsInput>) -> Reply<ListBucketsOutput> {
     let all = store.buckets().await.map_err(to_s3)?;
     let prefix = request.input.prefix.clone().unwrap_or_default();
     let is_shown = |bucket: &Bucket| bucket.name.starts_with(&prefix);
@@ -43,20 +40,14 @@ pub async fn list(
     }))
 }
 
-pub async fn head(
-    store: &Handle,
-    request: S3Request<HeadBucketInput>,
-) -> S3Result<S3Response<HeadBucketOutput>> {
+pub async fn head(store: &Handle, request: S3Request<HeadBucketInput>) -> Reply<HeadBucketOutput> {
     known(store, &request.input.bucket).await?;
     Ok(S3Response::new(HeadBucketOutput { bucket_region: Some(REGION.into()), ..Default::default() }))
 }
 
 /// Creating a bucket that exists changes nothing. Backup programs do it each time, also with access keys that
 /// may not create any.
-pub async fn create(
-    store: &Handle,
-    request: S3Request<CreateBucketInput>,
-) -> S3Result<S3Response<CreateBucketOutput>> {
+pub async fn create(store: &Handle, request: S3Request<CreateBucketInput>) -> Reply<CreateBucketOutput> {
     let name = request.input.bucket.clone();
     let created = S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")) });
     if known(store, &name).await.is_ok() {
@@ -72,10 +63,7 @@ pub async fn create(
 }
 
 /// Deletes a bucket that has no keys, also none that S3 does not show.
-pub async fn delete(
-    store: &Handle,
-    request: S3Request<DeleteBucketInput>,
-) -> S3Result<S3Response<DeleteBucketOutput>> {
+pub async fn delete(store: &Handle, request: S3Request<DeleteBucketInput>) -> Reply<DeleteBucketOutput> {
     store.delete_bucket(&request.input.bucket).await.map_err(to_s3)?;
     Ok(S3Response::new(DeleteBucketOutput::default()))
 }
@@ -84,7 +72,7 @@ pub async fn delete(
 pub async fn location(
     store: &Handle,
     request: S3Request<GetBucketLocationInput>,
-) -> S3Result<S3Response<GetBucketLocationOutput>> {
+) -> Reply<GetBucketLocationOutput> {
     known(store, &request.input.bucket).await?;
     Ok(S3Response::new(GetBucketLocationOutput::default()))
 }
@@ -93,7 +81,7 @@ pub async fn location(
 pub async fn versioning(
     store: &Handle,
     request: S3Request<GetBucketVersioningInput>,
-) -> S3Result<S3Response<GetBucketVersioningOutput>> {
+) -> Reply<GetBucketVersioningOutput> {
     known(store, &request.input.bucket).await?;
     Ok(S3Response::new(GetBucketVersioningOutput::default()))
 }

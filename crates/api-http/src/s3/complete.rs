@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use tokio_stream::StreamExt as _;
 
 use super::{
+    Reply,
     access::object_key,
     checksums::Sums,
     conditions::{Precondition, listed_etag},
@@ -38,7 +39,7 @@ const ANSWER_AFTER_MS: u64 = 20_000;
 pub async fn complete(
     store: &Handle,
     request: S3Request<CompleteMultipartUploadInput>,
-) -> S3Result<S3Response<CompleteMultipartUploadOutput>> {
+) -> Reply<CompleteMultipartUploadOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
     let is_of_whole = request.headers.get("x-amz-checksum-type").is_some_and(|kind| kind == "FULL_OBJECT");

@@ -11,6 +11,7 @@ use s3s::{
 use store::{Access, Error, Handle, Key, Metadata, Object, Record, now, optional};
 
 use super::{
+    Reply,
     access::{may, no_version, object_key},
     conditions::{ConditionResult, Conditions, Precondition, date, etag, written},
     errors::conflict,
@@ -20,10 +21,7 @@ use super::{
 use crate::errors::to_s3;
 
 /// A copy onto the object itself only changes its headers; so programs set the time of a file.
-pub async fn copy(
-    store: &Handle,
-    request: S3Request<CopyObjectInput>,
-) -> S3Result<S3Response<CopyObjectOutput>> {
+pub async fn copy(store: &Handle, request: S3Request<CopyObjectInput>) -> Reply<CopyObjectOutput> {
     let (input, headers) = (&request.input, &request.headers);
     let key = object_key(&input.bucket, &input.key)?;
     let demand = Precondition::of(headers, store, &key)?;

@@ -10,13 +10,10 @@ use s3s::{
 };
 use store::{CorsRule, Handle, check_cors};
 
-use super::text::readable;
+use super::{Reply, text::readable};
 use crate::errors::to_s3;
 
-pub async fn get(
-    store: &Handle,
-    request: S3Request<GetBucketCorsInput>,
-) -> S3Result<S3Response<GetBucketCorsOutput>> {
+pub async fn get(store: &Handle, request: S3Request<GetBucketCorsInput>) -> Reply<GetBucketCorsOutput> {
     let rules = store.cors(&request.input.bucket).await.map_err(to_s3)?;
     if rules.is_empty() {
         return Err(s3_error!(NoSuchCORSConfiguration, "this bucket has no CORS rules"));
@@ -24,10 +21,7 @@ pub async fn get(
     Ok(S3Response::new(GetBucketCorsOutput { cors_rules: Some(rules.into_iter().map(shown).collect()) }))
 }
 
-pub async fn put(
-    store: &Handle,
-    request: S3Request<PutBucketCorsInput>,
-) -> S3Result<S3Response<PutBucketCorsOutput>> {
+pub async fn put(store: &Handle, request: S3Request<PutBucketCorsInput>) -> Reply<PutBucketCorsOutput> {
     let PutBucketCorsInput { bucket, cors_configuration, .. } = request.input;
     let rules = cors_configuration.cors_rules.into_iter().map(stored).collect::<S3Result<Vec<_>>>()?;
     if rules.is_empty() {
@@ -41,7 +35,7 @@ pub async fn put(
 pub async fn delete(
     store: &Handle,
     request: S3Request<DeleteBucketCorsInput>,
-) -> S3Result<S3Response<DeleteBucketCorsOutput>> {
+) -> Reply<DeleteBucketCorsOutput> {
     store.set_cors(&request.input.bucket, Vec::new()).await.map_err(to_s3)?;
     Ok(S3Response::new(DeleteBucketCorsOutput::default()))
 }

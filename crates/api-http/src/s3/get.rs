@@ -23,6 +23,7 @@ use store::{Download, Etag, Handle, Object};
 use tokio_stream::{Stream, StreamExt as _};
 
 use super::{
+    Reply,
     access::{no_version, object_key},
     conditions::{ConditionResult, Conditions, date, etag, written},
     headers::{KEPT, served},
@@ -46,10 +47,7 @@ macro_rules! output {
     };
 }
 
-pub async fn get(
-    store: &Handle,
-    request: S3Request<GetObjectInput>,
-) -> S3Result<S3Response<GetObjectOutput>> {
+pub async fn get(store: &Handle, request: S3Request<GetObjectInput>) -> Reply<GetObjectOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
     let wanted =
@@ -63,10 +61,7 @@ pub async fn get(
     Ok(S3Response::with_headers(output, without_replaced(found.headers, &request.uri)))
 }
 
-pub async fn head(
-    store: &Handle,
-    request: S3Request<HeadObjectInput>,
-) -> S3Result<S3Response<HeadObjectOutput>> {
+pub async fn head(store: &Handle, request: S3Request<HeadObjectInput>) -> Reply<HeadObjectOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
     // A range is of what is sent, and here nothing is.
@@ -79,7 +74,7 @@ pub async fn head(
 pub async fn tags(
     store: &Handle,
     request: S3Request<GetObjectTaggingInput>,
-) -> S3Result<S3Response<GetObjectTaggingOutput>> {
+) -> Reply<GetObjectTaggingOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
     let key = object_key(&input.bucket, &input.key)?;

@@ -20,6 +20,7 @@ use s3s::{
 use store::{BucketRules, Handle, Record, WallTime, WhenFull};
 
 use super::{
+    Reply,
     buckets::known,
     conditions::{date, written},
 };
@@ -63,7 +64,7 @@ pub fn check_inspected(request: &mut S3AccessContext<'_>) -> S3Result<()> {
 pub async fn get(
     store: &Handle,
     request: S3Request<GetBucketLifecycleConfigurationInput>,
-) -> S3Result<S3Response<GetBucketLifecycleConfigurationOutput>> {
+) -> Reply<GetBucketLifecycleConfigurationOutput> {
     let name = &request.input.bucket;
     let Some(keep_s) = known(store, name).await?.rules.keep_s else {
         return Err(s3_error!(
@@ -78,7 +79,7 @@ pub async fn get(
 pub async fn put(
     store: &Handle,
     request: S3Request<PutBucketLifecycleConfigurationInput>,
-) -> S3Result<S3Response<PutBucketLifecycleConfigurationOutput>> {
+) -> Reply<PutBucketLifecycleConfigurationOutput> {
     let name = request.input.bucket.clone();
     store.check_bucket_owner(&name).map_err(to_s3)?;
     let asked = request.input.lifecycle_configuration.unwrap_or_default().rules;
@@ -92,7 +93,7 @@ pub async fn put(
 pub async fn delete(
     store: &Handle,
     request: S3Request<DeleteBucketLifecycleInput>,
-) -> S3Result<S3Response<DeleteBucketLifecycleOutput>> {
+) -> Reply<DeleteBucketLifecycleOutput> {
     store.set_retention(&request.input.bucket, None).await.map_err(to_s3)?;
     Ok(S3Response::new(DeleteBucketLifecycleOutput::default()))
 }

@@ -12,6 +12,7 @@ use s3s::{
 use store::Handle;
 
 use super::{
+    Reply,
     buckets::owner,
     conditions::date,
     listing::{Entry, Page, Query, page, resume},
@@ -25,7 +26,7 @@ pub const PAGE_ITEMS_MAX: i32 = 1_000;
 pub async fn list_objects_v1(
     store: &Handle,
     request: S3Request<ListObjectsInput>,
-) -> S3Result<S3Response<ListObjectsOutput>> {
+) -> Reply<ListObjectsOutput> {
     let input = &request.input;
     let prefix = input.prefix.clone().unwrap_or_default();
     let delimiter = input.delimiter.clone().unwrap_or_default();
@@ -61,7 +62,7 @@ pub async fn list_objects_v1(
 pub async fn list_objects_v2(
     store: &Handle,
     request: S3Request<ListObjectsV2Input>,
-) -> S3Result<S3Response<ListObjectsV2Output>> {
+) -> Reply<ListObjectsV2Output> {
     let input = &request.input;
     let prefix = input.prefix.clone().unwrap_or_default();
     let delimiter = input.delimiter.clone().unwrap_or_default();

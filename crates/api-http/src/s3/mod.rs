@@ -62,6 +62,9 @@ const XML_MAX_BYTES: usize = 2 << 20;
 /// How far the date of a signature may be from this board's clock.
 const SKEW_MAX_S: u32 = 900;
 
+/// What a call returns.
+type Reply<T> = S3Result<S3Response<T>>;
+
 /// The service for [`call`].
 pub fn service(store: &Store) -> S3Service {
     let mut service = S3ServiceBuilder::new(Calls);
@@ -127,7 +130,7 @@ macro_rules! calls {
     ($($name:ident($input:ident) -> $output:ident = $function:path;)*) => {
         #[async_trait::async_trait]
         impl S3 for Calls {
-            $(async fn $name(&self, mut request: S3Request<$input>) -> S3Result<S3Response<$output>> {
+            $(async fn $name(&self, mut request: S3Request<$input>) -> Reply<$output> {
                 aside::give_back(&mut request);
                 let store = request.extensions.remove::<Handle>().expect("the gate has authenticated it");
                 $function(&store, request).await

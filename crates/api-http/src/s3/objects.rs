@@ -16,6 +16,7 @@ use store::{Access, Condition, Handle, Key, Metadata, now};
 use tokio::task::JoinSet;
 
 use super::{
+    Reply,
     access::{may, no_version, object_key},
     buckets::known,
     checksums::{ExpectedChecksums, Source, receive},
@@ -34,10 +35,7 @@ const DELETED_MAX: usize = 1_000;
 /// How many of them are deleted at a time.
 const AT_A_TIME: usize = 16;
 
-pub async fn put(
-    store: &Handle,
-    request: S3Request<PutObjectInput>,
-) -> S3Result<S3Response<PutObjectOutput>> {
+pub async fn put(store: &Handle, request: S3Request<PutObjectInput>) -> Reply<PutObjectOutput> {
     let (input, headers) = (request.input, &request.headers);
     let promise = ExpectedChecksums::of(headers, request.trailing_headers)?;
     let is_signed = request.credentials.is_some();
@@ -99,10 +97,7 @@ pub async fn write(
 }
 
 /// Deleting an object that does not exist is no error, unless it is demanded to be a certain one.
-pub async fn delete(
-    store: &Handle,
-    request: S3Request<DeleteObjectInput>,
-) -> S3Result<S3Response<DeleteObjectOutput>> {
+pub async fn delete(store: &Handle, request: S3Request<DeleteObjectInput>) -> Reply<DeleteObjectOutput> {
     let input = &request.input;
     no_version(input.version_id.as_deref())?;
     let demand = etags(&request.headers, "if-match")?.map_or(Precondition::Nothing, Precondition::Same);
@@ -114,7 +109,7 @@ pub async fn delete(
 pub async fn delete_many(
     store: &Handle,
     request: S3Request<DeleteObjectsInput>,
-) -> S3Result<S3Response<DeleteObjectsOutput>> {
+) -> Reply<DeleteObjectsOutput> {
     let DeleteObjectsInput { bucket, delete, .. } = request.input.clone();
     if delete.objects.len() > DELETED_MAX {
         return Err(s3_error!(MalformedXML, "a request deletes at most {DELETED_MAX} objects"));

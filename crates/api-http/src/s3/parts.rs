@@ -16,6 +16,7 @@ use store::{Access, Handle, Metadata, Multipart, PARTS_MAX, Uploaded, now};
 use tokio_stream::StreamExt as _;
 
 use super::{
+    Reply,
     access::{may, object_key},
     checksums::{ExpectedChecksums, receive},
     conditions::{Conditions, Precondition, date},
@@ -29,7 +30,7 @@ use crate::errors::to_s3;
 pub async fn begin(
     store: &Handle,
     request: S3Request<CreateMultipartUploadInput>,
-) -> S3Result<S3Response<CreateMultipartUploadOutput>> {
+) -> Reply<CreateMultipartUploadOutput> {
     let input = &request.input;
     // The answers to this call and to the last one have the key in them.
     if !Text::Plain.can_hold(&input.key) {
@@ -53,10 +54,7 @@ pub async fn begin(
     }))
 }
 
-pub async fn put(
-    store: &Handle,
-    request: S3Request<UploadPartInput>,
-) -> S3Result<S3Response<UploadPartOutput>> {
+pub async fn put(store: &Handle, request: S3Request<UploadPartInput>) -> Reply<UploadPartOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
 
@@ -73,10 +71,7 @@ pub async fn put(
 }
 
 /// Makes a part of a range of another object. It gets bytes of its own, because it begins and ends anywhere.
-pub async fn copy(
-    store: &Handle,
-    request: S3Request<UploadPartCopyInput>,
-) -> S3Result<S3Response<UploadPartCopyOutput>> {
+pub async fn copy(store: &Handle, request: S3Request<UploadPartCopyInput>) -> Reply<UploadPartCopyOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
 
@@ -104,7 +99,7 @@ pub async fn copy(
 pub async fn abort(
     store: &Handle,
     request: S3Request<AbortMultipartUploadInput>,
-) -> S3Result<S3Response<AbortMultipartUploadOutput>> {
+) -> Reply<AbortMultipartUploadOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
 

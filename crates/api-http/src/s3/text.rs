@@ -46,10 +46,7 @@ impl Text {
 
 /// The text with U+FFFD for each character that XML cannot hold.
 pub fn readable(text: String) -> String {
-    match text.chars().all(is_plain) {
-        true => text,
-        false => text.replace(|c: char| !is_plain(c), "\u{fffd}"),
-    }
+    if text.chars().all(is_plain) { text } else { text.replace(|c: char| !is_plain(c), "\u{fffd}") }
 }
 
 fn is_plain(c: char) -> bool {

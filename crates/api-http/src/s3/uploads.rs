@@ -1,7 +1,7 @@
 //! Calls that show uploads which are not completed, and their parts.
 
 use s3s::{
-    S3Request, S3Response, S3Result,
+    S3Request, S3Response,
     dto::{
         CommonPrefix, ETag, ListMultipartUploadsInput, ListMultipartUploadsOutput, ListPartsInput,
         ListPartsOutput, MultipartUpload, Part,
@@ -10,6 +10,7 @@ use s3s::{
 use store::{Access, Handle, Multipart, WallTime, keys::common_prefix};
 
 use super::{
+    Reply,
     access::object_key,
     buckets::owner,
     conditions::date,
@@ -19,10 +20,7 @@ use super::{
 };
 use crate::errors::to_s3;
 
-pub async fn parts(
-    store: &Handle,
-    request: S3Request<ListPartsInput>,
-) -> S3Result<S3Response<ListPartsOutput>> {
+pub async fn parts(store: &Handle, request: S3Request<ListPartsInput>) -> Reply<ListPartsOutput> {
     let input = &request.input;
     let key = object_key(&input.bucket, &input.key)?;
     let upload = store.multipart(Access::Read, &input.upload_id, &key).await.map_err(to_s3)?;
@@ -57,7 +55,7 @@ pub async fn parts(
 pub async fn list(
     store: &Handle,
     request: S3Request<ListMultipartUploadsInput>,
-) -> S3Result<S3Response<ListMultipartUploadsOutput>> {
+) -> Reply<ListMultipartUploadsOutput> {
     let input = &request.input;
     let prefix = input.prefix.clone().unwrap_or_default();
     let delimiter = input.delimiter.clone().unwrap_or_default();

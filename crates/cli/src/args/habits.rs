@@ -57,9 +57,8 @@ pub fn with_synonyms(root: Command) -> Command {
         noun.mut_subcommands(|verb| {
             let row = SYNONYMS.into_iter().find(|row| row.contains(&verb.get_name())).unwrap_or_default();
             let free = row.iter().filter(|word| !taken.iter().any(|name| name == *word));
-            free.fold(verb, |verb, word| match VISIBLE.contains(word) {
-                true => verb.visible_alias(*word),
-                false => verb.alias(*word),
+            free.fold(verb, |verb, word| {
+                if VISIBLE.contains(word) { verb.visible_alias(*word) } else { verb.alias(*word) }
             })
         })
     })

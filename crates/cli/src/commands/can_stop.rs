@@ -65,11 +65,10 @@ async fn among_others(wanted: &str, settings: &Settings, console: &Console) -> R
 
 fn report(why: &[String], node_id: u64, name: &str, label: &str, console: &Console) -> Result<Exit, Error> {
     let node_id = json_output::node_id(node_id);
-    let printed = match console.is_json() {
-        true => {
-            console.object(&json!({"can_stop": why.is_empty(), "why": why, "node_id": node_id, "name": name}))
-        }
-        false => Ok(()),
+    let printed = if console.is_json() {
+        console.object(&json!({"can_stop": why.is_empty(), "why": why, "node_id": node_id, "name": name}))
+    } else {
+        Ok(())
     };
     if why.is_empty() {
         console.message(&format!("{label} can be stopped"));

@@ -60,19 +60,18 @@ pub async fn create(args: CreateCluster, settings: &Settings, console: &Console)
     } else if made.created {
         console.data(token::join_line(&made.token, console).as_bytes())?;
     }
-    console.message(&match made.created {
-        true => {
-            format!(
-                "cluster \"{}\" was created with this board as its only member. Run the line above on the \
-                 others within a day, as root",
-                made.cluster_name
-            )
-        }
-        false => format!(
+    console.message(&if made.created {
+        format!(
+            "cluster \"{}\" was created with this board as its only member. Run the line above on the \
+             others within a day, as root",
+            made.cluster_name
+        )
+    } else {
+        format!(
             "this board belongs to cluster \"{}\" already; `rusty-kv token new` creates a token for other \
              boards",
             made.cluster_name
-        ),
+        )
     });
     if let (true, Some(time)) = (made.created, saved_at) {
         console.message(&format!(

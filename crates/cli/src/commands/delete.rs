@@ -95,12 +95,10 @@ async fn delete_folders(
     for name in args.keys.iter().map(|name| &name.0) {
         let is_folder =
             name.ends_with(b"/") || selection.is_needed() || folder_named(&client, name).await?.is_some();
-        let done = match is_folder {
-            true => {
-                delete_selected(&client, &as_folder(name.clone()), selection.clone(), args.yes, console)
-                    .await?
-            }
-            false => delete_key(&client, &meant_alone(&client, name.clone()).await?, None, console).await?,
+        let done = if is_folder {
+            delete_selected(&client, &as_folder(name.clone()), selection.clone(), args.yes, console).await?
+        } else {
+            delete_key(&client, &meant_alone(&client, name.clone()).await?, None, console).await?
         };
         if done != Exit::Done {
             exit = done;
@@ -127,12 +125,11 @@ async fn delete_key(
         console.message(&format!("deleted {}", escape(key)));
         return Ok(Exit::Done);
     }
-    let hint = match is_folder(client, key, console).await {
-        true => {
-            let folder = quote(&escape(&as_folder(key.to_vec())));
-            format!("; `rusty-kv delete --prefix {folder}` deletes all keys below it")
-        }
-        false => String::new(),
+    let hint = if is_folder(client, key, console).await {
+        let folder = quote(&escape(&as_folder(key.to_vec())));
+        format!("; `rusty-kv delete --prefix {folder}` deletes all keys below it")
+    } else {
+        String::new()
     };
     Ok(console.no("absent", &format!("there is no key {}{hint}", escape(key))))
 }

@@ -134,10 +134,7 @@ fn write(item: &Item, args: &List, console: &Console, lines: &mut Vec<u8>) {
     }
     let key = if console.is_for_humans() { escape(&item.key) } else { escape_line(&item.key) };
     let meta = &item.meta;
-    let time = match console.is_for_humans() {
-        true => format!("{:<21} ", time(item.written)),
-        false => String::new(),
-    };
+    let time = if console.is_for_humans() { format!("{:<21} ", time(item.written)) } else { String::new() };
     let size = if console.is_for_humans() { precise_size(meta.size) } else { meta.size.to_string() };
     let line = match args.long {
         true => row(size, meta.modify_revision, meta.create_revision, &format!("{time}{key}")),

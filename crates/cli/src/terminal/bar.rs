@@ -36,10 +36,8 @@ impl Drop for Bar {
 
 /// A progress bar on stderr that is only drawn on a terminal.
 pub(super) fn shown(console: &Console, template: &str) -> ProgressBar {
-    let target = match console.shows_progress() {
-        true => ProgressDrawTarget::stderr(),
-        false => ProgressDrawTarget::hidden(),
-    };
+    let target =
+        if console.shows_progress() { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
     ProgressBar::with_draw_target(None, target).with_style(style(template))
 }
 

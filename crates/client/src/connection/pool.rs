@@ -403,10 +403,7 @@ impl Pool {
             let addresses = identity.members.iter().flat_map(|member| member.addresses.iter().cloned());
             let known = KnownCluster::new(id, &identity.cluster_name, addresses.chain(own));
             // A board that still fetches the state knows no members, and cannot serve yet.
-            match identity.members.is_empty() {
-                true => cache.store_if_new(&known),
-                false => cache.store(&known),
-            }
+            if identity.members.is_empty() { cache.store_if_new(&known) } else { cache.store(&known) }
         }
         Ok(())
     }

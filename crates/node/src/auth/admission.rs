@@ -22,7 +22,7 @@ use crate::{
     address_book::{Address, Origin},
     caller::{Caller, Proven},
     convert::PROTOCOL_VERSION,
-    error::{not_admitted, not_executed, rejected, unreadable},
+    error::{malformed, not_admitted, not_executed, rejected, unreadable},
     membership::changes::add_learner,
     requests::{member, not_leader, read_barrier},
     shared::{charged::Charged, tls::Secured},
@@ -56,9 +56,7 @@ impl Signer {
             Who::Node(_) => &self.for_nodes,
             Who::Client { .. } => &self.for_clients,
         };
-        authority
-            .sign(csr, subject, now, life_s)
-            .map_err(|error| rejected(Reason::Malformed, error.to_string()))
+        authority.sign(csr, subject, now, life_s).map_err(malformed)
     }
 }
 
@@ -69,13 +67,10 @@ pub async fn admit(
     request: wire::AdmitRequest,
 ) -> Result<wire::AdmitResponse, Error> {
     let (Proven::Unauthenticated { exporter }, Some(remote)) = (&caller.proven, caller.remote) else {
-        return Err(rejected(
-            Reason::Malformed,
-            "admission requires a TLS connection without a client certificate",
-        ));
+        return Err(malformed("admission requires a TLS connection without a client certificate"));
     };
     if request.csr.len() > CSR_MAX_BYTES {
-        return Err(rejected(Reason::Malformed, "the certificate request is too large"));
+        return Err(malformed("the certificate request is too large"));
     }
     let proven = || -> Result<Option<TokenRecord>, Error> {
         let (id, proof): (Result<[u8; 8], _>, Result<[u8; 32], _>) =
@@ -144,7 +139,7 @@ pub async fn admit(
         (Some(Applicant::Client(_)), TokenGrant::Node) => Err(not_admitted(
             "this token is for boards; clients need one of `rusty-kv token new --client --role ROLE`",
         )),
-        (None, _) => Err(rejected(Reason::Malformed, "the applicant is neither a board nor a client")),
+        (None, _) => Err(malformed("the applicant is neither a board nor a client")),
     }
 }
 
@@ -156,9 +151,8 @@ async fn admit_node(
     csr: &[u8],
     from: IpAddr,
 ) -> Result<wire::AdmitResponse, Error> {
-    let me = applicant.me.ok_or_else(|| rejected(Reason::Malformed, "the board did not identify itself"))?;
-    let me = crate::convert::identity_from_wire(me)
-        .map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
+    let me = applicant.me.ok_or_else(|| malformed("the board did not identify itself"))?;
+    let me = crate::convert::identity_from_wire(me).map_err(malformed)?;
     if me.protocol_version != PROTOCOL_VERSION {
         let message = format!(
             "it speaks protocol version {}, this cluster {PROTOCOL_VERSION}; upgrade the older one",
@@ -206,7 +200,7 @@ async fn admit_node(
 /// Issues a new certificate to a node or client that already has one.
 pub async fn renew(node: &Arc<Node>, caller: &Caller, csr: &[u8]) -> Result<wire::Certificate, Error> {
     if csr.len() > CSR_MAX_BYTES {
-        return Err(rejected(Reason::Malformed, "the certificate request is too large"));
+        return Err(malformed("the certificate request is too large"));
     }
     let signer = signer_for_others(node)?;
     let (who, life_s) = match &caller.proven {

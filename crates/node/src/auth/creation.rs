@@ -23,7 +23,7 @@ use super::{SavedAuthority, tokens};
 use crate::{
     Error, Node,
     credentials::{Founding, NodeCredentials},
-    error::{not_executed, rejected},
+    error::{malformed, not_executed, rejected},
     requests::write,
 };
 
@@ -43,7 +43,7 @@ pub async fn create(
     let voters = match voters {
         0 => VOTERS_DEFAULT,
         1..=VOTERS_MAX => voters as u8,
-        _ => return Err(rejected(Reason::Malformed, format!("a cluster has 1 to {VOTERS_MAX} voters"))),
+        _ => return Err(malformed(format!("a cluster has 1 to {VOTERS_MAX} voters"))),
     };
     if let (Some(earlier), Some(secured)) = (&earlier, node.tls.current())
         && !secured.credentials.tls.authorities.contains(&earlier.signs.cert)

@@ -20,7 +20,7 @@ use trust::{Authority, UnixSecs};
 use super::{admission, cluster_time, tokens};
 use crate::{
     Error, Node,
-    error::{not_executed, rejected, unreadable},
+    error::{malformed, not_executed, unreadable},
     requests::read_barrier,
 };
 
@@ -38,8 +38,7 @@ pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::Rotate
             Some(TrustChange::DropAuthority { hash: old.hash })
         }
         (RotationStep::Drop, [_, _]) => {
-            return Err(rejected(
-                Reason::Malformed,
+            return Err(malformed(
                 "the nodes still show certificates of the old authority; show the new one first",
             ));
         }

@@ -50,10 +50,7 @@ impl QueuedTicket<'_> {
 pub async fn take(node: &Arc<Node>, wanted: Lock, wait: Duration) -> Result<Asked, Error> {
     let until = Instant::now() + wait;
     leads(node)?;
-    let mut waiting = match wait.is_zero() {
-        true => None,
-        false => Some(queue_up(node, &wanted)?),
-    };
+    let mut waiting = if wait.is_zero() { None } else { Some(queue_up(node, &wanted)?) };
     loop {
         let is_last_look = Instant::now() >= until;
         let held = read(node, &wanted.name).await?;

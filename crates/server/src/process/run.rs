@@ -80,14 +80,14 @@ async fn serve(config: Config, request: Request) -> Result<(), String> {
         tokio::select! {
             _ = interrupt.recv() => break log::info!("interrupted; stopping"),
             _ = terminate.recv() => break log::info!("received SIGTERM; stopping"),
-            _ = hangup.recv() => match std::io::stdin().is_terminal() {
-                true => break log::info!("the terminal is gone; stopping"),
-                false => {
-                    supervision::reloading();
-                    reloader.reload(&node).await;
-                    supervision::reloaded();
+            _ = hangup.recv() => {
+                if std::io::stdin().is_terminal() {
+                    break log::info!("the terminal is gone; stopping");
                 }
-            },
+                supervision::reloading();
+                reloader.reload(&node).await;
+                supervision::reloaded();
+            }
             reason = running.failure() => {
                 log::error!(message_id = events::FAILED; "{reason}");
                 exit(EXIT_FAILURE)

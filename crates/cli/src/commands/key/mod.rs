@@ -43,10 +43,8 @@ pub async fn new(args: NewKey, settings: &Settings, console: &Console) -> Result
     };
     let client = connect(settings).await?;
     // This comes first, because after the secret is made nothing may fail that could keep it from the user.
-    let examples = match console.is_json() {
-        true => None,
-        false => Some(Examples::find(&client, &request.prefix, role).await?),
-    };
+    let examples =
+        if console.is_json() { None } else { Some(Examples::find(&client, &request.prefix, role).await?) };
     let made = client.new_access_key(request).await?;
     let printed = match &examples {
         None => console.object(&json_output::NewKey::from(&made)),

@@ -132,12 +132,11 @@ fn backup(facts: &Facts, survey: &Survey) -> Option<Finding> {
         });
     };
     let found = format!("the last one is {} old", age(age_s.saturating_mul(1_000)));
-    Some(match facts.cluster.listed().is_none() && age_s > BACKUP_OLD_S {
-        false => Finding::ok(CHECK, found),
-        true => {
-            let advice = "What was written since then would be lost with the boards.";
-            Finding::attention(CHECK, found, advice, "rusty-kv backup DIR")
-        }
+    Some(if facts.cluster.listed().is_none() && age_s > BACKUP_OLD_S {
+        let advice = "What was written since then would be lost with the boards.";
+        Finding::attention(CHECK, found, advice, "rusty-kv backup DIR")
+    } else {
+        Finding::ok(CHECK, found)
     })
 }
 
