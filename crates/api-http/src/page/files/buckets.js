@@ -8,12 +8,17 @@ import { span } from './times.js';
 const CALLS_MAX = 40;
 
 // `changed` is called whenever there is more to show. Counting ends when `isShown` returns false.
+/** @param {() => boolean} isShown @param {() => void} changed */
 export function bucketList(isShown, changed) {
+  /** @type {Bucket[] | null} */
   let buckets = null;
   let isLoading = false;
+  /** @type {Map<string, BucketSize & { calls: number }>} */
   const counts = new Map();
 
+  /** @param {string} bucket */
   async function count(bucket) {
+    /** @type {BucketSize & { calls: number }} */
     const sum = { files: 0, bytes: 0, calls: 0 };
     while (sum.next !== null && sum.calls++ < CALLS_MAX) {
       if (!isShown()) return;
@@ -32,7 +37,7 @@ export function bucketList(isShown, changed) {
       changed();
       for (const bucket of buckets) {
         // A large bucket is counted once per visit.
-        if (!bucket.size && !(counts.get(bucket.name)?.calls > 1)) await count(bucket.name);
+        if (!bucket.size && (counts.get(bucket.name)?.calls ?? 0) <= 1) await count(bucket.name);
       }
     } catch {
       // The verdict says why, and the next refresh tries again.
@@ -40,6 +45,7 @@ export function bucketList(isShown, changed) {
     isLoading = false;
   }
 
+  /** @param {boolean} lacksQuorum */
   function content(lacksQuorum) {
     if (!buckets && lacksQuorum) return el('p', { class: 'note' }, 'Unknown without a quorum.');
     if (!buckets) return el('p', { class: 'waiting' }, 'Reading');
@@ -53,8 +59,9 @@ export function bucketList(isShown, changed) {
   return { load, content };
 }
 
+/** @param {Bucket} bucket @param {BucketSize} [counted] */
 function row(bucket, counted) {
-  const { files, bytes, next } = counted ?? {};
+  const { files = 0, bytes = 0, next } = counted ?? {};
   const amount = counted && [
     `${next ? 'over ' : ''}${size(bytes)}`,
     el('small', {}, `${files.toLocaleString('en-GB')}${next ? '+' : ''} file${files === 1 ? '' : 's'}`),
@@ -68,6 +75,7 @@ function row(bucket, counted) {
   );
 }
 
+/** @param {Bucket} bucket */
 function rules({ keep_s: keep, max_bytes: max, deletes_oldest: deletesOldest }) {
   const all = [
     keep !== null && `Keeps files for ${span(keep, { isExact: true })}.`,

@@ -6,21 +6,32 @@ import { address } from './dom.js';
 const TIMEOUT_MS = 15_000;
 const PAUSES_MS = [500, 1_000, 2_000, 4_000];
 // The node has said that the browser is not logged in, or must not be.
+/** @type {(Why | undefined)[]} */
 const LOGGED_OUT = ['login', 'ended', 'https'];
 // The node has done nothing, and may do it later.
+/** @type {(Why | undefined)[]} */
 const LATER = ['silent', 'away', 'busy'];
 
 export class Refused extends Error {
+  /** @param {Failure} failure */
   constructor({ why, line }) {
     super(line);
     this.why = why;
   }
 }
 
-// `refused` for a refusal, `answered` for everything else.
-export const events = new EventTarget();
-const emit = (type, detail) => events.dispatchEvent(new CustomEvent(type, { detail }));
+// What was caught, as a refusal. Other errors have no `why`.
+/** @param {unknown} error */
+export const refusal = (error) =>
+  error instanceof Refused ? error : new Refused({ line: error instanceof Error ? error.message : String(error) });
 
+// `refused` for a refusal, `answered` for everything else.
+export const events = /** @type {PageEvents} */ (new EventTarget());
+/** @type {<T extends keyof EventDetails>(type: T, detail?: EventDetails[T]) => boolean} */
+export const emit = (type, detail) => events.dispatchEvent(new CustomEvent(type, { detail }));
+
+/** @type {<P extends keyof Responses>(method: 'GET' | 'POST', path: P, query?: Query,
+ *   options?: { headers?: HeadersInit, timeout?: number }) => Promise<Responses[P]>} */
 export async function call(method, path, query, { headers = {}, timeout = TIMEOUT_MS } = {}) {
   const stop = new AbortController();
   const timer = setTimeout(() => stop.abort(), timeout);
@@ -45,6 +56,7 @@ export async function call(method, path, query, { headers = {}, timeout = TIMEOU
 }
 
 // Why an image has not come, which it does not report by itself. Nothing if it would come now.
+/** @type {(source: string, method?: 'GET' | 'HEAD') => Promise<Failure>} */
 export async function whyNot(source, method = 'GET') {
   const answer = await fetch(source, { method }).catch(() => null);
   if (!answer) return { why: 'silent' };
@@ -58,11 +70,13 @@ export const answered = () =>
   });
 
 // Resolves once the node answers, or when the browser must log in.
+/** @type {<P extends keyof Responses>(path: P, query: Query) => Promise<Responses[P]>} */
 export async function read(path, query) {
   for (let tries = 0; ; tries++) {
     try {
       return await call('GET', path, query);
-    } catch (refused) {
+    } catch (error) {
+      const refused = refusal(error);
       if (LOGGED_OUT.includes(refused.why)) await loggedIn();
       else if (!LATER.includes(refused.why)) throw refused;
       else await pause(PAUSES_MS[Math.min(tries, PAUSES_MS.length - 1)]);
@@ -70,6 +84,7 @@ export async function read(path, query) {
   }
 }
 
+/** @param {number} ms */
 export const pause = (ms) =>
   new Promise((resolve) => {
     setTimeout(resolve, ms);
@@ -80,12 +95,14 @@ const loggedIn = () =>
   });
 
 // `authorization`: that of a password or of a link.
+/** @param {string} authorization */
 export async function logIn(authorization) {
   await call('POST', '/-/login', {}, { headers: { authorization } });
   emit('login');
 }
 
 // A password may have any characters.
+/** @param {string} id @param {string} secret */
 export function password(id, secret) {
   const bytes = new TextEncoder().encode(`${id}:${secret}`);
   return `Basic ${btoa(String.fromCharCode(...bytes))}`;

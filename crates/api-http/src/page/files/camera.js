@@ -8,10 +8,14 @@ import { ahead, clock, dayAfter, dayOf, fullDay, midnight, month, weekday, withO
 
 const TOO_LARGE = 'This folder is too large to sort all its pictures by time.';
 const OTHERS = ' Those without a date in their names are under “All files by name”.';
+/** @param {string} folder */
 const title = (folder) => folder.replace(/\/$/, '');
 
 // Adds items under headings: a new one begins wherever the heading changes.
+/** @type {(root: Element, level: 'h2' | 'h3', kind?: string) =>
+ *   (heading: string, item: Node, href?: string) => void} */
 function headed(root, level, kind = '') {
+  /** @type {{ heading: string, list: Element } | null} */
   let last = null;
   return (heading, item, href) => {
     if (last?.heading !== heading) {
@@ -22,6 +26,7 @@ function headed(root, level, kind = '') {
   };
 }
 
+/** @param {View} view @param {string} folder */
 export function days(view, folder) {
   const note = el('p', { class: 'note' });
   const body = el('div');
@@ -29,24 +34,31 @@ export function days(view, folder) {
   view.root.append(el('h1', { tabindex: '-1' }, name(title(folder))), note, body, below);
   view.entitle(title(folder));
   // Names may have timestamps in UTC. Then the files of one name's day belong to two days here.
+  /** @type {Set<string>} */
   const shown = new Set();
   // In a large folder, each form of names has days of its own.
+  /** @type {Map<string | undefined, { heading: HTMLElement, add: ReturnType<typeof headed> }>} */
   const forms = new Map();
   let hasOthers = false;
+  /** @type {Next | undefined} */
   let next;
 
+  /** @param {string | undefined} form @param {string} example */
   function addTo(form, example) {
-    if (!forms.has(form)) {
+    let section = forms.get(form);
+    if (!section) {
       const heading = el('h2', {}, 'Names like ', name(lastPart(example)));
       const root = el('section', {}, heading);
       body.append(root);
-      forms.set(form, { heading, add: headed(root, form ? 'h3' : 'h2', 'days') });
+      section = { heading, add: headed(root, form ? 'h3' : 'h2', 'days') };
+      forms.set(form, section);
       // One form alone needs no explanation.
       for (const known of forms.values()) known.heading.hidden = forms.size === 1;
     }
-    return forms.get(form).add;
+    return section.add;
   }
 
+  /** @param {Day} day */
   function add({ form, first, noon, last }) {
     for (const file of [last, first]) {
       const date = new Date(file.time);
@@ -73,10 +85,10 @@ export function days(view, folder) {
     if (isFirst && !found.days.length && !found.files.length && found.next === null) {
       view.root.replaceChildren();
       if (found.is_mixed) note.textContent = `${TOO_LARGE} They are listed by name.`;
-      byName(view, folder, undefined, note);
+      byName(view, folder, null, note);
       return false;
     }
-    const addFew = isFirst && headed(body, 'h2');
+    const addFew = headed(body, 'h2');
     for (const file of found.files) {
       const date = new Date(file.time);
       addFew(fullDay(date), item(file, taken(file)), toFolder(folder, { day: dayOf(date) }));
@@ -97,8 +109,9 @@ export function days(view, folder) {
   );
 }
 
+/** @param {View} view @param {string} folder @param {URLSearchParams} asked */
 export function day(view, folder, asked) {
-  const day = asked.get('day');
+  const day = asked.get('day') ?? '';
   const form = asked.get('form') ?? undefined;
   const since = midnight(day);
   if (Number.isNaN(since.getTime())) return days(view, folder);
@@ -116,20 +129,25 @@ export function day(view, folder, asked) {
   );
   view.entitle(`${fullDay(since)}, ${title(folder)}`);
 
+  /** @param {TimedFile | undefined} file @param {string} label @param {string} rel */
   const to = (file, label, rel) =>
     file && el('a', { rel, href: toFolder(folder, { day: dayOf(new Date(file.time)), form }) }, label);
+  /** @type {(file: TimedFile, shown: Node) => void} */
   let add;
+  /** @type {Next | undefined} */
   let from;
 
   async function more() {
     const found = await read('/-/day', { ...query, from });
+    const files = found.entries.filter((entry) => 'key' in entry);
     if (from === undefined) {
       const isLong = found.next !== null;
-      const canPlay = isLong || found.entries.filter((file) => file.kind === 'picture').length > 1;
+      const canPlay = isLong || files.filter((file) => file.kind === 'picture').length > 1;
       const lapse = toFolder(folder, { day, form, lapse: 'play' });
       beside.append(
         canPlay ? el('a', { href: lapse, class: 'button' }, icon('play'), 'Time lapse') : '',
-        ...[to(found.before, 'Day before', 'prev'), to(found.after, 'Day after', 'next')].filter(Boolean),
+        to(found.before, 'Day before', 'prev') ?? '',
+        to(found.after, 'Day after', 'next') ?? '',
         isLong || time ? jump() : '',
       );
       if (!found.entries.length) body.append(el('p', {}, 'There are no pictures of this time.'));
@@ -139,11 +157,12 @@ export function day(view, folder, asked) {
       if (!isLong) body.append(all);
       add = isLong ? (file, shown) => hours(hour(file), shown) : (file, shown) => all.append(shown);
     }
-    for (const file of found.entries) if (file.key) add(file, item(file, taken(file)));
+    for (const file of files) add(file, item(file, taken(file)));
     from = found.next;
     return from !== null;
   }
 
+  /** @param {TimedFile} file */
   const hour = (file) => `${clock(new Date(file.time)).slice(0, 2)}:00`;
 
   // The last pictures come first, and a day can have thousands.

@@ -5,6 +5,7 @@ import { el, endless, name, parent, toFolder } from './dom.js';
 import { item } from './items.js';
 
 // `note`: what is said of this folder, if anything.
+/** @param {View} view @param {string} folder @param {string | null} order @param {Node | string} note */
 export function folder(view, folder, order, note = '') {
   const isUp = order === 'up';
   const list = el('ul', { class: 'grid', role: 'list' });
@@ -27,12 +28,13 @@ export function folder(view, folder, order, note = '') {
   );
   view.root.append(above || '', el('h1', { tabindex: '-1' }, name(title)), note, folder ? turn : '', list);
   view.entitle(title);
+  /** @type {Next | undefined} */
   let from;
 
   view.root.append(
     endless(async () => {
       const found = await read('/-/folder', { in: folder, order: isUp ? 'up' : 'down', from });
-      const hasFiles = found.entries.some((entry) => entry.key);
+      const hasFiles = found.entries.some((entry) => 'key' in entry);
       // Folders alone are looked for by name.
       if (from === undefined && found.next === null && folder && !isUp && !hasFiles) found.entries.reverse();
       if (from === undefined && found.next === null && !found.entries.length)

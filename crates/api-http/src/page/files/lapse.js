@@ -1,6 +1,6 @@
 // Plays the pictures of a day as a time lapse. It waits for a slow picture, and skips one that cannot be shown.
 
-import { answered, read, whyNot } from './calls.js';
+import { answered, read, refusal, whyNot } from './calls.js';
 import { el, name, problem, raw, toFile, toFolder } from './dom.js';
 import { icon } from './items.js';
 import { clockWithSeconds, dayAfter, fullDay, midnight, withOffset } from './times.js';
@@ -15,8 +15,9 @@ const SPEEDS = [2, 5, 10, 30, 100];
 // The first speed is the slowest at which the day takes no longer than this.
 const DURATION_S = 60;
 
+/** @param {View} view @param {string} folder @param {URLSearchParams} asked @param {{ go: Go }} navigation */
 export async function lapse(view, folder, asked, { go }) {
-  const [day, form] = [asked.get('day'), asked.get('form') ?? undefined];
+  const [day, form] = [asked.get('day') ?? '', asked.get('form') ?? undefined];
   const since = midnight(day);
   const home = toFolder(folder, { day, form });
   const note = el('p', { class: 'waiting' }, 'Looking for pictures');
@@ -30,23 +31,27 @@ export async function lapse(view, folder, asked, { go }) {
   view.keys = { Escape: () => go(home) };
 
   const query = { in: folder, form, since: withOffset(since), until: withOffset(dayAfter(since)), most: PAGE_FILES };
+  /** @type {TimedFile[]} */
   const frames = [];
-  let found = {};
+  /** @type {Next | undefined} */
+  let next;
   try {
-    for (let pages = 0; pages < PAGES_MAX && found.next !== null; pages++) {
-      found = await read('/-/day', { ...query, from: found.next });
-      frames.push(...found.entries.filter((file) => file.kind === 'picture'));
+    for (let pages = 0; pages < PAGES_MAX && next !== null; pages++) {
+      const found = await read('/-/day', { ...query, from: next });
+      next = found.next;
+      frames.push(...found.entries.filter((entry) => 'key' in entry).filter((file) => file.kind === 'picture'));
     }
-  } catch (refused) {
-    note.replaceWith(problem(refused));
+  } catch (error) {
+    note.replaceWith(problem(refusal(error)));
     return;
   }
   note.className = 'note';
-  note.textContent = found.next === null ? '' : `These are the last ${frames.length} pictures of the day.`;
+  note.textContent = next === null ? '' : `These are the last ${frames.length} pictures of the day.`;
   if (frames.length) player(view, frames.reverse(), asked.get('lapse') !== 'paused');
   else note.textContent = 'There are no pictures of this day.';
 }
 
+/** @param {View} view @param {TimedFile[]} frames @param {boolean} startsAtOnce */
 function player(view, frames, startsAtOnce) {
   const last = frames.length - 1;
   const figure = el('figure');
@@ -55,42 +60,47 @@ function player(view, frames, startsAtOnce) {
   const slider = el('input', { type: 'range', max: last, value: 0, 'aria-label': 'Picture' });
   const options = SPEEDS.map((rate) => el('option', { value: rate }, `${rate} a second`));
   const speed = el('select', { 'aria-label': 'Pictures a second' }, options);
-  speed.value = SPEEDS.slice(1).find((rate) => frames.length / rate <= DURATION_S) ?? SPEEDS.at(-1);
+  speed.value = String(SPEEDS.slice(1).find((rate) => frames.length / rate <= DURATION_S) ?? SPEEDS.at(-1));
   const controls = [slider, toggle, el('output', { 'aria-live': 'off' }, time), speed];
   view.root.append(figure, el('div', { class: 'player', role: 'group', 'aria-label': 'Time lapse' }, controls));
 
+  /** @type {Map<number, { image: HTMLImageElement, isGood: Promise<boolean> }>} */
   const loaded = new Map();
   let at = 0;
   let isPlaying = false;
-  let timer;
+  let timer = 0;
   // Counts the calls of `show`. Only the last one may go on.
   let turn = 0;
-  const stride = () => Math.ceil(speed.value / SHOWN_PER_S_MAX);
+  const stride = () => Math.ceil(Number(speed.value) / SHOWN_PER_S_MAX);
 
-  // Requests the pictures with these indexes, and drops all others.
+  // Requests and returns the pictures with these indexes, and drops all others.
+  /** @param {number[]} indexes */
   function hold(indexes) {
     for (const [index, { image }] of loaded) {
       if (indexes.includes(index)) continue;
       if (!image.complete) image.removeAttribute('src');
       loaded.delete(index);
     }
-    for (const index of indexes) {
-      if (loaded.has(index)) continue;
+    return indexes.map((index) => {
+      const known = loaded.get(index);
+      if (known) return known;
       const image = el('img', { src: raw(frames[index].key), alt: `Picture ${index + 1} of ${frames.length}` });
       const isGood = image.decode().then(
         () => true,
         () => false,
       );
       loaded.set(index, { image, isGood });
-    }
+      return { image, isGood };
+    });
   }
 
+  /** @param {number} index */
   async function show(index) {
     const [own, begun] = [++turn, performance.now()];
     clearTimeout(timer);
-    slider.value = at = Math.max(0, Math.min(index, last));
-    hold(Array.from({ length: LOADED_MAX }, (_, ahead) => Math.min(at + ahead * stride(), last)));
-    const { image, isGood } = loaded.get(at);
+    slider.valueAsNumber = at = Math.max(0, Math.min(index, last));
+    const wanted = Array.from({ length: LOADED_MAX }, (_, ahead) => Math.min(at + ahead * stride(), last));
+    const [{ image, isGood }] = hold(wanted);
     const isShown = await isGood;
     const { why } = isShown || own !== turn ? {} : await whyNot(image.src, 'HEAD');
     const isOutage = why && why !== 'gone';
@@ -106,30 +116,34 @@ function player(view, frames, startsAtOnce) {
     time.textContent = slider.ariaValueText = clockWithSeconds(new Date(frames[at].time));
     time.href = toFile(frames[at].key);
     if (at === last || document.hidden) mark(false);
-    const period = (1_000 * stride()) / speed.value;
+    const period = (1_000 * stride()) / Number(speed.value);
     if (isPlaying) timer = setTimeout(() => show(at + stride()), begun + period - performance.now());
   }
 
+  /** @param {boolean} plays */
   function mark(plays) {
     isPlaying = plays;
     toggle.replaceChildren(icon(plays ? 'pause' : 'play'), plays ? 'Pause' : 'Play');
   }
+  /** @param {boolean} plays */
   function play(plays) {
     mark(plays);
     show(plays && at === last ? 0 : at);
   }
+  /** @param {number} index */
   function seek(index) {
     mark(false);
     show(index);
   }
 
-  Object.assign(view.keys, {
+  view.keys = {
+    ...view.keys,
     ' ': () => play(!isPlaying),
     ArrowLeft: () => seek(at - 1),
     ArrowRight: () => seek(at + 1),
     Home: () => seek(0),
     End: () => seek(last),
-  });
+  };
   figure.addEventListener('click', () => play(!isPlaying));
   slider.addEventListener('input', () => seek(slider.valueAsNumber));
   view.leave = () => {

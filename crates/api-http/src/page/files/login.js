@@ -1,9 +1,10 @@
 // Logging in, by an access key or by a link.
 
-import { call, logIn, password } from './calls.js';
-import { el, sentence } from './dom.js';
+import { call, logIn, password, refusal } from './calls.js';
+import { el, find, sentence } from './dom.js';
 
 const BEGIN = '#pass=';
+/** @param {string} text */
 const code = (text) => el('code', {}, text);
 const isOpen = () =>
   location.protocol === 'http:' && !/^(localhost|127\..*|\[::1\])$/.test(location.hostname);
@@ -13,8 +14,8 @@ const encrypted = () => `https://${location.host}${location.pathname}${location.
 export async function byLink() {
   if (!location.hash.startsWith(BEGIN)) return;
   // What others could read is sent only where that is allowed.
-  const { why } = isOpen() ? await call('GET', '/-/state').catch((refused) => refused) : {};
-  if (why === 'https') return;
+  const refused = isOpen() ? await call('GET', '/-/state').then(() => null, refusal) : null;
+  if (refused?.why === 'https') return;
   await logIn(`Bearer ${location.hash.slice(BEGIN.length)}`).catch(() => {});
   forget();
 }
@@ -22,6 +23,7 @@ export async function byLink() {
 const forget = () => history.replaceState(history.state, '', location.pathname + location.search);
 
 // What is shown instead of pictures. It goes away by itself once somebody is logged in.
+/** @param {import('./calls.js').Refused} refused */
 export function login({ why, message }) {
   return why === 'https' ? toHttps() : form(why === 'ended' ? sentence(message) : '');
 }
@@ -48,8 +50,10 @@ function toHttps() {
   );
 }
 
+/** @param {string} line */
 function form(line) {
   const problem = el('p', { role: 'alert', class: 'problem' }, line);
+  /** @param {string} label @param {Attributes} attributes */
   const field = (label, attributes) =>
     el(
       'label',
@@ -58,13 +62,15 @@ function form(line) {
       el('input', { required: true, autocapitalize: 'off', spellcheck: 'false', ...attributes }),
     );
   const button = el('button', { class: 'main' }, 'Log in');
+  /** @param {Event} event */
   const send = async (event) => {
     event.preventDefault();
-    const { id, secret } = event.target.elements;
+    const [id, secret] = ['id', 'secret'].map((name) => find(HTMLInputElement, `.login [name=${name}]`));
     problem.textContent = '';
     button.setAttribute('aria-busy', 'true');
-    await logIn(password(id.value.trim(), secret.value.trim())).catch((refused) => {
-      const reason = refused.why === 'login' ? 'the id or the secret is wrong' : refused.message;
+    await logIn(password(id.value.trim(), secret.value.trim())).catch((error) => {
+      const { why, message } = refusal(error);
+      const reason = why === 'login' ? 'the id or the secret is wrong' : message;
       problem.textContent = `Not logged in: ${reason}.`;
       secret.select();
     });

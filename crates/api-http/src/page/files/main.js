@@ -12,7 +12,7 @@
 import { call, events } from './calls.js';
 import { days, day } from './camera.js';
 import * as cluster from './cluster.js';
-import { el } from './dom.js';
+import { el, find } from './dom.js';
 import { folder } from './folder.js';
 import { lapse } from './lapse.js';
 import { byLink, login } from './login.js';
@@ -24,8 +24,10 @@ import './upload.js';
 
 const KEPT_VIEWS = 10;
 const REFRESH_MS = 15_000;
-const content = document.getElementById('content');
+const content = find(HTMLElement, '#content');
+/** @type {Map<number, View>} */
 const views = new Map();
+/** @type {View | null} */
 let current = null;
 
 function show({ isBack = false, isFirst = false } = {}) {
@@ -35,49 +37,51 @@ function show({ isBack = false, isFirst = false } = {}) {
   current = before?.address === location.search ? before : open();
   views.delete(id);
   views.set(id, current);
-  if (views.size > KEPT_VIEWS) views.delete(views.keys().next().value);
+  if (views.size > KEPT_VIEWS) views.delete([...views.keys()][0]);
   const form = content.querySelector('.login');
   content.replaceChildren(form ?? '', current.root);
-  for (const image of current.stopped) image.src = image.dataset.src;
+  for (const [image, source] of current.stopped) image.src = source;
   document.title = current.title;
-  for (const link of document.querySelectorAll('nav a')) {
+  for (const link of /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll('nav a'))) {
     const isHere = link.search === location.search && !location.search.startsWith('?file');
     if (isHere) link.setAttribute('aria-current', 'page');
     else link.removeAttribute('aria-current');
   }
   scrollTo(0, current.scroll);
-  if (form) form.querySelector('input, a').focus();
+  if (form) find(HTMLElement, 'input, a', form).focus();
   else if (!isFirst) (current.focus ?? current.root.querySelector('h1'))?.focus({ preventScroll: true });
   if (isBack) current.refresh?.();
 }
 
 // Pictures that are still on their way would keep others waiting.
+/** @param {View} view */
 function leave(view) {
   view.leave?.();
   view.scroll = scrollY;
-  view.focus = view.root.contains(document.activeElement) ? document.activeElement : null;
-  view.stopped = [...view.root.querySelectorAll('img[src]')].filter((image) => !image.complete);
-  for (const image of view.stopped) {
-    image.dataset.src = image.src;
-    image.removeAttribute('src');
-  }
+  const focus = document.activeElement;
+  view.focus = focus instanceof HTMLElement && view.root.contains(focus) ? focus : null;
+  const loading = [...view.root.querySelectorAll('img')].filter((image) => image.src && !image.complete);
+  view.stopped = loading.map((image) => [image, image.src]);
+  for (const image of loading) image.removeAttribute('src');
 }
 
 function open() {
   const asked = new URLSearchParams(location.search);
   const root = el('div', { class: 'view' });
-  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [] };
-  view.entitle = (title) => {
+  /** @param {string} title */
+  const entitle = (title) => {
     view.title = `${title} – rusty-kv`;
     if (view === current) document.title = view.title;
   };
+  /** @type {View} */
+  const view = { root, address: location.search, title: 'rusty-kv', scroll: 0, focus: null, stopped: [], entitle };
   const key = asked.get('file');
   const name = asked.get('folder');
   if (key !== null) file(view, key, { go, forget });
   else if (asked.has('cluster')) overview(view);
   else if (name === null) start(view);
   else if (name === 'kept/' && !asked.has('order')) kept(view);
-  else if (asked.has('lapse') && midnight(asked.get('day')).getTime()) lapse(view, name, asked, { go });
+  else if (asked.has('lapse') && midnight(asked.get('day') ?? '').getTime()) lapse(view, name, asked, { go });
   else if (asked.has('day')) day(view, name, asked);
   else if (asked.has('order') || !name) folder(view, name, asked.get('order'));
   else days(view, name);
@@ -85,6 +89,7 @@ function open() {
 }
 
 // `isBeside`: the new view stands for the present one, and going back leads to where that was opened from.
+/** @type {Go} */
 function go(address, { isBeside = false } = {}) {
   const { search } = new URL(address, location.href);
   const { id = 0, from } = history.state ?? {};
@@ -99,16 +104,17 @@ function go(address, { isBeside = false } = {}) {
 }
 
 // Takes a file that was deleted out of all views that show it.
+/** @param {string} key */
 function forget(key) {
   for (const { root } of views.values()) {
-    for (const item of root.querySelectorAll('[data-key]')) if (item.dataset.key === key) item.remove();
+    for (const item of root.querySelectorAll('[data-key]')) if (item.getAttribute('data-key') === key) item.remove();
   }
 }
 
 document.addEventListener('click', (event) => {
-  const link = event.target.closest?.('a[href]');
+  const link = event.target instanceof Element ? event.target.closest('a') : null;
   const isPlain = event.button === 0 && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey);
-  if (!link || !isPlain || event.defaultPrevented) return;
+  if (!link?.href || !isPlain || event.defaultPrevented) return;
   if (link.getAttribute('href') === '#content') content.focus();
   else if (link.origin !== location.origin || link.pathname !== '/' || link.hash) return;
   else go(link.href, { isBeside: 'beside' in link.dataset });
@@ -117,8 +123,9 @@ document.addEventListener('click', (event) => {
 
 addEventListener('keydown', (event) => {
   const own = `input:not([type=range]), select, video, dialog${event.key === ' ' ? ', button' : ''}`;
-  const isTyping = event.target.closest?.(own) || event.altKey || event.ctrlKey || event.metaKey;
-  const act = isTyping ? null : current.keys?.[event.key];
+  const isOwn = event.target instanceof Element && event.target.closest(own);
+  const isTyping = isOwn || event.altKey || event.ctrlKey || event.metaKey;
+  const act = isTyping ? null : current?.keys?.[event.key];
   if (!act) return;
   event.preventDefault();
   act();
@@ -131,10 +138,10 @@ addEventListener('popstate', async () => {
 });
 
 events.addEventListener('refused', ({ detail }) => {
-  if (!['login', 'ended', 'https'].includes(detail.why) || content.querySelector('.login')) return;
+  if (!['login', 'ended', 'https'].includes(detail.why ?? '') || content.querySelector('.login')) return;
   document.body.classList.add('logged-out');
   content.prepend(login(detail));
-  content.querySelector('.login input, .login a')?.focus();
+  find(HTMLElement, '.login input, .login a', content).focus();
 });
 events.addEventListener('login', () => {
   document.body.classList.remove('logged-out');
@@ -144,17 +151,18 @@ events.addEventListener('login', () => {
 
 // Lists of files are read only once, so those that are out of date are opened again.
 events.addEventListener('uploaded', ({ detail: albums }) => {
+  /** @param {View} view */
   const isStale = ({ address }) => {
     const asked = new URLSearchParams(address);
     const name = asked.get('folder');
     return name !== null && !asked.has('lapse') && [...albums].some((album) => album.startsWith(name));
   };
   for (const [id, view] of views) if (isStale(view)) views.delete(id);
-  if (isStale(current)) show();
-  else current.refresh?.();
+  if (current && isStale(current)) show();
+  else current?.refresh?.();
 });
 
-document.getElementById('leave').addEventListener('click', async () => {
+find(HTMLElement, '#leave').addEventListener('click', async () => {
   await call('POST', '/-/logout').catch(() => {});
   location.assign('/');
 });

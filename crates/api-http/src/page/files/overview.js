@@ -11,6 +11,7 @@ import { age, clockWithSeconds, full } from './times.js';
 let update = () => {};
 events.addEventListener('state', () => update());
 
+/** @param {View} view */
 export function overview(view) {
   const [verdict, facts] = [el('div', { role: 'status' }), el('div', { class: 'facts' })];
   view.root.classList.add('overview');
@@ -24,7 +25,7 @@ export function overview(view) {
     if (canRead && !couldRead) buckets.load();
     couldRead = canRead;
     patch(verdict, [verdictOf()]);
-    patch(facts, cluster ? sections(buckets) : []);
+    patch(facts, cluster ? sections(cluster, buckets) : []);
     facts.classList.toggle('stale', isSilent());
   }
   const resume = () => {
@@ -40,18 +41,22 @@ export function overview(view) {
 }
 
 const isSilent = () => trouble?.why === 'silent';
-const lacksQuorum = () => cluster.alerts.some(({ alert }) => alert === 'no-quorum');
+const lacksQuorum = () => !!cluster?.alerts.some(({ alert }) => alert === 'no-quorum');
+/** @param {Board[]} boards */
 const names = (boards) =>
   boards.flatMap((board, at) => [at ? (at + 1 < boards.length ? ', ' : ' and ') : '', name(board.name)]);
 
-const boards = () =>
+/** @type {(cluster: ClusterState) => BoardDetails[]} */
+const boards = (cluster) =>
   cluster.details?.boards ?? cluster.boards.map((board) => ({ ...board, state: board.is_up ? 'up' : 'down' }));
+/** @param {BoardDetails} board */
 const outageOf = (board) =>
   board.state === 'down'
-    ? cluster.alerts.find(({ alert, subject }) => alert === 'board-down' && subject === board.name)
+    ? cluster?.alerts.find(({ alert, subject }) => alert === 'board-down' && subject === board.name)
     : undefined;
 
 function verdictOf() {
+  /** @param {'ok' | 'warning' | 'critical'} level @param {Child} title @param {...Child} more */
   const box = (level, title, ...more) =>
     el('div', { class: 'verdict', 'data-level': level }, el('strong', {}, title), el('p', {}, ...more));
   const here = name(cluster?.boards.find((board) => board.is_here)?.name ?? 'The board');
@@ -61,8 +66,9 @@ function verdictOf() {
   }
   if (!cluster && trouble) return box('critical', [here, ' cannot answer now'], sentence(trouble.message));
   if (!cluster) return el('p', { class: 'waiting' }, 'Asking the boards');
-  const all = boards();
+  const all = boards(cluster);
   const missing = all.filter((board) => board.state !== 'up');
+  /** @param {string} state */
   const are = (state) => [...names(missing), missing.length === 1 ? ' is ' : ' are ', state];
   if (lacksQuorum()) {
     const why = missing.length ? are('missing') : ['the boards elect no leader'];
@@ -83,10 +89,12 @@ function verdictOf() {
   return box(level, title, unchecked.length ? name(`Not checked: ${unchecked.join('; ')}.`) : 'No alerts.');
 }
 
-function sections(buckets) {
+/** @param {ClusterState} cluster @param {ReturnType<typeof bucketList>} buckets */
+function sections(cluster, buckets) {
   const { details } = cluster;
+  /** @param {string} kind @param {string} title @param {...Child} content */
   const section = (kind, title, ...content) => el('section', { class: kind }, el('h2', {}, title), ...content);
-  const all = boards();
+  const all = boards(cluster);
   const cards = all.map((board) => boardCard(board, { details, outage: outageOf(board), isStale: isSilent() }));
   // A board's card has the alert that it is down.
   const alerts = cluster.alerts.filter((alert) => !all.some((board) => outageOf(board) === alert));
@@ -102,14 +110,16 @@ function sections(buckets) {
   ];
 }
 
+/** @param {Details} details */
 function unheld({ boards: all, shared_address: address }) {
   if (!address || all.some((board) => board.holds_address)) return null;
   return el('p', { class: 'problem' }, `No board that responds holds the shared address ${address}.`);
 }
 
+/** @param {Details} details */
 function backup({ backup_age_s: seconds }) {
   if (seconds !== null) {
-    const date = new Date(received - seconds * 1000);
+    const date = new Date(received.getTime() - seconds * 1000);
     return el('p', {}, el('time', { title: full(date) }, age(date)));
   }
   if (lacksQuorum()) return el('p', { class: 'note' }, 'Unknown without a quorum.');
@@ -118,13 +128,14 @@ function backup({ backup_age_s: seconds }) {
 
 // Gives `parent` these children by changing only what differs. So the focus and a selection stay, and screen readers
 // repeat nothing.
+/** @param {Element} parent @param {Node[]} wanted */
 function patch(parent, wanted) {
   wanted.forEach((next, at) => {
-    const old = parent.childNodes[at];
+    const old = parent.childNodes.item(at);
     if (!old) parent.append(next);
     else if (old.nodeName !== next.nodeName) old.replaceWith(next);
-    else if (old.nodeType === Node.TEXT_NODE) {
-      if (old.data !== next.data) old.data = next.data;
+    else if (!(old instanceof Element && next instanceof Element)) {
+      if (old.nodeValue !== next.nodeValue) old.nodeValue = next.nodeValue;
     } else {
       for (const key of old.getAttributeNames()) if (!next.hasAttribute(key)) old.removeAttribute(key);
       for (const { name: key, value } of next.attributes) {
@@ -133,5 +144,5 @@ function patch(parent, wanted) {
       patch(old, [...next.childNodes]);
     }
   });
-  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
+  while (parent.childNodes.length > wanted.length) parent.lastChild?.remove();
 }

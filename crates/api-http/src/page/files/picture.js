@@ -1,11 +1,12 @@
 // One file large, with its neighbours.
 
-import { answered, call, read, whyNot } from './calls.js';
+import { answered, call, read, refusal, Refused, whyNot } from './calls.js';
 import { cluster } from './cluster.js';
 import {
   address,
   announce,
   el,
+  find,
   lastPart,
   name,
   parent,
@@ -20,6 +21,7 @@ import { ahead, dayOf, full } from './times.js';
 
 const SWIPE_MIN_PX = 60;
 
+/** @param {View} view @param {string} key @param {{ go: Go, forget: (key: string) => void }} navigation */
 export async function file(view, key, { go, forget }) {
   const figure = el('figure');
   const title = el('h1', { tabindex: '-1' }, name(lastPart(key)));
@@ -29,8 +31,8 @@ export async function file(view, key, { go, forget }) {
   view.root.append(above, title, figure, tools);
   view.entitle(lastPart(key));
 
-  const found = await read('/-/file', { key, ahead: ahead() }).catch((refused) => refused);
-  if (!found.file) {
+  const found = await read('/-/file', { key, ahead: ahead() }).catch(refusal);
+  if (found instanceof Refused) {
     above.append(el('a', { href: toFolder(parent(key)) }, name(parent(key))));
     figure.append(problem(found));
     return;
@@ -40,12 +42,13 @@ export async function file(view, key, { go, forget }) {
   const day = found.has_day && found.day && dayOf(new Date(found.day));
   const home = toFolder(folder, day ? { day, form: found.form } : {});
   // People have chosen the names that have no timestamp.
-  const words = file.is_dated ? full(date) : lastPart(key);
+  const words = file.is_dated && date ? full(date) : lastPart(key);
   const more = file.is_dated ? name(lastPart(key)) : date && full(date);
   above.append(el('a', { href: home }, name(folder.replace(/\/$/, ''))));
   title.replaceChildren(file.is_dated ? words : name(words));
   view.entitle(words);
 
+  /** @param {StoredFile | null} other @param {string} label @param {string} which @param {string} rel */
   const beside = (other, label, which, rel) =>
     other
       ? el(
@@ -63,6 +66,7 @@ export async function file(view, key, { go, forget }) {
     el('figcaption', {}, more, more && ' · ', size(file.size)),
   );
 
+  /** @param {StoredFile | null} other */
   const step = (other) => other && go(toFile(other.key), { isBeside: true });
   view.keys = {
     ArrowLeft: () => step(earlier),
@@ -76,14 +80,17 @@ export async function file(view, key, { go, forget }) {
     () => step(earlier),
   );
 
+  // `null` if it failed, and no key if the file was gone already.
+  /** @type {(path: '/-/keep' | '/-/delete', query: Query, button: Element) => Promise<{ key?: string } | null>} */
   async function change(path, query, button) {
     button.setAttribute('aria-busy', 'true');
     try {
-      return (await call('POST', path, query)) ?? true;
-    } catch (refused) {
-      if (refused.why === 'gone') return true;
-      tools.querySelector('[role=alert]').textContent = `Not done: ${refused.message}.`;
-      return false;
+      return (await call('POST', path, query)) ?? {};
+    } catch (error) {
+      const { why, message } = refusal(error);
+      if (why === 'gone') return {};
+      find(HTMLElement, '[role=alert]', tools).textContent = `Not done: ${message}.`;
+      return null;
     } finally {
       button.removeAttribute('aria-busy');
     }
@@ -95,7 +102,7 @@ export async function file(view, key, { go, forget }) {
       type: 'button',
       onclick: async () => {
         const kept = await change('/-/keep', { key }, keep);
-        if (!kept.key) return;
+        if (!kept?.key) return;
         keep.replaceWith(el('a', { href: toFile(kept.key), class: 'button' }, icon('keep'), 'Kept'));
         announce('Kept. No rule deletes this copy.');
       },
@@ -109,7 +116,8 @@ export async function file(view, key, { go, forget }) {
     if (!(await change('/-/delete', { key, revision: file.revision }, bin))) return;
     forget(key);
     announce('Deleted.');
-    go(earlier || later ? toFile((earlier ?? later).key) : home, { isBeside: true });
+    const other = earlier ?? later;
+    go(other ? toFile(other.key) : home, { isBeside: true });
   };
   const bin = el('button', { type: 'button', class: 'danger', onclick: remove }, icon('delete'), 'Delete');
 
@@ -121,6 +129,7 @@ export async function file(view, key, { go, forget }) {
   );
 }
 
+/** @param {StoredFile} file @param {string} alt */
 function body(file, alt) {
   if (file.kind === 'video')
     return el('video', { src: raw(file.key), controls: true, preload: 'metadata', 'aria-label': alt });
@@ -155,7 +164,9 @@ function body(file, alt) {
   return image;
 }
 
+/** @param {HTMLElement} element @param {() => void} toLeft @param {() => void} toRight */
 function swipes(element, toLeft, toRight) {
+  /** @type {Touch | null} */
   let begin = null;
   element.addEventListener(
     'touchstart',
@@ -172,10 +183,11 @@ function swipes(element, toLeft, toRight) {
 }
 
 // Resolves to whether somebody has agreed to delete this.
+/** @type {(kind: Kind, words: string) => Promise<boolean>} */
 function ask(kind, words) {
-  const dialog = document.getElementById('ask');
-  dialog.querySelector('h2').textContent = `Delete this ${kind === 'other' ? 'file' : kind}?`;
-  dialog.querySelector('bdi').textContent = words;
+  const dialog = find(HTMLDialogElement, '#ask');
+  find(HTMLElement, 'h2', dialog).textContent = `Delete this ${kind === 'other' ? 'file' : kind}?`;
+  find(HTMLElement, 'bdi', dialog).textContent = words;
   dialog.returnValue = '';
   dialog.showModal();
   return new Promise((resolve) => {

@@ -1,34 +1,37 @@
 // Sends files, a few at a time, and shows their progress above whatever view is open. The node replaces nothing and
 // stores no file twice, so any upload can be repeated.
 
-import { call, events, pause, Refused } from './calls.js';
-import { address, announce, el, lastPart, name, parent, sentence, size, toFolder } from './dom.js';
+import { call, emit, pause, refusal, Refused } from './calls.js';
+import { address, announce, el, find, lastPart, name, parent, sentence, size, toFolder } from './dom.js';
 
 // Browsers open six connections to a host, and the page needs some.
 const PARALLEL_MAX = 3;
 const TRIES_MAX = 3;
 const RETRY_MS = 1_000;
+/** @type {(Why | undefined)[]} */
 const TRANSIENT = ['silent', 'away', 'busy', 'unknown'];
 // Without progress. The node may need half a minute to find a new leader.
 const STALL_MS = 60_000;
 
-const panel = document.getElementById('uploads');
-const [summary, bar, left, link, list] = panel.querySelectorAll('h2, progress, .left, a, ul');
+const panel = find(HTMLElement, '#uploads');
+const [summary, left, list] = ['h2', '.left', 'ul'].map((selector) => find(HTMLElement, selector, panel));
+const [bar, link] = [find(HTMLProgressElement, 'progress', panel), find(HTMLAnchorElement, 'a', panel)];
 const [retry, cancel, close] = panel.querySelectorAll('button');
-// `state` is waiting, sending, stored or failed.
+/** @type {UploadJob[]} */
 let jobs = [];
 
+/** @param {...UploadJob['state']} states */
 const having = (...states) => jobs.filter((job) => states.includes(job.state));
 const isBusy = () => having('waiting', 'sending').length > 0;
 
+/** @param {File[]} files @param {string} album */
 export function enqueue(files, album) {
   // Failed files stay until they are retried or dismissed.
   if (!isBusy()) jobs = having('failed');
   for (const file of files) {
-    const status = el('span');
-    const row = el('li', {}, name(file.name), status);
-    jobs.push({ file, key: album + file.name, row, status });
-    set(jobs.at(-1), 'waiting', 'Waiting');
+    const status = el('span', {}, name('Waiting'));
+    const row = el('li', { 'data-state': 'waiting' }, name(file.name), status);
+    jobs.push({ file, key: album + file.name, row, status, state: 'waiting', sent: 0 });
   }
   list.replaceChildren(...jobs.map((job) => job.row));
   link.href = toFolder(album);
@@ -38,6 +41,7 @@ export function enqueue(files, album) {
   next();
 }
 
+/** @param {UploadJob} job @param {UploadJob['state']} state @param {string} text */
 function set(job, state, text, sent = 0) {
   Object.assign(job, { state, sent });
   job.row.dataset.state = state;
@@ -50,19 +54,21 @@ function next() {
   if (isBusy()) return;
   announce(summary.textContent);
   const albums = new Set(having('stored').map((job) => parent(job.key)));
-  if (albums.size) events.dispatchEvent(new CustomEvent('uploaded', { detail: albums }));
+  if (albums.size) emit('uploaded', albums);
 }
 
+/** @param {UploadJob} job */
 async function run(job) {
   job.stop = new AbortController();
   set(job, 'sending', '0 %');
   for (let tries = 1; job.state === 'sending'; tries++) {
     try {
       await call('POST', '/-/prepare-upload', { key: job.key, size: job.file.size });
-      const { key, is_new: isNew } = await send(job);
+      const { key, is_new: isNew } = await send(job, job.stop);
       const text = key === job.key ? 'Stored' : `Stored as ${lastPart(key)}`;
       set(job, 'stored', isNew ? text : 'It was there already', job.file.size);
-    } catch (refused) {
+    } catch (error) {
+      const refused = refusal(error);
       if (job.stop.signal.aborted) set(job, 'failed', 'Cancelled.');
       else if (TRANSIENT.includes(refused.why) && tries < TRIES_MAX) await pause(RETRY_MS * tries);
       else set(job, 'failed', sentence(refused.message));
@@ -72,12 +78,13 @@ async function run(job) {
 }
 
 // `fetch` reports no progress.
-function send(job) {
-  const { file, key, stop } = job;
+/** @type {(job: UploadJob, stop: AbortController) => Promise<Responses['/-/upload']>} */
+function send(job, stop) {
+  const { file, key } = job;
   return new Promise((resolve, reject) => {
     stop.signal.throwIfAborted();
     const request = new XMLHttpRequest();
-    let timer;
+    let timer = 0;
     const watch = () => {
       clearTimeout(timer);
       timer = setTimeout(() => request.abort(), STALL_MS);
@@ -121,7 +128,7 @@ retry.addEventListener('click', () => {
 });
 cancel.addEventListener('click', () => {
   for (const job of having('waiting')) set(job, 'failed', 'Cancelled.');
-  for (const job of having('sending')) job.stop.abort();
+  for (const job of having('sending')) job.stop?.abort();
   show();
 });
 close.addEventListener('click', () => {

@@ -3,7 +3,7 @@
 
 import { events, read } from './calls.js';
 import { cluster } from './cluster.js';
-import { el, name, problem, toFile, toFolder } from './dom.js';
+import { el, find, name, problem, toFile, toFolder } from './dom.js';
 import { icon, thumbnail } from './items.js';
 import { age, ahead, full } from './times.js';
 
@@ -13,21 +13,26 @@ const CALLS_MAX = 10;
 const EARLIER_MAX = 8;
 
 // The result of the last survey of all buckets.
+/** @type {Survey} */
 export let known = { cameras: [], albums: [], deleting: [] };
 
 // Finds the folders with pictures. `within`: only those in this folder, which are all albums.
+/** @type {(within?: string) => Promise<Survey>} */
 export async function survey(within) {
+  /** @type {Map<string, Tile>} */
   const folders = new Map();
+  /** @type {Partial<Responses['/-/cameras']>} */
   let found = {};
   for (let calls = 0; calls < CALLS_MAX && found.next !== null; calls++) {
     found = await read('/-/cameras', { in: within, from: found.next, ahead: ahead() });
-    for (const { folder, newest } of found.cameras)
+    for (const { folder, newest } of found.cameras ?? [])
       folders.set(folder, { folder, newest, title: folder.slice(within?.length).slice(0, -1) || folder });
   }
   const all = [...folders.values()];
-  if (within) return { albums: all };
+  if (within) return { cameras: [], albums: all, deleting: [] };
   // A board with an older version sends neither.
   const { registered = [], deleting = [] } = found;
+  /** @param {string} folder */
   const inside = (folder) => all.filter((other) => other.folder.startsWith(folder));
   // Cameras that were set up with an access key alone are known by their bucket.
   const cameras = registered.length ? registered.map((camera) => cameraOf(camera, inside(camera.folder))) : inside('cams/');
@@ -37,11 +42,15 @@ export async function survey(within) {
 }
 
 // Some cameras make folders of their own.
+/** @param {{ name: string, folder: string }} camera @param {Tile[]} own */
 function cameraOf({ name: title, folder }, own) {
-  const [newest] = own.map((other) => other.newest).sort((a, b) => new Date(b.time) - new Date(a.time));
+  /** @param {StoredFile} [file] */
+  const time = (file) => new Date(file?.time ?? 0).getTime();
+  const [newest] = own.map((other) => other.newest).sort((a, b) => time(b) - time(a));
   return { folder, newest, title, camera: title, home: own.length === 1 ? own[0].folder : folder };
 }
 
+/** @param {View} view */
 export function start(view) {
   const title = el('h1', { tabindex: '-1' }, 'Cameras');
   const second = el('h2', { hidden: true }, 'Albums');
@@ -68,6 +77,7 @@ export function start(view) {
   });
 }
 
+/** @param {View} view */
 export function kept(view) {
   const list = tiles('Kept');
   view.root.append(el('h1', { tabindex: '-1' }, 'Kept'), list.root);
@@ -79,6 +89,7 @@ export function kept(view) {
 }
 
 // `show` gets each survey, and returns what stands below the tiles.
+/** @param {View} view @param {string | undefined} within @param {(found: Survey) => Node | string} show */
 function refreshed(view, within, show) {
   const note = el('div', {}, el('p', { class: 'waiting' }, 'Looking for pictures'));
   view.root.append(note);
@@ -90,14 +101,18 @@ function refreshed(view, within, show) {
 }
 
 // A list that keeps its tiles, so that nothing flickers.
+/** @param {string} label */
 function tiles(label, isAlbum = false) {
   const kind = isAlbum ? 'cameras albums' : 'cameras';
   const root = el('ul', { class: kind, role: 'list', 'aria-label': label, hidden: true });
+  /** @type {Map<string, ReturnType<typeof tileOf>>} */
   let shown = new Map();
+  /** @param {Tile[]} entries */
   const update = (entries) => {
+    /** @param {Tile} tile */
     const id = ({ folder, title }) => `${folder}\n${title}`;
     shown = new Map(entries.map((entry) => [id(entry), shown.get(id(entry)) ?? tileOf(entry, isAlbum)]));
-    for (const entry of entries) shown.get(id(entry)).update(entry);
+    for (const entry of entries) shown.get(id(entry))?.update(entry);
     const sorted = [...shown.values()].map((tile) => tile.root);
     const isSame = sorted.length === root.children.length && sorted.every((tile, at) => root.children[at] === tile);
     if (!isSame) root.replaceChildren(...sorted);
@@ -110,27 +125,31 @@ function tiles(label, isAlbum = false) {
 function markSilent() {
   const alerts = (cluster?.alerts ?? []).filter(({ alert }) => alert === 'camera-silent');
   for (const tile of document.querySelectorAll('[data-camera]')) {
-    const isSilent = alerts.some(({ subject }) => subject === tile.dataset.camera);
+    const isSilent = alerts.some(({ subject }) => subject === tile.getAttribute('data-camera'));
     tile.classList.toggle('silent', isSilent);
-    tile.querySelector('.mark').hidden = !isSilent;
+    find(HTMLElement, '.mark', tile).hidden = !isSilent;
   }
 }
 events.addEventListener('state', markSilent);
 
+/** @param {Tile} tile @param {boolean} isAlbum */
 function tileOf({ title, camera }, isAlbum) {
   const when = el('time');
   const picture = el('a', { class: 'newest' });
   const link = el('a', {}, name(title));
   const mark = el('strong', { class: 'mark', hidden: true }, 'Silent');
   const root = el('li', { 'data-camera': camera }, picture, mark, el('h2', {}, link), el('p', {}, when));
+  /** @type {number | null | undefined} */
   let shown = null;
+  /** @type {(file: StoredFile, tries: number) => void} */
   const show = (file, tries) => {
     const newest = shown;
     const tryEarlier = async () => {
       let earlier = file;
       for (let left = tries; left > 0; left--) {
-        ({ earlier } = await read('/-/file', { key: earlier.key, ahead: ahead() }).catch(() => ({})));
-        if (!earlier || shown !== newest) return;
+        const found = await read('/-/file', { key: earlier.key, ahead: ahead() }).catch(() => null);
+        if (!found?.earlier || shown !== newest) return;
+        earlier = found.earlier;
         if (earlier.kind === 'picture') return show(earlier, left - 1);
       }
     };
@@ -148,6 +167,7 @@ function tileOf({ title, camera }, isAlbum) {
   };
   return {
     root,
+    /** @param {Tile} tile */
     update({ folder, home = folder, newest: file }) {
       link.href = toFolder(home);
       const date = file?.time && new Date(file.time);
@@ -168,6 +188,7 @@ function tileOf({ title, camera }, isAlbum) {
 const nothingKept = () =>
   el('p', {}, 'Nothing is kept yet. ', el('strong', {}, 'Keep'), ' below a picture makes a copy here, which no rule deletes.');
 
+/** @param {string} text */
 const command = (text) => el('pre', {}, el('code', {}, text));
 
 // An access key learns nothing about keys outside buckets, so the page cannot name the folder.

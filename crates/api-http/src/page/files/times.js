@@ -2,30 +2,35 @@
 // write them.
 
 const LANGUAGE = 'en-GB';
+/** @type {Record<string, Intl.DateTimeFormat>} */
 const formats = {};
 
+/** @param {Date} date @param {Intl.DateTimeFormatOptions} options */
 function format(date, options) {
   const key = JSON.stringify(options);
   formats[key] ??= new Intl.DateTimeFormat(LANGUAGE, options);
   return formats[key].format(date);
 }
 
+/** @param {number} number */
 const two = (number) => String(number).padStart(2, '0');
 
 // `2026-12-20`, by the clock on the wall.
+/** @param {Date} date */
 export const dayOf = (date) => `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
-export const midnight = (day) => new Date(`${day}T00:00:00`);
-export const dayAfter = (date) => new Date(date.getFullYear(), date.getMonth(), date.getDate() + 1);
-export const clock = (date) => format(date, { hour: '2-digit', minute: '2-digit' });
-export const clockWithSeconds = (date) => format(date, { timeStyle: 'medium' });
-export const weekday = (date) => format(date, { weekday: 'short', day: 'numeric', month: 'short' });
-export const month = (date) => format(date, { month: 'long', year: 'numeric' });
-export const fullDay = (date) => format(date, { dateStyle: 'full' });
-export const full = (date) => `${fullDay(date)}, ${clockWithSeconds(date)}`;
+export const midnight = (/** @type {string} */ day) => new Date(`${day}T00:00:00`);
+export const dayAfter = (/** @type {Date} */ date) => new Date(date.getFullYear(), date.getMonth(), date.getDate() + 1);
+export const clock = (/** @type {Date} */ date) => format(date, { hour: '2-digit', minute: '2-digit' });
+export const clockWithSeconds = (/** @type {Date} */ date) => format(date, { timeStyle: 'medium' });
+export const weekday = (/** @type {Date} */ date) => format(date, { weekday: 'short', day: 'numeric', month: 'short' });
+export const month = (/** @type {Date} */ date) => format(date, { month: 'long', year: 'numeric' });
+export const fullDay = (/** @type {Date} */ date) => format(date, { dateStyle: 'full' });
+export const full = (/** @type {Date} */ date) => `${fullDay(date)}, ${clockWithSeconds(date)}`;
 
 // The time of day, with as much of the date as is needed.
+/** @param {Date} date */
 export function shortTime(date) {
-  const days = (midnight(dayOf(new Date())) - midnight(dayOf(date))) / 86400_000;
+  const days = (midnight(dayOf(new Date())).getTime() - midnight(dayOf(date)).getTime()) / 86400_000;
   if (days < 0.5) return clock(date);
   return days < 6.5
     ? `${format(date, { weekday: 'short' })} ${clock(date)}`
@@ -36,6 +41,7 @@ export function shortTime(date) {
 export const ahead = () => -new Date().getTimezoneOffset();
 
 // `2026-12-20T00:00:00+01:00`, which gives both local time and UTC.
+/** @param {Date} date */
 export function withOffset(date) {
   const ahead = -date.getTimezoneOffset();
   const time = [date.getHours(), date.getMinutes(), date.getSeconds()].map(two).join(':');
@@ -43,8 +49,10 @@ export function withOffset(date) {
   return `${dayOf(date)}T${time}${ahead < 0 ? '-' : '+'}${offset}`;
 }
 
+/** @param {Date} date */
 export function age(date, now = new Date()) {
-  const seconds = (now - date) / 1000;
+  const seconds = (now.getTime() - date.getTime()) / 1000;
+  /** @param {number} number @param {string} unit */
   const ago = (number, unit) => `${number} ${unit}${number === 1 ? '' : 's'} ago`;
   if (seconds < -120) return shortTime(date);
   if (seconds < 60) return 'just now';
@@ -55,8 +63,10 @@ export function age(date, now = new Date()) {
 }
 
 // A duration in the largest unit of which it has at least two. `isExact`: and to which it need not be rounded.
+/** @param {number} seconds */
 export function span(seconds, { isExact = false } = {}) {
   const units = { days: 86400, hours: 3600, minutes: 60 };
+  /** @param {[string, number]} unit */
   const fits = ([, length]) => seconds >= 2 * length && !(isExact && seconds % length);
   const [unit, length] = Object.entries(units).find(fits) ?? ['s', 1];
   return `${Math.round(seconds / length)} ${unit}`;

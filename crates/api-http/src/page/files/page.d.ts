@@ -1,0 +1,158 @@
+// The types that the page's scripts share in their JSDoc comments. Only `tsc` reads this file; it is not served.
+
+// ---- The node's JSON, as the Rust files in the parent folder serialize it.
+
+/** A reason of the node (error.rs), or `silent` if it did not answer. */
+type Why =
+  | 'login' | 'ended' | 'https' | 'forbidden' | 'wrong' | 'gone' | 'picture' | 'changed' | 'away' | 'busy' | 'full'
+  | 'unknown' | 'silent';
+type Failure = { why?: Why; line?: string };
+
+type Kind = 'picture' | 'video' | 'other';
+type StoredFile = { key: string; size: number; revision: number; time: string | null; is_dated: boolean; kind: Kind };
+/** A file that was selected by its time. */
+type TimedFile = StoredFile & { time: string };
+type Entry = StoredFile | { folder: string };
+type Day = { form?: string; first: TimedFile; noon: TimedFile; last: TimedFile };
+/** Where the next call continues; `null` after the last one. */
+type Next = string | null;
+
+type BucketSize = { files: number; bytes: number; next?: Next };
+interface Bucket {
+  name: string;
+  size: BucketSize | null;
+  keep_s: number | null;
+  max_bytes: number | null;
+  deletes_oldest: boolean;
+}
+
+interface Alert {
+  alert: string;
+  subject: string;
+  severity: string;
+  message: string;
+  advice: string;
+  since_ms: number | null;
+}
+type Board = { name: string; is_here: boolean; address: string | null };
+/** An access key for one folder learns only the state. */
+interface BoardDetails extends Board {
+  state: 'up' | 'down' | 'unresponsive';
+  role?: 'leader' | 'voter' | 'learner';
+  since_ms?: number | null;
+  holds_address?: boolean;
+  announces_name?: boolean;
+  readings?: Readings | null;
+}
+interface Readings {
+  version: string;
+  free_bytes: number;
+  spare_bytes: number;
+  full_in_s: number | null;
+  disk_bytes: number | null;
+  uptime_s: number | null;
+  sync_p99_us: number | null;
+}
+interface Details {
+  boards: BoardDetails[];
+  shared_address: string | null;
+  shared_name: string | null;
+  backup_age_s: number | null;
+  unchecked: string[];
+}
+interface ClusterState {
+  boards: (Board & { is_up: boolean })[];
+  room: { board: string; spare_bytes: number; is_certain: boolean };
+  alerts: Alert[];
+  viewer: { name: string; prefix: string; may_delete: boolean; may_keep: boolean; may_upload: boolean };
+  details?: Details;
+  pass: string | null;
+}
+
+/** The response of each call, by its path. */
+interface Responses {
+  '/-/state': ClusterState;
+  '/-/buckets': Bucket[];
+  '/-/bucket-size': BucketSize;
+  '/-/cameras': {
+    cameras: { folder: string; newest: StoredFile }[];
+    registered?: { name: string; folder: string }[];
+    deleting?: string[];
+    next: Next;
+  };
+  '/-/days': { days: Day[]; files: TimedFile[]; folders: string[]; is_mixed: boolean; has_others: boolean; next: Next };
+  '/-/day': { entries: (TimedFile | { folder: string })[]; before?: TimedFile; after?: TimedFile; next: Next };
+  '/-/folder': { entries: Entry[]; next: Next };
+  '/-/file': {
+    file: StoredFile;
+    folder: string;
+    has_day: boolean;
+    day: string | null;
+    form: string | null;
+    earlier: StoredFile | null;
+    later: StoredFile | null;
+  };
+  '/-/keep': { key: string };
+  '/-/upload': { key: string; is_new: boolean };
+  '/-/prepare-upload': null;
+  '/-/delete': null;
+  '/-/login': unknown;
+  '/-/logout': unknown;
+}
+
+// ---- The page's own.
+
+type Query = Record<string, string | number | null | undefined>;
+
+type Leaf = Node | string | false | null | undefined;
+/** What `el` accepts as a child. It flattens two levels of arrays. */
+type Child = Leaf | (Leaf | Leaf[])[];
+type Attributes = Record<string, string | number | boolean | null | undefined | EventListener>;
+
+/** What is shown for one URL. main.js owns it; a view fills `root` and may set the optional fields. */
+interface View {
+  root: HTMLElement;
+  address: string;
+  title: string;
+  scroll: number;
+  focus: HTMLElement | null;
+  /** Images that were still loading when the view was left, with their URLs. */
+  stopped: [HTMLImageElement, string][];
+  entitle(title: string): void;
+  keys?: Record<string, (() => void) | undefined>;
+  refresh?(): void;
+  leave?(): void;
+}
+type Go = (address: string, options?: { isBeside?: boolean }) => void;
+
+/** A camera or an album on the start page. `home`: the folder that it links to, if that is another one. */
+type Tile = { folder: string; title: string; newest?: StoredFile; camera?: string; home?: string };
+type Survey = { cameras: Tile[]; albums: Tile[]; deleting: string[] };
+
+interface UploadJob {
+  file: File;
+  key: string;
+  row: HTMLElement;
+  status: HTMLElement;
+  state: 'waiting' | 'sending' | 'stored' | 'failed';
+  sent: number;
+  stop?: AbortController;
+}
+
+/** The `detail` of each event between the page's modules. */
+interface EventDetails {
+  answered: null;
+  refused: import('./calls.js').Refused;
+  login: null;
+  state: null;
+  /** The albums that have new files. */
+  uploaded: Set<string>;
+}
+interface PageEvents {
+  addEventListener<T extends keyof EventDetails>(
+    type: T,
+    listener: (event: CustomEvent<EventDetails[T]>) => void,
+    options?: AddEventListenerOptions,
+  ): void;
+  dispatchEvent(event: Event): boolean;
+}
