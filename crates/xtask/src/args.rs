@@ -287,6 +287,7 @@ mod tests {
                 "lint",
                 "sim",
                 "robustness",
+                "released",
                 "cluster",
                 "keys",
                 "http",

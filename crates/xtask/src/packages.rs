@@ -132,6 +132,10 @@ pub const LINT: &[Package] = &[
 /// Needed by tests of the example scripts.
 pub const KEYS: &[Package] = &[PYTHON_VENV];
 
+/// Needed by the comparison with released versions.
+pub const RELEASED: &[Package] =
+    &[Package { name: "python3", why: "runs the comparison", present: || has_tool("python3") }];
+
 /// Needed by tests of notifications.
 pub const ALERTS: &[Package] =
     &[Package { name: "openssl", why: "makes a certificate for ntfy", present: || has_tool("openssl") }];

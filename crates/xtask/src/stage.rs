@@ -36,7 +36,7 @@ pub struct Stage {
 }
 
 /// The stages that run when none is named. They test each guarantee once.
-pub const DEFAULT: [&str; 4] = ["unit", "sim", "stories", "robustness"];
+pub const DEFAULT: [&str; 5] = ["unit", "sim", "stories", "robustness", "released"];
 
 pub const ALL: &[Stage] = &[
     Stage {
@@ -75,6 +75,14 @@ pub const ALL: &[Stage] = &[
         packages: packages::ROBUSTNESS,
         minutes: 4,
         steps: robustness,
+    },
+    Stage {
+        name: "released",
+        about: "the same commands and requests with each released version and with this one, compared; \
+                needs the released programs",
+        packages: packages::RELEASED,
+        minutes: 3,
+        steps: released,
     },
     Stage {
         name: "cluster",
@@ -287,6 +295,13 @@ fn smoke_tests(profile: Profile) -> Vec<Step> {
 
 fn robustness(profile: Profile) -> Vec<Step> {
     vec![build(profile), e2e_tests(profile, &["robustness::"])]
+}
+
+fn released(profile: Profile) -> Vec<Step> {
+    let mut command = Command::new("python3");
+    command.arg("-B").arg(workspace::root().join("tests/released/comparison/compare.py"));
+    command.args(["server", "client"].map(|program| profile.dir().join(program)));
+    vec![build(profile), Step { name: "compare", command, kind: Kind::Tests(&[]) }]
 }
 
 fn cluster(profile: Profile) -> Vec<Step> {

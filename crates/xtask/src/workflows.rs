@@ -8,6 +8,9 @@ use crate::args::Command;
 use crate::stage;
 use crate::workspace;
 
+/// Needs the released programs, which GitHub's runners do not have.
+const LOCAL_STAGE: &str = "released";
+
 fn read(name: &str) -> String {
     fs::read_to_string(workspace::root().join(".github/workflows").join(name)).unwrap()
 }
@@ -55,13 +58,16 @@ fn stages(calls: &[Command]) -> Vec<&'static str> {
 
 #[test]
 fn pushes_run_the_default_stages() {
-    assert_eq!(stages(&calls("test.yml")), [&["lint"], &stage::DEFAULT[..]].concat());
+    let mut expected = [&["lint"], &stage::DEFAULT[..]].concat();
+    expected.retain(|name| *name != LOCAL_STAGE);
+    assert_eq!(stages(&calls("test.yml")), expected);
 }
 
 #[test]
 fn weekly_run_has_every_stage() {
     let all = Command::parse_from(["xtask", "test", "all", "--no-skips"]);
     let (mut weekly, mut all) = (stages(&calls("weekly.yml")), stages(&[all]));
+    all.retain(|name| *name != LOCAL_STAGE);
     weekly.sort_unstable();
     all.sort_unstable();
     assert_eq!(weekly, all, "update the matrix in .github/workflows/weekly.yml");

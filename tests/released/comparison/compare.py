@@ -1,0 +1,154 @@
+"""Runs every script with each released version and with the new programs, and reports like a test binary of cargo.
+
+    compare.py SERVER CLIENT [SCRIPT...]
+"""
+
+from __future__ import annotations
+
+import json
+import lzma
+import os
+import platform
+import subprocess
+import sys
+import tempfile
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+import judge
+import sandbox
+import script
+import test_rules
+from request import Request
+
+
+@dataclass(frozen=True)
+class Release:
+    version: str
+    commit: str
+    # Fewer would mean that the version was wrongly taken to lack something.
+    min_compared: int
+
+
+# The oldest first.
+RELEASES = [Release("0.1.0", "5be94bf", 140), Release("0.2.0", "0b6cbaa", 660), Release("0.3.0", "7ea5de9", 720)]
+NEW = "Unreleased"
+PROGRAMS_VARIABLE = "RUSTY_KV_TEST_RELEASED"
+CHECKOUT = script.ROOT.parent.parent
+# The runs mostly wait, for elections and timeouts.
+PARALLEL_RUNS = 6
+
+Runs = dict[tuple[str, Path], judge.Observed]
+# The name of each test, and what it found wrong.
+Results = dict[str, list[str]]
+
+
+def unpack(archive: Path, program: Path) -> Path:
+    program.write_bytes(lzma.decompress(archive.read_bytes()))
+    program.chmod(0o755)
+    return program
+
+
+def observe_all(released: Path, new: list[Path], scripts: list[Path]) -> Runs:
+    with tempfile.TemporaryDirectory(prefix="released-") as name, ThreadPoolExecutor(PARALLEL_RUNS) as pool:
+        folder = Path(name)
+        shim = sandbox.build_shim(folder)
+        programs = {NEW: new}
+        for release in RELEASES:
+            programs[release.version] = [
+                unpack(released / release.commit / f"{program}.xz", folder / f"{program}-{release.commit}")
+                for program in ("rusty-kvd", "rusty-kv")
+            ]
+
+        def observe(run: tuple[str, Path]) -> judge.Observed:
+            version, path = run
+            with tempfile.TemporaryDirectory(dir=folder) as home:
+                command = [sys.executable, "-B", sandbox.HERE / "observe.py", path, home, *programs[version], shim]
+                done = subprocess.run([*sandbox.UNSHARE, *command], capture_output=True, text=True, check=False)
+            if done.returncode != 0:
+                sys.exit(f"{path.name} could not be run with the version {version}:\n{done.stderr}")
+            return dict(json.loads(done.stdout))
+
+        runs = [(version, path) for path in scripts for version in programs]
+        return dict(zip(runs, pool.map(observe, runs)))
+
+
+def unfaithful_steps(path: Path, observed: judge.Observed) -> list[str]:
+    """A misspelt command or a wrong signature fails alike in all versions, and so would compare nothing."""
+    wrong = []
+    for step in (step for paragraph in script.paragraphs(path) for step in paragraph):
+        recorded = Request.parse(step.text).options.get("was") if step.kind == "http" else None
+        if step.name not in observed:
+            wrong.append(f"{step.name}: was not run")
+        elif recorded and recorded != observed[step.name]["status"]:
+            wrong.append(f"{step.name}: status {observed[step.name]['status']}, but the client got {recorded}")
+    return wrong
+
+
+def compare_all(runs: Runs, scripts: list[Path], intended: list[judge.Intended], is_complete: bool) -> Results:
+    results = {f"{path.stem}::runs_as_written": unfaithful_steps(path, runs[NEW, path]) for path in scripts}
+    unused = set(intended)
+    for index, release in enumerate(RELEASES):
+        later = {NEW, *(other.version for other in RELEASES[index + 1 :])}
+        compared = lacking = 0
+        for path in scripts:
+            comparison = judge.compare(script.paragraphs(path), runs[release.version, path], runs[NEW, path])
+            compared, lacking = compared + comparison.compared, lacking + comparison.lacking
+            unintended = []
+            for step, difference in comparison.differences:
+                lines = {line for line in intended if line.version in later and line.covers(step, difference)}
+                unused -= lines
+                if not lines:
+                    unintended.append(f"{step}\n        {difference}")
+            if comparison.compared:
+                results[f"{path.stem}::same_as_{release.version}"] = unintended
+        print(f"{release.version}: {compared} steps compared, {lacking} need a later version")
+        if is_complete:
+            too_few = [f"expected at least {release.min_compared}"] if compared < release.min_compared else []
+            results[f"enough_is_compared_with_{release.version}"] = too_few
+    if is_complete:
+        results["intended_differences_exist"] = [f"matches nothing: {line}" for line in intended if line in unused]
+    return results
+
+
+def check_rules() -> Results:
+    tests = unittest.defaultTestLoader.loadTestsFromTestCase(test_rules.Rules)
+    outcomes = {test.id(): test.run(unittest.TestResult()) for test in tests}
+    return {name: [trace for _, trace in outcome.errors + outcome.failures] for name, outcome in outcomes.items()}
+
+
+def reason_to_skip(released: Path) -> str | None:
+    if missing := [release.commit for release in RELEASES if not (released / release.commit).is_dir()]:
+        return f"{released} lacks the released programs {', '.join(missing)}; {PROGRAMS_VARIABLE} names another folder"
+    if platform.machine() != "x86_64":
+        return "the released programs are for amd64"
+    return None if sandbox.is_available() else "the comparison needs root or user namespaces"
+
+
+def main() -> int:
+    server, client, *names = sys.argv[1:]
+    scripts = [script.SCRIPTS / f"{name}.txt" for name in names] or sorted(script.SCRIPTS.glob("*.txt"))
+    released = Path(os.environ.get(PROGRAMS_VARIABLE, CHECKOUT.parent / "shared/released"))
+    intended = judge.parse_intended((script.ROOT / "intended.txt").read_text())
+    changelog = (CHECKOUT / "CHANGELOG.md").read_text()
+    results = check_rules()
+    results["changelog_has_intended_differences"] = [str(line) for line in intended if not line.is_in(changelog)]
+    reason = reason_to_skip(released)
+    if not reason:
+        runs = observe_all(released, [Path(server).resolve(), Path(client).resolve()], scripts)
+        results |= compare_all(runs, scripts, intended, is_complete=not names)
+    for name, faults in results.items():
+        print(f"test {name} ... {'FAILED' if faults else 'ok'}", *faults, sep="\n    ")
+    failed = sum(map(bool, results.values()))
+    if reason:
+        print(f"SKIPPED: {reason}")
+    # As with cargo, a test that skips itself is among those that passed.
+    passed = len(results) - failed + bool(reason)
+    print(f"test result: {'FAILED' if failed else 'ok'}. {passed} passed; {failed} failed; 0 ignored")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
