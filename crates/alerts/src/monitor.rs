@@ -19,7 +19,7 @@ use node::{
     status::{self, SILENT_MS},
 };
 use raft::{Index, NodeId, RoleName};
-use replica::{Command, Operation, state::INCIDENTS_LEVEL};
+use replica::{Command, Operation, levels};
 use tokio::{
     sync::Mutex,
     task::{JoinHandle, spawn_blocking},
@@ -139,7 +139,7 @@ impl Monitor {
     }
 
     async fn record(&self, member: &Member, recorder: &mut Recorder) {
-        if !member.engine.status().settled_leader || self.node.features().level() < INCIDENTS_LEVEL {
+        if !member.engine.status().settled_leader || self.node.features().level() < levels::INCIDENTS {
             return;
         }
         let changes = {

@@ -5,8 +5,8 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use proto::v1::{self as wire, Reason, raft_server};
 use raft::{NodeId, Term};
 use replica::{
-    BlobAcks, Command, Operation,
-    state::{self, AccessChange, BlobRef, BucketChange, LockChange, NotifyChange, UploadChange},
+    BlobAcks, Command, Operation, Proposer,
+    state::{self, BlobRef},
 };
 use storage::BlobHash;
 use tokio::{sync::mpsc, time::timeout};
@@ -19,15 +19,14 @@ use crate::{
     blobs::{CHUNK_BYTES, Sink, SinkError, is_here, serve},
     caller::{Caller, Proven},
     convert::PROTOCOL_VERSION,
-    error::{not_executed, rejected, stopping},
-    membership::features::is_active,
+    error::{malformed, not_executed, rejected, stopping},
     recovery::serve_state,
     repair::serve_copy,
     requests::{blocking, write},
     retention::space_report,
     shared::unformed::Hello,
     snapshots,
-    stream::{ResponseStream, response_stream},
+    stream::{Reply, ResponseStream, response_stream},
 };
 
 const HELLO_TIMEOUT_MS: u64 = 5_000;
@@ -134,10 +133,7 @@ impl raft_server::Raft for RaftService {
     type PullBlobStream = ResponseStream<wire::PullBlobResponse>;
     type RenewStateStream = ResponseStream<wire::RenewStateResponse>;
 
-    async fn identify(
-        &self,
-        request: Request<wire::IdentifyRequest>,
-    ) -> Result<Response<wire::IdentifyResponse>, Status> {
+    async fn identify(&self, request: Request<wire::IdentifyRequest>) -> Reply<wire::IdentifyResponse> {
         let proven = Caller::of(&request);
         let remote = proven.remote;
         match &proven.proven {
@@ -160,17 +156,14 @@ impl raft_server::Raft for RaftService {
         }))
     }
 
-    async fn converse(
-        &self,
-        request: Request<Streaming<wire::PeerFrame>>,
-    ) -> Result<Response<Self::ConverseStream>, Status> {
+    async fn converse(&self, request: Request<Streaming<wire::PeerFrame>>) -> Reply<Self::ConverseStream> {
         let proven = Caller::of(&request);
         let remote = proven.remote;
         let mut frames = request.into_inner();
         let first = timeout(Duration::from_millis(HELLO_TIMEOUT_MS), frames.message()).await;
         let hello = match first.map_err(|_| rejected(Reason::TooSlow, "no hello in time"))?? {
             Some(wire::PeerFrame { part: Some(wire::peer_frame::Part::Hello(hello)) }) => hello,
-            _ => return Err(rejected(Reason::Malformed, "a stream between nodes starts with a hello").into()),
+            _ => return Err(malformed("a stream between nodes starts with a hello").into()),
         };
         if let Err(refusal) = self.admit(&proven, &hello).await {
             log::debug!(peer:% = NodeId(hello.from), reason = refusal.message(); "refused a stream");
@@ -194,15 +187,12 @@ impl raft_server::Raft for RaftService {
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 
-    async fn push_blob(
-        &self,
-        request: Request<Streaming<wire::PushBlobRequest>>,
-    ) -> Result<Response<wire::Have>, Status> {
+    async fn push_blob(&self, request: Request<Streaming<wire::PushBlobRequest>>) -> Reply<wire::Have> {
         use wire::push_blob_request::Part;
         let caller = Caller::of(&request);
         let mut parts = request.into_inner();
         let Some(Part::Header(header)) = next_part(&mut parts).await? else {
-            return Err(rejected(Reason::Malformed, "a blob transfer starts with a header").into());
+            return Err(malformed("a blob transfer starts with a header").into());
         };
         self.member_of(&caller, &header.cluster_id, NodeId(header.from)).await?;
         if header.to != self.node.id.0 {
@@ -252,11 +242,7 @@ impl raft_server::Raft for RaftService {
                     return Ok(Response::new(have));
                 }
                 Some(_) => {
-                    return Err(rejected(
-                        Reason::Malformed,
-                        "a blob transfer is one header, chunks, one end",
-                    )
-                    .into());
+                    return Err(malformed("a blob transfer is one header, chunks, one end").into());
                 }
                 None => {
                     return Err(
@@ -267,10 +253,7 @@ impl raft_server::Raft for RaftService {
         }
     }
 
-    async fn pull_blob(
-        &self,
-        request: Request<wire::PullBlobRequest>,
-    ) -> Result<Response<Self::PullBlobStream>, Status> {
+    async fn pull_blob(&self, request: Request<wire::PullBlobRequest>) -> Reply<Self::PullBlobStream> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
@@ -295,22 +278,13 @@ impl raft_server::Raft for RaftService {
         Ok(Response::new(stream))
     }
 
-    async fn propose(
-        &self,
-        request: Request<wire::ProposeRequest>,
-    ) -> Result<Response<wire::ProposeResponse>, Status> {
+    async fn propose(&self, request: Request<wire::ProposeRequest>) -> Reply<wire::ProposeResponse> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
-        let command = Command::decode(&request.command)
-            .map_err(|error| rejected(Reason::Malformed, error.to_string()))?
-            .owned();
-        let is_understood = match level_asked_for(&command.operation) {
-            Some(level) => is_active(&self.node, level).await?,
-            None => false,
-        };
-        if !is_understood {
-            return Err(rejected(Reason::Malformed, "no node asks for this at this feature level").into());
+        let command = Command::decode(&request.command).map_err(malformed)?.owned();
+        if command.operation.spec().proposer != Proposer::AnyNode {
+            return Err(rejected(Reason::Malformed, "only the leader proposes this command").into());
         }
         let acks = request.answers.map(|answers| BlobAcks {
             term: Term(answers.term),
@@ -324,10 +298,7 @@ impl raft_server::Raft for RaftService {
         Ok(Response::new(wire::ProposeResponse { outcome: outcome.encode().into() }))
     }
 
-    async fn tell_room(
-        &self,
-        request: Request<wire::TellRoomRequest>,
-    ) -> Result<Response<wire::TellRoomResponse>, Status> {
+    async fn tell_room(&self, request: Request<wire::TellRoomRequest>) -> Reply<wire::TellRoomResponse> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
@@ -337,7 +308,7 @@ impl raft_server::Raft for RaftService {
     async fn fetch_value(
         &self,
         request: Request<wire::FetchValueRequest>,
-    ) -> Result<Response<wire::FetchValueResponse>, Status> {
+    ) -> Reply<wire::FetchValueResponse> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         let member = self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
@@ -347,14 +318,14 @@ impl raft_server::Raft for RaftService {
     async fn pull_snapshot(
         &self,
         request: Request<wire::PullSnapshotRequest>,
-    ) -> Result<Response<Self::PullSnapshotStream>, Status> {
+    ) -> Reply<Self::PullSnapshotStream> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.member_of(&caller, &request.cluster_id, NodeId(request.from)).await?;
         let mark = request
             .mark
             .map(crate::convert::log_id_from_wire)
-            .ok_or_else(|| rejected(Reason::Malformed, "a snapshot without a position"))?;
+            .ok_or_else(|| malformed("a snapshot without a position"))?;
         let copy = self.node.offered.get(mark);
         let copy = copy.ok_or_else(|| {
             not_executed(Reason::UnknownNode, format!("there is no snapshot at {mark} here (any more)"))
@@ -366,10 +337,7 @@ impl raft_server::Raft for RaftService {
         Ok(Response::new(stream))
     }
 
-    async fn renew_state(
-        &self,
-        request: Request<wire::RenewStateRequest>,
-    ) -> Result<Response<Self::RenewStateStream>, Status> {
+    async fn renew_state(&self, request: Request<wire::RenewStateRequest>) -> Reply<Self::RenewStateStream> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         let from = NodeId(request.from);
@@ -390,33 +358,12 @@ impl RaftService {
     }
 }
 
-/// The feature level of a command that a client may cause; `None` for others, which are the leader's own. Older
-/// members would exit on a command of a later level.
-fn level_asked_for(operation: &Operation) -> Option<u32> {
-    use Operation::*;
-    match operation {
-        Notify(NotifyChange::Advance { .. }) => None,
-        Move { .. } => Some(state::MOVES_LEVEL),
-        Notify(_) | Login(_) | Used { .. } => Some(7),
-        Access(AccessChange::Rotate { .. }) => Some(7),
-        Restore { .. } | Camera(_) | Bucket(BucketChange::SetCors { .. }) => Some(6),
-        Access(AccessChange::ReplaceAuthority { .. }) | Upload(UploadChange::Header { .. }) => Some(6),
-        Lock(LockChange::RaiseFence { .. }) => Some(5),
-        Transact(_) | Backup(_) => Some(3),
-        Bucket(BucketChange::SetRules { .. }) => Some(2),
-        Bucket(BucketChange::ListOlder { .. } | BucketChange::Retire { .. }) => None,
-        Store { .. } | Copy { .. } | Delete { .. } | Bucket(_) | Access(_) | Upload(_) => Some(1),
-        Put { .. } | StoreUntil { .. } | Lock(_) => None,
-        Collect | Trust(_) | Level(_) | Clock { .. } | IndexPictures { .. } | Incident(_) => None,
-    }
-}
-
 /// Hands a peer's messages to the engine until the stream ends.
 async fn listen(node: &Node, from: NodeId, mut frames: Streaming<wire::PeerFrame>) -> Result<(), Status> {
     let Some(member) = node.member() else { return Ok(()) };
     while let Some(frame) = frames.message().await? {
         let Some(wire::peer_frame::Part::Messages(messages)) = frame.part else {
-            return Err(rejected(Reason::Malformed, "a second hello").into());
+            return Err(malformed("a second hello").into());
         };
         let parsed: Result<Vec<_>, _> = messages
             .messages
@@ -444,8 +391,4 @@ async fn next_part(
 fn not_stored(error: &SinkError) -> Error {
     log::warn!(error:%; "a blob from a peer could not be stored");
     not_executed(Reason::NoRoom, error.to_string())
-}
-
-fn malformed(error: crate::convert::Malformed) -> Error {
-    rejected(Reason::Malformed, error.to_string())
 }

@@ -6,8 +6,8 @@
 use std::{sync::Arc, time::Duration};
 
 use replica::{
-    Command, Operation,
-    state::{self, PICTURES_LEVEL},
+    Command, Operation, levels,
+    state::{self},
 };
 use tokio::time::{Instant, sleep};
 
@@ -38,7 +38,7 @@ pub async fn build_picture_index(node: Arc<Node>) {
 
 /// Returns the pause until the next step; `None` if the index is complete.
 async fn step(node: &Arc<Node>) -> Result<Option<Duration>, Error> {
-    if node.features.level() < PICTURES_LEVEL {
+    if node.features.level() < levels::PICTURES {
         return Ok(Some(PERIOD));
     }
     let state = node.state.get();

@@ -158,6 +158,9 @@ pub fn refused(node: &Node, failure: Failure) -> Error {
              data or free space there. If none is, a quorum has not reported its space yet; try again",
         ),
         Failure::SpaceReserved => space_reserved(),
+        Failure::LevelInactive => {
+            not_executed(Reason::Busy, "the cluster is still enabling this feature; try again")
+        }
         Failure::Overwritten => {
             not_executed(Reason::LeaderChanged, "the leader changed and the write was dropped; try again")
         }

@@ -7,8 +7,8 @@
 use std::{sync::Arc, time::Duration};
 
 use replica::{
-    Command, Operation, WallTime,
-    state::{self, Credential, ObjectOutcome, Outcome, USES_LEVEL, Used},
+    Command, Operation, WallTime, levels,
+    state::{self, Credential, ObjectOutcome, Outcome, Used},
 };
 use storage::StateStore;
 use tokio::time::{Instant, sleep, timeout};
@@ -30,7 +30,7 @@ pub async fn record_uses(node: Arc<Node>) {
     loop {
         let _idle = timeout(CONNECTED_PERIOD, node.uses.wake.notified()).await;
         // Below the level, the notes wait for it.
-        while node.features.level() < USES_LEVEL {
+        while node.features.level() < levels::USES {
             sleep(PAUSE).await;
         }
         if checked.elapsed() >= CONNECTED_PERIOD {

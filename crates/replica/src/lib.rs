@@ -5,6 +5,7 @@
 //! from the log, and which clients to answer). It calls no disk itself, so its clock never waits for one.
 //!
 //! - [`Command`], [`Key`]: what clients ask for, in the form that the log keeps;
+//! - [`Spec`], [`levels`]: when and by whom each command may be proposed, and how it is applied;
 //! - [`state`]: the layout of the state, applying entries to it, reading it;
 //! - [`TrustChange`], [`Trust`]: which nodes and clients the cluster admits, kept in the same state;
 //! - [`Metadata`]: what is known of a value besides its bytes;
@@ -19,6 +20,7 @@ mod error;
 mod formation;
 mod hashes;
 mod key;
+pub mod levels;
 mod member;
 mod object;
 mod retention;
@@ -35,6 +37,7 @@ pub use retention::Keep;
 pub use state::{
     AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome,
     command::{Command, Condition, INLINE_VALUE_MAX_BYTES, Operation, Stamp, Value},
+    spec::{Batching, NewData, Proposer, Spec},
 };
 
 /// The feature level of this version: it understands the commands and records of this level and of all below.

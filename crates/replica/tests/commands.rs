@@ -2,154 +2,65 @@
 //! error, never to a panic.
 
 use replica::{
-    AuthorityRecord, Command, Condition, Etag, KEY_MAX_BYTES, Key, KeySize, Metadata, Operation, Stamp,
-    TokenGrant, TokenRecord, TrustChange, TrustOutcome, Value, WallTime,
+    Command, Condition, Etag, KEY_MAX_BYTES, Key, KeySize, LEVEL, Metadata, Operation, Stamp, TrustOutcome,
+    Value, WallTime,
     state::{
-        AccessChange, AccessKey, AccessRole, BackupNote, BucketChange, BucketRules, Check, Chosen, CorsRule,
-        Lock, LockChange, LockOutcome, Meta, ObjectOutcome, Outcome, Transaction, TransactionWrite,
-        UploadChange, WhenFull,
+        AccessChange, BackupNote, BucketChange, Check, CorsRule, Lock, LockChange, LockOutcome, Meta,
+        ObjectOutcome, Outcome, Transaction, TransactionWrite, UploadChange,
     },
 };
+use samples::{Draw, Kind};
+use storage::MemState;
+
+/// Enough for every variant of the fields to occur.
+const SAMPLES: usize = 64;
+
+fn samples_of(kind: Kind) -> Vec<Command> {
+    let (state, mut draw) = (MemState::new(), Draw::new(1));
+    let stamp = Stamp { session: u64::MAX, opened: 3, serial: 1 };
+    let command = |number| Command {
+        session: (number % 2 == 1).then_some(stamp),
+        operation: kind.sample(&state, &mut draw),
+    };
+    (0..SAMPLES).map(command).collect()
+}
 
 fn some_commands() -> Vec<Command> {
-    let short = Key::new(*b"k").unwrap();
-    let long = Key::new(vec![0xff; KEY_MAX_BYTES]).unwrap();
-    let operations = [
-        Operation::Put {
-            key: short.clone(),
-            value: Value::Inline(Vec::new()),
-            condition: Condition::Always,
-            expires: None,
-        },
-        Operation::Put {
-            key: long.clone(),
-            value: Value::Blob { hash: [7; 32], size: u64::MAX },
-            condition: Condition::Revision(u64::MAX),
-            expires: Some(9),
-        },
-        Operation::Delete { key: short, condition: Condition::Absent },
-        Operation::Delete { key: long, condition: Condition::Revision(0) },
-    ];
-    let trust = changes_of_trust().into_iter().map(Operation::Trust);
-    let of_levels = of_level_1().into_iter().chain(of_level_2()).chain(of_level_3());
-    let operations: Vec<Operation> = operations.into_iter().chain(trust).chain(of_levels).collect();
-    let stamps = [None, Some(Stamp { session: u64::MAX, opened: 3, serial: 1 })];
-    operations
-        .iter()
-        .flat_map(|operation| stamps.map(|session| Command { session, operation: operation.clone() }))
-        .collect()
+    Kind::ALL.iter().flat_map(|kind| samples_of(*kind).into_iter().take(4)).collect()
 }
 
-fn changes_of_trust() -> Vec<TrustChange> {
-    let authority = AuthorityRecord { hash: [7; 32], cert: vec![1; 300], key: vec![2; 130] };
-    let client = TokenGrant::Client { role: 2, prefix: b"cam/".to_vec() };
-    let token = TokenRecord {
-        id: [3; 8],
-        secret_hash: [4; 32],
-        grants: client,
-        expires: Some(u64::MAX),
-        uses_left: Some(1),
+/// Logs outlive programs, and members of other versions apply them.
+#[test]
+fn every_command_has_a_fixed_spec_and_fixed_bytes() {
+    let line = |kind: &Kind| {
+        let samples = samples_of(*kind);
+        let specs: Vec<_> = samples.iter().map(|command| command.operation.spec()).collect();
+        let replica::Spec { level, proposer, batching, .. } = specs[0];
+        assert!(level <= LEVEL, "{kind:?}");
+        assert!(
+            specs
+                .iter()
+                .all(|spec| (spec.level, spec.proposer, spec.batching) == (level, proposer, batching)),
+            "{kind:?}"
+        );
+        let space = if specs.iter().any(replica::Spec::needs_space) { "space" } else { "-" };
+        let blob = if specs.iter().any(|spec| spec.needs_blob().is_some()) { "blob" } else { "-" };
+        let bytes: Vec<_> = samples.iter().map(Command::encode).collect();
+        let (digest, shortest) =
+            (blake3::hash(&bytes.concat()).to_hex(), bytes.iter().min_by_key(|bytes| bytes.len()));
+        let [kind, proposer, batching] =
+            [format!("{kind:?}"), format!("{proposer:?}"), format!("{batching:?}")];
+        format!(
+            "{kind:16} {level} {proposer:7} {batching:6} {space:5} {blob:4} {digest:.16} {}",
+            hex::encode(shortest.unwrap())
+        )
     };
-    vec![
-        TrustChange::Found { authority: authority.clone(), voters_wanted: 3, at: 1 << 40 },
-        TrustChange::AddAuthority(authority),
-        TrustChange::DropAuthority { hash: [7; 32] },
-        TrustChange::WantVoters(u8::MAX),
-        TrustChange::AddToken(TokenRecord {
-            grants: TokenGrant::Node,
-            expires: None,
-            uses_left: None,
-            ..token.clone()
-        }),
-        TrustChange::AddToken(token),
-        TrustChange::RevokeToken { id: [3; 8] },
-        TrustChange::UseToken { id: [3; 8], at: 9 },
-        TrustChange::Time { at: u64::MAX },
-        TrustChange::ShowNewest,
-    ]
-}
-
-fn of_level_1() -> Vec<Operation> {
-    let key = || Key::new(*b"cams/a").unwrap();
-    let at = WallTime { ms: 1 << 40, is_certain: true };
-    let headers = vec![("content-type".into(), "image/jpeg".into()), ("x-amz-meta-a".into(), String::new())];
-    let about = Metadata { written: at, etag: Etag::Md5([5; 16]), headers };
-    let mut chosen = Chosen::default();
-    [1, 9, 10_000].into_iter().for_each(|number| chosen.add(number));
-    let store = |value, in_bucket| Operation::Store {
-        key: key(),
-        value,
-        condition: Condition::Absent,
-        about: about.clone(),
-        in_bucket,
-    };
-    let access_key = AccessKey {
-        id: "id".into(),
-        secret: "secret".into(),
-        name: "camera".into(),
-        role: AccessRole::Add,
-        prefix: b"cams/".to_vec(),
-        allow_http: true,
-        made: at,
-    };
-    let authority = AuthorityRecord { hash: [7; 32], cert: vec![1; 300], key: vec![2; 130] };
-    vec![
-        Operation::Level(1),
-        store(Value::Inline(vec![7; 200]), true),
-        store(Value::Blob { hash: [8; 32], size: 1 << 30 }, false),
-        Operation::Copy {
-            from: key(),
-            revision: 300,
-            key: key(),
-            condition: Condition::Revision(9),
-            about: about.clone(),
-        },
-        Operation::Move {
-            from: key(),
-            revision: 300,
-            key: key(),
-            condition: Condition::Absent,
-            about: about.clone(),
-        },
-        Operation::Bucket(BucketChange::Make { name: "cams".into(), at }),
-        Operation::Bucket(BucketChange::Remove { name: "cams".into() }),
-        Operation::Access(AccessChange::Add(access_key)),
-        Operation::Access(AccessChange::Revoke { id: "id".into() }),
-        Operation::Access(AccessChange::ReplaceAuthority { old: [3; 32], new: authority.clone() }),
-        Operation::Access(AccessChange::Authority(authority)),
-        Operation::Upload(UploadChange::Begin { key: key(), about }),
-        Operation::Upload(UploadChange::Part {
-            upload: 5,
-            number: 10_000,
-            hash: [9; 32],
-            size: 8 << 20,
-            md5: [4; 16],
-            at,
-        }),
-        Operation::Upload(UploadChange::Abort { upload: 5 }),
-        Operation::Upload(UploadChange::Complete {
-            upload: 5,
-            changed: 300,
-            chosen,
-            hash: [3; 32],
-            size: 24 << 20,
-            etag: Etag::Parts { md5: [4; 16], count: 3 },
-            at,
-            condition: Condition::Always,
-        }),
-        Operation::Clock { at: 1 << 40 },
-    ]
-}
-
-fn of_level_2() -> Vec<Operation> {
-    let now = WallTime { ms: 1 << 40, is_certain: true };
-    let rules =
-        BucketRules { keep_s: Some(86_400), max_bytes: Some(1 << 40), when_full: WhenFull::DeleteOldest };
-    vec![
-        Operation::Bucket(BucketChange::SetRules { name: "cams".into(), rules, now }),
-        Operation::Bucket(BucketChange::ListOlder { name: "cams".into() }),
-        Operation::Bucket(BucketChange::Retire { name: "cams".into(), revisions: vec![3, 300] }),
-    ]
+    let fixed: Vec<&str> =
+        include_str!("commands.txt").lines().filter(|line| !line.starts_with('#')).collect();
+    let differing: Vec<String> =
+        Kind::ALL.iter().map(line).filter(|line| !fixed.contains(&&line[..])).collect();
+    assert!(differing.is_empty(), "commands.txt lacks:\n{}", differing.join("\n"));
+    assert_eq!(fixed.len(), Kind::ALL.len());
 }
 
 fn of_level_3() -> Vec<Operation> {
@@ -369,46 +280,6 @@ fn no_command_gives_a_key_the_parts_of_another() {
     for operation in [put, store, restore] {
         let bytes = Command { session: None, operation }.encode();
         assert_eq!(Command::decode(&bytes).unwrap_err().to_string(), "malformed command");
-    }
-}
-
-#[test]
-fn command_names_its_blob_and_whether_it_needs_space() {
-    let found: Vec<_> = of_level_1()
-        .into_iter()
-        .map(|operation| {
-            let command = Command { session: None, operation };
-            (command.needs_space(), command.needs_blob().map(|hash| hash[0]))
-        })
-        .collect();
-    let small = (false, None);
-    let expected = [
-        small,
-        (true, None),
-        (true, Some(8)),
-        // The source of a copy is held already, and so are the parts of a completed upload.
-        (true, None),
-        (true, None),
-        small,
-        small,
-        small,
-        small,
-        small,
-        small,
-        (true, None),
-        (true, Some(9)),
-        small,
-        small,
-        small,
-    ];
-    assert_eq!(found, expected);
-}
-
-#[test]
-fn trust_changes_need_no_free_space() {
-    for change in changes_of_trust() {
-        let command: Command = Command { session: None, operation: Operation::Trust(change) };
-        assert!(!command.needs_space() && command.needs_blob().is_none());
     }
 }
 

@@ -7,10 +7,11 @@ use raft::{
     Payload, Report, Term,
 };
 use replica::{
-    ApplyJob, BlobAcks, Command, Condition, Effects, Error, Failure, Input, Key, Limits, Operation, Replica,
-    Reply, Ticket, Value,
+    ApplyJob, BlobAcks, Command, Condition, Effects, Error, Failure, Input, Key, LEVEL, Limits, Operation,
+    Replica, Reply, Ticket, Value,
     state::{self, Outcome, Position},
 };
+use samples::{Draw, Kind};
 use storage::{Formation, LogImage, MemState, Started};
 
 const ME: NodeId = NodeId(1);
@@ -61,7 +62,7 @@ fn open(config: Config, image: LogImage, applied: LogId) -> Result<Replica, Erro
         config,
         Limits::default(),
         image,
-        Position { applied, hash: [0; 32], collect: 0, membership: None },
+        Position { applied, hash: [0; 32], collect: 0, level: 0, membership: None },
     )
 }
 
@@ -395,4 +396,25 @@ fn a_state_and_a_log_that_contradict_each_other_are_refused() {
     let forgetful = LogImage { hard: HardState { term: Term(2), vote: None }, ..log() };
     let error = open(forgetful, id(1, 2)).unwrap_err();
     assert!(matches!(error, Error::TermTooOld { .. }) && error.to_string().contains("new node"), "{error}");
+}
+
+#[test]
+fn a_command_enters_the_log_only_from_its_feature_level_on() {
+    let mut stage = Stage::leader(&[1], DiskSpace::default(), DiskSpace::default());
+    let (mut draw, mut ticket) = (Draw::new(1), 0);
+    for level in 0..=LEVEL {
+        stage.write(u64::MAX - u64::from(level), Operation::Level(level), None);
+        for kind in Kind::ALL.iter().filter(|kind| **kind != Kind::Level) {
+            let (operation, last) = (kind.sample(&stage.state, &mut draw), stage.last());
+            let is_too_new = operation.spec().level > level;
+            ticket += 1;
+            stage.write(ticket, operation, None);
+            assert_eq!(
+                stage.reply(ticket) == refused(Failure::LevelInactive),
+                is_too_new,
+                "{kind:?} at {level}"
+            );
+            assert!(!is_too_new || stage.last() == last, "{kind:?} at {level}");
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use node::{bucket_name::check_bucket_name, clock::now, objects::KEPT_BUCKET};
 use replica::{
-    Operation,
+    Operation, levels,
     state::{Bucket, BucketChange, BucketRules},
 };
 
@@ -19,7 +19,7 @@ impl Handle {
         if !self.principal().is_limited_to_buckets() {
             self.principal().check_any(Access::Read)?;
         }
-        self.store.require_level(1).await?;
+        self.store.require_level(levels::OBJECTS).await?;
         self.view(|view| view.buckets()).await
     }
 
@@ -32,19 +32,19 @@ impl Handle {
     pub async fn create_bucket(&self, name: &str) -> Result<bool> {
         self.check_bucket_owner(name)?;
         check_bucket_name(name).map_err(Error::BucketName)?;
-        self.change_bucket(1, BucketChange::Make { name: name.to_owned(), at: now() }).await
+        self.change_bucket(BucketChange::Make { name: name.to_owned(), at: now() }).await
     }
 
     /// Deletes an empty bucket.
     pub async fn delete_bucket(&self, name: &str) -> Result<bool> {
         self.check_bucket_owner(name)?;
-        self.change_bucket(1, BucketChange::Remove { name: name.to_owned() }).await
+        self.change_bucket(BucketChange::Remove { name: name.to_owned() }).await
     }
 
     /// Returns false if the bucket has these rules already.
     pub async fn set_rules(&self, name: &str, rules: BucketRules) -> Result<bool> {
         self.check_rules(name, rules)?;
-        self.change_bucket(2, BucketChange::SetRules { name: name.to_owned(), rules, now: now() }).await
+        self.change_bucket(BucketChange::SetRules { name: name.to_owned(), rules, now: now() }).await
     }
 
     /// Sets how long the bucket keeps its values, and leaves its other rules as they are.
@@ -63,8 +63,7 @@ impl Handle {
         if name == KEPT_BUCKET && rules.deletes() { Err(Error::KeptBucket) } else { Ok(()) }
     }
 
-    pub(crate) async fn change_bucket(&self, level: u32, change: BucketChange) -> Result<bool> {
-        self.store.require_level(level).await?;
+    pub(crate) async fn change_bucket(&self, change: BucketChange) -> Result<bool> {
         changed(self.commit(Operation::Bucket(change), None).await?)
     }
 }

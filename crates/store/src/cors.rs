@@ -55,7 +55,7 @@ impl Handle {
         if self.cors(bucket).await? == rules {
             return Ok(false);
         }
-        self.change_bucket(6, BucketChange::SetCors { name: bucket.to_owned(), rules }).await
+        self.change_bucket(BucketChange::SetCors { name: bucket.to_owned(), rules }).await
     }
 }
 

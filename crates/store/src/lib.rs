@@ -58,7 +58,7 @@ pub use node::{
 pub use principal::{Access, Principal};
 pub use read::Object;
 pub use replica::{
-    Condition, Etag, HEADERS_MAX_BYTES, Key, Metadata, Value, WallTime,
+    Condition, Etag, HEADERS_MAX_BYTES, Key, Metadata, Value, WallTime, levels,
     state::{
         AccessKey, AccessRole, Bucket, BucketRules, Camera, Check, CorsRule, Head, HeadValue, Meta,
         PARTS_MAX, Part, Record, TransactionWrite, Upload as Multipart, WhenFull,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node::{changes::Changes, requests::member};
 use replica::{
-    Key, Value,
+    Key, Value, levels,
     state::{self, BucketRules, Head, PARTS_MAX, Record},
 };
 
@@ -67,7 +67,7 @@ impl Handle {
     pub async fn changes(&self, prefix: &[u8]) -> Result<&Arc<Changes>> {
         self.principal().check(Access::Read, prefix)?;
         member(self.node())?;
-        self.store.require_level(3).await?;
+        self.store.require_level(levels::WATCHES).await?;
         self.barrier().await?;
         Ok(self.node().changes())
     }

@@ -2,8 +2,8 @@
 
 use node::requests::fate_unknown;
 use replica::{
-    Operation,
-    state::{self, NotifyChange, RECEIVERS_LEVEL, Receiver, ReceiverSettings},
+    Operation, levels,
+    state::{self, NotifyChange, Receiver, ReceiverSettings},
 };
 
 use crate::{Error, Handle, Result, error::changed, now};
@@ -11,7 +11,7 @@ use crate::{Error, Handle, Result, error::changed, now};
 impl Handle {
     pub async fn receivers(&self) -> Result<Vec<Receiver>> {
         self.principal().check_admin()?;
-        self.store.require_level(RECEIVERS_LEVEL).await?;
+        self.store.require_level(levels::RECEIVERS).await?;
         self.view(|view| Ok(state::receivers(view.state)?)).await
     }
 
@@ -29,7 +29,6 @@ impl Handle {
     /// Returns false if there is no such receiver.
     pub async fn remove_receiver(&self, id: u64) -> Result<bool> {
         self.principal().check_admin()?;
-        self.store.require_level(RECEIVERS_LEVEL).await?;
         changed(self.commit(Operation::Notify(NotifyChange::Remove { id }), None).await?)
     }
 }

@@ -3,7 +3,7 @@
 use std::{fs, path::Path};
 
 /// The maximum number of files for each target. The corpus is in the repository, so it has to stay small.
-const FILES_MAX: usize = 50;
+const FILES_MAX: usize = 100;
 const FILE_MAX_BYTES: u64 = 4 << 10;
 
 #[test]
@@ -33,5 +33,15 @@ fn every_target_has_its_program_and_every_corpus_its_target() {
     for item in fs::read_dir(here.join("corpus")).unwrap() {
         let folder = item.unwrap().file_name();
         assert!(fuzz::TARGETS.iter().any(|(name, _)| folder == **name), "{} has no target", folder.display());
+    }
+}
+
+#[test]
+fn corpus_has_every_kind_of_command() {
+    for kind in samples::Kind::ALL {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("corpus/command/{kind:?}"));
+        let bytes =
+            fs::read(&file).unwrap_or_else(|_| panic!("{kind:?} is missing; run the example `seeds`"));
+        assert_eq!(samples::Kind::of(&replica::Command::decode(&bytes).unwrap().owned().operation), *kind);
     }
 }

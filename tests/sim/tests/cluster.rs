@@ -29,12 +29,13 @@ fn runs_are_deterministic() {
 fn every_fault_and_property_is_exercised() {
     let mut summary = Summary::default();
     let first = Rng::new(1).between(0, 1 << 40);
-    let (mut answers, mut moved) = ([0; 11], 0);
+    let (mut answers, mut moved, mut commands) = ([0; 11], 0, 0);
     for seed in first..first + SEEDS {
         let ended = runner::run(Plan::of(seed));
         let seen = ended.report.answers;
         let of_objects = [seen.copied, seen.completed, seen.relayed, seen.retired];
         moved += seen.moved;
+        commands |= seen.commands;
         let of_deals = [seen.transacted, seen.untrue, seen.ended, seen.locked];
         let of_watchers = [seen.watched, seen.watched_on, seen.watch_restarts];
         let counts = of_objects.into_iter().chain(of_deals).chain(of_watchers);
@@ -44,4 +45,7 @@ fn every_fault_and_property_is_exercised() {
     assert_eq!((summary.failed, summary.gaps()), (0, vec![]));
     assert!(answers.iter().all(|sum| *sum > SEEDS / 2), "{answers:?} events of each kind prove little");
     assert!(moved > SEEDS / 10, "{moved} moves prove little");
+    let missing: Vec<_> =
+        samples::Kind::ALL.iter().filter(|kind| commands & 1 << **kind as u32 == 0).collect();
+    assert!(missing.is_empty(), "never committed: {missing:?}");
 }

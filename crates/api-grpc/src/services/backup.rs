@@ -17,7 +17,7 @@ use node::{
 };
 use proto::v1::{self as wire, Reason, RestoreResult, backup_server};
 use replica::{
-    Operation, Value,
+    Operation, Value, levels,
     state::{AccessKey, AccessRole, LockChange, LockOutcome, Outcome},
 };
 use tokio::{sync::Semaphore, task::JoinSet};
@@ -44,7 +44,7 @@ impl BackupService {
 
     async fn admit<T>(&self, request: &Request<T>) -> Result<(), Error> {
         Caller::of(request).may(Role::Admin, None)?;
-        require_level(&self.node, 3).await
+        require_level(&self.node, levels::BACKUPS).await
     }
 }
 
@@ -205,8 +205,8 @@ impl backup_server::Backup for BackupService {
         request: Request<wire::RaiseFenceRequest>,
     ) -> Result<Response<wire::RaiseFenceResponse>, Status> {
         self.admit(&request).await?;
-        require_level(&self.node, 5).await?;
         let raise = Operation::Lock(LockChange::RaiseFence { floor: request.into_inner().floor });
+        require_level(&self.node, raise.spec().level).await?;
         match objects::write(&self.node, raise, None).await? {
             Outcome::Lock(LockOutcome::FenceRaised) => Ok(Response::new(wire::RaiseFenceResponse {})),
             _ => Err(fate_unknown().into()),

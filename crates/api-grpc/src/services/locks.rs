@@ -7,13 +7,17 @@ use node::{
     Error, Node,
     caller::Caller,
     clock,
-    error::rejected,
+    error::malformed,
     locks::{self, Asked},
     membership::features::require_level,
+    stream::Reply,
 };
-use proto::v1::{self as wire, Reason, locks_server};
-use replica::state::{LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, Lock};
-use tonic::{Request, Response, Status};
+use proto::v1::{self as wire, locks_server};
+use replica::{
+    levels,
+    state::{LOCK_NAME_MAX_BYTES, LOCK_WHO_MAX_BYTES, Lock},
+};
+use tonic::{Request, Response};
 use trust::Role;
 
 const LEASE_DEFAULT_S: u32 = 30;
@@ -40,16 +44,13 @@ impl LocksService {
             return Err(malformed(format!("a lock's name has 1 to {LOCK_NAME_MAX_BYTES} bytes")));
         }
         caller.may(Role::Write, Some(name.as_bytes()))?;
-        require_level(&self.node, 3).await
+        require_level(&self.node, levels::LOCKS).await
     }
 }
 
 #[tonic::async_trait]
 impl locks_server::Locks for LocksService {
-    async fn take_lock(
-        &self,
-        request: Request<wire::TakeLockRequest>,
-    ) -> Result<Response<wire::TakeLockResponse>, Status> {
+    async fn take_lock(&self, request: Request<wire::TakeLockRequest>) -> Reply<wire::TakeLockResponse> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
         self.admit(&caller, &request.name).await?;
@@ -61,10 +62,7 @@ impl locks_server::Locks for LocksService {
         Ok(Response::new(wire::TakeLockResponse { taken, lock: lock.map(shown) }))
     }
 
-    async fn renew_lock(
-        &self,
-        request: Request<wire::RenewLockRequest>,
-    ) -> Result<Response<wire::RenewLockResponse>, Status> {
+    async fn renew_lock(&self, request: Request<wire::RenewLockRequest>) -> Reply<wire::RenewLockResponse> {
         let caller = Caller::of(&request);
         let wire::RenewLockRequest { name, fence } = request.into_inner();
         self.admit(&caller, &name).await?;
@@ -72,10 +70,7 @@ impl locks_server::Locks for LocksService {
         Ok(Response::new(wire::RenewLockResponse { held }))
     }
 
-    async fn free_lock(
-        &self,
-        request: Request<wire::FreeLockRequest>,
-    ) -> Result<Response<wire::FreeLockResponse>, Status> {
+    async fn free_lock(&self, request: Request<wire::FreeLockRequest>) -> Reply<wire::FreeLockResponse> {
         let caller = Caller::of(&request);
         let wire::FreeLockRequest { name, fence } = request.into_inner();
         self.admit(&caller, &name).await?;
@@ -83,14 +78,11 @@ impl locks_server::Locks for LocksService {
         Ok(Response::new(wire::FreeLockResponse { freed }))
     }
 
-    async fn list_locks(
-        &self,
-        request: Request<wire::ListLocksRequest>,
-    ) -> Result<Response<wire::ListLocksResponse>, Status> {
+    async fn list_locks(&self, request: Request<wire::ListLocksRequest>) -> Reply<wire::ListLocksResponse> {
         let caller = Caller::of(&request);
         caller.may_somewhere(Role::Read)?;
         let after = request.into_inner().after;
-        require_level(&self.node, 3).await?;
+        require_level(&self.node, levels::LOCKS).await?;
         let locks = locks::list(&self.node).await?.into_iter();
         let may_see = |lock: &Lock| caller.may(Role::Read, Some(lock.name.as_bytes())).is_ok();
         let locks = locks.filter(|lock| lock.name > after && may_see(lock));
@@ -101,7 +93,7 @@ impl locks_server::Locks for LocksService {
 
 fn wanted(request: wire::TakeLockRequest) -> Result<Lock, Error> {
     let holder = <[u8; 16]>::try_from(&request.holder[..])
-        .map_err(|_| malformed("the holder of a lock is named by 16 random bytes".into()))?;
+        .map_err(|_| malformed("the holder of a lock is named by 16 random bytes"))?;
     if request.who.len() > LOCK_WHO_MAX_BYTES {
         return Err(malformed(format!(
             "the description of a lock's holder has at most {LOCK_WHO_MAX_BYTES} \
@@ -123,10 +115,6 @@ fn shown(lock: Lock) -> wire::Lock {
         lease_s: lock.silence_s,
         since: Some(node::convert::time_to_wire(lock.since)),
     }
-}
-
-fn malformed(message: String) -> Error {
-    rejected(Reason::Malformed, message)
 }
 
 #[cfg(test)]

@@ -10,11 +10,8 @@ use std::{net::IpAddr, sync::Arc};
 
 use proto::v1::{self as wire, Reason};
 use replica::{
-    Operation, WallTime,
-    state::{
-        self, LOGIN_NAME_MAX_BYTES, LOGINS_LEVEL, LOGINS_MAX, Login, LoginChange, ObjectOutcome, Outcome,
-        Used,
-    },
+    Operation, WallTime, levels,
+    state::{self, LOGIN_NAME_MAX_BYTES, LOGINS_MAX, Login, LoginChange, ObjectOutcome, Outcome, Used},
 };
 use trust::{CLIENT_LIFE_S, Grant, Role, UnixSecs};
 
@@ -81,7 +78,7 @@ pub fn note_login(node: &Node, id: u64, grant: &Grant, leaf: &[u8], from: IpAddr
 /// Returns once a certificate for this login may be sent. It must be signed before the call, so that the
 /// record names its authority or a newer one.
 pub async fn issue(node: &Arc<Node>, login: Login) -> Result<(), Error> {
-    if login.id <= LOCAL_ID_MAX || !is_active(node, LOGINS_LEVEL).await? {
+    if login.id <= LOCAL_ID_MAX || !is_active(node, levels::LOGINS).await? {
         return if node.revocations.contains(login.id) { Err(revoked()) } else { Ok(()) };
     }
     match change(node, LoginChange::Issue(login)).await? {

@@ -12,8 +12,8 @@ use std::{sync::Arc, time::Duration};
 
 use proto::v1::{self as wire, Reason};
 use replica::{
-    Operation,
-    state::{self, AccessChange, AuthorityRecord, LOGINS_LEVEL, Login},
+    Operation, levels,
+    state::{self, AccessChange, AuthorityRecord, Login},
 };
 use tokio::{
     task::JoinSet,
@@ -28,7 +28,7 @@ use crate::{
     membership::features::is_active,
     objects,
     requests::{blocking, read_barrier},
-    web_access::authority::{INTERMEDIATE_LEVEL, record_of},
+    web_access::authority::record_of,
 };
 
 /// A new cluster activates the feature level for the https authority after about a second.
@@ -142,7 +142,7 @@ impl SavedAuthority {
     /// Installs the earlier cluster's logins and its https authority in the new cluster.
     pub async fn restore(&self, node: &Arc<Node>) -> Result<(), Error> {
         if !self.logins.is_empty() {
-            until_active(node, LOGINS_LEVEL).await?;
+            until_active(node, levels::LOGINS).await?;
             logins::restore_logins(node, self.logins.clone()).await?;
         }
         self.restore_https(node).await
@@ -150,7 +150,7 @@ impl SavedAuthority {
 
     async fn restore_https(&self, node: &Arc<Node>) -> Result<(), Error> {
         let Some(https) = &self.https else { return Ok(()) };
-        let level = if https.has_intermediate() { INTERMEDIATE_LEVEL } else { 1 };
+        let level = if https.has_intermediate() { levels::HTTPS_ROTATION } else { levels::OBJECTS };
         until_active(node, level).await?;
         objects::write(node, Operation::Access(AccessChange::Authority(record_of(https))), None).await?;
         read_barrier(node).await?;

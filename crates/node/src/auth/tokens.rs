@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use proto::v1::{self as wire, Reason};
 use replica::{
-    Command, Operation,
-    state::{
-        self, LOGIN_NAME_MAX_BYTES, LOGINS_LEVEL, Outcome, TokenGrant, TokenRecord, TrustChange, TrustOutcome,
-    },
+    Command, Operation, levels,
+    state::{self, LOGIN_NAME_MAX_BYTES, Outcome, TokenGrant, TokenRecord, TrustChange, TrustOutcome},
 };
 use trust::Token;
 
@@ -16,7 +14,7 @@ use super::cluster_time;
 use crate::{
     Error, Node,
     convert::logins::role_to_wire,
-    error::{not_executed, rejected, unreadable},
+    error::{malformed, not_executed, rejected, unreadable},
     membership::features::{is_active, needs_upgrade},
     requests::{member, read_barrier, write},
 };
@@ -27,16 +25,12 @@ pub async fn new_token(
     asked: wire::NewTokenRequest,
     name: Option<String>,
 ) -> Result<wire::NewTokenResponse, Error> {
-    let role = crate::convert::token_role(asked.role)
-        .map_err(|error| rejected(Reason::Malformed, error.to_string()))?;
+    let role = crate::convert::token_role(asked.role).map_err(malformed)?;
     if role.is_none() && !asked.prefix.is_empty() {
-        return Err(rejected(Reason::Malformed, "a prefix is for a client's token"));
+        return Err(malformed("a prefix is for a client's token"));
     }
     if role == Some(2) && !asked.prefix.is_empty() {
-        return Err(rejected(
-            Reason::Malformed,
-            "an administrator acts for all keys: the role admin takes no prefix",
-        ));
+        return Err(malformed("an administrator acts for all keys: the role admin takes no prefix"));
     }
     if asked.prefix.len() > trust::PREFIX_MAX_BYTES {
         return Err(rejected(
@@ -47,11 +41,11 @@ pub async fn new_token(
     let prefix = asked.prefix.to_vec();
     let grants = match (role, name) {
         (None, None) => TokenGrant::Node,
-        (None, Some(_)) => return Err(rejected(Reason::Malformed, "a name is for a client's token")),
+        (None, Some(_)) => return Err(malformed("a name is for a client's token")),
         (Some(role), None) => TokenGrant::Client { role, prefix },
         (Some(_), Some(name)) if name.is_empty() || name.len() > LOGIN_NAME_MAX_BYTES => {
             let message = format!("the name of a login has 1 to {LOGIN_NAME_MAX_BYTES} bytes");
-            return Err(rejected(Reason::Malformed, message));
+            return Err(malformed(message));
         }
         (Some(role), Some(name)) => {
             require_names(node).await?;
@@ -66,11 +60,11 @@ pub async fn require_names(node: &Arc<Node>) -> Result<(), Error> {
     if node.tls.current().is_none() {
         return Err(rejected(Reason::OtherCluster, "this cluster is open, so it has no logins"));
     }
-    if is_active(node, LOGINS_LEVEL).await? {
+    if is_active(node, levels::LOGINS).await? {
         return Ok(());
     }
     // For this reason the client keeps the message, which names the old nodes, over their "unimplemented".
-    Err(not_executed(Reason::ProtocolVersion, needs_upgrade(node, member(node)?, LOGINS_LEVEL).message()))
+    Err(not_executed(Reason::ProtocolVersion, needs_upgrade(node, member(node)?, levels::LOGINS).message()))
 }
 
 /// Adds a token to the log and returns its text. For `ttl_s` and `uses`, 0 means no limit.
@@ -119,7 +113,7 @@ pub async fn list_tokens(node: &Arc<Node>) -> Result<wire::ListTokensResponse, E
 }
 
 pub async fn revoke_token(node: &Arc<Node>, id: &[u8]) -> Result<wire::RevokeTokenResponse, Error> {
-    let id = id.try_into().map_err(|_| rejected(Reason::Malformed, "a token's id is 8 bytes"))?;
+    let id = id.try_into().map_err(|_| malformed("a token's id is 8 bytes"))?;
     let outcome = change(node, TrustChange::RevokeToken { id }).await?;
     Ok(wire::RevokeTokenResponse { revoked: outcome == TrustOutcome::Changed })
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use proto::v1::{Reason, RestoreResult};
 use replica::{
-    Condition, Key, Operation, Value,
+    Condition, Key, Operation, Value, levels,
     state::{
         self, AccessChange, AccessKey, BlobRef, Check, Head, HeadValue, ObjectOutcome, Outcome, Transaction,
         TransactionWrite,
@@ -126,7 +126,7 @@ fn operation(
 ) -> Result<Operation, Error> {
     let Restored { key, value, about, .. } = wanted.clone();
     Ok(match (value, expires) {
-        (value, expires) if level >= state::PICTURES_LEVEL => {
+        (value, expires) if level >= levels::PICTURES => {
             Operation::Restore { key, value, condition, about, expires }
         }
         (value, None) => Operation::Store { key, value, condition, about, in_bucket: false },

@@ -185,7 +185,7 @@ fn engine(
     let image = log.load(1 << 20).unwrap();
     let (election_min_ticks, election_max_ticks) = ELECTION_TICKS;
     let config = Config { election_min_ticks, election_max_ticks, ..Config::with_defaults(id, id.0, id.0) };
-    let nothing = Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, membership: None };
+    let nothing = Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, level: 0, membership: None };
     let replica = Replica::open(config, Limits::default(), image, nothing).unwrap();
     let anchor = Anchor::create(&dir.join(id.to_string()), AnchorRecord::blank(id)).unwrap();
     let (fatal, _) = Fatal::channel();

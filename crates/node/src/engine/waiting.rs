@@ -45,7 +45,7 @@ impl HeldWrites {
     ) -> Option<Request> {
         if self.is_reclaiming.load(Ordering::Relaxed)
             && self.writes.len() < WRITES_MAX
-            && matches!(&request, Request::Write { command, .. } if command.needs_space())
+            && matches!(&request, Request::Write { command, .. } if command.operation.spec().needs_space())
             && is_refusing()
         {
             self.writes.push_back((now, request));
@@ -57,10 +57,7 @@ impl HeldWrites {
     /// The writes whose wait has ended: all of them once nothing is refused any more.
     pub fn ended(&mut self, is_refusing: impl FnOnce() -> bool, now: Instant) -> Vec<Request> {
         let overdue = self.writes.iter().take_while(|(since, _)| now.duration_since(*since) >= SPACE_TIMEOUT);
-        let ended = match self.writes.is_empty() || is_refusing() {
-            true => overdue.count(),
-            false => self.writes.len(),
-        };
+        let ended = if self.writes.is_empty() || is_refusing() { overdue.count() } else { self.writes.len() };
         self.writes.drain(..ended).map(|(_, request)| request).collect()
     }
 }

@@ -18,7 +18,7 @@ use std::{sync::Arc, time::Duration};
 
 use raft::Index;
 use replica::{
-    Command, Operation,
+    Command, Operation, levels,
     state::{self, LockChange, LockOutcome, Outcome},
 };
 use tokio::{
@@ -50,7 +50,7 @@ pub async fn keep_locks(node: Arc<Node>) {
         if !status.settled_leader {
             // The waiters must move to the new leader.
             node.locks.queue.lock().unwrap().wake_all();
-        } else if node.features.level() >= 3
+        } else if node.features.level() >= levels::LOCKS
             && let Err(why) = look(&node, &status, &mut seen).await
         {
             log::debug!(reason = why.message(); "expired locks cannot be released yet");

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use proto::v1::Reason;
 use raft::NodeId;
 
+use replica::levels;
+
 use super::features::{Turn, take_turn};
 use crate::{
     Error, Node,
@@ -45,7 +47,7 @@ pub async fn let_in(node: &Arc<Node>, id: NodeId, newcomer: Newcomer) -> Result<
     let level = match newcomer {
         Newcomer::Reported(level) => Some(level),
         Newcomer::Unasked(_) if is_member => node.book.level_of(id),
-        Newcomer::Unasked(_) if turn.level == 0 => None,
+        Newcomer::Unasked(_) if turn.level == levels::BASE => None,
         Newcomer::Unasked(named) => identify(node, id, named).await.map(|identity| identity.level),
     };
     let name = || node.book.name_of(id).unwrap_or_else(|| format!("node {id}"));

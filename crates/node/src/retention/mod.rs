@@ -36,7 +36,7 @@ use std::{
 
 use raft::Index;
 use replica::{
-    Command, Input, Key, Operation,
+    Command, Input, Key, Operation, levels,
     state::{self, Bucket},
 };
 use tokio::{
@@ -168,7 +168,7 @@ impl Keeper {
     async fn look(&mut self, node: &Arc<Node>, member: &Member) -> Result<Duration, Error> {
         // Below that level there is no expiry clock.
         let level = node.features.level();
-        if level < 1 {
+        if level < levels::OBJECTS {
             return Ok(BEGIN_PERIOD);
         }
         // Avoid rereading the state of an idle cluster.
@@ -176,7 +176,8 @@ impl Keeper {
             self.read(node).await?;
         }
         let status = member.engine.status();
-        let (leads, membership) = (status.settled_leader && level >= 2, &status.membership);
+        let (leads, membership) =
+            (status.settled_leader && level >= levels::BUCKET_RULES, &status.membership);
         // What this node wrote as a follower may have been catching up.
         let is_new_leader = leads && !std::mem::replace(&mut self.leading.has_begun, true);
         if is_new_leader {

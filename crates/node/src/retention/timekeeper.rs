@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use proto::v1::Reason;
 use raft::{Index, Term};
-use replica::{Operation, state};
+use replica::{Operation, levels, state};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::change;
@@ -75,7 +75,7 @@ pub async fn keep_expiry_time(node: Arc<Node>) {
 /// Does what is due, and returns the delay until the next check.
 async fn look(node: &Arc<Node>, member: &Member, seen: &mut Seen) -> Result<Duration, Error> {
     // Below that level, members may not understand time entries.
-    if node.features.level() < 1 {
+    if node.features.level() < levels::OBJECTS {
         return Ok(BEGIN_PERIOD);
     }
     let status = member.engine.status();

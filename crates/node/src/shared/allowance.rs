@@ -15,8 +15,8 @@ use std::{
 };
 
 use replica::{
-    Operation,
-    state::{TransactionWrite, UploadChange, bucket_of},
+    NewData, Operation,
+    state::{TransactionWrite, bucket_of},
 };
 
 /// Writes up to this size are settings and sensor values rather than files. They are refused later.
@@ -77,31 +77,26 @@ impl Allowance {
             return true;
         }
         let added = |key: &[u8], size: u64| if account.is_other(key) { key.len() as u64 + size } else { 0 };
-        let bytes = match operation {
-            Operation::Put { key, value, .. }
-            | Operation::Store { key, value, .. }
-            | Operation::StoreUntil { key, value, .. }
-            | Operation::Restore { key, value, .. } => added(key.as_bytes(), value.size()),
+        let bytes = match operation.spec().new_data {
+            NewData::None | NewData::Rewrite => 0,
+            NewData::Value { key, value } => added(key, value.size()),
             // The node that reads the source of a copy accounts for its value.
-            Operation::Copy { key, .. } | Operation::Upload(UploadChange::Begin { key, .. }) => {
-                added(key.as_bytes(), 0)
-            }
-            Operation::Transact(transaction) => {
+            NewData::Key(key) => added(key, 0),
+            NewData::Writes(transaction) => {
                 let sizes = transaction.writes().iter().map(|(key, write)| match write {
                     TransactionWrite::Put { value, .. } => added(key.as_bytes(), value.len() as u64),
                     TransactionWrite::Delete => 0,
                 });
                 sizes.sum()
             }
-            Operation::Upload(UploadChange::Part { upload, size, .. }) => {
+            NewData::Part { upload, size, .. } => {
                 // An upload that has just begun may be a camera's or not, so it is counted and not refused.
-                if !account.reservation.other_uploads.contains(upload) {
-                    account.charge(*size, now);
+                if !account.reservation.other_uploads.contains(&upload) {
+                    account.charge(size, now);
                     return true;
                 }
-                *size
+                size
             }
-            _ => 0,
         };
         account.take(bytes, now)
     }
@@ -150,6 +145,8 @@ impl Account {
 #[cfg(test)]
 mod tests {
     use replica::{Condition, Key, Metadata, Value, WallTime, state::Transaction};
+
+    use replica::state::UploadChange;
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use replica::{WallTime, state};
+use replica::{WallTime, levels, state};
 use storage::StateStore;
 use tokio::sync::Mutex;
 
@@ -29,6 +29,6 @@ impl Features {
 
     /// The timestamp to store with a value written now; `None` if not all members support timestamps.
     pub fn time_of_write(&self) -> Option<WallTime> {
-        (self.level() >= 1).then(clock::now)
+        (self.level() >= levels::OBJECTS).then(clock::now)
     }
 }

@@ -12,7 +12,7 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 use if_addrs::get_if_addrs;
 use proto::v1::Reason;
 use replica::{
-    Operation, WallTime,
+    Operation, WallTime, levels,
     state::{self, AccessChange, AuthorityRecord},
 };
 use rustls::ServerConfig;
@@ -35,10 +35,8 @@ const RENEW_AFTER_S: u64 = 30 * 86_400;
 const WRITTEN_S: u64 = 1_797_724_800;
 /// Maximum number of addresses in one certificate; a board with many bridges can have any number.
 const ADDRESSES_MAX: usize = 64;
-const DOMAINS: [&str; 3] = ["local", "lan", "home.arpa"];
-
-/// From this feature level on, an authority may have an intermediate, and can be replaced.
-pub const INTERMEDIATE_LEVEL: u32 = 6;
+/// The domains in which the certificate has the names of a node.
+pub const DOMAINS: [&str; 3] = ["local", "lan", "home.arpa"];
 
 /// The authority for https in this node's state, which may be stale. Creates one if the cluster has none yet.
 pub async fn authority(node: &Arc<Node>) -> Result<WebAuthority, Error> {
@@ -56,7 +54,7 @@ pub async fn upload_secret(node: &Arc<Node>) -> Result<[u8; 32], Error> {
     blocking(move || state::upload_secret(&*state)).await?.ok_or_else(not_known_yet)
 }
 
-/// The change that replaces the authority that has this root by a new one. It needs [`INTERMEDIATE_LEVEL`].
+/// The change that replaces the authority that has this root by a new one.
 pub async fn replacement(node: &Arc<Node>, old_root: &[u8]) -> Result<AccessChange, Error> {
     let new = WebAuthority::make(node.config.cluster_name.as_str(), time(node).await?).map_err(no_key)?;
     Ok(AccessChange::ReplaceAuthority { old: trust::hash_of(old_root), new: record_of(&new) })
@@ -77,14 +75,14 @@ async fn create(node: &Arc<Node>) -> Result<(), Error> {
         return Ok(());
     }
     // Older members would exit on the entry.
-    if !is_active(node, 1).await? {
+    if !is_active(node, levels::OBJECTS).await? {
         return Err(not_executed(
             Reason::ProtocolVersion,
             "not all nodes of the cluster know https yet; upgrade them all",
         ));
     }
     let (name, now) = (node.config.cluster_name.as_str(), time(node).await?);
-    let made = match is_active(node, INTERMEDIATE_LEVEL).await? {
+    let made = match is_active(node, levels::HTTPS_ROTATION).await? {
         true => WebAuthority::make(name, now),
         false => WebAuthority::make_legacy(name, now),
     };

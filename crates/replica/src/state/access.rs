@@ -12,11 +12,11 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use storage::{Scan, StateStore, Write};
+use storage::StateStore;
 
-use super::uses::{Credential, last_use, use_key};
-use super::{AUTHORITY_MAX_BYTES, AuthorityRecord, ObjectOutcome, Run, decode, encode, end_of_prefix, level};
-use crate::{Error, KEY_MAX_BYTES, WallTime};
+use super::uses::{Credential, USES, last_use};
+use super::{AUTHORITY_MAX_BYTES, AuthorityRecord, ObjectOutcome, Run, Table, layout, level};
+use crate::{Error, KEY_MAX_BYTES, WallTime, levels};
 
 /// How many access keys a cluster can have.
 pub const ACCESS_KEYS_MAX: usize = 256;
@@ -25,15 +25,14 @@ pub const ACCESS_KEY_TEXTS_MAX_BYTES: usize = 512;
 /// How many revoked ids are remembered. Beyond that, the oldest ones are forgotten.
 pub const REVOKED_KEYS_MAX: usize = 1_024;
 
-const REVOKED_KEY: &[u8] = b"arevoked";
-const ACCESS_KEYS: &[u8] = b"akey";
-const ROTATIONS: &[u8] = b"arotated";
-const AUTHORITY_KEY: &[u8] = b"aauthority";
-const UPLOAD_SECRET_KEY: &[u8] = b"auploads";
+const ACCESS_KEYS: Table<str, AccessKey> = Table::new(layout::ACCESS_KEYS, "access key");
+const ROTATIONS: Table<str, Rotation> = Table::new(layout::ROTATIONS, "rotation");
+/// The oldest first.
+const REVOKED: Table<(), Vec<[u8; 16]>> = Table::new(layout::REVOKED_KEYS, "list of revoked keys");
+const AUTHORITY: Table<(), AuthorityRecord> = Table::new(layout::HTTPS_AUTHORITY, "authority for https");
+const UPLOAD_SECRET: Table<(), [u8; 32]> = Table::new(layout::UPLOAD_SECRET, "secret for upload ids");
 /// BLAKE3 derives different secrets from one key for different contexts. This one must never change.
 const UPLOAD_SECRET_CONTEXT: &str = "rusty-kv 2026-12-20 ids of uploads in parts";
-/// What errors call these records.
-const WHAT: &str = "access record";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessChange {
@@ -43,12 +42,12 @@ pub enum AccessChange {
     },
     /// Sets the authority for https, if there is none yet.
     Authority(AuthorityRecord),
-    /// Level 6: replaces the authority for https, if it still has the hash `old`. The old key is not kept.
+    /// Replaces the authority for https, if it still has the hash `old`. The old key is not kept.
     ReplaceAuthority {
         old: [u8; 32],
         new: AuthorityRecord,
     },
-    /// Level 7: replaces the secret, if this is the key's next rotation.
+    /// Replaces the secret, if this is the key's next rotation.
     Rotate {
         id: String,
         secret: NewSecret,
@@ -110,22 +109,20 @@ impl fmt::Debug for NewSecret {
 
 /// All access keys, in order of their ids.
 pub fn access_keys(store: &dyn StateStore) -> Result<Vec<AccessKey>, Error> {
-    let (start, end) = (ACCESS_KEYS.to_vec(), end_of_prefix(ACCESS_KEYS));
-    let found = store.scan(&Scan { start, end, max_items: ACCESS_KEYS_MAX, max_bytes: usize::MAX })?;
-    found.iter().map(|(_, record)| Ok(decode(record, WHAT)?)).collect()
+    ACCESS_KEYS.list(store, ACCESS_KEYS_MAX)
 }
 
 pub fn access_key(store: &dyn StateStore, id: &str) -> Result<Option<AccessKey>, Error> {
-    Ok(store.peek(&access_key_key(id), |record| decode(record, WHAT))?.transpose()?)
+    ACCESS_KEYS.get(store, id)
 }
 
 pub fn last_rotation(store: &dyn StateStore, id: &str) -> Result<Option<Rotation>, Error> {
-    Ok(store.peek(&rotation_key(id), |record| decode(record, WHAT))?.transpose()?)
+    ROTATIONS.get(store, id)
 }
 
 /// The authority that signs the nodes' certificates for https.
 pub fn http_authority(store: &dyn StateStore) -> Result<Option<AuthorityRecord>, Error> {
-    Ok(store.peek(AUTHORITY_KEY, |record| decode(record, WHAT))?.transpose()?)
+    AUTHORITY.get(store, &())
 }
 
 /// The secret for the ids of multipart uploads. It is derived from the key of the first authority for https, and
@@ -133,17 +130,12 @@ pub fn http_authority(store: &dyn StateStore) -> Result<Option<AuthorityRecord>,
 pub fn upload_secret(store: &dyn StateStore) -> Result<Option<[u8; 32]>, Error> {
     // In this order, a rotation between the two reads does no harm.
     let authority = http_authority(store)?;
-    let stored = store.peek(UPLOAD_SECRET_KEY, |record| decode(record, WHAT))?.transpose()?;
+    let stored = UPLOAD_SECRET.get(store, &())?;
     Ok(stored.or(authority.map(|authority| blake3::derive_key(UPLOAD_SECRET_CONTEXT, &authority.key))))
 }
 
-/// The digests of revoked ids, the oldest first.
-fn revoked(store: &dyn StateStore) -> Result<Vec<[u8; 16]>, Error> {
-    Ok(store.peek(REVOKED_KEY, |record| decode(record, WHAT))?.transpose()?.unwrap_or_default())
-}
-
 pub(super) fn is_revoked(store: &dyn StateStore, id: &str) -> Result<bool, Error> {
-    Ok(revoked(store)?.contains(&digest(id)))
+    Ok(REVOKED.get(store, &())?.is_some_and(|revoked| revoked.contains(&digest(id))))
 }
 
 /// Ids can be long; their digests keep the record small.
@@ -154,25 +146,26 @@ fn digest(id: &str) -> [u8; 16] {
 impl Run<'_> {
     /// Deletes the access key if it exists, and remembers its id. At most once per entry.
     pub(super) fn revoke(&mut self, id: &str) -> Result<(), Error> {
-        self.writes.push(Write::Delete(access_key_key(id)));
+        self.writes.push(ACCESS_KEYS.delete(id));
         let used = Credential::AccessKey(id.into());
         // Nodes below level 7 have no such records, and their writes must be the same.
         if last_use(self.store, &used)?.is_some() {
-            self.writes.push(Write::Delete(use_key(&used)));
+            self.writes.push(USES.delete(&used));
         }
         if last_rotation(self.store, id)?.is_some() {
-            self.writes.push(Write::Delete(rotation_key(id)));
+            self.writes.push(ROTATIONS.delete(id));
         }
-        let mut revoked = revoked(self.store)?;
-        if level(self.store)? >= 5 && !revoked.contains(&digest(id)) {
+        let mut revoked = REVOKED.get(self.store, &())?.unwrap_or_default();
+        if level(self.store)? >= levels::REVOKED_KEYS && !revoked.contains(&digest(id)) {
             revoked.push(digest(id));
             revoked.drain(..revoked.len().saturating_sub(REVOKED_KEYS_MAX));
-            self.writes.push(Write::Put(REVOKED_KEY.to_vec(), encode(&revoked)));
+            self.writes.push(REVOKED.put(&(), &revoked));
         }
         Ok(())
     }
 
     pub(super) fn change_access(&mut self, change: AccessChange) -> Result<ObjectOutcome, Error> {
+        self.changes_access = true;
         Ok(match change {
             AccessChange::Add(key) if access_key(self.store, &key.id)?.is_some() => ObjectOutcome::Unchanged,
             AccessChange::Add(key) if is_revoked(self.store, &key.id)? => ObjectOutcome::Unchanged,
@@ -182,7 +175,7 @@ impl Run<'_> {
                 ObjectOutcome::TooMany
             }
             AccessChange::Add(key) => {
-                self.writes.push(Write::Put(access_key_key(&key.id), encode(&key)));
+                self.writes.push(ACCESS_KEYS.put(&key.id, &key));
                 ObjectOutcome::Changed
             }
             AccessChange::Revoke { id } if access_key(self.store, &id)?.is_none() => ObjectOutcome::Unchanged,
@@ -205,9 +198,9 @@ impl Run<'_> {
             AccessChange::Authority(authority) | AccessChange::ReplaceAuthority { new: authority, .. } => {
                 // There is one only if an authority is being replaced.
                 if let Some(secret) = upload_secret(self.store)? {
-                    self.writes.push(Write::Put(UPLOAD_SECRET_KEY.to_vec(), encode(&secret)));
+                    self.writes.push(UPLOAD_SECRET.put(&(), &secret));
                 }
-                self.writes.push(Write::Put(AUTHORITY_KEY.to_vec(), encode(&authority)));
+                self.writes.push(AUTHORITY.put(&(), &authority));
                 ObjectOutcome::Changed
             }
         })
@@ -227,8 +220,8 @@ impl Run<'_> {
         if key.is_too_large() {
             return Ok(ObjectOutcome::TooMany);
         }
-        self.writes.push(Write::Put(access_key_key(id), encode(&key)));
-        self.writes.push(Write::Put(rotation_key(id), encode(&rotation)));
+        self.writes.push(ACCESS_KEYS.put(id, &key));
+        self.writes.push(ROTATIONS.put(id, &rotation));
         Ok(ObjectOutcome::Changed)
     }
 }
@@ -238,12 +231,4 @@ impl AccessKey {
         self.id.len() + self.secret.len() + self.name.len() > ACCESS_KEY_TEXTS_MAX_BYTES
             || self.prefix.len() > KEY_MAX_BYTES
     }
-}
-
-fn rotation_key(id: &str) -> Vec<u8> {
-    [ROTATIONS, id.as_bytes()].concat()
-}
-
-fn access_key_key(id: &str) -> Vec<u8> {
-    [ACCESS_KEYS, id.as_bytes()].concat()
 }

@@ -21,12 +21,12 @@ use super::{
     BucketUsage, Head, Held, KEYS, Meta, ObjectOutcome, Run, Why,
     buckets::{self, Ruled},
     decode, encode, end_of_prefix, features,
+    layout::AGES,
     moves::Kept,
-    record_key,
+    record::record_key,
 };
-use crate::{Error, Malformed, WallTime};
+use crate::{Error, Malformed, WallTime, levels};
 
-const AGES: u8 = b'o';
 /// How many values one entry adds to the list, and how many bytes are read for that.
 const STEP_ITEMS: usize = 1_000;
 const STEP_BYTES: usize = 16 << 20;
@@ -115,7 +115,7 @@ impl Run<'_> {
     pub(super) fn never_fits(&mut self, key: &[u8], size: u64) -> Result<bool, Error> {
         let most = self.listing(key)?.and_then(|listing| listing.ruled.rules.deletes_above());
         let exceeds = most.is_some_and(|most| size > most) && !is_planted(Bug::OversizedValueStored);
-        Ok(exceeds && features::level(self.store)? >= 5)
+        Ok(exceeds && features::level(self.store)? >= levels::OVERSIZED_VALUES)
     }
 
     /// Whether the present entry, the only one of its batch, has made a bucket too large whose rules forbid that.

@@ -11,10 +11,9 @@
 
 use raft::Index;
 
-use super::{Held, MOVED_ORDINAL, Record};
+use super::{Held, MOVED_ORDINAL, Record, layout::VALUES};
 use crate::Malformed;
 
-pub(super) const VALUES: u8 = b'v';
 /// The first byte of a record whose value lies apart.
 const FORMAT: u8 = 4;
 const HASH_BYTES: usize = 32;

@@ -1,12 +1,12 @@
 //! What the cluster remembers of its last complete backup, so that it can warn when that one is old.
 
 use serde::{Deserialize, Serialize};
-use storage::{StateStore, Write};
+use storage::StateStore;
 
-use super::{Outcome, Run, decode, encode};
+use super::{Outcome, Run, Table, layout};
 use crate::{Error, WallTime};
 
-const BACKUP_KEY: &[u8] = b"mbackup";
+const BACKUP: Table<(), BackupNote> = Table::new(layout::BACKUP, "note of a backup");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupNote {
@@ -19,14 +19,14 @@ pub struct BackupNote {
 }
 
 pub fn last_backup(store: &dyn StateStore) -> Result<Option<BackupNote>, Error> {
-    Ok(store.peek(BACKUP_KEY, |record| decode(record, "note of a backup"))?.transpose()?)
+    BACKUP.get(store, &())
 }
 
 impl Run<'_> {
     /// An older one that was completed later changes nothing.
     pub(super) fn note_backup(&mut self, note: &BackupNote) -> Result<Outcome, Error> {
         if last_backup(self.store)?.is_none_or(|last| last.revision <= note.revision) {
-            self.writes.push(Write::Put(BACKUP_KEY.to_vec(), encode(note)));
+            self.writes.push(BACKUP.put(&(), note));
         }
         Ok(Outcome::Housekeeping)
     }

@@ -8,7 +8,7 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{CorsRule, KEYS, ObjectOutcome, Run, ages, encode, end_of_prefix, features};
+use super::{CorsRule, KEYS, ObjectOutcome, Run, ages, encode, end_of_prefix, features, layout::BUCKETS};
 use crate::{Error, Malformed, WallTime};
 
 /// How many buckets a cluster can have.
@@ -16,7 +16,6 @@ pub const BUCKETS_MAX: usize = 1_000;
 /// Longest name, as S3 has it.
 pub const BUCKET_NAME_MAX_BYTES: usize = 63;
 
-const BUCKETS: u8 = b'b';
 const FORMAT: u8 = 1;
 /// Level 2: with rules.
 const RULED_FORMAT: u8 = 2;
@@ -30,22 +29,22 @@ pub enum BucketChange {
     Remove {
         name: String,
     },
-    /// Level 2. `now`: the time by the clock of the node that was asked, for the age of older values.
+    /// `now`: the time by the clock of the node that was asked, for the age of older values.
     SetRules {
         name: String,
         rules: BucketRules,
         now: WallTime,
     },
-    /// Level 2: adds some of the values from before the rules to the list of values by age.
+    /// Adds some of the values from before the rules to the list of values by age.
     ListOlder {
         name: String,
     },
-    /// Level 2: deletes the values with these revisions, in ascending order.
+    /// Deletes the values with these revisions, in ascending order.
     Retire {
         name: String,
         revisions: Vec<Index>,
     },
-    /// Level 6: replaces all CORS rules of the bucket.
+    /// Replaces all CORS rules of the bucket.
     SetCors {
         name: String,
         rules: Vec<CorsRule>,
@@ -182,7 +181,7 @@ impl Run<'_> {
             BucketChange::ListOlder { name } => self.list_older(&name),
             BucketChange::Retire { name, revisions } => self.retire(index, &name, &revisions),
             BucketChange::SetCors { name, rules } => match bucket(self.store, &name)? {
-                Some(_) => self.replace_cors(&name, &rules),
+                Some(_) => self.replace_cors(&name, rules),
                 None => Ok(ObjectOutcome::NoBucket),
             },
         }
@@ -222,7 +221,7 @@ impl Run<'_> {
             return Ok(ObjectOutcome::BucketNotEmpty);
         }
         self.writes.push(Write::Delete(bucket_key(name.as_bytes())));
-        self.replace_cors(name, &[])?;
+        self.replace_cors(name, Vec::new())?;
         if bucket.usage.is_some() {
             self.writes.push(Write::Delete(ages::usage_key(name.as_bytes())));
         }

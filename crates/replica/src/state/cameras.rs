@@ -9,12 +9,12 @@
 
 use raft::Index;
 use serde::{Deserialize, Serialize};
-use storage::{Scan, StateStore, Write};
+use storage::StateStore;
 
 use super::{
-    AccessChange, AccessKey, BucketRules, ObjectOutcome, Run, WhenFull,
+    AccessChange, AccessKey, BucketRules, ObjectOutcome, Run, Table, WhenFull,
     access::{ACCESS_KEY_TEXTS_MAX_BYTES, is_revoked},
-    access_key, decode, encode, end_of_prefix,
+    access_key, layout,
 };
 use crate::{Error, WallTime};
 
@@ -24,8 +24,7 @@ pub const CAMERA_BUCKET: &str = "cams";
 pub const CAMERAS_MAX: usize = 256;
 pub const CAMERA_NAME_MAX_BYTES: usize = 64;
 
-const CAMERAS: &[u8] = b"acamera";
-const WHAT: &str = "camera";
+const CAMERAS: Table<str, Camera> = Table::new(layout::CAMERAS, "camera");
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CameraChange {
@@ -35,7 +34,7 @@ pub enum CameraChange {
     Remove { name: String },
     /// Adds the record alone, unless the name is taken or the access key was revoked.
     Restore(Camera),
-    /// Level 8: changes when the camera counts as silent. Has no effect if there is no such camera.
+    /// Changes when the camera counts as silent. Has no effect if there is no such camera.
     Set { name: String, silent_after_s: Option<u64> },
 }
 
@@ -64,13 +63,11 @@ impl Camera {
 
 /// All cameras, in order of their names.
 pub fn cameras(store: &dyn StateStore) -> Result<Vec<Camera>, Error> {
-    let (start, end) = (CAMERAS.to_vec(), end_of_prefix(CAMERAS));
-    let found = store.scan(&Scan { start, end, max_items: CAMERAS_MAX, max_bytes: usize::MAX })?;
-    found.iter().map(|(_, record)| Ok(decode(record, WHAT)?)).collect()
+    CAMERAS.list(store, CAMERAS_MAX)
 }
 
 pub fn camera(store: &dyn StateStore, name: &str) -> Result<Option<Camera>, Error> {
-    Ok(store.peek(&camera_key(name), |record| decode(record, WHAT))?.transpose()?)
+    CAMERAS.get(store, name)
 }
 
 impl Run<'_> {
@@ -79,6 +76,7 @@ impl Run<'_> {
         index: Index,
         change: CameraChange,
     ) -> Result<ObjectOutcome, Error> {
+        self.changes_access = true;
         match change {
             CameraChange::Add { camera, key } => {
                 let first = self.writes.len();
@@ -91,7 +89,7 @@ impl Run<'_> {
             CameraChange::Remove { name } => {
                 let Some(known) = camera(self.store, &name)? else { return Ok(ObjectOutcome::Unchanged) };
                 self.revoke(&known.key_id)?;
-                self.writes.push(Write::Delete(camera_key(&name)));
+                self.writes.push(CAMERAS.delete(&name));
                 self.forget_arrivals(&name)?;
                 Ok(ObjectOutcome::Changed)
             }
@@ -133,11 +131,7 @@ impl Run<'_> {
         if camera.is_too_large() || is_new && cameras(self.store)?.len() >= CAMERAS_MAX {
             return Ok(ObjectOutcome::TooMany);
         }
-        self.writes.push(Write::Put(camera_key(&camera.name), encode(camera)));
+        self.writes.push(CAMERAS.put(&camera.name, camera));
         Ok(ObjectOutcome::Changed)
     }
-}
-
-fn camera_key(name: &str) -> Vec<u8> {
-    [CAMERAS, name.as_bytes()].concat()
 }

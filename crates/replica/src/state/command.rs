@@ -1,22 +1,22 @@
 //! The commands that change the replicated state, and their encoding in the log.
 //!
-//! The encoding is a version byte and a `postcard` struct. It contains what makes a retried write take effect
-//! once (session id, applied index when the session was opened, serial number) and a field for a time to
-//! live, which this version does not evaluate.
+//! The encoding is a version byte and a `postcard` struct, which encodes variants and fields by position: a new
+//! variant goes to the end, and a released one never changes. It contains what makes a retried write take effect
+//! once (session id, applied index when the session was opened, serial number).
 //!
-//! Released nodes end on a command that they do not know. So the operations from [`Operation::Level`] on are
-//! written only to the log of a cluster whose members all understand them ([`crate::LEVEL`]).
+//! [`Operation::spec`] has each command's feature level and other properties.
 //!
 //! Every member decodes every command, so a decoded command borrows its bytes from the entry:
 //! `Command<&[u8]>`.
 
+use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::{
     AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
     NotifyChange, Transaction, TrustChange, UploadChange, Used,
 };
-use crate::{Key, Malformed, Metadata, WallTime};
+use crate::{Key, Malformed, Metadata, NewData, WallTime};
 
 /// Longest value kept in the database itself; larger ones are blobs.
 pub const INLINE_VALUE_MAX_BYTES: usize = 64 << 10;
@@ -58,7 +58,7 @@ pub enum Operation<B = Vec<u8>> {
     Trust(TrustChange),
     /// From here on, commands and records may have every form of this feature level.
     Level(u32),
-    /// Level 1: as `Put`, with what is known about the value.
+    /// As `Put`, with what is known about the value.
     Store {
         key: Key<B>,
         value: Value<B>,
@@ -67,7 +67,7 @@ pub enum Operation<B = Vec<u8>> {
         /// Write only if the bucket exists that the key begins with.
         in_bucket: bool,
     },
-    /// Level 1: makes the value of another key the value of this one, which must be in a bucket.
+    /// Makes the value of another key the value of this one, which must be in a bucket.
     Copy {
         from: Key<B>,
         /// The modify revision that `from` must still have.
@@ -76,24 +76,19 @@ pub enum Operation<B = Vec<u8>> {
         condition: Condition,
         about: Metadata,
     },
-    /// Level 1; its changes from `SetRules` on level 2, and `SetCors` on level 6.
     Bucket(BucketChange),
-    /// Level 1; `ReplaceAuthority` on level 6, and `Rotate` on level 7.
     Access(AccessChange),
-    /// Level 1; `Header` on level 6.
     Upload(UploadChange),
-    /// Level 1: the time by which values and uploads expire, in seconds since 1970. Since level 3 it deletes the
+    /// The time by which values and uploads expire, in seconds since 1970. It deletes the
     /// keys whose time is over.
     Clock {
         at: u64,
     },
-    /// Level 3.
     Transact(Transaction),
-    /// Level 3; `RaiseFence` on level 5.
     Lock(LockChange),
-    /// Level 3: a backup is complete.
+    /// A backup is complete.
     Backup(BackupNote),
-    /// Level 3: as `Store`, for a key that is deleted at this expiry time.
+    /// As `Store`, for a key that is deleted at this expiry time.
     StoreUntil {
         key: Key<B>,
         value: Value<B>,
@@ -101,11 +96,11 @@ pub enum Operation<B = Vec<u8>> {
         about: Metadata,
         expires: u64,
     },
-    /// Level 6: looks at so many more of the keys from before that level, and indexes the pictures among them.
+    /// Looks at so many more of the keys from before that level, and indexes the pictures among them.
     IndexPictures {
         keys: u16,
     },
-    /// Level 6: as `Store`, for a value from a backup. It does not count as its camera's last arrival.
+    /// As `Store`, for a value from a backup. It does not count as its camera's last arrival.
     Restore {
         key: Key<B>,
         value: Value<B>,
@@ -113,20 +108,15 @@ pub enum Operation<B = Vec<u8>> {
         about: Metadata,
         expires: Option<u64>,
     },
-    /// Level 6.
     Camera(CameraChange),
-    /// Level 7.
     Incident(IncidentChange),
-    /// Level 7.
     Notify(NotifyChange),
-    /// Level 7.
     Login(LoginChange),
-    /// Level 7.
     Used {
         used: Used,
         at: WallTime,
     },
-    /// Level 8: as `Copy` within one bucket, and deletes `from`. The value keeps its age and its order of arrival.
+    /// As `Copy` within one bucket, and deletes `from`. The value keeps its age and its order of arrival.
     Move {
         from: Key<B>,
         revision: u64,
@@ -182,14 +172,7 @@ impl<'a> Command<&'a [u8]> {
 
     /// Only the state gives a key a list of parts, because each list belongs to one key.
     fn names_parts(&self) -> bool {
-        use Operation::{Put, Restore, Store, StoreUntil};
-        matches!(
-            &self.operation,
-            Put { value: Value::Parts { .. }, .. }
-                | Store { value: Value::Parts { .. }, .. }
-                | StoreUntil { value: Value::Parts { .. }, .. }
-                | Restore { value: Value::Parts { .. }, .. }
-        )
+        matches!(self.operation.spec().new_data, NewData::Value { value: Value::Parts { .. }, .. })
     }
 
     /// A copy that can outlive the entry.
@@ -267,74 +250,26 @@ impl<B: AsRef<[u8]>> Value<B> {
             Value::Blob { size, .. } | Value::Parts { size, .. } => *size,
         }
     }
-}
 
-impl Value<&[u8]> {
-    pub fn owned(&self) -> Value {
-        match self {
-            Value::Inline(bytes) => Value::Inline(bytes.to_vec()),
-            Value::Blob { hash, size } => Value::Blob { hash: *hash, size: *size },
-            Value::Parts { hash, size, list } => Value::Parts { hash: *hash, size: *size, list: *list },
+    pub(super) fn map<'a, T>(&'a self, convert: impl FnOnce(&'a B) -> T) -> Value<T> {
+        match *self {
+            Value::Inline(ref bytes) => Value::Inline(convert(bytes)),
+            Value::Blob { hash, size } => Value::Blob { hash, size },
+            Value::Parts { hash, size, list } => Value::Parts { hash, size, list },
         }
+    }
+
+    pub fn owned(&self) -> Value {
+        self.map(|bytes| bytes.as_ref().to_vec())
     }
 }
 
 impl<B: AsRef<[u8]>> Command<B> {
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(self.operation.about_bytes());
+        let size =
+            postcard::serialize_with_flavor(self, Size::default()).expect("a command always has a form");
+        let mut bytes = Vec::with_capacity(1 + size);
         bytes.push(FORMAT);
         postcard::to_extend(self, bytes).expect("a command always has a form")
-    }
-
-    /// Whether the command adds new data, which a cluster that is short of disk space refuses. Commands whose
-    /// size is limited anyway are still accepted: admitting a board with free space is a way out.
-    pub fn needs_space(&self) -> bool {
-        use Operation::{Copy, Move, Put, Restore, Store, StoreUntil, Transact, Upload};
-        match &self.operation {
-            Put { .. } | Store { .. } | StoreUntil { .. } | Restore { .. } | Copy { .. } => true,
-            // A small value is written again.
-            Move { .. } => true,
-            Transact(transaction) => transaction.adds_data(),
-            Upload(change) => matches!(change, UploadChange::Begin { .. } | UploadChange::Part { .. }),
-            _ => false,
-        }
-    }
-
-    /// The hash of the blob that a quorum must hold before this command enters the log, if there is one.
-    pub fn needs_blob(&self) -> Option<[u8; 32]> {
-        match &self.operation {
-            Operation::Put { value: Value::Blob { hash, .. }, .. }
-            | Operation::Store { value: Value::Blob { hash, .. }, .. }
-            | Operation::Restore { value: Value::Blob { hash, .. }, .. }
-            | Operation::StoreUntil { value: Value::Blob { hash, .. }, .. } => Some(*hash),
-            Operation::Upload(UploadChange::Part { hash, .. }) => Some(*hash),
-            _ => None,
-        }
-    }
-}
-
-impl<B: AsRef<[u8]>> Operation<B> {
-    /// Estimated length of the encoding: too large rather than too small, except for rare operations.
-    fn about_bytes(&self) -> usize {
-        const ALL_BUT_KEY_AND_VALUE: usize = 128;
-        ALL_BUT_KEY_AND_VALUE
-            + match self {
-                Operation::Put { key, value: Value::Inline(bytes), .. } => {
-                    key.as_bytes().len() + bytes.as_ref().len()
-                }
-                Operation::Put { key, .. } | Operation::Delete { key, .. } => key.as_bytes().len(),
-                Operation::Store { key, value, about, .. }
-                | Operation::Restore { key, value, about, .. }
-                | Operation::StoreUntil { key, value, about, .. } => {
-                    let inline = if let Value::Inline(bytes) = value { bytes.as_ref().len() } else { 0 };
-                    key.as_bytes().len() + inline + about.headers_bytes()
-                }
-                Operation::Copy { from, key, about, .. } | Operation::Move { from, key, about, .. } => {
-                    from.as_bytes().len() + key.as_bytes().len() + about.headers_bytes()
-                }
-                Operation::Trust(change) => change.about_bytes(),
-                Operation::Transact(transaction) => transaction.about_bytes(),
-                _ => 0,
-            }
     }
 }

@@ -2,15 +2,15 @@
 //! bucket. They have a record of their own, because every write of a key reads the bucket's.
 
 use serde::{Deserialize, Serialize};
-use storage::{StateStore, Write};
+use storage::StateStore;
 
-use super::{ObjectOutcome, Run, decode, encode};
+use super::{ObjectOutcome, Run, Table, encode, layout};
 use crate::Error;
 
 /// The size of a bucket's rules as they are stored, which is about that of their text.
 pub const CORS_MAX_BYTES: usize = 3 << 10;
 
-const CORS: u8 = b'h';
+const CORS: Table<str, Vec<CorsRule>> = Table::new(layout::CORS, "CORS rules");
 
 /// Which requests the pages of other origins may send, as in S3.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,8 +29,7 @@ pub struct CorsRule {
 
 /// Empty if the bucket has no rules or does not exist.
 pub fn cors(store: &dyn StateStore, bucket: &str) -> Result<Vec<CorsRule>, Error> {
-    let rules = store.peek(&cors_key(bucket), |record| decode(record, "CORS rules"))?;
-    Ok(rules.transpose()?.unwrap_or_default())
+    Ok(CORS.get(store, bucket)?.unwrap_or_default())
 }
 
 /// Whether the rules are within [`CORS_MAX_BYTES`].
@@ -40,21 +39,18 @@ pub fn cors_fits(rules: &[CorsRule]) -> bool {
 
 impl Run<'_> {
     /// Writes nothing if nothing changes, so removing a bucket without rules has the same state hash at every level.
-    pub(super) fn replace_cors(&mut self, bucket: &str, rules: &[CorsRule]) -> Result<ObjectOutcome, Error> {
-        if !cors_fits(rules) {
+    pub(super) fn replace_cors(
+        &mut self,
+        bucket: &str,
+        rules: Vec<CorsRule>,
+    ) -> Result<ObjectOutcome, Error> {
+        if !cors_fits(&rules) {
             return Ok(ObjectOutcome::TooMany);
         }
         if cors(self.store, bucket)? == rules {
             return Ok(ObjectOutcome::Unchanged);
         }
-        self.writes.push(match rules {
-            [] => Write::Delete(cors_key(bucket)),
-            _ => Write::Put(cors_key(bucket), encode(&rules)),
-        });
+        self.writes.push(if rules.is_empty() { CORS.delete(bucket) } else { CORS.put(bucket, &rules) });
         Ok(ObjectOutcome::Changed)
     }
-}
-
-fn cors_key(bucket: &str) -> Vec<u8> {
-    [&[CORS], bucket.as_bytes()].concat()
 }

@@ -10,10 +10,9 @@ use raft::{
 };
 use storage::{Scan, StateStore, Write};
 
-use super::{Outcome, Run, Why, features};
-use crate::{Error, Malformed};
+use super::{Outcome, Run, Why, features, layout::EXPIRIES};
+use crate::{Error, Malformed, levels};
 
-const EXPIRIES: u8 = b'e';
 /// Keys that one entry deletes. The others follow with the next one.
 const EXPIRED_MAX: usize = 1_000;
 
@@ -63,7 +62,7 @@ impl Run<'_> {
 
     /// Members of lower levels store a time to live and do nothing more, and all must do the same.
     fn lists_expiries(&self) -> Result<bool, Error> {
-        Ok(features::level(self.store)? >= 3)
+        Ok(features::level(self.store)? >= levels::EXPIRY)
     }
 }
 

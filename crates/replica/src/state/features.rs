@@ -2,22 +2,23 @@
 
 use storage::{StateStore, Write};
 
-use super::{Outcome, PICTURES_LEVEL, Run, trust};
-use crate::{Error, LEVEL, Malformed};
-
-const LEVEL_KEY: &[u8] = b"mlevel";
-const CLOCK_KEY: &[u8] = b"mclock";
+use super::{
+    Outcome, Run,
+    layout::{ACTIVE_LEVEL, CLOCK},
+    trust,
+};
+use crate::{Error, LEVEL, Malformed, levels};
 
 /// The feature level that all members agreed on. It never decreases.
 pub fn level(store: &dyn StateStore) -> Result<u32, Error> {
-    Ok(number(store, LEVEL_KEY)?.unwrap_or(0) as u32)
+    Ok(number(store, ACTIVE_LEVEL)?.unwrap_or(0) as u32)
 }
 
 /// The cluster's time in seconds since 1970; 0 if it has none yet. A closed cluster judges certificates by it.
 pub fn cluster_time(store: &dyn StateStore) -> Result<u64, Error> {
     match trust(store)? {
         Some(trust) => Ok(trust.time),
-        None => Ok(number(store, CLOCK_KEY)?.unwrap_or(0)),
+        None => Ok(number(store, CLOCK)?.unwrap_or(0)),
     }
 }
 
@@ -25,7 +26,7 @@ pub fn cluster_time(store: &dyn StateStore) -> Result<u64, Error> {
 /// advances by what has passed while something could expire. So only differences between two such times mean
 /// anything.
 pub fn expiry_time(store: &dyn StateStore) -> Result<u64, Error> {
-    Ok(number(store, CLOCK_KEY)?.unwrap_or(0))
+    Ok(number(store, CLOCK)?.unwrap_or(0))
 }
 
 /// Whether this version understands the level.
@@ -36,15 +37,16 @@ pub(super) fn check(level: u32) -> Result<(), Error> {
 impl Run<'_> {
     pub(super) fn raise_level(&mut self, level: u32) -> Result<Outcome, Error> {
         check(level)?;
-        self.tally.has_objects |= level >= 1;
-        if level >= PICTURES_LEVEL {
+        self.tally.has_objects |= level >= levels::OBJECTS;
+        self.raised_level = self.raised_level.max(level);
+        if level >= levels::PICTURES {
             self.build_index(0)?;
         }
-        self.raise(LEVEL_KEY, level.into())
+        self.raise(ACTIVE_LEVEL, level.into())
     }
 
     pub(super) fn advance_clock(&mut self, at: u64) -> Result<Outcome, Error> {
-        self.raise(CLOCK_KEY, at)
+        self.raise(CLOCK, at)
     }
 
     fn raise(&mut self, key: &[u8], to: u64) -> Result<Outcome, Error> {

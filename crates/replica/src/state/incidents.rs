@@ -6,18 +6,17 @@
 
 use raft::NodeId;
 use serde::{Deserialize, Serialize};
-use storage::{Scan, StateStore, Write};
+use storage::StateStore;
 
-use super::{Outcome, Run, decode, encode, end_of_prefix};
+use super::{Outcome, Run, Table, layout};
 use crate::Error;
 
-pub const INCIDENTS_LEVEL: u32 = 7;
 /// Beyond this number, a new incident evicts the one that ended first.
 pub const INCIDENTS_MAX: usize = 512;
 /// The texts of one incident together.
 const TEXTS_MAX_BYTES: usize = 2 << 10;
 
-const INCIDENTS: &[u8] = b"mincident";
+const INCIDENTS: Table<str, Incident> = Table::new(layout::INCIDENTS, "incident");
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IncidentChange {
@@ -62,15 +61,13 @@ impl Incident {
 
 /// All incidents, open and ended.
 pub fn incidents(store: &dyn StateStore) -> Result<Vec<Incident>, Error> {
-    let (start, end) = (INCIDENTS.to_vec(), end_of_prefix(INCIDENTS));
-    let found = store.scan(&Scan { start, end, max_items: INCIDENTS_MAX, max_bytes: usize::MAX })?;
-    found.iter().map(|(_, record)| Ok(decode(record, "incident")?)).collect()
+    INCIDENTS.list(store, INCIDENTS_MAX)
 }
 
 impl Run<'_> {
     pub(super) fn change_incidents(&mut self, change: IncidentChange) -> Result<Outcome, Error> {
         let all = incidents(self.store)?;
-        let find = |key: &[u8]| all.iter().find(|known| incident_key(&known.alert, &known.subject) == key);
+        let find = |key: &str| all.iter().find(|known| incident_key(&known.alert, &known.subject) == key);
         match change {
             IncidentChange::Begin(new) => {
                 let key = incident_key(&new.alert, &new.subject);
@@ -83,15 +80,15 @@ impl Run<'_> {
                     let Some(oldest) = ended.min_by_key(|known| known.ended_ms) else {
                         return Ok(Outcome::Housekeeping);
                     };
-                    self.writes.push(Write::Delete(incident_key(&oldest.alert, &oldest.subject)));
+                    self.writes.push(INCIDENTS.delete(&incident_key(&oldest.alert, &oldest.subject)));
                 }
-                self.writes.push(Write::Put(key, encode(&new)));
+                self.writes.push(INCIDENTS.put(&key, &new));
             }
             IncidentChange::End { alert, subject, at_ms } => {
                 let key = incident_key(&alert, &subject);
                 if let Some(open) = find(&key).filter(|known| known.is_open()) {
                     let ended = Incident { ended_ms: Some(at_ms), ..open.clone() };
-                    self.writes.push(Write::Put(key, encode(&ended)));
+                    self.writes.push(INCIDENTS.put(&key, &ended));
                 }
             }
         }
@@ -99,6 +96,6 @@ impl Run<'_> {
     }
 }
 
-fn incident_key(alert: &str, subject: &str) -> Vec<u8> {
-    [INCIDENTS, alert.as_bytes(), b"/", subject.as_bytes()].concat()
+fn incident_key(alert: &str, subject: &str) -> String {
+    format!("{alert}/{subject}")
 }

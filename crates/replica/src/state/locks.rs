@@ -12,9 +12,9 @@ use raft::{
     planted::{Bug, is_planted},
 };
 use serde::{Deserialize, Serialize};
-use storage::{Scan, StateStore, Write};
+use storage::{StateStore, Write};
 
-use super::{Run, decode, encode, features::number};
+use super::{Run, Table, features::number, layout};
 use crate::{Error, WallTime};
 
 pub const LOCK_NAME_MAX_BYTES: usize = 256;
@@ -26,10 +26,7 @@ pub const LOCK_WHO_MAX_BYTES: usize = 256;
 /// The highest floor for fences. It leaves 2^48 entries until 2^53, where JSON readers start to round numbers.
 pub const FENCE_FLOOR_MAX: u64 = (1 << 53) - (1 << 48);
 
-const FENCE_OFFSET_KEY: &[u8] = b"mfence";
-const LOCKS: u8 = b'l';
-/// How many locks are held.
-const COUNT_KEY: &[u8] = b"mlocks";
+const LOCKS: Table<str, Lock> = Table::new(layout::LOCKS, "lock");
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockChange {
@@ -47,7 +44,7 @@ pub enum LockChange {
         fence: Index,
         term: u64,
     },
-    /// Level 5: locks that are taken from now on get fences above `floor`, or above [`FENCE_FLOOR_MAX`] if that
+    /// Locks that are taken from now on get fences above `floor`, or above [`FENCE_FLOOR_MAX`] if that
     /// is lower. Locks that are held keep theirs.
     RaiseFence {
         floor: u64,
@@ -89,18 +86,16 @@ pub enum LockOutcome {
 
 /// How far fences are ahead of log indexes.
 pub fn fence_offset(store: &dyn StateStore) -> Result<u64, Error> {
-    Ok(number(store, FENCE_OFFSET_KEY)?.unwrap_or(0))
+    Ok(number(store, layout::FENCE_OFFSET)?.unwrap_or(0))
 }
 
 /// The locks that are held, in order of their names.
 pub fn locks(store: &dyn StateStore) -> Result<Vec<Lock>, Error> {
-    let (start, end) = (vec![LOCKS], Some(vec![LOCKS + 1]));
-    let found = store.scan(&Scan { start, end, max_items: LOCKS_MAX, max_bytes: usize::MAX })?;
-    found.iter().map(|(_, record)| Ok(decode(record, "lock")?)).collect()
+    LOCKS.list(store, LOCKS_MAX)
 }
 
 pub fn lock(store: &dyn StateStore, name: &str) -> Result<Option<Lock>, Error> {
-    Ok(store.peek(&lock_key(name), |record| decode(record, "lock"))?.transpose()?)
+    LOCKS.get(store, name)
 }
 
 impl Run<'_> {
@@ -116,21 +111,22 @@ impl Run<'_> {
                     }
                     _ => {}
                 }
-                let count = number(self.store, COUNT_KEY)?.unwrap_or(0);
+                let count = number(self.store, layout::LOCK_COUNT)?.unwrap_or(0);
                 if wanted.name.len() > LOCK_NAME_MAX_BYTES || count >= LOCKS_MAX as u64 {
                     return Ok(LockOutcome::TooMany);
                 }
-                let who = cut(wanted.who, LOCK_WHO_MAX_BYTES);
+                let who = wanted.who[..wanted.who.floor_char_boundary(LOCK_WHO_MAX_BYTES)].to_owned();
                 let fence = id.index.saturating_add(fence_offset(self.store)?);
                 let taken = Lock { fence, who, ..wanted };
-                self.writes.push(Write::Put(lock_key(&taken.name), encode(&taken)));
+                self.writes.push(LOCKS.put(&taken.name, &taken));
                 self.count_locks(count + 1);
                 Ok(LockOutcome::Taken { fence })
             }
             LockChange::RaiseFence { floor } => {
                 let offset = floor.min(FENCE_FLOOR_MAX).saturating_sub(id.index);
                 if offset > fence_offset(self.store)? {
-                    self.writes.push(Write::Put(FENCE_OFFSET_KEY.to_vec(), offset.to_be_bytes().to_vec()));
+                    self.writes
+                        .push(Write::Put(layout::FENCE_OFFSET.to_vec(), offset.to_be_bytes().to_vec()));
                 }
                 Ok(LockOutcome::FenceRaised)
             }
@@ -139,8 +135,8 @@ impl Run<'_> {
                 if lock(self.store, &name)?.is_none_or(|held| held.fence != fence) {
                     return Ok(LockOutcome::NotHeld);
                 }
-                self.writes.push(Write::Delete(lock_key(&name)));
-                self.count_locks(number(self.store, COUNT_KEY)?.unwrap_or(0).saturating_sub(1));
+                self.writes.push(LOCKS.delete(&name));
+                self.count_locks(number(self.store, layout::LOCK_COUNT)?.unwrap_or(0).saturating_sub(1));
                 Ok(LockOutcome::Freed)
             }
         }
@@ -149,17 +145,6 @@ impl Run<'_> {
     /// Called whenever a lock is taken or freed.
     fn count_locks(&mut self, count: u64) {
         self.changes.locks = true;
-        self.writes.push(Write::Put(COUNT_KEY.to_vec(), count.to_be_bytes().to_vec()));
+        self.writes.push(Write::Put(layout::LOCK_COUNT.to_vec(), count.to_be_bytes().to_vec()));
     }
-}
-
-/// The first characters of a text.
-fn cut(mut text: String, max_bytes: usize) -> String {
-    let end = (0..=max_bytes.min(text.len())).rfind(|end| text.is_char_boundary(*end));
-    text.truncate(end.unwrap_or(0));
-    text
-}
-
-fn lock_key(name: &str) -> Vec<u8> {
-    [&[LOCKS], name.as_bytes()].concat()
 }

@@ -9,15 +9,14 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use storage::{Scan, StateStore, Write};
+use storage::StateStore;
 
 use super::{
-    ObjectOutcome, Run, TokenId, Trust, TrustChange, decode, encode, end_of_prefix, token, trust,
-    uses::{Credential, use_key},
+    ObjectOutcome, Run, Table, TokenId, Trust, TrustChange, layout, token, trust,
+    uses::{Credential, USES},
 };
 use crate::{Error, KEY_MAX_BYTES, WallTime};
 
-pub const LOGINS_LEVEL: u32 = 7;
 /// With this many records, revoked ones included, a token makes no further login.
 pub const LOGINS_MAX: usize = 4_096;
 /// The same with the reserve for logins of earlier versions and from backups.
@@ -26,8 +25,7 @@ pub const LOGIN_NAME_MAX_BYTES: usize = 128;
 /// Nodes differ a little in the cluster time by which they sign and verify.
 const EXPIRY_MARGIN_S: u64 = 86_400;
 
-const LOGINS: &[u8] = b"tlogin";
-const WHAT: &str = "login";
+const LOGINS: Table<u64, Login> = Table::new(layout::LOGINS, "login");
 
 /// In each of these, a `Login` that is recorded already keeps its name, rights and creation time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,13 +70,11 @@ impl Login {
 
 /// All records, in order of their ids.
 pub fn logins(store: &dyn StateStore) -> Result<Vec<Login>, Error> {
-    let (start, end) = (LOGINS.to_vec(), end_of_prefix(LOGINS));
-    let found = store.scan(&Scan { start, end, max_items: LOGIN_RECORDS_MAX, max_bytes: usize::MAX })?;
-    found.iter().map(|(_, record)| Ok(decode(record, WHAT)?)).collect()
+    LOGINS.list(store, LOGIN_RECORDS_MAX)
 }
 
 pub fn login(store: &dyn StateStore, id: u64) -> Result<Option<Login>, Error> {
-    Ok(store.peek(&login_key(id), |record| decode(record, WHAT))?.transpose()?)
+    LOGINS.get(store, &id)
 }
 
 /// Whether the login has a record that is current.
@@ -87,7 +83,7 @@ pub fn is_listed(store: &dyn StateStore, id: u64) -> Result<bool, Error> {
 }
 
 /// The records while one entry changes them.
-struct Table {
+struct Logins {
     logins: BTreeMap<u64, Login>,
     trust: Trust,
 }
@@ -96,7 +92,7 @@ impl Run<'_> {
     pub(super) fn change_logins(&mut self, change: LoginChange) -> Result<ObjectOutcome, Error> {
         let Some(trust) = trust(self.store)? else { return Ok(ObjectOutcome::Unchanged) };
         let logins = logins(self.store)?.into_iter().map(|login| (login.id, login)).collect();
-        let mut table = Table { logins, trust };
+        let mut table = Logins { logins, trust };
         Ok(match change {
             LoginChange::Issue(login) => match (table.logins.get(&login.id), login.token) {
                 (Some(Login { revoked: Some(_), .. }), _) => ObjectOutcome::Unchanged,
@@ -127,8 +123,8 @@ impl Run<'_> {
     }
 
     /// Adds the login if there are fewer than `max`, or extends its record.
-    fn merge_login(&mut self, table: &mut Table, new: Login, max: usize) -> ObjectOutcome {
-        let Table { logins, trust } = table;
+    fn merge_login(&mut self, table: &mut Logins, new: Login, max: usize) -> ObjectOutcome {
+        let Logins { logins, trust } = table;
         let mut login = match logins.remove(&new.id) {
             Some(known) => Login {
                 valid_until: known.valid_until.max(new.valid_until),
@@ -138,8 +134,8 @@ impl Run<'_> {
             None => {
                 if logins.len() >= max {
                     for (id, _) in logins.extract_if(.., |_, login| !login.is_current(trust)) {
-                        self.writes.push(Write::Delete(login_key(id)));
-                        self.writes.push(Write::Delete(use_key(&Credential::Login(id))));
+                        self.writes.push(LOGINS.delete(&id));
+                        self.writes.push(USES.delete(&Credential::Login(id)));
                     }
                 }
                 if logins.len() >= max
@@ -155,12 +151,8 @@ impl Run<'_> {
         if login.revoked.is_some() {
             self.revoked_logins.push(login.id);
         }
-        self.writes.push(Write::Put(login_key(login.id), encode(&login)));
+        self.writes.push(LOGINS.put(&login.id, &login));
         logins.insert(login.id, login);
         ObjectOutcome::Changed
     }
-}
-
-fn login_key(id: u64) -> Vec<u8> {
-    [LOGINS, &id.to_be_bytes()].concat()
 }

@@ -10,10 +10,9 @@ use raft::{Index, Membership, NodeId};
 use serde::{Deserialize, Serialize};
 use storage::{MembershipRecord, StateStore, Write};
 
+use super::layout::{MEMBERSHIP, REMOVED};
 use crate::{Error, Malformed};
 
-const MEMBERSHIP_KEY: &[u8] = b"mmembership";
-const REMOVED: u8 = b'x';
 const FORMAT: u8 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -24,7 +23,7 @@ struct Record {
 
 /// The newest applied configuration and the index of its entry; `None` if there never was one.
 pub fn membership(store: &dyn StateStore) -> Result<Option<(Index, Membership)>, Error> {
-    Ok(store.peek(MEMBERSHIP_KEY, decode)?.transpose()?)
+    Ok(store.peek(MEMBERSHIP, decode)?.transpose()?)
 }
 
 /// Whether an applied change has removed this id from the cluster.
@@ -41,7 +40,7 @@ pub(super) fn writes(
     index: Index,
     membership: &Membership,
 ) -> Result<Vec<Write>, Error> {
-    let mut writes = vec![Write::Put(MEMBERSHIP_KEY.to_vec(), encode(index, membership))];
+    let mut writes = vec![Write::Put(MEMBERSHIP.to_vec(), encode(index, membership))];
     // In a joint phase the change can no longer be undone, but the leaving voters still count. So only the
     // final configuration marks them as removed.
     let gone = before.into_iter().flat_map(Membership::members).filter(|id| !membership.contains(*id));

@@ -9,14 +9,11 @@
 use raft::Index;
 use storage::Write;
 
-use super::{Held, Meta, New, ObjectOutcome, Outcome, Run, Why, buckets, decode, encode, get};
+use super::{Held, Meta, New, ObjectOutcome, Outcome, Run, Why, buckets, decode, encode, get, layout::MOVES};
 use crate::{Condition, Error, Key, Malformed, Metadata, Value};
 
-/// The feature level of [`Operation::Move`](crate::Operation::Move).
-pub const MOVES_LEVEL: u32 = 8;
 /// No transaction writes so many values.
 pub const MOVED_ORDINAL: u16 = u16::MAX;
-const MOVES: u8 = b'n';
 
 /// The revision and the ordinal of the write with which a value arrived in its bucket.
 pub(super) type Arrival = (Index, u16);

@@ -11,21 +11,19 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use storage::{Scan, StateStore, Write};
+use storage::StateStore;
 
-use super::{ObjectOutcome, Run, decode, encode, end_of_prefix};
+use super::{ObjectOutcome, Run, Table, encode, layout};
 use crate::{Error, WallTime};
 
-pub const RECEIVERS_LEVEL: u32 = 7;
 /// How many receivers a cluster can have.
 pub const RECEIVERS_MAX: usize = 8;
 pub const RECEIVER_URL_MAX_BYTES: usize = 2 << 10;
 /// One receiver with its progress.
 const RECORD_MAX_BYTES: usize = 256 << 10;
 
-const RECEIVERS: &[u8] = b"areceiver";
-const LAST_ID_KEY: &[u8] = b"mreceivers";
-const WHAT: &str = "receiver";
+const RECEIVERS: Table<u64, Receiver> = Table::new(layout::RECEIVERS, "receiver");
+const LAST_ID: Table<(), u64> = Table::new(layout::LAST_RECEIVER, "id of a receiver");
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NotifyChange {
@@ -124,13 +122,11 @@ impl fmt::Debug for ReceiverSettings {
 
 /// All receivers, in order of their ids.
 pub fn receivers(store: &dyn StateStore) -> Result<Vec<Receiver>, Error> {
-    let (start, end) = (RECEIVERS.to_vec(), end_of_prefix(RECEIVERS));
-    let found = store.scan(&Scan { start, end, max_items: RECEIVERS_MAX, max_bytes: usize::MAX })?;
-    found.iter().map(|(_, record)| Ok(decode(record, WHAT)?)).collect()
+    RECEIVERS.list(store, RECEIVERS_MAX)
 }
 
 pub fn receiver(store: &dyn StateStore, id: u64) -> Result<Option<Receiver>, Error> {
-    Ok(store.peek(&receiver_key(id), |record| decode(record, WHAT))?.transpose()?)
+    RECEIVERS.get(store, &id)
 }
 
 impl Run<'_> {
@@ -138,7 +134,7 @@ impl Run<'_> {
         match change {
             NotifyChange::Add { settings, at } => self.add_receiver(settings, at),
             NotifyChange::Remove { id } if receiver(self.store, id)?.is_some() => {
-                self.writes.push(Write::Delete(receiver_key(id)));
+                self.writes.push(RECEIVERS.delete(&id));
                 Ok(ObjectOutcome::Changed)
             }
             NotifyChange::Remove { .. } => Ok(ObjectOutcome::Unchanged),
@@ -164,23 +160,17 @@ impl Run<'_> {
         if is_full || settings.url.len() > RECEIVER_URL_MAX_BYTES {
             return Ok(ObjectOutcome::TooMany);
         }
-        let last: Option<u64> = self.store.peek(LAST_ID_KEY, |record| decode(record, WHAT))?.transpose()?;
-        let id = last.unwrap_or(0).saturating_add(1);
-        self.writes.push(Write::Put(LAST_ID_KEY.to_vec(), encode(&id)));
+        let id = LAST_ID.get(self.store, &())?.unwrap_or(0).saturating_add(1);
+        self.writes.push(LAST_ID.put(&(), &id));
         Ok(self.put_receiver(Receiver { id, settings, added: at, version: 0, progress: Progress::default() }))
     }
 
     fn put_receiver(&mut self, mut receiver: Receiver) -> ObjectOutcome {
         receiver.version = receiver.version.wrapping_add(1);
-        let record = encode(&receiver);
-        if record.len() > RECORD_MAX_BYTES {
+        if encode(&receiver).len() > RECORD_MAX_BYTES {
             return ObjectOutcome::TooMany;
         }
-        self.writes.push(Write::Put(receiver_key(receiver.id), record));
+        self.writes.push(RECEIVERS.put(&receiver.id, &receiver));
         ObjectOutcome::Changed
     }
-}
-
-fn receiver_key(id: u64) -> Vec<u8> {
-    [RECEIVERS, &id.to_be_bytes()].concat()
 }

@@ -7,8 +7,19 @@ use std::collections::VecDeque;
 
 use storage::{Scan, StateStore};
 
-use super::{BlobRef, PART_REFERENCES, REFERENCES, Upload, end_of_prefix, upload, uploads};
+use super::{
+    Upload, end_of_prefix,
+    layout::{PART_REFERENCES, REFERENCES},
+    upload, uploads,
+};
 use crate::{Error, Malformed};
+
+/// A blob that the state refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BlobRef {
+    pub hash: [u8; 32],
+    pub size: u64,
+}
 
 /// References to one blob among which open uploads are looked for.
 const PARTS_LOOKED_AT_MAX: usize = 1_000;

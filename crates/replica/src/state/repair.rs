@@ -11,7 +11,8 @@ use storage::{Scan, StateStore, Write};
 
 use super::{
     KEYS, Record,
-    apart::{Apart, VALUES, value_key},
+    apart::{Apart, value_key},
+    layout::VALUES,
 };
 use crate::Error;
 

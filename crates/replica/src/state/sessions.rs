@@ -22,10 +22,9 @@ use raft::{
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{Outcome, Run};
+use super::{Outcome, Run, layout::SESSIONS};
 use crate::{Error, Malformed, Stamp};
 
-pub(super) const SESSIONS: u8 = b's';
 const RECORD_FORMAT: u8 = 1;
 /// Enough for the record of a write that was not of a blob.
 const RECORD_BYTES: usize = 64;

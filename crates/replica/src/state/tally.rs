@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 use storage::{StateStore, Write};
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::layout::TALLY;
 use crate::{Error, Malformed};
 
-pub(super) const TALLY_KEY: &[u8] = b"mtally";
 const TALLY_FORMAT: u8 = 1;
 /// The format of a state that has objects. The first release refuses it at its start. Otherwise it would take
 /// the parts of large values for garbage, because it knows no references to them.
@@ -38,7 +38,7 @@ pub fn collect(store: &dyn StateStore) -> Result<Index, Error> {
 
 impl Tally {
     pub fn of(store: &dyn StateStore) -> Result<Tally, Error> {
-        Ok(store.peek(TALLY_KEY, Tally::decode)?.transpose()?.unwrap_or_default())
+        Ok(store.peek(TALLY, Tally::decode)?.transpose()?.unwrap_or_default())
     }
 
     pub fn encode(&self) -> Vec<u8> {

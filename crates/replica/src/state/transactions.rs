@@ -122,13 +122,6 @@ impl Transaction {
         self.writes.iter().any(|(_, write)| matches!(write, TransactionWrite::Put { .. }))
     }
 
-    /// Estimated length of the encoding.
-    pub(crate) fn about_bytes(&self) -> usize {
-        const ALL_BUT_KEY_AND_VALUE: usize = 16;
-        let parts = self.conditions.len() + self.writes.len();
-        self.bytes() + parts * ALL_BUT_KEY_AND_VALUE + self.about.headers_bytes()
-    }
-
     fn values(&self) -> impl Iterator<Item = &[u8]> {
         let compared = self.conditions.iter().filter_map(|(_, check)| match check {
             Check::Value(value) => Some(&value[..]),

@@ -26,7 +26,10 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{LOGIN_NAME_MAX_BYTES, Run, end_of_prefix};
+use super::{
+    LOGIN_NAME_MAX_BYTES, Run, decode, encode, end_of_prefix,
+    layout::{TOKENS, TRUST},
+};
 use crate::{Error, KEY_MAX_BYTES, Malformed};
 
 /// The one that signs, and the one that it takes over from.
@@ -35,11 +38,6 @@ pub const AUTHORITIES_MAX: usize = 2;
 pub const AUTHORITY_MAX_BYTES: usize = 8 << 10;
 /// How many tokens the table can hold. When it is full, tokens that no longer grant anything are deleted.
 pub const TOKENS_MAX: usize = 64;
-
-const CLUSTER_KEY: &[u8] = b"tcluster";
-const TOKENS: &[u8] = b"ttoken";
-const CLUSTER_FORMAT: u8 = 1;
-const TOKEN_FORMAT: u8 = 1;
 
 /// Identifies a token; drawn at random by its creator.
 pub type TokenId = [u8; 8];
@@ -139,7 +137,7 @@ pub struct Trust {
 
 /// `None` until the cluster is founded.
 pub fn trust(store: &dyn StateStore) -> Result<Option<Trust>, Error> {
-    Ok(store.peek(CLUSTER_KEY, Trust::decode)?.transpose()?)
+    Ok(store.peek(TRUST, Trust::decode)?.transpose()?)
 }
 
 /// Every token in the table, including those that no longer grant anything, in order of id.
@@ -324,33 +322,13 @@ impl Trust {
     }
 
     fn write(&self) -> Write {
-        let record = postcard::to_extend(self, vec![CLUSTER_FORMAT]).expect("trust always has a form");
-        Write::Put(CLUSTER_KEY.to_vec(), record)
+        Write::Put(TRUST.to_vec(), encode(self))
     }
 
     fn decode(bytes: &[u8]) -> Result<Trust, Malformed> {
-        let body = bytes.strip_prefix(&[CLUSTER_FORMAT]).ok_or(Malformed("trust of an unknown format"))?;
-        match postcard::take_from_bytes::<Trust>(body) {
-            Ok((trust, [])) if trust.authorities.iter().any(|authority| authority.hash == trust.shown) => {
-                Ok(trust)
-            }
-            _ => Err(Malformed("trust")),
-        }
-    }
-}
-
-impl TrustChange {
-    /// Total size of the parts that have no fixed length.
-    pub(crate) fn about_bytes(&self) -> usize {
-        match self {
-            TrustChange::Found { authority, .. } | TrustChange::AddAuthority(authority) => {
-                authority.cert.len() + authority.key.len()
-            }
-            TrustChange::AddToken(TokenRecord { grants: TokenGrant::Client { prefix, .. }, .. }) => {
-                prefix.len()
-            }
-            _ => 0,
-        }
+        let trust: Trust = decode(bytes, "trust")?;
+        let has_shown = trust.authorities.iter().any(|authority| authority.hash == trust.shown);
+        if has_shown { Ok(trust) } else { Err(Malformed("trust")) }
     }
 }
 
@@ -381,19 +359,15 @@ impl TokenRecord {
     }
 
     fn write(&self) -> Write {
-        let record = postcard::to_extend(self, vec![TOKEN_FORMAT]).expect("a token always has a form");
-        Write::Put(token_key(&self.id), record)
+        Write::Put(token_key(&self.id), encode(self))
     }
 
     /// `key` is the key under which the record is stored, and must be the one that belongs to the token's id.
     /// Otherwise the token would be listed but not found, and a use of it would be written to another record:
     /// the number of times it grants would depend on where batches end.
     fn decode(key: &[u8], bytes: &[u8]) -> Result<TokenRecord, Malformed> {
-        let body = bytes.strip_prefix(&[TOKEN_FORMAT]).ok_or(Malformed("token of an unknown format"))?;
-        match postcard::take_from_bytes::<TokenRecord>(body) {
-            Ok((token, [])) if token_key(&token.id) == key => Ok(token),
-            _ => Err(Malformed("token")),
-        }
+        let token: TokenRecord = decode(bytes, "token")?;
+        if token_key(&token.id) == key { Ok(token) } else { Err(Malformed("token")) }
     }
 }
 

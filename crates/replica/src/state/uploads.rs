@@ -16,16 +16,17 @@ use raft::{
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{BlobRef, New, ObjectOutcome, Outcome, PART_REFERENCES, Run, buckets, decode, encode, features};
-use crate::{Condition, Error, Etag, Key, Malformed, Metadata, Value, WallTime};
+use super::{
+    BlobRef, New, ObjectOutcome, Outcome, PART_REFERENCES, Run, buckets, decode, encode, features,
+    layout::{LISTS, UPLOADS},
+};
+use crate::{Condition, Error, Etag, Key, Malformed, Metadata, Value, WallTime, levels};
 
 /// Uploads that are open at a time.
 pub const UPLOADS_MAX: usize = 1_000;
 /// Highest number of a part, as S3 has it.
 pub const PARTS_MAX: u16 = 10_000;
 
-const UPLOADS: u8 = b'u';
-const LISTS: u8 = b'p';
 const PAGE_ITEMS: usize = 1_024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +59,7 @@ pub enum UploadChange {
         at: WallTime,
         condition: Condition,
     },
-    /// Level 6: sets or removes a header that follows from the bytes of a part.
+    /// Sets or removes a header that follows from the bytes of a part.
     Header {
         upload: u64,
         name: String,
@@ -206,7 +207,7 @@ impl Run<'_> {
     /// Members of level 1 take the time of certificates in a closed cluster, and all must do the same.
     fn time_of_beginning(&self) -> Result<u64, Error> {
         match features::level(self.store)? {
-            0 | 1 => features::cluster_time(self.store),
+            ..levels::BUCKET_RULES => features::cluster_time(self.store),
             _ => features::expiry_time(self.store),
         }
     }

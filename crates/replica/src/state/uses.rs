@@ -3,14 +3,12 @@
 //! The leader decides how often a use is written; see `node::uses`.
 
 use serde::{Deserialize, Serialize};
-use storage::{StateStore, Write};
+use storage::StateStore;
 
-use super::{Login, LoginChange, ObjectOutcome, Run, access_key, decode, encode, is_listed, login};
+use super::{Login, LoginChange, ObjectOutcome, Run, Table, access_key, is_listed, layout, login, table::Id};
 use crate::{Error, WallTime};
 
-pub const USES_LEVEL: u32 = 7;
-
-const USES: &[u8] = b"aused";
+pub(super) const USES: Table<Credential, WallTime> = Table::new(layout::USES, "last use");
 
 /// A login or an access key, by its id.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -36,12 +34,12 @@ impl Used {
 }
 
 pub fn last_use(store: &dyn StateStore, credential: &Credential) -> Result<Option<WallTime>, Error> {
-    Ok(store.peek(&use_key(credential), |record| decode(record, "last use"))?.transpose()?)
+    USES.get(store, credential)
 }
 
 impl Run<'_> {
     pub(super) fn note_use(&mut self, used: Used, at: WallTime) -> Result<ObjectOutcome, Error> {
-        let key = use_key(&used.credential());
+        let credential = used.credential();
         let exists = match used {
             Used::AccessKey(id) => access_key(self.store, &id)?.is_some(),
             Used::Login(used) if is_listed(self.store, used.id)? => {
@@ -52,14 +50,16 @@ impl Run<'_> {
         if !exists {
             return Ok(ObjectOutcome::Unchanged);
         }
-        self.writes.push(Write::Put(key, encode(&at)));
+        self.writes.push(USES.put(&credential, &at));
         Ok(ObjectOutcome::Changed)
     }
 }
 
-pub(super) fn use_key(credential: &Credential) -> Vec<u8> {
-    match credential {
-        Credential::Login(id) => [USES, b"l", &id.to_be_bytes()].concat(),
-        Credential::AccessKey(id) => [USES, b"k", id.as_bytes()].concat(),
+impl Id for Credential {
+    fn key(&self, prefix: &[u8]) -> Vec<u8> {
+        match self {
+            Credential::Login(id) => [prefix, b"l", &id.to_be_bytes()].concat(),
+            Credential::AccessKey(id) => [prefix, b"k", id.as_bytes()].concat(),
+        }
     }
 }

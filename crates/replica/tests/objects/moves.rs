@@ -4,12 +4,10 @@ use replica::{
     Condition, LEVEL, Metadata, Operation, WallTime,
     state::{self, BucketChange, BucketRules, ObjectOutcome, Outcome, PictureList},
 };
+use samples::Draw;
 use storage::{MemState, StateStore};
 
-use super::{
-    fixture::{about, audit, blob, delete, fixture, inline, key, run, sets, store, transact, upload},
-    sequences::Draw,
-};
+use super::fixture::{about, audit, blob, delete, fixture, inline, key, run, sets, store, transact, upload};
 
 const SEEDS: u64 = 20;
 const STEPS: u64 = 120;

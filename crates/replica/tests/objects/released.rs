@@ -5,14 +5,12 @@ use replica::{
     Command, Condition, Operation, Stamp, TrustChange, WallTime,
     state::{self, BucketChange, BucketRules, UploadChange, WhenFull},
 };
+use samples::Draw;
 use storage::{MemState, StateStore};
 
-use super::{
-    fixture::{
-        abort, about, blob, complete_at, copy, delete, entries, inline, key, make, part, put, put_until,
-        remove, store, store_if,
-    },
-    sequences::Draw,
+use super::fixture::{
+    abort, about, blob, complete_at, copy, delete, entries, inline, key, make, part, put, put_until, remove,
+    store, store_if,
 };
 
 const KEYS: [&str; 5] = ["cams/a", "cams/b", "cams/b/c", "docs/a", "k"];

@@ -1,4 +1,4 @@
-//! Random sequences of all operations: a state is a function of its log, however the entries are batched, and
+//! Random sequences of all kinds of commands: a state is a function of its log, however the entries are batched, and
 //! refers to exactly the blobs of its values and open uploads. The changes that members report add up to the same
 //! keys as the state has.
 
@@ -6,239 +6,61 @@ use std::collections::BTreeMap;
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
-    AuthorityRecord, Command, Condition, LEVEL, Operation, Stamp, TokenGrant, TokenRecord, TrustChange,
-    WallTime,
-    state::{
-        self, AccessChange, AccessKey, AccessRole, Applied, BackupNote, BucketChange, BucketRules, Change,
-        Check, Lock, LockChange, LockOutcome, ObjectOutcome, Outcome, Rules, TransactionWrite, UploadChange,
-        What, WhenFull,
-    },
+    Command, LEVEL, Operation, Stamp,
+    state::{self, Applied, Change, LockOutcome, ObjectOutcome, Outcome, Rules, UPLOADS_MAX, What},
 };
+use samples::{Draw, Kind};
 use storage::{MemState, StateStore};
 
-use super::fixture::{
-    abort, about, audit, blob, complete_at, delete, inline, key, pairs, part, run, transact,
-};
+use super::fixture::{abort, audit, begin, delete, entries, fixture, pairs, run};
 
 const SEQUENCES: u64 = 60;
-const ENTRIES: usize = 400;
+const ENTRIES: usize = 800;
 /// The entry that brings the state to the newest feature level.
-const RAISES: usize = 40;
+const RAISES: usize = 200;
 /// Small limits, so that sessions are forgotten and some values lie apart.
 const RULES: Rules = Rules { hash_period: 8, sessions_max: 5, apart_min_bytes: 5 };
-const KEYS: [&str; 6] = ["cams/a", "cams/b", "cams/b/c", "cams0", "docs/a", "k"];
-const BUCKETS: [&str; 2] = ["cams", "docs"];
+/// Half of all commands are of these kinds, so that values, uploads and buckets exist for the others.
+const FREQUENT: [Kind; 14] = [
+    Kind::Put,
+    Kind::Store,
+    Kind::StoreUntil,
+    Kind::Delete,
+    Kind::Copy,
+    Kind::Move,
+    Kind::Transact,
+    Kind::Clock,
+    Kind::BeginUpload,
+    Kind::Part,
+    Kind::Part,
+    Kind::CompleteUpload,
+    Kind::MakeBucket,
+    Kind::ListOlder,
+];
 
-pub struct Draw(u64);
-
-impl Draw {
-    pub fn new(seed: u64) -> Draw {
-        Draw(seed)
-    }
-
-    pub fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % end
-    }
-
-    fn of<T: Clone>(&mut self, all: &[T]) -> Option<T> {
-        (!all.is_empty()).then(|| all[self.below(all.len())].clone())
-    }
-}
-
-/// The next entry. Most of them ask for something that is possible in this state.
-fn payload(store: &MemState, draw: &mut Draw) -> Payload {
+/// The next entry. A command often repeats the one before it, or its kind: that is where a read would miss a write
+/// of the same batch.
+fn payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payload {
     let applied = store.applied().unwrap().index;
-    let is_newest = state::level(store).unwrap() == LEVEL;
-    let operation = match draw.below(if is_newest { 41 } else { 34 }) {
+    let operation = match draw.below(40) {
         _ if applied as usize == RAISES => Operation::Level(LEVEL),
         0 => return Payload::Noop,
         1 => return Payload::Membership(Membership::of_voters([NodeId(draw.below(4) as u64)])),
-        2..=13 => write(store, draw),
-        14..=26 => upload(store, draw),
-        27 | 28 => Operation::Bucket(bucket(store, draw)),
-        29 => Operation::Access(access(draw)),
-        30 => match draw.below(3) {
-            0 => Operation::Collect,
-            1 => Operation::Level(draw.below(3) as u32),
-            _ => Operation::Clock { at: draw.below(1_000) as u64 },
-        },
-        31 => Operation::Trust(trust(draw)),
-        32 | 33 => Operation::Clock { at: state::expiry_time(store).unwrap() + draw.below(3) as u64 },
-        34..=37 => transaction(store, draw),
-        38 => Operation::Lock(lock(store, draw)),
-        39 => Operation::IndexPictures { keys: draw.below(3) as u16 },
-        _ => {
-            let revision = draw.below(ENTRIES) as u64;
-            Operation::Backup(BackupNote { at: WallTime::default(), revision, keys: 1, bytes: 1 })
-        }
+        2..6 => last.clone(),
+        6..10 => Kind::of(last).sample(store, draw),
+        10..25 => draw.pick(&FREQUENT).sample(store, draw),
+        _ => draw.pick(Kind::ALL).sample(store, draw),
     };
+    if operation.spec().level > state::level(store).unwrap() {
+        return payload(store, draw, last);
+    }
+    last.clone_from(&operation);
     let stamp = Stamp {
         session: draw.below(9) as u64,
         opened: applied.saturating_sub(draw.below(30) as u64),
         serial: applied / 8,
     };
     Payload::Command(Command { session: (draw.below(4) == 0).then_some(stamp), operation }.encode().into())
-}
-
-fn write(store: &MemState, draw: &mut Draw) -> Operation {
-    let name = draw.of(&KEYS).unwrap();
-    let key = key(name);
-    let revision = |key| state::get(store, key).unwrap().map_or(0, |record| record.modified);
-    let condition = match draw.below(6) {
-        0 => Condition::Absent,
-        1 => Condition::Revision(revision(&key)),
-        _ => Condition::Always,
-    };
-    let value = if draw.below(2) == 0 { inline(name) } else { blob(draw.below(5) as u8) };
-    match draw.below(8) {
-        0 | 1 => Operation::Put { key, value, condition, expires: expires(store, draw) },
-        2 if state::level(store).unwrap() == LEVEL => {
-            Operation::Restore { key, value, condition, about: about(3), expires: expires(store, draw) }
-        }
-        2 | 3 => Operation::Store { key, value, condition, about: about(4), in_bucket: draw.below(2) == 0 },
-        4 => delete(name),
-        _ => {
-            let from = super::fixture::key(draw.of(&KEYS).unwrap());
-            let revision = revision(&from) - u64::from(draw.below(20) == 0).min(revision(&from));
-            if state::level(store).unwrap() == LEVEL && draw.below(2) == 0 {
-                return Operation::Move { from, revision, key, condition, about: about(5) };
-            }
-            Operation::Copy { from, revision, key, condition, about: about(5) }
-        }
-    }
-}
-
-fn expires(store: &MemState, draw: &mut Draw) -> Option<u64> {
-    let is_possible = state::level(store).unwrap() == LEVEL;
-    (is_possible && draw.below(2) == 0).then(|| state::expiry_time(store).unwrap() + draw.below(9) as u64)
-}
-
-/// Most of its conditions hold.
-fn transaction(store: &MemState, draw: &mut Draw) -> Operation {
-    let conditions: Vec<_> = (0..draw.below(3)).map(|_| draw.of(&KEYS).unwrap()).collect();
-    let conditions: Vec<_> = conditions
-        .into_iter()
-        .map(|name| match state::get(store, &key(name)).unwrap() {
-            None if draw.below(9) == 0 => (name, Check::Present),
-            None => (name, Check::Absent),
-            Some(record) => match (draw.below(3), record.value) {
-                (0, replica::Value::Inline(value)) => (name, Check::Value(value)),
-                (1, _) => (name, Check::Present),
-                _ => (name, Check::Revision(record.modified - u64::from(draw.below(5) == 0))),
-            },
-        })
-        .collect();
-    let first = draw.below(KEYS.len());
-    let writes: Vec<_> = (0..1 + draw.below(4))
-        .map(|index| {
-            let name = KEYS[(first + index) % KEYS.len()];
-            let value = vec![b'x'; draw.below(1_200)];
-            match draw.below(4) {
-                0 => (name, TransactionWrite::Delete),
-                _ => (name, TransactionWrite::Put { value, expires: expires(store, draw) }),
-            }
-        })
-        .collect();
-    transact(&conditions, &writes)
-}
-
-fn lock(store: &MemState, draw: &mut Draw) -> LockChange {
-    let name = draw.below(2).to_string();
-    match state::lock(store, &name).unwrap() {
-        Some(held) if draw.below(4) == 0 => {
-            LockChange::Expire { name, fence: held.fence, term: draw.below(3) as u64 }
-        }
-        Some(held) if draw.below(2) == 0 => {
-            LockChange::Free { name, fence: held.fence - u64::from(draw.below(4) == 0) }
-        }
-        _ if draw.below(6) == 0 => LockChange::RaiseFence { floor: draw.below(2 * ENTRIES) as u64 },
-        _ => LockChange::Take(Lock {
-            name,
-            holder: [draw.below(3) as u8; 16],
-            who: String::new(),
-            silence_s: 9,
-            since: WallTime::default(),
-            fence: 0,
-        }),
-    }
-}
-
-fn upload(store: &MemState, draw: &mut Draw) -> Operation {
-    let Some(open) = draw.of(&state::uploads(store).unwrap()).filter(|_| draw.below(6) > 0) else {
-        let key = key(draw.of(&KEYS).unwrap());
-        return Operation::Upload(UploadChange::Begin { key, about: about(6) });
-    };
-    match draw.below(10) {
-        0 => abort(open.id),
-        1..=3 => {
-            let numbers: Vec<u16> = (1..5).filter(|_| draw.below(4) > 0).collect();
-            let changed = open.changed - u64::from(draw.below(8) == 0);
-            complete_at(open.id, changed, &numbers, Condition::Always)
-        }
-        4 => part(open.id - 1, 1, 1),
-        _ => part(open.id, draw.below(5) as u16, draw.below(5) as u8),
-    }
-}
-
-fn bucket(store: &MemState, draw: &mut Draw) -> BucketChange {
-    let name: String = draw.of(&BUCKETS).unwrap().into();
-    let now = WallTime { ms: 2_000, is_certain: true };
-    match draw.below(10) {
-        0 => BucketChange::Remove { name },
-        1..=3 => BucketChange::Make { name, at: now },
-        4 | 5 => {
-            let rules = BucketRules {
-                keep_s: draw.of(&[None, Some(5)]).unwrap(),
-                max_bytes: draw.of(&[None, Some(1_500), Some(9_000)]).unwrap(),
-                when_full: draw.of(&[WhenFull::Refuse, WhenFull::DeleteOldest]).unwrap(),
-            };
-            BucketChange::SetRules { name, rules, now }
-        }
-        6 | 7 => BucketChange::ListOlder { name },
-        _ => {
-            let aged = state::aged(store, &name, 0, 1 + draw.below(3)).unwrap();
-            let mut revisions: Vec<u64> = aged.iter().map(|aged| aged.revision).collect();
-            revisions.dedup();
-            BucketChange::Retire { name, revisions }
-        }
-    }
-}
-
-fn access(draw: &mut Draw) -> AccessChange {
-    let id = draw.below(3).to_string();
-    match draw.below(5) {
-        0 => AccessChange::Authority(AuthorityRecord { hash: [1; 32], cert: vec![2], key: id.into() }),
-        1 => AccessChange::Revoke { id },
-        _ => AccessChange::Add(AccessKey {
-            id,
-            secret: draw.below(99).to_string(),
-            name: String::new(),
-            role: AccessRole::Read,
-            prefix: Vec::new(),
-            allow_http: false,
-            made: WallTime::default(),
-        }),
-    }
-}
-
-fn trust(draw: &mut Draw) -> TrustChange {
-    let at = draw.below(2_000) as u64;
-    match draw.below(4) {
-        0 => {
-            let authority = AuthorityRecord { hash: [1; 32], cert: vec![2], key: vec![3] };
-            TrustChange::Found { authority, voters_wanted: 3, at }
-        }
-        1 => TrustChange::Time { at },
-        2 => TrustChange::UseToken { id: [1; 8], at },
-        _ => TrustChange::AddToken(TokenRecord {
-            id: [1; 8],
-            secret_hash: [4; 32],
-            grants: TokenGrant::Node,
-            expires: None,
-            uses_left: Some(2),
-        }),
-    }
 }
 
 /// What a log led to, apart from the state itself.
@@ -289,8 +111,10 @@ impl Effects {
 fn one_by_one(draw: &mut Draw) -> (Vec<Entry>, MemState, Effects, Vec<[u8; 32]>) {
     let (store, mut log, mut effects, mut chain) =
         (MemState::new(), Vec::new(), Effects::default(), vec![[0; 32]]);
+    let mut last = Operation::Collect;
     for index in 1..=ENTRIES {
-        let entry = Entry { id: LogId::new(Term(1), index as u64), payload: payload(&store, draw) };
+        let entry =
+            Entry { id: LogId::new(Term(1), index as u64), payload: payload(&store, draw, &mut last) };
         let applied = state::apply_by(&RULES, &store, std::slice::from_ref(&entry)).unwrap();
         chain.push(applied.hash);
         effects.add(applied);
@@ -320,7 +144,7 @@ fn clear(store: &MemState) {
 fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
     let mut seen = [0; 14];
     for seed in 0..SEQUENCES {
-        let draw = &mut Draw(seed);
+        let draw = &mut Draw::new(seed);
         let (log, expected, effects, chain) = one_by_one(draw);
         effects.audit_changes(&expected);
         for (_, outcome) in &effects.outcomes {
@@ -363,4 +187,16 @@ fn a_state_is_a_function_of_its_log_and_refers_to_what_it_holds() {
         clear(&expected);
     }
     assert!(seen.iter().all(|times| *times > 10), "{seen:?}: too few of some outcome prove little");
+}
+
+/// Random sequences never get this far.
+#[test]
+fn the_limit_of_uploads_holds_within_a_batch() {
+    let store = fixture();
+    (1..UPLOADS_MAX).for_each(|_| _ = begin(&store, "cams/a"));
+    let (key, about) = (super::fixture::key("cams/a"), replica::Metadata::default());
+    let command =
+        Command { session: None, operation: Operation::Upload(state::UploadChange::Begin { key, about }) };
+    let applied = state::apply(&store, &entries(&store, [command.clone(), command])).unwrap();
+    assert_eq!(applied.outcomes[1].1, Some(Outcome::Object(ObjectOutcome::TooMany)));
 }

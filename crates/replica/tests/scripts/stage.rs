@@ -61,7 +61,8 @@ impl Stage {
                 started: Some(Started { cluster_id: [1; 16], membership }),
             },
         };
-        let position = Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, membership: None };
+        let position =
+            Position { applied: LogId::ZERO, hash: [0; 32], collect: 0, level: 0, membership: None };
         Stage {
             replica: Replica::open(Config::with_defaults(ME, 7, 1), limits, image, position).unwrap(),
             state: MemState::new(),

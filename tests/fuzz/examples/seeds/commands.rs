@@ -2,12 +2,14 @@
 
 use raft::{Entry, LogId, Membership, NodeId, Payload, Term};
 use replica::{
-    AuthorityRecord, Command, Condition, Etag, Key, Metadata, Operation, Stamp, Value, WallTime,
+    Command, Condition, Etag, Key, Metadata, Operation, Stamp, Value, WallTime,
     state::{
         AccessChange, AccessKey, AccessRole, BackupNote, BucketChange, BucketRules, Check, Chosen, Lock,
         LockChange, Transaction, TransactionWrite, UploadChange,
     },
 };
+use samples::{Draw, Kind};
+use storage::MemState;
 
 use super::put;
 
@@ -93,28 +95,6 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
     operations.map(|(name, operation)| (name, Command { session: None, operation })).into()
 }
 
-/// Further ones, which leave no such state.
-fn other_object_commands() -> Vec<(&'static str, Command)> {
-    let key = |name: &str| Key::new(name).unwrap();
-    let copy = Operation::Copy {
-        from: key("a/"),
-        revision: 7,
-        key: key("a/copy"),
-        condition: Condition::Revision(9),
-        about: Metadata::default(),
-    };
-    let authority = AuthorityRecord { hash: [7; 32], cert: vec![1; 30], key: vec![2; 13] };
-    let operations = [
-        ("copy", copy),
-        ("remove_bucket", Operation::Bucket(BucketChange::Remove { name: "a".into() })),
-        ("abort_upload", Operation::Upload(UploadChange::Abort { upload: 8 })),
-        ("revoke_access_key", Operation::Access(AccessChange::Revoke { id: "RKA".into() })),
-        ("authority_for_https", Operation::Access(AccessChange::Authority(authority))),
-        ("clock", Operation::Clock { at: 1_800_000_000 }),
-    ];
-    operations.map(|(name, operation)| (name, Command { session: None, operation })).into()
-}
-
 /// One after the other, they make a bucket with rules, values in it that have one revision, some of which
 /// expire, and a lock.
 pub fn key_commands() -> Vec<(&'static str, Command)> {
@@ -167,9 +147,10 @@ pub fn some_entries() -> Vec<Entry> {
 }
 
 pub fn commands() {
-    let all = [some_commands(), object_commands(), other_object_commands(), key_commands()];
-    for (name, command) in all.concat() {
-        put("command", name, &command.encode());
+    for kind in Kind::ALL {
+        let operation = kind.sample(&MemState::new(), &mut Draw::new(1));
+        let session = (*kind == Kind::Put).then_some(Stamp { session: 77, opened: 3, serial: 1 });
+        put("command", &format!("{kind:?}"), &Command { session, operation }.encode());
     }
 }
 

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft::LogId;
 
-use super::{Hash, Locks, Property, Retention, Tokens, Uploads, Verdict, retention::is_in_bucket};
+use super::{
+    Hash, Locks, Property, Retention, Tokens, Uploads, Verdict, reference::Reference, retention::is_in_bucket,
+};
 use replica::{
     Command, Condition, Key, Metadata, Operation, Value,
     state::{
@@ -14,8 +16,11 @@ use replica::{
     },
 };
 
+/// The only bucket that has keys.
+pub const BUCKET: &str = "a";
+
 /// The contents of the map at every log index.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct ExactlyOnce {
     now: BTreeMap<Vec<u8>, Record>,
     /// For each key: the index of every change, in ascending order, and the record from then on.
@@ -29,13 +34,14 @@ pub struct ExactlyOnce {
     pub uploads: Uploads,
     /// The active feature level.
     pub level: u32,
-    /// The only bucket, and its rules.
+    /// [`BUCKET`], and its rules.
     pub has_bucket: bool,
     pub retention: Option<Retention>,
     /// Keys live until this time reaches their end.
     pub expiry_time: u64,
     sessions: BTreeMap<u64, Session>,
     sessions_max: usize,
+    reference: Reference,
     /// Sessions that were opened before this index may have been forgotten.
     floor: u64,
 }
@@ -191,6 +197,8 @@ impl ExactlyOnce {
         let (key, condition) = match operation {
             Operation::Put { key, condition, .. }
             | Operation::Store { key, condition, .. }
+            | Operation::StoreUntil { key, condition, .. }
+            | Operation::Restore { key, condition, .. }
             | Operation::Copy { key, condition, .. }
             | Operation::Move { key, condition, .. }
             | Operation::Delete { key, condition } => (key.as_bytes().to_vec(), *condition),
@@ -205,11 +213,22 @@ impl ExactlyOnce {
             }
             Operation::Upload(change) => return Outcome::Object(self.uploads.change(index, change)),
             Operation::Collect | Operation::IndexPictures { .. } => return Outcome::Housekeeping,
-            Operation::Trust(change) => return Outcome::Trust(self.tokens.change(change)),
+            Operation::Trust(change) => {
+                let Outcome::Trust(reference) = self.reference.apply(operation) else {
+                    unreachable!("{change:?}")
+                };
+                return Outcome::Trust(self.tokens.change(change, reference));
+            }
             Operation::Level(level) => {
                 self.level = self.level.max(*level);
-                return Outcome::Housekeeping;
+                return self.reference.apply(operation);
             }
+            Operation::Bucket(
+                BucketChange::Make { name, .. }
+                | BucketChange::Remove { name }
+                | BucketChange::SetRules { name, .. }
+                | BucketChange::SetCors { name, .. },
+            ) if name != BUCKET => return self.reference.apply(operation),
             Operation::Bucket(BucketChange::Make { .. }) => {
                 let again = std::mem::replace(&mut self.has_bucket, true);
                 return Outcome::Object(if again {
@@ -235,7 +254,13 @@ impl ExactlyOnce {
             }
             Operation::Transact(transaction) => return self.transact(index, transaction),
             Operation::Lock(change) => return Outcome::Lock(self.locks.change(at, change)),
-            other => unreachable!("no client asks for {other:?}"),
+            Operation::Access(_)
+            | Operation::Backup(_)
+            | Operation::Camera(_)
+            | Operation::Incident(_)
+            | Operation::Notify(_)
+            | Operation::Login(_)
+            | Operation::Used { .. } => return self.reference.apply(operation),
         };
         if let Operation::Copy { from, revision, .. } | Operation::Move { from, revision, .. } = operation
             && self.now.get(from.as_bytes()).is_none_or(|source| source.modified != *revision)
@@ -359,7 +384,10 @@ impl ExactlyOnce {
     /// The size of the value that a key would get.
     fn new_size(&self, operation: &Operation) -> Option<u64> {
         match operation {
-            Operation::Put { value, .. } | Operation::Store { value, .. } => Some(value.size()),
+            Operation::Put { value, .. }
+            | Operation::Store { value, .. }
+            | Operation::StoreUntil { value, .. }
+            | Operation::Restore { value, .. } => Some(value.size()),
             Operation::Copy { from, .. } => self.now.get(from.as_bytes()).map(|source| source.value.size()),
             Operation::Upload(UploadChange::Complete { size, .. }) => Some(*size),
             _ => None,
@@ -375,6 +403,12 @@ impl ExactlyOnce {
         match operation {
             Operation::Put { value, expires, .. } => Some((value.clone(), *expires, None)),
             Operation::Store { value, about, .. } => Some((value.clone(), None, Some(about.clone()))),
+            Operation::StoreUntil { value, about, expires, .. } => {
+                Some((value.clone(), Some(*expires), Some(about.clone())))
+            }
+            Operation::Restore { value, about, expires, .. } => {
+                Some((value.clone(), *expires, Some(about.clone())))
+            }
             Operation::Copy { from, about, .. } | Operation::Move { from, about, .. } => {
                 let source = self.now.get(from.as_bytes())?;
                 let value = match source.value {

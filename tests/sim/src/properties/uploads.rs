@@ -78,7 +78,11 @@ impl Uploads {
                 self.forget(*upload, index);
                 ObjectOutcome::Changed
             }
-            UploadChange::Header { .. } => unreachable!("no simulated client sends it"),
+            UploadChange::Header { upload, name, value } => {
+                let Some(open) = self.open.get_mut(upload) else { return ObjectOutcome::NoUpload };
+                open.about.set_header(name, value.clone());
+                ObjectOutcome::Changed
+            }
             UploadChange::Complete { .. } => unreachable!("a write to a key"),
         }
     }

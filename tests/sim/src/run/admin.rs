@@ -49,6 +49,9 @@ impl World {
         if self.plan.deals && self.model.level >= LEVEL && draw % 11 < 5 {
             self.advance_clock(leader)?;
         }
+        if self.plan.objects && draw % 13 < 4 {
+            self.propose_samples(leader, draw)?;
+        }
         if self.plan.has(Fault::Transfer) && draw % 5 == 1 {
             self.acts.note(Fault::Transfer);
             let voters: Vec<NodeId> = self.ledger.membership().voters.iter().copied().collect();

@@ -10,11 +10,10 @@ use replica::{
 use super::{answers::number_of, card::Hash, clients::Doing, plan::TICK, transactions::LOCK, world::World};
 use crate::{
     Rng,
-    properties::{ExactlyOnce, Tokens, is_in_bucket},
+    properties::{BUCKET, ExactlyOnce, Tokens, is_in_bucket},
 };
 
 pub const KEYS: [&[u8]; 5] = [b"a", b"a/", b"a/\xff", b"\xff\xff", b"c"];
-const BUCKET: &str = "a";
 /// The key in the only bucket that uploads in parts are for.
 const UPLOADED: usize = 1;
 const COPY_PERMILLE: u64 = 600;
@@ -206,9 +205,13 @@ impl Doing {
                     true => Value::Blob { hash: self.unique(), size: BLOB_BYTES },
                     false => Value::Inline(content(self.value, bytes)),
                 };
-                match self.is_object && expires.is_none() {
-                    true => Operation::Store { key, value, condition, about, in_bucket: false },
-                    false => Operation::Put { key, value, condition, expires },
+                match expires {
+                    _ if !self.is_object => Operation::Put { key, value, condition, expires },
+                    _ if self.value.is_multiple_of(4) => {
+                        Operation::Restore { key, value, condition, about, expires }
+                    }
+                    Some(expires) => Operation::StoreUntil { key, value, condition, about, expires },
+                    None => Operation::Store { key, value, condition, about, in_bucket: false },
                 }
             }
             What::Delete { condition } => Operation::Delete { key, condition },
@@ -266,7 +269,11 @@ impl Doing {
             What::NewToken { expires } => Operation::Trust(TrustChange::AddToken(TokenRecord {
                 id: self.value.to_le_bytes(),
                 secret_hash: [3; 32],
-                grants: TokenGrant::Node,
+                grants: if self.is_object {
+                    TokenGrant::NamedClient { role: 0, prefix: Vec::new(), name: String::new() }
+                } else {
+                    TokenGrant::Node
+                },
                 expires,
                 uses_left: Some(1),
             })),

@@ -166,7 +166,7 @@ impl World {
             return self.hand(client, board, ticket, Input::Read { ticket });
         };
         let mut acks = None;
-        if let Some(hash) = command.needs_blob() {
+        if let Some(hash) = command.operation.spec().needs_blob() {
             let held = match held.and_then(|held| self.passed_on(held)) {
                 Some(held) => held,
                 None => {

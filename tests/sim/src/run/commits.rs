@@ -115,7 +115,13 @@ impl World {
                 let command = replica::Command::decode(bytes)
                     .map_err(|error| Property::LogMatching.broken(error.to_string()))?;
                 self.note(Property::ExactlyOnce);
-                Some(self.model.execute(at, &command.owned()))
+                let command = command.owned();
+                let (kind, level) = (samples::Kind::of(&command.operation), self.model.level);
+                self.answers.commands |= 1 << kind as u32;
+                Property::StateMachineSafety.holds(command.operation.spec().level <= level, || {
+                    format!("{kind:?} is committed at {at}, at feature level {level}")
+                })?;
+                Some(self.model.execute(at, &command))
             }
             _ => None,
         };
@@ -205,7 +211,7 @@ pub(super) fn node_since(member: &Member) -> Option<LogId> {
 /// The blob that an entry refers to.
 pub(super) fn is_manifest(entry: &raft::Entry) -> Option<Hash> {
     match &entry.payload {
-        raft::Payload::Command(bytes) => replica::Command::decode(bytes).ok()?.needs_blob(),
+        raft::Payload::Command(bytes) => replica::Command::decode(bytes).ok()?.operation.spec().needs_blob(),
         _ => None,
     }
 }

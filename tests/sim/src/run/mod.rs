@@ -30,6 +30,7 @@ mod queue;
 mod recount;
 mod relay;
 mod report;
+mod samples;
 mod starting;
 mod syncs;
 mod transactions;

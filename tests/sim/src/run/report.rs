@@ -62,6 +62,8 @@ pub struct Answers {
     pub watch_restarts: u64,
     /// Writes for which a board that does not lead asked who has the blob.
     pub relayed: u64,
+    /// The kinds of commands that were committed: one bit for each [`samples::Kind`].
+    pub commands: u128,
 }
 
 impl Report {

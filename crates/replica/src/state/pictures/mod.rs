@@ -1,15 +1,8 @@
 //! The index of pictures: each camera's pictures in the order of time, and its totals (feature level 6).
 //!
-//! Layout, after the first byte `i`:
-//! - `b`                              -> how far older keys have been added;
-//! - `k` key                          -> how the key was indexed, so that a delete derives nothing again;
-//! - `c` camera                       -> [`CameraTotals`];
-//! - `l` camera, [`PictureList`], time, arrival, revision, ordinal -> a [`Picture`] and its name;
-//! - `h` camera, hour                 -> how many of its pictures were taken in that hour.
-//!
 //! Invariants:
 //! - a picture or video that is written at level 6 is in the index until it is replaced or deleted. Older ones are
-//!   added in steps, in the order of their keys. The `k` record says whether one is there already;
+//!   added in steps, in the order of their keys. Its record under `INDEX_KEYS` says whether one is there already;
 //! - other values cause no write here, and small ones without headers no read;
 //! - what `kind` and `names` return is frozen. To change it takes a new feature level.
 
@@ -25,20 +18,16 @@ use storage::{Scan, StateStore, Write};
 use self::kind::Kind;
 pub(super) use self::kind::has_picture_signature;
 pub use self::names::{EXIF_TIME, Taken, camera_of};
-use super::{HeadValue, Held, Outcome, Run, decode, encode, end_of_prefix, features, heads, record::Head};
-use crate::{Error, Malformed, Metadata, Value, WallTime};
+use super::{
+    HeadValue, Held, Outcome, Run, decode, encode, end_of_prefix, features, heads,
+    layout::{INDEX_BUILD, INDEX_CAMERAS, INDEX_HOURS, INDEX_KEYS, INDEX_LISTS},
+    record::Head,
+};
+use crate::{Error, Malformed, Metadata, Value, WallTime, levels};
 
-/// The feature level of the index.
-pub const PICTURES_LEVEL: u32 = 6;
 const HOUR_MS: u64 = 3_600_000;
 /// How many bytes of older keys one entry reads.
 const STEP_BYTES: usize = 4 << 20;
-
-const BUILD_KEY: &[u8] = b"ib";
-const KEYS: &[u8] = b"ik";
-const CAMERAS: &[u8] = b"ic";
-const LISTS: &[u8] = b"il";
-const HOURS: &[u8] = b"ih";
 
 /// The records of the index that a run has written or deleted since its last commit.
 pub(super) type Pending = HashMap<Vec<u8>, Option<Vec<u8>>>;
@@ -111,7 +100,7 @@ pub fn pictures(
     before: Option<&[u8]>,
     max_items: usize,
 ) -> Result<Vec<Listed>, Error> {
-    let start = camera_key(LISTS, camera, &[list as u8]);
+    let start = camera_key(INDEX_LISTS, camera, &[list as u8]);
     let skipped = start.len();
     let end = before.map_or_else(|| end_of_prefix(&start), |before| Some([&start[..], before].concat()));
     let listed = |(key, record): (Vec<u8>, Vec<u8>)| {
@@ -131,11 +120,11 @@ pub fn camera_totals(
     prefix: &[u8],
     max_items: usize,
 ) -> Result<Vec<(Vec<u8>, CameraTotals)>, Error> {
-    let start = [CAMERAS, prefix].concat();
+    let start = [INDEX_CAMERAS, prefix].concat();
     let end = end_of_prefix(&start);
     let found = store.scan(&Scan { start, end, max_items, max_bytes: usize::MAX })?;
     let totals = |(key, record): (Vec<u8>, Vec<u8>)| {
-        Ok((key[CAMERAS.len()..].to_vec(), decode(&record, "totals of a camera")?))
+        Ok((key[INDEX_CAMERAS.len()..].to_vec(), decode(&record, "totals of a camera")?))
     };
     found.into_iter().map(totals).collect()
 }
@@ -174,7 +163,11 @@ impl Picture {
     fn list_keys(&self, camera: &[u8]) -> Vec<Vec<u8>> {
         let key = |list: PictureList, ms: u64| {
             let numbers = [ms, self.arrival_ms, self.revision].map(u64::to_be_bytes).concat();
-            camera_key(LISTS, camera, &[&[list as u8], &numbers[..], &self.ordinal.to_be_bytes()].concat())
+            camera_key(
+                INDEX_LISTS,
+                camera,
+                &[&[list as u8], &numbers[..], &self.ordinal.to_be_bytes()].concat(),
+            )
         };
         let (list, ms) = match self.taken {
             Taken::Unknown => return vec![key(PictureList::Undated, self.arrival_ms)],
@@ -224,7 +217,7 @@ impl Run<'_> {
     /// Adds a value that is written now, if it is a picture or a video.
     pub(super) fn index_picture(&mut self, file: &Candidate<'_>) -> Result<(), Error> {
         match Kind::of(file) {
-            Some(kind) if features::level(self.store)? >= PICTURES_LEVEL => self.add_to_index(file, kind),
+            Some(kind) if features::level(self.store)? >= levels::PICTURES => self.add_to_index(file, kind),
             _ => Ok(()),
         }
     }
@@ -235,7 +228,7 @@ impl Run<'_> {
         key: &[u8],
         written: Option<WallTime>,
     ) -> Result<Option<u64>, Error> {
-        Ok(self.index_record(&[KEYS, key].concat())?.map(|indexed| match indexed {
+        Ok(self.index_record(&[INDEX_KEYS, key].concat())?.map(|indexed| match indexed {
             Indexed::Picture(picture) => picture.arrival_ms,
             Indexed::Video => written.unwrap_or_default().ms,
         }))
@@ -246,11 +239,11 @@ impl Run<'_> {
         if !kind::may_be_indexed(key, held.is_plain) {
             return Ok(());
         }
-        let own_key = [KEYS, key].concat();
+        let own_key = [INDEX_KEYS, key].concat();
         let Some(indexed) = self.index_record(&own_key)? else { return Ok(()) };
         self.write_index(own_key, None);
         let camera = camera_of(key);
-        let totals_key = [CAMERAS, camera].concat();
+        let totals_key = [INDEX_CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
         (totals.files, totals.bytes) = (minus(totals.files, 1)?, totals.bytes.saturating_sub(held.meta.size));
         self.write_index(totals_key, (totals.files > 0).then(|| encode(&totals)));
@@ -265,7 +258,7 @@ impl Run<'_> {
 
     /// Looks at the next `keys` keys, and adds the pictures among them that the index lacks.
     pub(super) fn index_older_pictures(&mut self, keys: u16) -> Result<Outcome, Error> {
-        if features::level(self.store)? >= PICTURES_LEVEL {
+        if features::level(self.store)? >= levels::PICTURES {
             self.build_index(keys)?;
         }
         Ok(Outcome::Housekeeping)
@@ -290,7 +283,7 @@ impl Run<'_> {
                 arrival_ms: None,
             };
             if let Some(kind) = Kind::of(&file)
-                && self.index_record::<Indexed>(&[KEYS, &key].concat())?.is_none()
+                && self.index_record::<Indexed>(&[INDEX_KEYS, &key].concat())?.is_none()
             {
                 self.add_to_index(&file, kind)?;
             }
@@ -298,14 +291,14 @@ impl Run<'_> {
         }
         let is_complete = heads(self.store, b"", &from, 1, usize::MAX)?.is_empty();
         let build = if is_complete { Build::Complete } else { Build::From(from) };
-        self.writes.push(Write::Put(BUILD_KEY.to_vec(), encode(&build)));
+        self.writes.push(Write::Put(INDEX_BUILD.to_vec(), encode(&build)));
         Ok(())
     }
 
     fn add_to_index(&mut self, file: &Candidate<'_>, kind: Kind) -> Result<(), Error> {
         let camera = camera_of(file.key);
         let written = file.about.map(|about| about.written).unwrap_or_default();
-        let totals_key = [CAMERAS, camera].concat();
+        let totals_key = [INDEX_CAMERAS, camera].concat();
         let mut totals: CameraTotals = self.index_record(&totals_key)?.unwrap_or_default();
         // A file that only becomes a picture by its new name, as after an upload under a temporary one, arrives now.
         self.note_arrival(file.key, written, file.is_old || file.arrival_ms.is_some())?;
@@ -329,7 +322,7 @@ impl Run<'_> {
                 Indexed::Picture(picture)
             }
         };
-        self.write_index([KEYS, file.key].concat(), Some(encode(&indexed)));
+        self.write_index([INDEX_KEYS, file.key].concat(), Some(encode(&indexed)));
         Ok(())
     }
 
@@ -353,7 +346,7 @@ impl Run<'_> {
 }
 
 fn build(store: &dyn StateStore) -> Result<Build, Error> {
-    let found = store.peek(BUILD_KEY, |record| decode(record, "progress of the index of pictures"))?;
+    let found = store.peek(INDEX_BUILD, |record| decode(record, "progress of the index of pictures"))?;
     Ok(found.transpose()?.unwrap_or(Build::From(Vec::new())))
 }
 
@@ -368,5 +361,5 @@ fn camera_key(kind: &[u8], camera: &[u8], rest: &[u8]) -> Vec<u8> {
 }
 
 fn hour_key(camera: &[u8], ms: u64) -> Vec<u8> {
-    camera_key(HOURS, camera, &(ms / HOUR_MS).to_be_bytes())
+    camera_key(INDEX_HOURS, camera, &(ms / HOUR_MS).to_be_bytes())
 }

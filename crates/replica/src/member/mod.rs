@@ -6,6 +6,7 @@
 //! - a write is answered "done" only when its own entry (term and index) was applied. It is answered "not
 //!   executed" only when another entry was applied at its index or it never entered the log. Otherwise it
 //!   keeps waiting, whichever node leads, and its outcome stays unknown;
+//! - a command enters the log only if its feature level is active;
 //! - a read is answered when its read index is applied;
 //! - a manifest enters the log only if a quorum has reported that it holds the blob, in the current term and
 //!   since the newest `collect` entry of the log;
@@ -13,15 +14,18 @@
 //! - while a snapshot is being installed nothing is applied: the log already belongs to the new state, but
 //!   the active state is still the old one.
 
+mod io;
+mod snapshots;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::{
-    Batch, Change, Config, DiskSpace, EntriesRead, Entry, Envelope, Fetch, Index, LogId, NeedEntries, Node,
-    NodeId, Recovered, Refusal, Seq, Snapshot, Status, Term,
+    Config, Index, LogId, Node, NodeId, Recovered, Seq, Status, Term,
     planted::{Bug, is_planted},
 };
 use storage::LogImage;
 
+pub use self::io::{ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Reply, Suspect, Ticket};
 use crate::{
     Command, Error, Operation,
     hashes::{Comparison, Hashes},
@@ -29,17 +33,11 @@ use crate::{
     state::{Applied, Outcome, Position},
 };
 
-/// Identifies a waiting client request; chosen by the caller, unique within one run.
-pub type Ticket = u64;
-
 /// Size of the entries in one apply job.
 const APPLY_MAX_BYTES: usize = 4 << 20;
 
 /// Ticks between two comparisons of the members' states.
 const COMPARE_TICKS: u64 = 10;
-
-/// Ticks after which a frozen copy of the state that no peer needs is released.
-const CHECKPOINT_IDLE_TICKS: u64 = 3_000;
 
 /// Limits of one member.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +70,8 @@ pub struct Replica {
     reads: BTreeMap<Index, Vec<Ticket>>,
     applied: Index,
     hash: [u8; 32],
+    /// The active feature level at the applied index.
+    level: u32,
     applying: bool,
     replies: Vec<(Ticket, Reply)>,
     limits: Limits,
@@ -108,172 +108,6 @@ struct Installing {
     seq: Option<Seq>,
     /// The driver has been asked to switch to the snapshot's state.
     switching: bool,
-}
-
-/// Why this node must never send a message under its id again.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Suspect {
-    #[error("the disk has lost entries up to {durable}, which an earlier run of this node had acknowledged")]
-    Forgot { durable: Index },
-    #[error("at entry {index} the state of this node differs from what a majority of the voters has")]
-    StateDiffers { index: Index },
-}
-
-/// The cluster continues with another history than the one that is committed here.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the leader lacks what is committed here as entry {0}: the other nodes have lost acknowledged writes, \
-     for instance because an old copy of a data \
-     directory was put back. This node keeps what it has and stops. To go on with what it has, stop the \
-     others and run `rusty-kv cluster recover` here; to go on \
-     with what they have, move this data directory away and take the board in as a new node"
-)]
-pub struct Contradiction(pub LogId);
-
-/// An event that a member handles.
-#[derive(Clone, Debug)]
-pub enum Input {
-    Tick,
-    Message(Envelope),
-    /// There is a new connection to this peer.
-    Connected(NodeId),
-    Persisted(Seq),
-    Applied(Applied),
-    EntriesRead(EntriesRead),
-    DiskSpace(DiskSpace),
-    Write {
-        ticket: Ticket,
-        command: Command,
-        acks: Option<BlobAcks>,
-    },
-    Read {
-        ticket: Ticket,
-    },
-    /// Answered when the change's entry is committed.
-    Change {
-        ticket: Ticket,
-        change: Change,
-    },
-    /// Answered when the successor has been chosen.
-    Transfer {
-        ticket: Ticket,
-        to: Option<NodeId>,
-    },
-    /// Cut the log as far as the state is flushed.
-    Compact {
-        ticket: Ticket,
-    },
-    /// The entries of an [`ApplyJob::FromLog`] are no longer in the log: a snapshot has replaced them.
-    NothingApplied,
-    /// The first entry of the job needs a damaged value, and no copy was available. The job is given again.
-    ApplyPostponed,
-    /// The state is durable up to this entry and would survive a power cut.
-    Flushed(LogId),
-    /// A frozen copy of the state at this position can be fetched from this node.
-    Checkpointed(LogId),
-    /// The frozen copy cannot be read to its end. A newer one is made for the peers that need it.
-    CheckpointUnreadable,
-    /// A fetched snapshot is verified, and durable under its generation.
-    Staged(Snapshot),
-    /// The state of the staged generation is active.
-    Switched(Position),
-    /// Up to this applied index no blob that the state refers to is missing.
-    CompleteThrough(Index),
-    /// Whether this disk holds blobs that nothing refers to.
-    Garbage(bool),
-    /// Propose the next `collect` entry as soon as there is garbage, however long ago the last one was.
-    CollectSoon,
-}
-
-/// The nodes that have reported that they hold a blob durably. Includes the term in which they were asked and
-/// the newest `collect` entry that the leader's log had then.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BlobAcks {
-    pub term: Term,
-    pub collect: Index,
-    pub nodes: BTreeSet<NodeId>,
-}
-
-/// What a member asks its driver to do. Start `persist` first.
-#[derive(Debug, Default)]
-pub struct Effects {
-    pub persist: Option<(Seq, Batch)>,
-    pub send: Vec<Envelope>,
-    pub apply: Option<ApplyJob>,
-    pub need_entries: Vec<NeedEntries>,
-    pub replies: Vec<(Ticket, Reply)>,
-    /// Make the state durable up to this entry at least, then give [`Input::Flushed`].
-    pub flush: Option<Index>,
-    /// Make a frozen copy of the state, then give [`Input::Checkpointed`].
-    pub checkpoint: bool,
-    /// The frozen copy is no longer needed.
-    pub release_checkpoint: bool,
-    /// Fetch this snapshot, stage it as [`Replica::next_generation`], then give [`Input::Staged`]. Repeated
-    /// as long as the snapshot is needed.
-    pub fetch: Option<Fetch>,
-    /// Stop for good: this node no longer counts under its id, and nothing more is sent.
-    pub suspect: Option<Suspect>,
-    /// Stop, and keep the data.
-    pub contradiction: Option<Contradiction>,
-    /// The members' states differ and no majority agrees.
-    pub alarm: Option<String>,
-    /// A `collect` entry at this index is applied: unreferenced blobs may be deleted once the state is
-    /// flushed up to there.
-    pub collected: Option<Index>,
-}
-
-/// Work on the state. Entries are answered by [`Input::Applied`], a switch by [`Input::Switched`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ApplyJob {
-    Entries(Vec<Entry>),
-    /// The entries are no longer in memory: read them from the log, up to `max_bytes`, at least one.
-    FromLog {
-        first: Index,
-        last: Index,
-        max_bytes: usize,
-    },
-    /// Switch to the state of this generation, which the log already names.
-    Switch {
-        generation: u64,
-    },
-}
-
-/// The answer to a client's request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
-    Written(Outcome),
-    /// Everything acknowledged before the read was requested is applied here.
-    ReadNow,
-    /// The change's entry is committed.
-    Changed(LogId),
-    /// Leadership is being transferred to this voter. The transfer can still fail.
-    Transferring(NodeId),
-    /// The log begins after this entry.
-    Compacted(LogId),
-    /// It is not known here whether the write took effect, and it never will be.
-    Unknown,
-    NotExecuted(Failure),
-}
-
-/// Why a request had no effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failure {
-    /// This node is not the leader. Holds the id of the leader, if it is known.
-    NotLeader(Option<NodeId>),
-    /// Too many bytes of entries are uncommitted.
-    Overloaded,
-    /// The leader or a quorum is short of disk space.
-    NoSpace,
-    /// The remaining disk space is for the buckets that delete their oldest values. The driver decides that.
-    SpaceReserved,
-    /// Another leader's entry replaced it in the log.
-    Overwritten,
-    /// No quorum has reported, in this term and since the last collection, that it holds the blob.
-    BlobNotHeld,
-    /// A membership change is in progress, or the leader has not committed the first entry of its term yet.
-    Busy,
-    /// The request makes no sense with the current membership.
-    Invalid(&'static str),
 }
 
 impl Replica {
@@ -319,6 +153,7 @@ impl Replica {
             reads: BTreeMap::new(),
             applied: applied.index,
             hash: position.hash,
+            level: position.level,
             applying: false,
             replies: Vec::new(),
             limits,
@@ -511,10 +346,14 @@ impl Replica {
         if !self.node.is_leader() {
             return Err(Failure::NotLeader(self.node.leader()));
         }
-        if command.needs_space() && self.node.is_refusing() {
+        let spec = command.operation.spec();
+        if spec.level > self.level {
+            return Err(Failure::LevelInactive);
+        }
+        if spec.needs_space() && self.node.is_refusing() {
             return Err(Failure::NoSpace);
         }
-        if command.needs_blob().is_some() {
+        if spec.needs_blob().is_some() {
             let since_collect = |acks: &BlobAcks| {
                 Some(acks.collect) == self.collect_index() || is_planted(Bug::OldHaveCounted)
             };
@@ -536,6 +375,7 @@ impl Replica {
         self.applying = false;
         self.applied = applied.through.index;
         self.hash = applied.hash;
+        self.level = self.level.max(applied.raised_level);
         self.retention.applied(self.applied, applied.bytes);
         for hash in applied.hashes {
             self.hashes.made(hash);
@@ -590,26 +430,6 @@ impl Replica {
         self.answer_all(ready.into_values().flatten(), Reply::ReadNow);
     }
 
-    /// The state is durable up to `flushed`, so only peers still need the log up to there.
-    fn cut_log(&mut self, flushed: LogId) {
-        self.flushing = false;
-        let asked = std::mem::take(&mut self.compacting);
-        let wanted = if asked.is_empty() { self.retention.target() } else { Some(Index::MAX) };
-        let bound = self.cut_bound();
-        let durable = if is_planted(Bug::CutPastFlushed) { self.applied } else { flushed.index };
-        let target = wanted.map(|index| index.min(durable).min(bound));
-        // While a snapshot is being installed, the log already belongs to the new state.
-        if let Some(index) =
-            target.filter(|index| self.installing.is_none() && *index > self.node.mark().index)
-        {
-            let term = self.node.term_at(index).expect("the log holds the entries after its mark");
-            self.node.compact(LogId { term, index });
-            self.retention.cut(index);
-        }
-        let mark = self.node.mark();
-        self.answer_all(asked, Reply::Compacted(mark));
-    }
-
     /// A removed member never learns the outcome of the writes that were still in progress when it led, so it
     /// answers them as unknown.
     fn leave_if_removed(&mut self) {
@@ -620,58 +440,6 @@ impl Replica {
             let changes = std::mem::take(&mut self.changes).into_values();
             self.answer_all(writes.chain(changes).collect::<Vec<_>>(), Reply::Unknown);
         }
-    }
-
-    /// A frozen copy keeps files of the state from being freed, so it is released some time after its last
-    /// use.
-    fn let_checkpoint_go(&mut self) {
-        let Some(used) = self.checkpoint else { return };
-        if self.node.offer_in_use().is_some() {
-            self.checkpoint = Some(self.ticks);
-        } else if !self.node.is_leader() || self.ticks - used > CHECKPOINT_IDLE_TICKS {
-            self.drop_checkpoint();
-        }
-    }
-
-    fn drop_checkpoint(&mut self) {
-        self.checkpoint = None;
-        self.release_checkpoint = true;
-        self.node.snapshot_gone();
-    }
-
-    /// The last position at which the log may be cut: after a later cut, a peer could not continue from the
-    /// snapshot that it is fetching.
-    fn cut_bound(&self) -> Index {
-        self.node.offer_in_use().map_or(Index::MAX, |offer| offer.index)
-    }
-
-    fn install(&mut self, snapshot: Snapshot) {
-        let generation = snapshot.generation;
-        if self.installing.is_some() || generation != self.next_generation() || !self.node.install(snapshot) {
-            return;
-        }
-        self.generation = generation;
-        self.installing = Some(Installing { generation, seq: None, switching: false });
-    }
-
-    /// Continues from the state of an installed snapshot. The outcome of the writes in between stays unknown,
-    /// because the snapshot does not contain their answers.
-    fn take_over(&mut self, position: Position) {
-        assert!(
-            self.installing.take().is_some_and(|installing| installing.switching),
-            "a switch that nobody asked for"
-        );
-        assert!(position.applied.index >= self.applied, "a snapshot leads forward");
-        self.applying = false;
-        self.applied = position.applied.index;
-        self.hash = position.hash;
-        self.take_collect(position.collect);
-        self.retention.restart_at(self.applied);
-        let waiting = self.writes.split_off(&(self.applied + 1, Term(0)));
-        let passed = std::mem::replace(&mut self.writes, waiting);
-        self.answer_all(passed.into_values(), Reply::Unknown);
-        self.settle_changes();
-        self.release_reads();
     }
 
     /// Every member restarts the waiting time, so the next leader waits as long for the next collection as
@@ -751,16 +519,5 @@ impl Replica {
 
     fn answer_all(&mut self, tickets: impl IntoIterator<Item = Ticket>, reply: Reply) {
         self.replies.extend(tickets.into_iter().map(|ticket| (ticket, reply.clone())));
-    }
-}
-
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Failure {
-        match refusal {
-            Refusal::NotLeader(leader) => Failure::NotLeader(leader),
-            Refusal::Overloaded => Failure::Overloaded,
-            Refusal::Busy => Failure::Busy,
-            Refusal::Invalid(why) => Failure::Invalid(why),
-        }
     }
 }

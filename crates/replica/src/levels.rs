@@ -1,0 +1,43 @@
+//! The feature level of each kind of command and record. Older nodes exit when they decode an unknown command, and
+//! would compute another state from a newer rule. So a feature is used only once its level is active, which the
+//! leader arranges when all members support it.
+//!
+//! A released level never changes.
+
+/// What the first version understood: values, blobs and tokens.
+pub const BASE: u32 = 0;
+
+/// Metadata of values, buckets, access keys, multipart uploads and the expiry clock.
+pub const OBJECTS: u32 = 1;
+
+pub const BUCKET_RULES: u32 = 2;
+
+pub const TRANSACTIONS: u32 = 3;
+pub const EXPIRY: u32 = 3;
+pub const LOCKS: u32 = 3;
+pub const WATCHES: u32 = 3;
+pub const BACKUPS: u32 = 3;
+
+/// Larger inline values are stored apart from the records of their keys.
+pub const SEPARATE_VALUES: u32 = 4;
+
+/// The id of a revoked access key cannot be added again.
+pub const REVOKED_KEYS: u32 = 5;
+pub const FENCE_FLOOR: u32 = 5;
+/// Apply rejects a value that is larger than its whole bucket.
+pub const OVERSIZED_VALUES: u32 = 5;
+
+pub const PICTURES: u32 = 6;
+pub const CAMERAS: u32 = 6;
+pub const CORS: u32 = 6;
+/// The authority for https may have an intermediate, and can be replaced.
+pub const HTTPS_ROTATION: u32 = 6;
+
+pub const INCIDENTS: u32 = 7;
+pub const RECEIVERS: u32 = 7;
+pub const LOGINS: u32 = 7;
+pub const USES: u32 = 7;
+pub const KEY_ROTATION: u32 = 7;
+
+pub const MOVES: u32 = 8;
+pub const ARRIVALS: u32 = 8;

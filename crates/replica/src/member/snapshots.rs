@@ -1,0 +1,87 @@
+//! Compacts the log, keeps a frozen copy of the state while peers fetch it, and installs a fetched snapshot.
+
+use raft::{
+    Index, LogId, Snapshot, Term,
+    planted::{Bug, is_planted},
+};
+
+use super::{Installing, Replica, Reply};
+use crate::state::Position;
+
+/// Ticks after which a frozen copy of the state that no peer needs is released.
+const CHECKPOINT_IDLE_TICKS: u64 = 3_000;
+
+impl Replica {
+    /// The state is durable up to `flushed`, so only peers still need the log up to there.
+    pub(super) fn cut_log(&mut self, flushed: LogId) {
+        self.flushing = false;
+        let asked = std::mem::take(&mut self.compacting);
+        let wanted = if asked.is_empty() { self.retention.target() } else { Some(Index::MAX) };
+        let bound = self.cut_bound();
+        let durable = if is_planted(Bug::CutPastFlushed) { self.applied } else { flushed.index };
+        let target = wanted.map(|index| index.min(durable).min(bound));
+        // While a snapshot is being installed, the log already belongs to the new state.
+        if let Some(index) =
+            target.filter(|index| self.installing.is_none() && *index > self.node.mark().index)
+        {
+            let term = self.node.term_at(index).expect("the log holds the entries after its mark");
+            self.node.compact(LogId { term, index });
+            self.retention.cut(index);
+        }
+        let mark = self.node.mark();
+        self.answer_all(asked, Reply::Compacted(mark));
+    }
+
+    /// A frozen copy keeps files of the state from being freed, so it is released some time after its last
+    /// use.
+    pub(super) fn let_checkpoint_go(&mut self) {
+        let Some(used) = self.checkpoint else { return };
+        if self.node.offer_in_use().is_some() {
+            self.checkpoint = Some(self.ticks);
+        } else if !self.node.is_leader() || self.ticks - used > CHECKPOINT_IDLE_TICKS {
+            self.drop_checkpoint();
+        }
+    }
+
+    pub(super) fn drop_checkpoint(&mut self) {
+        self.checkpoint = None;
+        self.release_checkpoint = true;
+        self.node.snapshot_gone();
+    }
+
+    /// The last position at which the log may be cut: after a later cut, a peer could not continue from the
+    /// snapshot that it is fetching.
+    pub(super) fn cut_bound(&self) -> Index {
+        self.node.offer_in_use().map_or(Index::MAX, |offer| offer.index)
+    }
+
+    pub(super) fn install(&mut self, snapshot: Snapshot) {
+        let generation = snapshot.generation;
+        if self.installing.is_some() || generation != self.next_generation() || !self.node.install(snapshot) {
+            return;
+        }
+        self.generation = generation;
+        self.installing = Some(Installing { generation, seq: None, switching: false });
+    }
+
+    /// Continues from the state of an installed snapshot. The outcome of the writes in between stays unknown,
+    /// because the snapshot does not contain their answers.
+    pub(super) fn take_over(&mut self, position: Position) {
+        assert!(
+            self.installing.take().is_some_and(|installing| installing.switching),
+            "a switch that nobody asked for"
+        );
+        assert!(position.applied.index >= self.applied, "a snapshot leads forward");
+        self.applying = false;
+        self.applied = position.applied.index;
+        self.hash = position.hash;
+        self.level = position.level;
+        self.take_collect(position.collect);
+        self.retention.restart_at(self.applied);
+        let waiting = self.writes.split_off(&(self.applied + 1, Term(0)));
+        let passed = std::mem::replace(&mut self.writes, waiting);
+        self.answer_all(passed.into_values(), Reply::Unknown);
+        self.settle_changes();
+        self.release_reads();
+    }
+}

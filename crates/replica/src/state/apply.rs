@@ -1,0 +1,351 @@
+//! Applies log entries to the state: groups them into write batches, chains the state hash, and dispatches each
+//! command to its feature.
+
+use std::{collections::HashMap, fmt, sync::Arc};
+
+use bytes::Bytes;
+use raft::{Entry, Index, LogId, Membership, Payload, StateHash};
+use storage::{StateStore, Write};
+use xxhash_rust::xxh3::Xxh3DefaultBuilder;
+
+use super::{
+    BlobRef, Changes, New, ObjectOutcome, Outcome, Run, buckets, features,
+    layout::TALLY,
+    members, pictures,
+    sessions::{SessionAction, Sessions},
+    tally::{Tally, chain, digest},
+};
+use crate::{Batching, Command, Error, Operation};
+
+/// Members compare their state hashes at every index that is a multiple of this.
+pub const HASH_PERIOD: Index = 1_024;
+/// Writes kept in memory before they go to the store. A delete can cause thousands, one for each part.
+const WRITES_MAX: usize = 1 << 18;
+/// How many sessions are remembered. Beyond that, the least recently used ones are forgotten.
+pub const SESSIONS_MAX: usize = 10_000;
+/// Smaller values lie with the records of their keys. RocksDB keeps larger ones out of its tables.
+pub const APART_MIN_BYTES: usize = 4 << 10;
+
+/// Settings that must be the same on all members, because they affect the result of applying an entry.
+/// Simulations use smaller numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Rules {
+    pub hash_period: Index,
+    pub sessions_max: usize,
+    pub apart_min_bytes: usize,
+}
+
+impl Default for Rules {
+    fn default() -> Rules {
+        Rules { hash_period: HASH_PERIOD, sessions_max: SESSIONS_MAX, apart_min_bytes: APART_MIN_BYTES }
+    }
+}
+
+/// The result of applying a run of entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    pub through: LogId,
+    pub hash: [u8; 32],
+    /// One for each entry, in order; `None` for those that are not commands.
+    pub outcomes: Vec<(LogId, Option<Outcome>)>,
+    /// Blobs that these entries refer to.
+    pub blobs: Vec<BlobRef>,
+    pub changes: Changes,
+    /// Blobs to which these entries removed a reference. Other references may remain.
+    pub released: Vec<[u8; 32]>,
+    /// Whether these entries may have changed an access key or the CA for https.
+    pub changes_access: bool,
+    /// The highest feature level that these entries activated, 0 if none.
+    pub raised_level: u32,
+    /// Whether one of these entries began a joint phase.
+    pub begins_joint: bool,
+    /// The ids of the logins that these entries revoked.
+    pub revoked_logins: Vec<u64>,
+    /// State hashes for comparison between members.
+    pub hashes: Vec<StateHash>,
+    /// Size of the entries.
+    pub bytes: usize,
+    /// The newest `collect` entry applied so far, 0 if none.
+    pub collect: Index,
+}
+
+/// The position of a state, and everything else that a member needs to know about it to continue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Position {
+    pub applied: LogId,
+    pub hash: [u8; 32],
+    pub collect: Index,
+    /// The active feature level.
+    pub level: u32,
+    pub membership: Option<(Index, Membership)>,
+}
+
+/// Applies entries, which must continue from the applied position. They are written in one atomic batch, or
+/// in a few, each of which ends with an entry: a crash or an error in between leaves a state of the log.
+///
+/// It stops before an entry that needs a damaged value, and fails if that is the first one.
+pub fn apply(store: &dyn StateStore, entries: &[Entry]) -> Result<Applied, Error> {
+    apply_by(&Rules::default(), store, entries)
+}
+
+/// Like [`apply`], with other rules.
+pub fn apply_by(rules: &Rules, store: &dyn StateStore, entries: &[Entry]) -> Result<Applied, Error> {
+    apply_run(rules, store, &mut None, entries)
+}
+
+/// Applies entries to a state that nobody else writes. So it need not read again what it has written.
+pub struct Applier {
+    rules: Rules,
+    store: Arc<dyn StateStore>,
+    known: Option<Known>,
+}
+
+/// What every write needs of the state, as it is in the store.
+struct Known {
+    applied: LogId,
+    tally: Tally,
+    sessions: Sessions,
+}
+
+impl Applier {
+    pub fn new(rules: Rules, store: Arc<dyn StateStore>) -> Applier {
+        Applier { rules, store, known: None }
+    }
+
+    /// See [`apply`].
+    pub fn apply(&mut self, entries: &[Entry]) -> Result<Applied, Error> {
+        apply_run(&self.rules, &*self.store, &mut self.known, entries)
+    }
+}
+
+impl fmt::Debug for Applier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Applier").finish_non_exhaustive()
+    }
+}
+
+/// After an error, nothing is `known` any more.
+fn apply_run(
+    rules: &Rules,
+    store: &dyn StateStore,
+    known: &mut Option<Known>,
+    entries: &[Entry],
+) -> Result<Applied, Error> {
+    let mut run = Run::on(store, *rules, known.take(), entries.len())?;
+    let mut outcomes = Vec::with_capacity(entries.len());
+    let mut hashes = Vec::new();
+    for entry in entries {
+        assert_eq!(entry.id.index, run.through.index + 1, "entries are applied in order, each once");
+        let command = match &entry.payload {
+            Payload::Command(bytes) => Some(Command::decode(bytes)?),
+            _ => None,
+        };
+        let is_alone =
+            command.as_ref().is_some_and(|command| command.operation.spec().batching == Batching::Alone);
+        if is_alone {
+            run.commit()?;
+        }
+        let first = run.writes.len();
+        let outcome = match run.take(entry, command) {
+            // The entries before it are written, and the caller has to learn of them. A copy reads its source before
+            // it changes anything.
+            Err(error) if error.is_damaged_value() && is_alone && !outcomes.is_empty() => break,
+            outcome => outcome?,
+        };
+        run.tally.hash = chain(&run.tally.hash, entry.id, &run.writes[first..]);
+        if entry.id.index.is_multiple_of(rules.hash_period) {
+            hashes.push(StateHash { index: entry.id.index, digest: digest(&run.tally.hash) });
+        }
+        outcomes.push((entry.id, outcome));
+        run.through = entry.id;
+        if is_alone || run.writes.len() >= WRITES_MAX {
+            run.commit()?;
+        }
+    }
+    run.commit()?;
+    let entries = &entries[..outcomes.len()];
+    let bytes = entries.iter().map(Entry::size_bytes).sum();
+    let is_joint = |entry: &Entry| matches!(&entry.payload, Payload::Membership(next) if next.is_joint());
+    let mut sessions = run.sessions;
+    if sessions.len() > rules.sessions_max {
+        sessions.retain(|_, session| session.is_some());
+    }
+    *known = Some(Known { applied: run.through, tally: run.tally, sessions });
+    Ok(Applied {
+        through: run.through,
+        hash: run.tally.hash,
+        outcomes,
+        blobs: run.blobs,
+        changes: run.changes,
+        released: run.released,
+        changes_access: run.changes_access,
+        raised_level: run.raised_level,
+        begins_joint: entries.iter().any(is_joint),
+        revoked_logins: run.revoked_logins,
+        hashes,
+        bytes,
+        collect: run.tally.collect,
+    })
+}
+
+/// Fails if the state has what only newer versions understand.
+pub fn position(store: &dyn StateStore) -> Result<Position, Error> {
+    let level = features::level(store)?;
+    features::check(level)?;
+    let tally = Tally::of(store)?;
+    Ok(Position {
+        applied: store.applied()?,
+        hash: tally.hash,
+        collect: tally.collect,
+        level,
+        membership: members::membership(store)?,
+    })
+}
+
+impl<'a> Run<'a> {
+    fn on(
+        store: &'a dyn StateStore,
+        rules: Rules,
+        known: Option<Known>,
+        entries: usize,
+    ) -> Result<Run<'a>, Error> {
+        let Known { applied, tally, sessions } = match known {
+            Some(known) => known,
+            None => Known { applied: store.applied()?, tally: Tally::of(store)?, sessions: Sessions::new() },
+        };
+        Ok(Run {
+            store,
+            rules,
+            keys: HashMap::with_capacity_and_hasher(entries, Xxh3DefaultBuilder),
+            sessions,
+            membership: None,
+            trust: None,
+            ruled: HashMap::default(),
+            pictures: pictures::Pending::default(),
+            expiry_time: None,
+            tally,
+            entry: Bytes::new(),
+            through: applied,
+            stored: applied,
+            writes: Vec::with_capacity(2 * entries + 1),
+            blobs: Vec::new(),
+            changes: Changes { keys: Vec::with_capacity(entries), locks: false },
+            released: Vec::new(),
+            changes_access: false,
+            raised_level: 0,
+            revoked_logins: Vec::new(),
+        })
+    }
+
+    /// Writes what was applied since the last call, as one atomic batch.
+    fn commit(&mut self) -> Result<(), Error> {
+        if self.through == self.stored {
+            return Ok(());
+        }
+        let mut writes = std::mem::take(&mut self.writes);
+        writes.push(Write::Put(TALLY.to_vec(), self.tally.encode()));
+        self.store.write(writes, self.through)?;
+        self.stored = self.through;
+        self.keys.clear();
+        self.ruled.clear();
+        self.pictures.clear();
+        (self.membership, self.trust, self.expiry_time) = (None, None, None);
+        Ok(())
+    }
+
+    /// `command`: the entry's, if it has one.
+    fn take(
+        &mut self,
+        entry: &'a Entry,
+        command: Option<Command<&'a [u8]>>,
+    ) -> Result<Option<Outcome>, Error> {
+        match &entry.payload {
+            Payload::Noop => Ok(None),
+            Payload::Membership(membership) => {
+                let before = match self.membership.take() {
+                    Some(before) => before,
+                    None => members::membership(self.store)?.map(|(_, membership)| membership),
+                };
+                self.writes.extend(members::writes(
+                    self.store,
+                    &self.writes,
+                    before.as_ref(),
+                    entry.id.index,
+                    membership,
+                )?);
+                self.membership = Some(Some(membership.clone()));
+                Ok(None)
+            }
+            Payload::Command(bytes) => {
+                self.entry = Bytes::from_owner(bytes.clone());
+                command.map(|command| self.apply_command(entry.id, command)).transpose()
+            }
+        }
+    }
+
+    fn apply_command(&mut self, id: LogId, command: Command<&'a [u8]>) -> Result<Outcome, Error> {
+        let Some(stamp) = command.session else { return self.execute(id, command.operation) };
+        match self.judge(&stamp, id.index)? {
+            SessionAction::Answer(outcome) => Ok(outcome),
+            SessionAction::Execute { opens } => {
+                let outcome = self.execute(id, command.operation)?;
+                self.remember(&stamp, opens, id.index, outcome)?;
+                Ok(outcome)
+            }
+        }
+    }
+
+    fn execute(&mut self, id: LogId, operation: Operation<&'a [u8]>) -> Result<Outcome, Error> {
+        match operation {
+            Operation::Put { key, value, condition, expires } => {
+                let new = New::of(id.index, value, expires, None);
+                self.put(key.borrowed(), condition, new)
+            }
+            Operation::Store { key, in_bucket: true, .. }
+                if !buckets::has_bucket(self.store, key.borrowed())? =>
+            {
+                Ok(Outcome::Object(ObjectOutcome::NoBucket))
+            }
+            Operation::Store { key, value, condition, about, .. } => {
+                let new = New::of(id.index, value, None, Some(about));
+                self.put(key.borrowed(), condition, new)
+            }
+            Operation::StoreUntil { key, value, condition, about, expires } => {
+                self.put(key.borrowed(), condition, New::of(id.index, value, Some(expires), Some(about)))
+            }
+            Operation::Restore { key, value, condition, about, expires } => {
+                let new = New { is_restored: true, ..New::of(id.index, value, expires, Some(about)) };
+                self.put(key.borrowed(), condition, new)
+            }
+            Operation::IndexPictures { keys } => self.index_older_pictures(keys),
+            Operation::Delete { key, condition } => self.delete(id.index, key.borrowed(), condition),
+            Operation::Copy { from, revision, key, condition, about } => {
+                self.copy(id.index, from, revision, key.borrowed(), condition, about)
+            }
+            Operation::Move { from, revision, key, condition, about } => {
+                self.move_value(id.index, (from.owned(), revision), key.borrowed(), condition, about)
+            }
+            Operation::Collect => {
+                self.tally.collect = id.index;
+                Ok(Outcome::Housekeeping)
+            }
+            Operation::Trust(change) => self.apply_trust_change(change).map(Outcome::Trust),
+            Operation::Level(level) => self.raise_level(level),
+            Operation::Clock { at } => {
+                self.advance_clock(at)?;
+                self.expire(id.index, at)
+            }
+            Operation::Bucket(change) => self.change_buckets(id.index, change).map(Outcome::Object),
+            Operation::Access(change) => self.change_access(change).map(Outcome::Object),
+            Operation::Upload(change) => self.change_uploads(id.index, change),
+            Operation::Transact(transaction) => self.transact(id.index, transaction),
+            Operation::Lock(change) => self.change_locks(id, change).map(Outcome::Lock),
+            Operation::Notify(change) => self.change_receivers(change).map(Outcome::Object),
+            Operation::Login(change) => self.change_logins(change).map(Outcome::Object),
+            Operation::Used { used, at } => self.note_use(used, at).map(Outcome::Object),
+            Operation::Backup(note) => self.note_backup(&note),
+            Operation::Incident(change) => self.change_incidents(change),
+            Operation::Camera(change) => self.change_cameras(id.index, change).map(Outcome::Object),
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! The properties of every command, in one table.
+//!
+//! No match here has a `_` arm, so a new command or sub-command does not compile until it has its row.
+
+use super::{
+    AccessChange, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange, NotifyChange,
+    ReceiverFormat, TokenGrant, Transaction, TrustChange, UploadChange, Used,
+};
+use crate::{Key, Operation, Value, levels};
+use Batching::{Alone, Shared};
+use Proposer::{AnyNode, Leader};
+
+/// What the rest of the system needs to know about a command without executing it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Spec<'a> {
+    /// The leader appends the command only while this feature level is active.
+    pub level: u32,
+    pub proposer: Proposer,
+    pub batching: Batching,
+    pub new_data: NewData<'a>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Proposer {
+    /// Other nodes may relay it to the leader.
+    AnyNode,
+    /// It depends on what only the leader knows, or its client retries at the leader by itself.
+    Leader,
+}
+
+/// Members group entries into write batches as they please, and all must compute the same state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Batching {
+    /// It reads only through the caches of a batch, so it sees the writes of the entries before it.
+    Shared,
+    /// It reads the store, or writes what others read from there, so it is a batch of its own. That is always
+    /// correct, and only slower.
+    Alone,
+}
+
+/// The users' data that a command adds, which a cluster that is short of disk space refuses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NewData<'a> {
+    /// Includes records whose size is limited anyway: admitting a board with free space is a way out.
+    None,
+    Value {
+        key: &'a [u8],
+        value: Value<&'a [u8]>,
+    },
+    /// The value is stored already, or comes with other commands.
+    Key(&'a [u8]),
+    /// A small value is written again, and its old copy is deleted.
+    Rewrite,
+    Writes(&'a Transaction),
+    Part {
+        upload: u64,
+        hash: [u8; 32],
+        size: u64,
+    },
+}
+
+impl<B: AsRef<[u8]>> Operation<B> {
+    pub fn spec(&self) -> Spec<'_> {
+        match self {
+            Self::Put { key, value, expires: None, .. } => {
+                spec(levels::BASE, Leader, Shared).storing(key, value)
+            }
+            Self::Put { key, value, expires: Some(_), .. } | Self::StoreUntil { key, value, .. } => {
+                spec(levels::EXPIRY, Leader, Shared).storing(key, value)
+            }
+            Self::Store { key, value, .. } => spec(levels::OBJECTS, AnyNode, Shared).storing(key, value),
+            Self::Restore { key, value, .. } => spec(levels::PICTURES, AnyNode, Shared).storing(key, value),
+            Self::Delete { .. } => spec(levels::BASE, AnyNode, Shared),
+            Self::Copy { key, .. } => {
+                spec(levels::OBJECTS, AnyNode, Alone).adding(NewData::Key(key.as_bytes()))
+            }
+            Self::Move { .. } => spec(levels::MOVES, AnyNode, Alone).adding(NewData::Rewrite),
+            Self::Transact(writes) => {
+                spec(levels::TRANSACTIONS, AnyNode, Alone).adding(NewData::Writes(writes))
+            }
+            Self::Collect => spec(levels::BASE, Leader, Shared),
+            // The leader has asked every member whether it understands this one.
+            Self::Level(_) => spec(levels::BASE, Leader, Alone),
+            Self::Clock { .. } => spec(levels::OBJECTS, Leader, Alone),
+            Self::IndexPictures { .. } => spec(levels::PICTURES, Leader, Alone),
+            Self::Backup(_) => spec(levels::BACKUPS, AnyNode, Alone),
+            Self::Trust(change) => match change {
+                TrustChange::AddToken(token) => match token.grants {
+                    TokenGrant::Node | TokenGrant::Client { .. } => spec(levels::BASE, Leader, Shared),
+                    TokenGrant::NamedClient { .. } => spec(levels::LOGINS, Leader, Shared),
+                },
+                TrustChange::Found { .. }
+                | TrustChange::AddAuthority(_)
+                | TrustChange::DropAuthority { .. }
+                | TrustChange::WantVoters(_)
+                | TrustChange::RevokeToken { .. }
+                | TrustChange::UseToken { .. }
+                | TrustChange::Time { .. }
+                | TrustChange::ShowNewest => spec(levels::BASE, Leader, Shared),
+            },
+            Self::Bucket(change) => match change {
+                BucketChange::Make { .. } | BucketChange::Remove { .. } => {
+                    spec(levels::OBJECTS, AnyNode, Alone)
+                }
+                BucketChange::SetRules { .. } => spec(levels::BUCKET_RULES, AnyNode, Alone),
+                BucketChange::ListOlder { .. } | BucketChange::Retire { .. } => {
+                    spec(levels::BUCKET_RULES, Leader, Alone)
+                }
+                BucketChange::SetCors { .. } => spec(levels::CORS, AnyNode, Alone),
+            },
+            Self::Access(change) => match change {
+                AccessChange::Add(_) | AccessChange::Revoke { .. } | AccessChange::Authority(_) => {
+                    spec(levels::OBJECTS, AnyNode, Alone)
+                }
+                AccessChange::ReplaceAuthority { .. } => spec(levels::HTTPS_ROTATION, AnyNode, Alone),
+                AccessChange::Rotate { .. } => spec(levels::KEY_ROTATION, AnyNode, Alone),
+            },
+            Self::Upload(change) => match change {
+                UploadChange::Begin { key, .. } => {
+                    spec(levels::OBJECTS, AnyNode, Alone).adding(NewData::Key(key.as_bytes()))
+                }
+                &UploadChange::Part { upload, hash, size, .. } => {
+                    spec(levels::OBJECTS, AnyNode, Alone).adding(NewData::Part { upload, hash, size })
+                }
+                UploadChange::Abort { .. } | UploadChange::Complete { .. } => {
+                    spec(levels::OBJECTS, AnyNode, Alone)
+                }
+                UploadChange::Header { .. } => spec(levels::PICTURES, AnyNode, Alone),
+            },
+            Self::Lock(change) => match change {
+                LockChange::Take(_) | LockChange::Free { .. } | LockChange::Expire { .. } => {
+                    spec(levels::LOCKS, Leader, Alone)
+                }
+                LockChange::RaiseFence { .. } => spec(levels::FENCE_FLOOR, AnyNode, Alone),
+            },
+            Self::Camera(change) => match change {
+                CameraChange::Add { .. } | CameraChange::Remove { .. } | CameraChange::Restore(_) => {
+                    spec(levels::CAMERAS, AnyNode, Alone)
+                }
+                CameraChange::Set { .. } => spec(levels::ARRIVALS, AnyNode, Alone),
+            },
+            Self::Incident(IncidentChange::Begin(_) | IncidentChange::End { .. }) => {
+                spec(levels::INCIDENTS, Leader, Alone)
+            }
+            Self::Notify(change) => match change {
+                NotifyChange::Add { settings, .. } => match settings.format {
+                    ReceiverFormat::Json | ReceiverFormat::Ntfy | ReceiverFormat::Heartbeat => {
+                        spec(levels::RECEIVERS, AnyNode, Alone)
+                    }
+                },
+                NotifyChange::Remove { .. } => spec(levels::RECEIVERS, AnyNode, Alone),
+                NotifyChange::Advance { .. } => spec(levels::RECEIVERS, Leader, Alone),
+            },
+            Self::Login(LoginChange::Issue(_) | LoginChange::Revoke { .. } | LoginChange::Restore(_)) => {
+                spec(levels::LOGINS, AnyNode, Alone)
+            }
+            Self::Used { used: Used::Login(_) | Used::AccessKey(_), .. } => {
+                spec(levels::USES, AnyNode, Alone)
+            }
+        }
+    }
+}
+
+fn spec<'a>(level: u32, proposer: Proposer, batching: Batching) -> Spec<'a> {
+    Spec { level, proposer, batching, new_data: NewData::None }
+}
+
+impl<'a> Spec<'a> {
+    fn adding(self, new_data: NewData<'a>) -> Spec<'a> {
+        Spec { new_data, ..self }
+    }
+
+    fn storing<B: AsRef<[u8]>>(self, key: &'a Key<B>, value: &'a Value<B>) -> Spec<'a> {
+        self.adding(NewData::Value { key: key.as_bytes(), value: value.map(B::as_ref) })
+    }
+
+    pub fn needs_space(&self) -> bool {
+        match self.new_data {
+            NewData::None => false,
+            NewData::Writes(transaction) => transaction.adds_data(),
+            NewData::Value { .. } | NewData::Key(_) | NewData::Rewrite | NewData::Part { .. } => true,
+        }
+    }
+
+    /// The hash of the blob that a quorum must hold before the command enters the log, if there is one.
+    pub fn needs_blob(&self) -> Option<[u8; 32]> {
+        match self.new_data {
+            NewData::Value { value: Value::Blob { hash, .. }, .. } | NewData::Part { hash, .. } => Some(hash),
+            NewData::Value { value: Value::Inline(_) | Value::Parts { .. }, .. } => None,
+            NewData::None | NewData::Key(_) | NewData::Rewrite | NewData::Writes(_) => None,
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Writes and deletes the values of keys. Every command does that through `replace` and `remove`, which keep the
+//! blob references and all indexes in step with the records.
+
+use bytes::Bytes;
+use raft::{
+    Index,
+    planted::{Bug, is_planted},
+};
+use storage::Write;
+
+use super::{
+    BlobRef, Change, ObjectOutcome, Outcome, Record, Run, What, Why,
+    apart::value_key,
+    buckets, get,
+    layout::REFERENCES,
+    level, moves,
+    pictures::Candidate,
+    record::{Held, record_key},
+};
+use crate::{Condition, Error, Key, Metadata, Value, levels};
+
+/// A value that a key gets, with all that its record keeps.
+pub(super) struct New<B> {
+    pub index: Index,
+    pub value: Value<B>,
+    pub expires: Option<u64>,
+    pub about: Option<Metadata>,
+    /// See [`Record::ordinal`].
+    pub ordinal: u16,
+    /// It comes from a backup, and `about` has the time of its first write.
+    pub is_restored: bool,
+    /// Present if it is moved from another key.
+    pub kept: Option<moves::Kept>,
+}
+
+impl<B> New<B> {
+    pub fn of(index: Index, value: Value<B>, expires: Option<u64>, about: Option<Metadata>) -> New<B> {
+        New { index, value, expires, about, ordinal: 0, kept: None, is_restored: false }
+    }
+}
+
+impl Condition {
+    pub(super) fn holds(&self, held: Option<Held>) -> bool {
+        match self {
+            Condition::Always => true,
+            Condition::Absent => held.is_none(),
+            Condition::Revision(revision) => held.is_some_and(|held| held.meta.modified == *revision),
+        }
+    }
+}
+
+impl<'a> Run<'a> {
+    /// The key as it is now, without a copy of its value: most writes only need to know whether the key
+    /// exists and since when.
+    pub(super) fn held(&self, key: &[u8]) -> Result<Option<Held>, Error> {
+        match self.keys.get(key) {
+            Some(written) => Ok(*written),
+            None => Ok(self.store.peek(&record_key(key), |bytes| Record::held(bytes))?.transpose()?),
+        }
+    }
+
+    pub(super) fn put(
+        &mut self,
+        key: &'a [u8],
+        condition: Condition,
+        new: New<&'a [u8]>,
+    ) -> Result<Outcome, Error> {
+        let old = self.held(key)?;
+        if !condition.holds(old) {
+            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+        }
+        if self.overfills_bucket(key, old, new.value.size())? {
+            return Ok(Outcome::Object(ObjectOutcome::BucketFull));
+        }
+        let held = self.replace(key, old, new)?;
+        self.keys.insert(key, Some(held));
+        Ok(Outcome::Done(Some(held.meta)))
+    }
+
+    pub(super) fn delete(
+        &mut self,
+        index: Index,
+        key: &'a [u8],
+        condition: Condition,
+    ) -> Result<Outcome, Error> {
+        let old = self.held(key)?;
+        if !condition.holds(old) {
+            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+        }
+        let Some(held) = old else { return Ok(Outcome::Absent) };
+        self.remove(index, key, held, Why::Asked)?;
+        self.keys.insert(key, None);
+        Ok(Outcome::Done(None))
+    }
+
+    /// Deletes a key that is there.
+    pub(super) fn remove(&mut self, index: Index, key: &[u8], held: Held, why: Why) -> Result<(), Error> {
+        self.release(key, held)?;
+        self.writes.push(Write::Delete(record_key(key)));
+        let key = self.share(key, key.len());
+        self.changes.keys.push(Change { revision: index, key, what: What::Deleted(why) });
+        Ok(())
+    }
+
+    pub(super) fn copy(
+        &mut self,
+        index: Index,
+        from: Key<&[u8]>,
+        revision: u64,
+        key: &'a [u8],
+        condition: Condition,
+        about: Metadata,
+    ) -> Result<Outcome, Error> {
+        let source = get(self.store, &from.owned())?.filter(|source| source.modified == revision);
+        let Some(source) = source else { return Ok(Outcome::Object(ObjectOutcome::SourceChanged)) };
+        if !buckets::has_bucket(self.store, key)? {
+            return Ok(Outcome::Object(ObjectOutcome::NoBucket));
+        }
+        let old = self.held(key)?;
+        if !condition.holds(old) {
+            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+        }
+        if self.overfills_bucket(key, old, source.value.size())? {
+            return Ok(Outcome::Object(ObjectOutcome::BucketFull));
+        }
+        let value = match source.value {
+            Value::Parts { hash, size, list } => {
+                self.copy_list(list, index, key)?;
+                Value::Parts { hash, size, list: index }
+            }
+            value => value,
+        };
+        let new = New::of(index, value, source.expires, Some(about));
+        let meta = self.replace(key, old, new)?.meta;
+        if is_planted(Bug::CopyWithoutReference) {
+            self.writes.retain(|write| !matches!(write, Write::Put(key, _) if key[0] == REFERENCES));
+        }
+        Ok(Outcome::Done(Some(meta)))
+    }
+
+    /// Gives the key a new value. The parts of a value that has them are in their list already.
+    pub(super) fn replace<B: AsRef<[u8]>>(
+        &mut self,
+        key: &[u8],
+        old: Option<Held>,
+        new: New<B>,
+    ) -> Result<Held, Error> {
+        let New { index, value, expires, about, ordinal, kept, is_restored } = new;
+        if let Some(held) = old {
+            self.release(key, held)?;
+        }
+        if let Value::Blob { hash, size } = value {
+            self.writes.push(Write::Put(reference_key(&hash, key), size.to_be_bytes().to_vec()));
+            self.blobs.push(BlobRef { hash, size });
+        }
+        let created = old.map_or(index, |held| held.meta.created);
+        let record = Record { created, modified: index, expires, value, about, ordinal };
+        let is_apart = self.store_record(key, &record)?;
+        let held = record.as_held(is_apart);
+        self.list_by_age(key, held.meta, ordinal, kept)?;
+        self.list_by_expiry(key, expires)?;
+        let bytes = if let Value::Inline(value) = &record.value { Some(value.as_ref()) } else { None };
+        let (size, about) = (held.meta.size, record.about.as_ref());
+        self.index_picture(&Candidate {
+            key,
+            revision: index,
+            ordinal,
+            size,
+            bytes,
+            about,
+            is_old: is_restored,
+            arrival_ms: kept.and_then(|kept| kept.arrival_ms),
+        })?;
+        let kept_bytes = key.len() + bytes.map_or(0, <[u8]>::len);
+        let what = What::written(&record, |value| self.share(value, kept_bytes));
+        self.changes.keys.push(Change { revision: index, key: self.share(key, kept_bytes), what });
+        Ok(held)
+    }
+
+    /// Returns whether the value lies apart.
+    fn store_record<B: AsRef<[u8]>>(&mut self, key: &[u8], record: &Record<B>) -> Result<bool, Error> {
+        if let Value::Inline(value) = &record.value
+            && let value = value.as_ref()
+            && value.len() >= self.rules.apart_min_bytes
+            && level(self.store)? >= levels::SEPARATE_VALUES
+        {
+            self.writes.push(Write::Put(record_key(key), record.encode_apart(value)));
+            self.writes.push(Write::Put(value_key(record.modified, record.ordinal), value.to_vec()));
+            return Ok(true);
+        }
+        self.writes.push(Write::Put(record_key(key), record.encode()));
+        Ok(false)
+    }
+
+    /// The newest changes stay in memory. Their key and value are not copied if these `kept_bytes` make up most of
+    /// the entry. A smaller part would keep the whole entry, which may have long headers, and nobody counts those.
+    fn share(&self, bytes: &[u8], kept_bytes: usize) -> Bytes {
+        let (entry, part) = (self.entry.as_ptr_range(), bytes.as_ptr_range());
+        let is_part = entry.start <= part.start && part.end <= entry.end;
+        match is_part && 2 * kept_bytes > self.entry.len() {
+            true => self.entry.slice_ref(bytes),
+            false => Bytes::copy_from_slice(bytes),
+        }
+    }
+
+    /// Removes what refers to a value that goes, and what it refers to.
+    fn release(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
+        self.forget_age(key, held)?;
+        self.forget_move(key, held)?;
+        self.forget_picture(key, held)?;
+        self.forget_expiry(key, held.expires)?;
+        if let Some((value, size)) = held.apart() {
+            self.store.expect_delete(&value, size);
+            self.writes.push(Write::Delete(value));
+        }
+        match (held.list, held.meta.blob) {
+            (Some(list), _) => self.forget_list(list, key)?,
+            (None, Some(_)) if is_planted(Bug::ReferenceStays) => {}
+            (None, Some(hash)) => {
+                self.writes.push(Write::Delete(reference_key(&hash, key)));
+                self.released.push(hash);
+            }
+            (None, None) => {}
+        }
+        Ok(())
+    }
+}
+
+fn reference_key(hash: &[u8; 32], key: &[u8]) -> Vec<u8> {
+    [&[REFERENCES], &hash[..], key].concat()
+}

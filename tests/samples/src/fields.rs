@@ -1,0 +1,312 @@
+//! The fields of sample commands. Neighbouring fields of one type get different values, so that swapping two of them
+//! changes the fixed bytes. A state that cannot be read counts as empty.
+
+use replica::{
+    AuthorityRecord, Condition, Etag, Key, Metadata, TokenGrant, TokenRecord, Value, WallTime,
+    state::{
+        self, AccessKey, AccessRole, Announced, BucketRules, Camera, Check, Chosen, CorsRule,
+        DeliveryFailure, Incident, Lock, Login, Notification, Progress, ReceiverFormat, ReceiverSettings,
+        Record, Rotation, Transaction, TransactionWrite, UploadChange, WhenFull,
+    },
+};
+use storage::StateStore;
+
+use crate::Draw;
+
+const KEYS: [&str; 6] = ["cams/a", "cams/b", "cams/b/c", "cams0", "docs/a", "k"];
+
+pub struct Fields<'a> {
+    pub state: &'a dyn StateStore,
+    pub draw: &'a mut Draw,
+}
+
+impl Fields<'_> {
+    pub fn below(&mut self, end: u64) -> u64 {
+        self.draw.below(end as usize) as u64
+    }
+
+    pub fn one_in(&mut self, times: u64) -> bool {
+        self.below(times) == 0
+    }
+
+    pub fn maybe<T>(&mut self, field: impl FnOnce(&mut Self) -> T) -> Option<T> {
+        self.one_in(2).then(|| field(self))
+    }
+
+    pub fn number(&mut self) -> u64 {
+        self.below(20_000)
+    }
+
+    pub fn text(&mut self) -> String {
+        self.below(99).to_string()
+    }
+
+    /// Of a camera, a lock or an alert's subject.
+    pub fn name(&mut self) -> String {
+        self.draw.pick(&["a", "b"]).into()
+    }
+
+    /// One of three hashes or ids.
+    pub fn id<const N: usize>(&mut self) -> [u8; N] {
+        [1 + self.below(3) as u8; N]
+    }
+
+    pub fn time(&mut self) -> WallTime {
+        WallTime { ms: self.number(), is_certain: self.one_in(2) }
+    }
+
+    /// An expiry time.
+    pub fn soon(&mut self) -> u64 {
+        state::expiry_time(self.state).unwrap_or(0) + self.below(9)
+    }
+
+    pub fn expires(&mut self) -> Option<u64> {
+        self.maybe(Fields::soon)
+    }
+
+    /// The revision or version that the state has, but sometimes an outdated one.
+    fn current(&mut self, known: Option<u64>) -> u64 {
+        known.filter(|_| !self.one_in(8)).unwrap_or_else(|| self.below(300))
+    }
+
+    /// Usually one of these.
+    fn existing<T: Clone>(&mut self, all: Result<Vec<T>, replica::Error>) -> Option<T> {
+        all.ok().filter(|all| !all.is_empty() && !self.one_in(10)).map(|all| self.draw.pick(&all))
+    }
+
+    pub fn key(&mut self) -> Key {
+        key(self.draw.pick(&KEYS))
+    }
+
+    fn record(&self, key: &Key) -> Option<Record> {
+        state::get(self.state, key).ok().flatten()
+    }
+
+    pub fn source(&mut self) -> (Key, u64) {
+        let key = self.key();
+        let revision = self.current(self.record(&key).map(|record| record.modified));
+        (key, revision)
+    }
+
+    pub fn target(&mut self) -> (Key, Condition) {
+        let (key, revision) = self.source();
+        (key, self.condition(revision))
+    }
+
+    fn condition(&mut self, revision: u64) -> Condition {
+        match self.below(6) {
+            0 => Condition::Absent,
+            1 => Condition::Revision(revision),
+            _ => Condition::Always,
+        }
+    }
+
+    pub fn blob(&mut self) -> ([u8; 32], u64) {
+        let name = self.below(5);
+        ([name as u8; 32], 1_000 + name)
+    }
+
+    pub fn value(&mut self) -> Value {
+        let (hash, size) = self.blob();
+        self.maybe(|f| Value::Inline(f.draw.pick(&KEYS).into())).unwrap_or(Value::Blob { hash, size })
+    }
+
+    fn etag(&mut self) -> Etag {
+        let (md5, count) = (self.id(), self.below(5) as u16);
+        self.draw.pick(&[Etag::OfValue, Etag::Md5(md5), Etag::Parts { md5, count }])
+    }
+
+    pub fn metadata(&mut self) -> Metadata {
+        let headers =
+            vec![("content-type".into(), "image/jpeg".into()), ("x-amz-meta-a".into(), self.text())];
+        Metadata { written: self.time(), etag: self.etag(), headers }
+    }
+
+    /// Most of its conditions hold.
+    pub fn transaction(&mut self) -> Transaction {
+        let conditions = (0..self.below(3)).map(|_| self.check()).collect();
+        let first = self.draw.below(KEYS.len());
+        let write = |f: &mut Self| match f.below(4) {
+            0 => TransactionWrite::Delete,
+            _ => TransactionWrite::Put { value: vec![b'x'; f.draw.pick(&[0, 4, 900])], expires: f.expires() },
+        };
+        let writes = (first..=first + self.draw.below(4))
+            .map(|at| (key(KEYS[at % KEYS.len()]), write(self)))
+            .collect();
+        Transaction::new(conditions, writes, self.metadata()).expect("a small transaction")
+    }
+
+    fn check(&mut self) -> (Key, Check) {
+        let (key, revision) = self.source();
+        let value = match self.record(&key).map(|record| record.value) {
+            None if !self.one_in(3) => return (key, Check::Absent),
+            Some(Value::Inline(value)) => value,
+            _ => self.text().into(),
+        };
+        (key, self.draw.pick(&[Check::Present, Check::Revision(revision), Check::Value(value)]))
+    }
+
+    pub fn bucket(&mut self) -> String {
+        self.draw.pick(&["cams", "docs"]).into()
+    }
+
+    pub fn rules(&mut self) -> BucketRules {
+        BucketRules {
+            keep_s: self.draw.pick(&[None, Some(5)]),
+            max_bytes: self.draw.pick(&[None, Some(1_500), Some(9_000)]),
+            when_full: self.draw.pick(&[WhenFull::Refuse, WhenFull::DeleteOldest]),
+        }
+    }
+
+    /// The revisions of some of the bucket's oldest values.
+    pub fn oldest(&mut self, bucket: &str) -> Vec<u64> {
+        let aged = state::aged(self.state, bucket, 0, 1 + self.draw.below(3)).unwrap_or_default();
+        let mut revisions: Vec<u64> = aged.iter().map(|aged| aged.revision).collect();
+        revisions.dedup();
+        if revisions.is_empty() { vec![1 + self.below(300)] } else { revisions }
+    }
+
+    pub fn cors(&mut self) -> Vec<CorsRule> {
+        let rule = |f: &mut Self| CorsRule {
+            id: f.maybe(Fields::text),
+            origins: vec![f.text()],
+            methods: vec![f.text()],
+            headers: vec![f.text()],
+            expose_headers: vec![f.text()],
+            max_age_s: f.maybe(|f| f.number() as u32),
+        };
+        self.maybe(rule).into_iter().collect()
+    }
+
+    /// Its id, and the entry that changed it last.
+    pub fn upload(&mut self) -> (u64, u64) {
+        let open = self.existing(state::uploads(self.state));
+        let id = open.as_ref().map_or_else(|| self.below(300), |open| open.id);
+        (id, self.current(open.map(|open| open.changed)))
+    }
+
+    pub fn completion(&mut self) -> UploadChange {
+        let (upload, changed) = self.upload();
+        let mut chosen = Chosen::default();
+        (1..5).filter(|_| !self.one_in(4)).for_each(|number| chosen.add(number));
+        let (etag, at, condition) = (self.etag(), self.time(), self.condition(changed));
+        UploadChange::Complete { upload, changed, chosen, hash: [0xee; 32], size: 2_000, etag, at, condition }
+    }
+
+    pub fn lock(&mut self) -> Lock {
+        let (name, holder, who) = (self.name(), self.id(), self.text());
+        Lock { name, holder, who, silence_s: 9, since: self.time(), fence: 0 }
+    }
+
+    /// Its name and its fence.
+    pub fn held_lock(&mut self) -> (String, u64) {
+        let name = self.name();
+        let fence = self.current(state::lock(self.state, &name).ok().flatten().map(|held| held.fence));
+        (name, fence)
+    }
+
+    pub fn authority(&mut self) -> AuthorityRecord {
+        AuthorityRecord { hash: self.id(), cert: self.text().into(), key: self.text().into() }
+    }
+
+    pub fn token(&mut self, grants: TokenGrant) -> TokenRecord {
+        let (expires, uses_left) = (self.maybe(Fields::number), self.maybe(|f| f.below(3) as u32));
+        TokenRecord { id: self.id(), secret_hash: self.id(), grants, expires, uses_left }
+    }
+
+    /// A revoked id never comes back, so there are many.
+    pub fn access_key(&mut self) -> AccessKey {
+        AccessKey {
+            id: self.text(),
+            secret: self.text(),
+            name: self.text(),
+            role: self.draw.pick(&[AccessRole::Read, AccessRole::Add, AccessRole::Write]),
+            prefix: self.text().into(),
+            allow_http: self.one_in(2),
+            made: self.time(),
+        }
+    }
+
+    pub fn key_id(&mut self) -> String {
+        self.existing(state::access_keys(self.state)).map_or_else(|| self.text(), |key| key.id)
+    }
+
+    pub fn rotation(&mut self, id: &str) -> Rotation {
+        let next = state::last_rotation(self.state, id).ok().flatten().map_or(1, |last| last.number + 1);
+        Rotation { number: self.current(Some(next)), request: self.number(), at: self.time() }
+    }
+
+    pub fn camera(&mut self, key_id: String) -> Camera {
+        let (silent_after_s, request) = (self.maybe(Fields::number), self.maybe(Fields::number));
+        Camera { name: self.name(), key_id, silent_after_s, added: self.time(), request }
+    }
+
+    pub fn incident(&mut self) -> Incident {
+        Incident {
+            alert: "down".into(),
+            subject: self.name(),
+            node: self.maybe(Fields::number),
+            message: self.text(),
+            since_ms: self.maybe(Fields::number),
+            ended_ms: None,
+        }
+    }
+
+    pub fn settings(&mut self) -> ReceiverSettings {
+        let format = self.draw.pick(&[ReceiverFormat::Json, ReceiverFormat::Ntfy, ReceiverFormat::Heartbeat]);
+        ReceiverSettings { url: self.name(), format, after_s: self.below(2) }
+    }
+
+    /// Its id and its version.
+    pub fn receiver(&mut self) -> (u64, u64) {
+        let known = self.existing(state::receivers(self.state));
+        let id = known.as_ref().map_or_else(|| self.below(9), |known| known.id);
+        (id, self.current(known.map(|known| known.version)))
+    }
+
+    pub fn progress(&mut self) -> Progress {
+        let announced = Announced {
+            alert: self.text(),
+            subject: self.text(),
+            since_ms: self.number(),
+            hold_s: self.number(),
+        };
+        let notification = Notification {
+            number: self.number(),
+            alert: self.text(),
+            subject: self.text(),
+            is_firing: self.one_in(2),
+            message: self.text(),
+            since_ms: self.number(),
+        };
+        Progress {
+            announced: vec![announced],
+            outbox: vec![notification],
+            enqueued: self.number(),
+            dropped: self.number(),
+            last_success: self.maybe(Fields::time),
+            failure: self.maybe(|f| DeliveryFailure { error: f.text(), since: f.time() }),
+        }
+    }
+
+    pub fn login(&mut self) -> Login {
+        let valid = |all: Vec<Login>| all.into_iter().filter(|login| login.revoked.is_none()).collect();
+        Login {
+            id: self
+                .existing(state::logins(self.state).map(valid))
+                .map_or_else(|| self.below(30), |login| login.id),
+            name: self.text(),
+            role: self.below(3) as u8,
+            prefix: self.text().into(),
+            created: self.time(),
+            revoked: None,
+            token: self.maybe(Fields::id),
+            valid_until: self.number(),
+            authority: self.id(),
+        }
+    }
+}
+
+fn key(name: &str) -> Key {
+    Key::new(name).expect("a short key")
+}

@@ -1,0 +1,188 @@
+//! Generates every kind of command and sub-command, for the tests of bytes and batching, the fuzz corpus and the
+//! simulator. The table below is an exhaustive match, so a new variant does not compile until it has its row.
+//!
+//! Samples use few names, so that they collide, and most ask for something that is possible in the given state.
+
+mod draw;
+mod fields;
+
+use replica::{
+    LEVEL, Operation,
+    Operation::*,
+    TokenGrant, TokenRecord, TrustChange,
+    state::{
+        self, AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
+        NewSecret, NotifyChange, UploadChange,
+    },
+};
+use storage::StateStore;
+
+pub use draw::Draw;
+use fields::Fields;
+
+macro_rules! kinds {
+    (|$f:ident| $($kind:ident: $pattern:pat => $sample:expr,)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Kind { $($kind),* }
+
+        impl Kind {
+            pub const ALL: &[Kind] = &[$(Kind::$kind),*];
+
+            pub fn of(operation: &Operation) -> Kind {
+                match operation { $($pattern => Kind::$kind),* }
+            }
+
+            pub fn sample(self, state: &dyn StateStore, draw: &mut Draw) -> Operation {
+                let $f = &mut Fields { state, draw };
+                let operation = match self { $(Kind::$kind => $sample),* };
+                assert_eq!(Kind::of(&operation), self);
+                operation
+            }
+        }
+    };
+}
+
+kinds! { |f|
+    Put: Put { expires: None, .. } => {
+        let (key, condition) = f.target();
+        Put { key, value: f.value(), condition, expires: None }
+    },
+    PutExpiring: Put { expires: Some(_), .. } => {
+        let (key, condition) = f.target();
+        Put { key, value: f.value(), condition, expires: Some(f.soon()) }
+    },
+    Store: Store { .. } => {
+        let (key, condition) = f.target();
+        Store { key, value: f.value(), condition, about: f.metadata(), in_bucket: f.one_in(2) }
+    },
+    StoreUntil: StoreUntil { .. } => {
+        let (key, condition) = f.target();
+        StoreUntil { key, value: f.value(), condition, about: f.metadata(), expires: f.soon() }
+    },
+    Restore: Restore { .. } => {
+        let (key, condition) = f.target();
+        Restore { key, value: f.value(), condition, about: f.metadata(), expires: f.expires() }
+    },
+    Delete: Delete { .. } => {
+        let (key, condition) = f.target();
+        Delete { key, condition }
+    },
+    Copy: Copy { .. } => {
+        let ((from, revision), (key, condition)) = (f.source(), f.target());
+        Copy { from, revision, key, condition, about: f.metadata() }
+    },
+    Move: Move { .. } => {
+        let ((from, revision), (key, condition)) = (f.source(), f.target());
+        Move { from, revision, key, condition, about: f.metadata() }
+    },
+    Transact: Transact(_) => Transact(f.transaction()),
+
+    Collect: Collect => Collect,
+    Level: Level(_) => Level(LEVEL.min(state::level(f.state).unwrap_or(0) + f.below(3) as u32)),
+    Clock: Clock { .. } => Clock { at: f.soon().saturating_sub(2) },
+    IndexPictures: IndexPictures { .. } => IndexPictures { keys: f.below(3) as u16 },
+    Backup: Backup(_) => {
+        Backup(BackupNote { at: f.time(), revision: f.below(900), keys: f.below(900), bytes: f.below(900) })
+    },
+
+    Found: Trust(TrustChange::Found { .. }) => {
+        Trust(TrustChange::Found { authority: f.authority(), voters_wanted: 3, at: f.below(2_000) })
+    },
+    AddAuthority: Trust(TrustChange::AddAuthority(_)) => Trust(TrustChange::AddAuthority(f.authority())),
+    DropAuthority: Trust(TrustChange::DropAuthority { .. }) => Trust(TrustChange::DropAuthority { hash: f.id() }),
+    ShowNewest: Trust(TrustChange::ShowNewest) => Trust(TrustChange::ShowNewest),
+    WantVoters: Trust(TrustChange::WantVoters(_)) => Trust(TrustChange::WantVoters(f.below(6) as u8)),
+    AddNamedToken: Trust(TrustChange::AddToken(TokenRecord { grants: TokenGrant::NamedClient { .. }, .. })) => {
+        let grants = TokenGrant::NamedClient { role: f.below(3) as u8, prefix: f.text().into(), name: f.text() };
+        Trust(TrustChange::AddToken(f.token(grants)))
+    },
+    AddToken: Trust(TrustChange::AddToken(TokenRecord { grants: TokenGrant::Node | TokenGrant::Client { .. }, .. })) => {
+        let client = TokenGrant::Client { role: f.below(3) as u8, prefix: f.text().into() };
+        let grants = f.draw.pick(&[TokenGrant::Node, client]);
+        Trust(TrustChange::AddToken(f.token(grants)))
+    },
+    RevokeToken: Trust(TrustChange::RevokeToken { .. }) => Trust(TrustChange::RevokeToken { id: f.id() }),
+    UseToken: Trust(TrustChange::UseToken { .. }) => Trust(TrustChange::UseToken { id: f.id(), at: f.below(2_000) }),
+    ClusterTime: Trust(TrustChange::Time { .. }) => Trust(TrustChange::Time { at: f.below(2_000) }),
+
+    MakeBucket: Bucket(BucketChange::Make { .. }) => Bucket(BucketChange::Make { name: f.bucket(), at: f.time() }),
+    RemoveBucket: Bucket(BucketChange::Remove { .. }) => Bucket(BucketChange::Remove { name: f.bucket() }),
+    SetRules: Bucket(BucketChange::SetRules { .. }) => {
+        Bucket(BucketChange::SetRules { name: f.bucket(), rules: f.rules(), now: f.time() })
+    },
+    ListOlder: Bucket(BucketChange::ListOlder { .. }) => Bucket(BucketChange::ListOlder { name: f.bucket() }),
+    Retire: Bucket(BucketChange::Retire { .. }) => {
+        let name = f.bucket();
+        Bucket(BucketChange::Retire { revisions: f.oldest(&name), name })
+    },
+    SetCors: Bucket(BucketChange::SetCors { .. }) => Bucket(BucketChange::SetCors { name: f.bucket(), rules: f.cors() }),
+
+    AddKey: Access(AccessChange::Add(_)) => Access(AccessChange::Add(f.access_key())),
+    RevokeKey: Access(AccessChange::Revoke { .. }) => Access(AccessChange::Revoke { id: f.key_id() }),
+    RotateKey: Access(AccessChange::Rotate { .. }) => {
+        let id = f.key_id();
+        Access(AccessChange::Rotate { secret: NewSecret(f.text()), rotation: f.rotation(&id), id })
+    },
+    HttpsAuthority: Access(AccessChange::Authority(_)) => Access(AccessChange::Authority(f.authority())),
+    ReplaceAuthority: Access(AccessChange::ReplaceAuthority { .. }) => {
+        Access(AccessChange::ReplaceAuthority { old: f.id(), new: f.authority() })
+    },
+
+    BeginUpload: Upload(UploadChange::Begin { .. }) => Upload(UploadChange::Begin { key: f.key(), about: f.metadata() }),
+    Part: Upload(UploadChange::Part { .. }) => {
+        let (upload, number, (hash, size)) = (f.upload().0, f.below(5) as u16, f.blob());
+        Upload(UploadChange::Part { upload, number, hash, size, md5: f.id(), at: f.time() })
+    },
+    UploadHeader: Upload(UploadChange::Header { .. }) => {
+        Upload(UploadChange::Header { upload: f.upload().0, name: f.text(), value: f.maybe(Fields::text) })
+    },
+    AbortUpload: Upload(UploadChange::Abort { .. }) => Upload(UploadChange::Abort { upload: f.upload().0 }),
+    CompleteUpload: Upload(UploadChange::Complete { .. }) => Upload(f.completion()),
+
+    TakeLock: Lock(LockChange::Take(_)) => Lock(LockChange::Take(f.lock())),
+    FreeLock: Lock(LockChange::Free { .. }) => {
+        let (name, fence) = f.held_lock();
+        Lock(LockChange::Free { name, fence })
+    },
+    ExpireLock: Lock(LockChange::Expire { .. }) => {
+        let (name, fence) = f.held_lock();
+        Lock(LockChange::Expire { name, fence, term: 1 + f.below(2) })
+    },
+    RaiseFence: Lock(LockChange::RaiseFence { .. }) => Lock(LockChange::RaiseFence { floor: f.below(2_000) }),
+
+    AddCamera: Camera(CameraChange::Add { .. }) => {
+        let key = f.access_key();
+        Camera(CameraChange::Add { camera: f.camera(key.id.clone()), key })
+    },
+    RemoveCamera: Camera(CameraChange::Remove { .. }) => Camera(CameraChange::Remove { name: f.name() }),
+    RestoreCamera: Camera(CameraChange::Restore(_)) => {
+        let key_id = f.key_id();
+        Camera(CameraChange::Restore(f.camera(key_id)))
+    },
+    SetCamera: Camera(CameraChange::Set { .. }) => {
+        Camera(CameraChange::Set { name: f.name(), silent_after_s: f.maybe(Fields::number) })
+    },
+
+    BeginIncident: Incident(IncidentChange::Begin(_)) => Incident(IncidentChange::Begin(f.incident())),
+    EndIncident: Incident(IncidentChange::End { .. }) => {
+        Incident(IncidentChange::End { alert: "down".into(), subject: f.name(), at_ms: f.number() })
+    },
+    AddReceiver: Notify(NotifyChange::Add { .. }) => Notify(NotifyChange::Add { settings: f.settings(), at: f.time() }),
+    RemoveReceiver: Notify(NotifyChange::Remove { .. }) => Notify(NotifyChange::Remove { id: f.receiver().0 }),
+    AdvanceReceiver: Notify(NotifyChange::Advance { .. }) => {
+        let (id, version) = f.receiver();
+        Notify(NotifyChange::Advance { id, version, progress: f.progress() })
+    },
+
+    IssueLogin: Login(LoginChange::Issue(_)) => Login(LoginChange::Issue(f.login())),
+    RevokeLogin: Login(LoginChange::Revoke { .. }) => {
+        Login(LoginChange::Revoke { login: f.login(), at: f.time(), with_token: f.one_in(2) })
+    },
+    RestoreLogins: Login(LoginChange::Restore(_)) => {
+        Login(LoginChange::Restore(vec![f.login(), state::Login { revoked: Some(f.time()), ..f.login() }]))
+    },
+    LoginUsed: Used { used: state::Used::Login(_), .. } => Used { used: state::Used::Login(f.login()), at: f.time() },
+    KeyUsed: Used { used: state::Used::AccessKey(_), .. } => {
+        Used { used: state::Used::AccessKey(f.key_id()), at: f.time() }
+    },
+}

@@ -1,0 +1,46 @@
+//! The commands that no simulated client sends come from the generator of samples, so that every kind of command
+//! meets crashes, snapshots and changes of leader.
+
+use ::samples::{Draw, Kind};
+use replica::{Command, Input};
+
+use super::{clients::Owner, world::World};
+use crate::properties::Verdict;
+
+/// Several at once, so that members apply them in different batches.
+const BURST_MAX: usize = 4;
+
+/// Clients send the others, with keys and ids that the properties follow.
+fn is_sampled(kind: Kind) -> bool {
+    use Kind::*;
+    match kind {
+        Put | PutExpiring | Store | StoreUntil | Restore | Delete | Copy | Move | Transact | Collect
+        | Level | Clock | IndexPictures | Found | AddToken | AddNamedToken | RevokeToken | UseToken
+        | ClusterTime | BeginUpload | Part | AbortUpload | CompleteUpload | TakeLock | FreeLock
+        | ExpireLock | ListOlder | Retire => false,
+        Backup | AddAuthority | DropAuthority | ShowNewest | WantVoters | MakeBucket | RemoveBucket
+        | SetRules | SetCors | AddKey | RevokeKey | RotateKey | HttpsAuthority | ReplaceAuthority
+        | UploadHeader | RaiseFence | AddCamera | RemoveCamera | RestoreCamera | SetCamera
+        | BeginIncident | EndIncident | AddReceiver | RemoveReceiver | AdvanceReceiver | IssueLogin
+        | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed => true,
+    }
+}
+
+impl World {
+    pub(super) fn propose_samples(&mut self, leader: usize, seed: u64) -> Verdict {
+        let mut draw = Draw::new(seed);
+        let kinds: Vec<Kind> = Kind::ALL.iter().copied().filter(|kind| is_sampled(*kind)).collect();
+        let mut kind = draw.pick(&kinds);
+        for _ in 0..=draw.below(BURST_MAX) {
+            let Some(member) = self.boards[leader].member() else { break };
+            let command = Command { session: None, operation: kind.sample(&member.state, &mut draw) };
+            let ticket = self.ticket(Owner::Admin, leader);
+            self.count(8, leader as u64);
+            self.feed(leader, Input::Write { ticket, command, acks: None })?;
+            if draw.below(2) == 0 {
+                kind = draw.pick(&kinds);
+            }
+        }
+        Ok(())
+    }
+}
