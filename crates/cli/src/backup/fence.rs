@@ -3,7 +3,10 @@
 //! Locks were also taken after the backup: in the old cluster, and in any other that was restored from it. So the
 //! floor is far above what the backup knows, and grows with time faster than any cluster writes.
 
-use super::manifest::Manifest;
+use std::time::UNIX_EPOCH;
+
+use super::{manifest::Manifest, table::Target};
+use client::Error;
 
 /// Covers two years of 1,000 writes a second, even if the clock is wrong.
 const JUMP: u64 = 1 << 36;
@@ -13,8 +16,14 @@ const FENCES_PER_MS: u64 = 1_000;
 const CLOCK_MAX_MS: u64 = (1 << 52) / FENCES_PER_MS;
 const AGE_MAX_MS: u64 = 365 * 86_400_000;
 
+/// Moves the fences of another cluster beyond all that the cluster of the backup has given out.
+pub async fn raise(manifest: &Manifest, target: &Target<'_>) -> Result<(), Error> {
+    let now_ms = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
+    if target.is_same_cluster() { Ok(()) } else { target.client.raise_fence(floor(manifest, now_ms)).await }
+}
+
 /// `now_ms`: since 1970.
-pub fn floor(manifest: &Manifest, now_ms: u64) -> u64 {
+fn floor(manifest: &Manifest, now_ms: u64) -> u64 {
     let now_ms = if now_ms > CLOCK_MAX_MS { 0 } else { now_ms };
     let age_ms = manifest.time_ms.map_or(0, |time_ms| now_ms.saturating_sub(time_ms).min(AGE_MAX_MS));
     let known = manifest.revision.saturating_add(manifest.fence_offset);

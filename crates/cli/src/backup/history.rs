@@ -1,13 +1,10 @@
-//! What the other backups in a directory add to the one that is restored: older ones may have keys that it lacks,
-//! and newer ones show which access keys were rotated since, which of them and which logins were revoked, and which
-//! cameras and receivers were removed. Backups that cannot be read are skipped.
+//! Older backups that have keys which the restored one lacks. Backups that cannot be read are skipped.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use proto::v1::BackupRecord;
 
 use super::{
-    logins::Known,
     manifest::Manifest,
     record::{hash_of, records_of},
     store::{Name, Store},
@@ -55,67 +52,8 @@ pub fn older(store: &Store, name: &Name, chosen: &Manifest, prefix: &[u8]) -> Re
     Ok(found)
 }
 
-/// The ids of the chosen backup's access keys that a newer backup of its cluster no longer has.
-pub fn revoked(store: &Store, name: &Name, chosen: &Manifest) -> Result<HashSet<String>, Error> {
-    let mut revoked = HashSet::new();
-    for (_, newer) in relatives(store, chosen, |other| other > name)? {
-        let ids = chosen.access_keys.iter().map(|key| &key.id);
-        revoked.extend(ids.filter(|id| newer.access_keys.iter().all(|key| key.id != **id)).cloned());
-    }
-    Ok(revoked)
-}
-
-/// Gives the chosen backup's access keys the secrets that they have in the newest backup of its cluster, so that a
-/// restore on new boards undoes no rotation.
-pub fn update_secrets(store: &Store, name: &Name, chosen: &mut Manifest) -> Result<(), Error> {
-    let mut newest = HashMap::new();
-    for key in relatives(store, chosen, |other| other > name)?.flat_map(|(_, newer)| newer.access_keys) {
-        newest.entry(key.id).or_insert(key.secret);
-    }
-    for key in &mut chosen.access_keys {
-        if let Some(secret) = newest.remove(&key.id) {
-            key.secret = secret;
-        }
-    }
-    Ok(())
-}
-
-/// The names of the chosen backup's cameras that a newer backup of its cluster no longer has.
-pub fn removed_cameras(store: &Store, name: &Name, chosen: &Manifest) -> Result<HashSet<String>, Error> {
-    let mut removed = HashSet::new();
-    for newer in relatives(store, chosen, |other| other > name)?.filter_map(|(_, newer)| newer.cameras) {
-        let names = chosen.cameras.iter().flatten().map(|camera| &camera.name);
-        removed.extend(names.filter(|name| newer.iter().all(|camera| camera.name != **name)).cloned());
-    }
-    Ok(removed)
-}
-
-/// The ids of the chosen backup's receivers whose URLs a newer backup of its cluster no longer has.
-pub fn removed_receivers(store: &Store, name: &Name, chosen: &Manifest) -> Result<HashSet<u64>, Error> {
-    let mut removed = HashSet::new();
-    for newer in relatives(store, chosen, |other| other > name)?.filter_map(|(_, newer)| newer.receivers) {
-        let gone = chosen.receivers.iter().flatten().filter(|old| newer.iter().all(|new| new.url != old.url));
-        removed.extend(gone.map(|receiver| receiver.id));
-    }
-    Ok(removed)
-}
-
-/// The logins of the chosen backup and of the newer ones of its cluster. A login that one of them has revoked is revoked.
-pub fn logins(store: &Store, name: &Name, chosen: &Manifest) -> Result<Known, Error> {
-    let (mut logins, mut time) = (BTreeMap::new(), None);
-    for (_, manifest) in relatives(store, chosen, |other| other >= name)? {
-        time.get_or_insert(manifest.time);
-        for login in manifest.logins {
-            if login.revoked_ms.is_some() || !logins.contains_key(&login.id) {
-                logins.insert(login.id, login);
-            }
-        }
-    }
-    Ok(Known { logins: logins.into_values().collect(), time: time.unwrap_or_else(|| chosen.time.clone()) })
-}
-
 /// The wanted backups of the same cluster, the newest first.
-fn relatives(
+pub fn relatives(
     store: &Store,
     chosen: &Manifest,
     is_wanted: impl Fn(&Name) -> bool,

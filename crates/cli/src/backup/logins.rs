@@ -1,12 +1,17 @@
 //! Logins and their revocations in a backup or a saved authority, and their restore. They contain no secret, and
 //! matter only in a cluster that was created with the same authority.
 
+use std::collections::BTreeMap;
+
 use proto::v1::{self, Reason};
 use serde::{Deserialize, Serialize};
 
-use super::record::{bytes_of, text_of};
-use crate::terminal::{console::Console, text::counted};
-use client::{Client, Error};
+use super::{
+    record::{bytes_of, text_of},
+    table::{Record, Table, Target},
+};
+use crate::terminal::text::counted;
+use client::Error;
 
 /// As `Login` of the protocol, with bytes in hex.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,43 +67,61 @@ impl Login {
     }
 }
 
-/// What the backups in a directory know of a cluster's logins.
-pub struct Known {
-    pub logins: Vec<Login>,
-    /// Of the newest backup.
-    pub time: String,
-}
+impl Record for Login {
+    fn save(snapshot: &v1::FreezeResponse) -> Vec<Login> {
+        snapshot.logins.iter().map(Login::from).collect()
+    }
 
-/// For a cluster other than that of the backup.
-pub async fn restore(client: &Client, known: &Known, console: &Console) -> Result<(), Error> {
-    let Some(own) = &client.options.login else { return Ok(()) };
-    // Certificates name the id of the cluster that made the first authority.
-    let has_own_authority = client.cluster() == Some(own.cluster_id);
-    let mut logins: Vec<_> = known.logins.iter().map(Login::to_wire).collect();
-    logins.sort_by_key(|login| login.revoked.is_none());
-    let revoked = logins.iter().filter(|login| login.revoked.is_some()).count() as u64;
-    match client.restore_logins(&logins).await {
-        Err(error) if error.reason == Reason::ProtocolVersion => {
-            if revoked > 0 && !has_own_authority {
-                console.warn(&format!(
-                    "{} may be valid here, because some nodes run an older version or are off; upgrade or start \
-                     them, and run this command again",
-                    counted(revoked, "revoked login")
-                ));
+    fn id(&self) -> String {
+        self.id.to_string()
+    }
+
+    /// Adds the newer logins. One that any backup has as revoked stays so.
+    fn update(records: &mut Vec<Login>, newer: &[Login]) {
+        let mut logins: BTreeMap<u64, Login> = newer.iter().map(|login| (login.id, login.clone())).collect();
+        for login in records.drain(..) {
+            if login.revoked_ms.is_some() || !logins.contains_key(&login.id) {
+                logins.insert(login.id, login);
             }
         }
-        Err(error) => return Err(error),
-        Ok(()) if has_own_authority && logins.is_empty() => {}
-        Ok(()) if has_own_authority => {
-            console.message(
-                "this cluster has its own authority, so the logins of the backup are not valid here",
-            );
-        }
-        Ok(()) => console.warn(&format!(
-            "logins: {} restored. Those after {} are unknown: see `rusty-kv login list`, and repeat them",
-            counted(revoked, "revocation"),
-            known.time
-        )),
+        records.extend(logins.into_values());
     }
-    Ok(())
+
+    async fn restore(table: &Table<Login>, target: &Target<'_>) -> Result<u64, Error> {
+        let Target { client, console, .. } = target;
+        let Some(own) = &client.options.login else { return Ok(0) };
+        // The cluster of the backup knows its logins better than any backup does.
+        if target.is_same_cluster() {
+            return Ok(0);
+        }
+        // Certificates name the id of the cluster that made the first authority.
+        let has_own_authority = client.cluster() == Some(own.cluster_id);
+        let mut logins: Vec<_> = table.records.iter().map(Login::to_wire).collect();
+        logins.sort_by_key(|login| login.revoked.is_none());
+        let revoked = logins.iter().filter(|login| login.revoked.is_some()).count() as u64;
+        match client.restore_logins(&logins).await {
+            Err(error) if error.reason == Reason::ProtocolVersion => {
+                if revoked > 0 && !has_own_authority {
+                    console.warn(&format!(
+                        "{} may be valid here, because some nodes run an older version or are off; upgrade or start \
+                         them, and run this command again",
+                    counted(revoked, "revoked login")
+                ));
+                }
+            }
+            Err(error) => return Err(error),
+            Ok(()) if has_own_authority && logins.is_empty() => {}
+            Ok(()) if has_own_authority => {
+                console.message(
+                    "this cluster has its own authority, so the logins of the backup are not valid here",
+                );
+            }
+            Ok(()) => console.warn(&format!(
+                "logins: {} restored. Those after {} are unknown: see `rusty-kv login list`, and repeat them",
+                counted(revoked, "revocation"),
+                target.known_until
+            )),
+        }
+        Ok(revoked)
+    }
 }

@@ -6,10 +6,13 @@ use proto::v1::{self, WhenFull};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    access_keys::AccessKey,
     cameras::Camera,
+    cors::{Cors, CorsRule},
     logins::Login,
     receivers::Receiver,
     record::{bytes_of, text_of},
+    table::Record,
 };
 use crate::terminal::text::timestamp;
 
@@ -78,37 +81,11 @@ pub struct Bucket {
     cors: Vec<CorsRule>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct CorsRule {
-    id: Option<String>,
-    origins: Vec<String>,
-    methods: Vec<String>,
-    headers: Vec<String>,
-    expose_headers: Vec<String>,
-    max_age_s: Option<u32>,
-}
-
-/// An access key with its secret.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AccessKey {
-    pub id: String,
-    pub secret: String,
-    pub name: String,
-    /// `read`, `add` or `write`.
-    pub role: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    prefix: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    prefix_b64: Option<String>,
-    pub allow_http: bool,
-    pub made_ms: u64,
-    pub clock_certain: bool,
-}
-
 impl Manifest {
     /// From the snapshot's header; keys and files are still missing.
     pub fn begin(head: &v1::FreezeResponse, cluster_id: String, only: &[u8]) -> Manifest {
         let (prefix, prefix_b64) = text_of(only);
+        let cors = Cors::save(head);
         Manifest {
             format: FORMAT,
             cluster: head.cluster_name.clone(),
@@ -122,11 +99,11 @@ impl Manifest {
             keys: 0,
             bytes: 0,
             expiry_time: head.expiry_time,
-            buckets: head.buckets.iter().map(|bucket| Bucket::new(bucket, &head.cors)).collect(),
-            access_keys: head.access_keys.iter().map(AccessKey::from).collect(),
-            cameras: Some(head.cameras.iter().map(Camera::from).collect()),
-            receivers: Some(head.receivers.iter().map(Receiver::from).collect()),
-            logins: head.logins.iter().map(Login::from).collect(),
+            buckets: head.buckets.iter().map(|bucket| Bucket::new(bucket, &cors)).collect(),
+            access_keys: AccessKey::save(head),
+            cameras: Some(Camera::save(head)),
+            receivers: Some(Receiver::save(head)),
+            logins: Login::save(head),
             files: Vec::new(),
             lost: BTreeSet::new(),
             unsaved: BTreeSet::new(),
@@ -173,13 +150,12 @@ impl Manifest {
 
 impl Bucket {
     /// `cors`: of all buckets.
-    fn new(bucket: &v1::Bucket, cors: &[v1::BucketCors]) -> Bucket {
-        let rule = |rule| {
-            let v1::CorsRule { id, origins, methods, headers, expose_headers, max_age_s } = rule;
-            CorsRule { id, origins, methods, headers, expose_headers, max_age_s }
-        };
-        let own = cors.iter().filter(|cors| cors.bucket == bucket.name);
-        let cors = own.flat_map(|cors| cors.rules.clone()).map(rule).collect();
+    fn new(bucket: &v1::Bucket, cors: &[Cors]) -> Bucket {
+        let cors = cors
+            .iter()
+            .filter(|cors| cors.bucket == bucket.name)
+            .flat_map(|cors| cors.rules.clone())
+            .collect();
         let rules = bucket.rules.unwrap_or_default();
         let deletes_oldest = rules.when_full() == WhenFull::DeleteOldest;
         Bucket {
@@ -192,58 +168,19 @@ impl Bucket {
     }
 
     /// `None` if it has no CORS rules.
-    pub fn cors(&self) -> Option<v1::BucketCors> {
-        let rule = |rule| {
-            let CorsRule { id, origins, methods, headers, expose_headers, max_age_s } = rule;
-            v1::CorsRule { id, origins, methods, headers, expose_headers, max_age_s }
-        };
-        let rules: Vec<_> = self.cors.iter().cloned().map(rule).collect();
-        (!rules.is_empty()).then(|| v1::BucketCors { bucket: self.name.clone(), rules })
+    pub fn cors(&self) -> Option<Cors> {
+        (!self.cors.is_empty()).then(|| Cors { bucket: self.name.clone(), rules: self.cors.clone() })
+    }
+
+    /// Whether it can have keys with this prefix.
+    pub fn overlaps(&self, prefix: &[u8]) -> bool {
+        let keys = format!("{}/", self.name).into_bytes();
+        keys.starts_with(prefix) || prefix.starts_with(&keys)
     }
 
     pub fn rules(&self) -> v1::BucketRules {
         let when_full = if self.deletes_oldest { WhenFull::DeleteOldest } else { WhenFull::Refuse };
         v1::BucketRules { keep_s: self.keep_s, max_bytes: self.max_bytes, when_full: when_full.into() }
-    }
-}
-
-impl From<&v1::SecretAccessKey> for AccessKey {
-    fn from(known: &v1::SecretAccessKey) -> AccessKey {
-        let key = known.key.clone().unwrap_or_default();
-        let (prefix, prefix_b64) = text_of(&key.prefix);
-        let made = key.created.unwrap_or_default();
-        AccessKey {
-            role: crate::json_output::access_role(&key).into(),
-            id: key.id,
-            secret: known.secret.clone(),
-            name: key.name,
-            prefix: prefix.filter(|prefix| !prefix.is_empty()),
-            prefix_b64,
-            allow_http: key.allow_http,
-            made_ms: made.ms,
-            clock_certain: made.certain,
-        }
-    }
-}
-
-impl AccessKey {
-    pub fn to_wire(&self) -> v1::SecretAccessKey {
-        let role = match self.role.as_str() {
-            "read" => v1::AccessRole::Read,
-            "add" => v1::AccessRole::Add,
-            "write" => v1::AccessRole::Write,
-            // The node refuses it.
-            _ => v1::AccessRole::Unspecified,
-        };
-        let key = v1::AccessKey {
-            id: self.id.clone(),
-            name: self.name.clone(),
-            role: role.into(),
-            prefix: bytes_of(self.prefix.clone(), self.prefix_b64.clone()).unwrap_or_default(),
-            allow_http: self.allow_http,
-            created: Some(v1::WallTime { ms: self.made_ms, certain: self.clock_certain }),
-        };
-        v1::SecretAccessKey { key: Some(key), secret: self.secret.clone() }
     }
 }
 

@@ -18,10 +18,12 @@
 //! - Nothing but files with such names is ever deleted, and only once no manifest needs them. Backups of
 //!   another cluster are never deleted.
 
+mod access_keys;
 pub mod authority;
 mod cameras;
 pub mod catalog;
 pub mod chunker;
+mod cors;
 pub mod disk;
 pub mod fence;
 pub mod history;
@@ -30,6 +32,7 @@ pub mod manifest;
 pub mod mounts;
 mod order;
 pub mod pass;
+pub mod plan;
 pub mod prepare;
 pub mod prune;
 mod receivers;
@@ -38,4 +41,5 @@ pub mod restore;
 pub mod retention;
 pub mod save;
 pub mod store;
+pub mod table;
 pub mod verify;

@@ -1,11 +1,11 @@
 //! Receivers of notifications in a backup, and their restore. One that is known to be removed stays removed, and one
 //! that exists stays as it is. Undelivered notifications are not saved.
 
-use proto::v1::{self, Reason, ReceiverFormat};
+use proto::v1::{self, ReceiverFormat};
 use serde::{Deserialize, Serialize};
 
-use crate::terminal::console::Console;
-use client::{Client, Error, Kind};
+use super::table::{Record, Table, Target};
+use client::{Error, Kind};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receiver {
@@ -23,52 +23,43 @@ impl std::fmt::Debug for Receiver {
     }
 }
 
-impl From<&v1::Receiver> for Receiver {
-    fn from(receiver: &v1::Receiver) -> Receiver {
-        Receiver {
-            id: receiver.id,
-            url: receiver.url.clone(),
-            format: receiver.format,
-            after_s: receiver.after_s,
-        }
+impl Record for Receiver {
+    fn save(snapshot: &v1::FreezeResponse) -> Vec<Receiver> {
+        let save = |v1::Receiver { id, url, format, after_s, .. }| Receiver { id, url, format, after_s };
+        snapshot.receivers.iter().cloned().map(save).collect()
     }
-}
 
-/// Returns how many came back. `is_removed`: whether one is not restored if the cluster lacks it.
-pub async fn restore(
-    client: &Client,
-    saved: &[Receiver],
-    is_removed: impl Fn(&Receiver) -> bool,
-    console: &Console,
-) -> Result<u64, Error> {
-    if saved.is_empty() {
-        return Ok(0);
+    fn id(&self) -> String {
+        self.url.clone()
     }
-    let present = match client.list_receivers().await {
-        Err(error) if matches!(error.reason, Reason::Busy | Reason::ProtocolVersion) => {
-            console.warn(
-                "the receivers of notifications were not restored, because some nodes run an older version or are \
-                 off; upgrade or start them, and run this command again",
-            );
+
+    async fn restore(table: &Table<Receiver>, target: &Target<'_>) -> Result<u64, Error> {
+        if table.records.is_empty() {
             return Ok(0);
         }
-        listed => listed?,
-    };
-    let mut done = 0;
-    for receiver in saved.iter().filter(|receiver| present.iter().all(|known| known.url != receiver.url)) {
-        let why = match ReceiverFormat::try_from(receiver.format) {
-            _ if is_removed(receiver) => "it was removed; `rusty-kv notify add` adds it again".into(),
-            Err(_) => "its format needs a newer version of this program".into(),
-            Ok(format) => match client.add_receiver(&receiver.url, format, Some(receiver.after_s)).await {
-                Ok(_) => {
-                    done += 1;
-                    continue;
-                }
-                Err(error) if error.kind == Kind::Rejected => error.message,
-                Err(error) => return Err(error),
-            },
+        let Target { client, console, .. } = target;
+        let consequence = "the receivers of notifications were not restored";
+        let Some(present) = target.if_supported(client.list_receivers().await, consequence)? else {
+            return Ok(0);
         };
-        console.warn(&format!("receiver {} of the backup was not restored: {why}", receiver.id));
+        let mut done = 0;
+        for saved in table.records.iter().filter(|saved| present.iter().all(|known| known.url != saved.url)) {
+            let why = match ReceiverFormat::try_from(saved.format) {
+                _ if table.is_removed(saved, target) => {
+                    "it was removed; `rusty-kv notify add` adds it again".into()
+                }
+                Err(_) => "its format needs a newer version of this program".into(),
+                Ok(format) => match client.add_receiver(&saved.url, format, Some(saved.after_s)).await {
+                    Ok(_) => {
+                        done += 1;
+                        continue;
+                    }
+                    Err(error) if error.kind == Kind::Rejected => error.message,
+                    Err(error) => return Err(error),
+                },
+            };
+            console.warn(&format!("receiver {} of the backup was not restored: {why}", saved.id));
+        }
+        Ok(done)
     }
-    Ok(done)
 }

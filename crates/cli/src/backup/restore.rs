@@ -5,19 +5,16 @@
 //! - Small values follow in the order of their keys, and then blobs, the oldest first. Buckets that delete their
 //!   oldest files get all of them by age, and none that would evict newer ones (`order`).
 //! - A key that has other bytes by now stays, unless the user wants to replace it.
-//! - A revoked access key stays revoked, a rotated one keeps its secret, and the fences of locks never fall.
 
-use std::{collections::HashSet, sync::Arc, time::UNIX_EPOCH};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use proto::v1::{BackupRecord, Reason, RestoreKeysRequest, RestoreResult, restore_value_request::Header};
+use proto::v1::{BackupRecord, RestoreKeysRequest, RestoreResult, restore_value_request::Header};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use super::{
-    cameras, fence, logins,
-    manifest::{Bucket, Manifest},
+    manifest::Manifest,
     order::{Order, ROUNDS},
-    receivers,
     record::{hash_of, records_of, size_of},
     store::{Kept, Store},
 };
@@ -58,11 +55,7 @@ impl Restorer<'_> {
     pub async fn buckets(&self, report: &mut Report) -> Result<(), Error> {
         let wait = |text: &str| self.bar.beside(|| self.console.message(text));
         let present = slow::with_notice(self.client.list_buckets(), wait).await?;
-        for bucket in &self.manifest.buckets {
-            let keys = format!("{}/", bucket.name).into_bytes();
-            if !keys.starts_with(self.prefix) && !self.prefix.starts_with(&keys) {
-                continue;
-            }
+        for bucket in self.manifest.buckets.iter().filter(|bucket| bucket.overlaps(self.prefix)) {
             let known = present.iter().find(|known| known.name == bucket.name);
             let (had, wanted) = (known.map(|known| known.rules.unwrap_or_default()), bucket.rules());
             if had.is_none() {
@@ -89,91 +82,8 @@ impl Restorer<'_> {
                     }
                 },
             }
-            self.cors(bucket).await?;
         }
         Ok(())
-    }
-
-    /// A cluster that cannot store CORS rules yet still gets its data back.
-    async fn cors(&self, bucket: &Bucket) -> Result<(), Error> {
-        let Some(cors) = bucket.cors() else { return Ok(()) };
-        let problem = match self.client.restore_cors(cors, self.overwrite).await {
-            Ok(RestoreResult::Kept) => "has different CORS rules now; --overwrite replaces them",
-            Err(error) if matches!(error.reason, Reason::Busy | Reason::ProtocolVersion) => {
-                "does not get its CORS rules; upgrade all members, and restore again"
-            }
-            restored => return restored.map(drop),
-        };
-        self.console.warn(&format!("the bucket {} {problem}", bucket.name));
-        Ok(())
-    }
-
-    /// Returns how many came back. `revoked`: ids that are known to be revoked.
-    pub async fn access_keys(&self, revoked: &HashSet<String>) -> Result<u64, Error> {
-        let present = self.client.list_access_keys().await?;
-        let mut done = 0;
-        for key in &self.manifest.access_keys {
-            let is_present = present.iter().any(|known| known.id == key.id);
-            // In the cluster of the backup, only a revocation removes a key. This also holds below feature
-            // level 5, where the cluster does not remember revoked ids.
-            let is_refused = !is_present && (self.is_same_cluster() || revoked.contains(&key.id))
-                || self.client.restore_access_keys(vec![key.to_wire()]).await? == [RestoreResult::Kept];
-            let why = match (is_refused, is_present) {
-                (false, _) => {
-                    done += 1;
-                    continue;
-                }
-                (true, true) => "has a different secret or different rights now, and is kept",
-                (true, false) => "was revoked, and stays revoked; `rusty-kv key new` creates a new one",
-            };
-            self.console.warn(&format!("the access key {} {why}", key.id));
-        }
-        Ok(done)
-    }
-
-    /// Restores the cameras whose folders begin with the prefix, and returns how many came back. `removed`: names
-    /// that are known to be removed.
-    pub async fn cameras(&self, mut removed: HashSet<String>) -> Result<u64, Error> {
-        let saved = self.manifest.cameras.iter().flatten();
-        let saved: Vec<_> =
-            saved.filter(|camera| camera.prefix.as_bytes().starts_with(self.prefix)).collect();
-        // In the cluster of the backup, a camera is missing only if it was removed.
-        if self.is_same_cluster() {
-            removed.extend(saved.iter().map(|camera| camera.name.clone()));
-        }
-        cameras::restore(self.client, &saved, &removed, self.console).await
-    }
-
-    /// Restores the receivers of notifications, and returns how many came back. `removed`: ids that are known to be
-    /// removed.
-    pub async fn receivers(&self, removed: &HashSet<u64>) -> Result<u64, Error> {
-        let saved = self.manifest.receivers.as_deref().unwrap_or_default();
-        // In the cluster of the backup, a receiver is missing only if it was removed.
-        let is_removed = |saved: &receivers::Receiver| self.is_same_cluster() || removed.contains(&saved.id);
-        receivers::restore(self.client, saved, is_removed, self.console).await
-    }
-
-    /// The cluster of the backup knows its logins better than any backup does.
-    pub async fn logins(&self, known: &logins::Known) -> Result<(), Error> {
-        if self.is_same_cluster() { Ok(()) } else { logins::restore(self.client, known, self.console).await }
-    }
-
-    /// Moves the fences of another cluster beyond all that the cluster of the backup has given out. Returns false
-    /// if the cluster cannot do that yet.
-    pub async fn fences(&self) -> Result<bool, Error> {
-        if self.is_same_cluster() {
-            return Ok(true);
-        }
-        let now_ms = UNIX_EPOCH.elapsed().map_or(0, |time| time.as_millis() as u64);
-        match self.client.raise_fence(fence::floor(self.manifest, now_ms)).await {
-            Err(error) if matches!(error.reason, Reason::Busy | Reason::ProtocolVersion) => Ok(false),
-            raised => raised.map(|()| true),
-        }
-    }
-
-    /// Known once a node has answered.
-    fn is_same_cluster(&self) -> bool {
-        self.client.cluster().is_some_and(|id| id.to_string() == self.manifest.cluster_id)
     }
 
     pub async fn keys(&self, report: &mut Report) -> Result<(), Error> {

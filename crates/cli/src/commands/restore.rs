@@ -1,16 +1,18 @@
 //! `restore`: brings a backup back into a cluster.
 
-use std::{sync::Arc, time::Instant};
+use std::time::Instant;
 
 use tokio::task::spawn_blocking;
 
 use crate::{
     args::Restore,
     backup::{
-        history::{self, Older},
-        manifest::Manifest,
+        fence,
+        history::Older,
+        plan::RestorePlan,
         restore::Restorer,
-        store::{Name, Store, Use},
+        store::Store,
+        table::{Target, is_unsupported},
     },
     connect::connect,
     exit::Exit,
@@ -26,63 +28,62 @@ use crate::{
         text::{counted, rate, size},
     },
 };
-use client::{Error, Kind};
+use client::Error;
 
 pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let prefix = args.prefix.map(|prefix| prefix.0).unwrap_or_default();
     let (dir, wanted) = (args.dir.clone(), prefix.clone());
-    let chosen = spawn_blocking(move || {
-        let store = Store::open(&dir, Use::Read)?;
-        let (name, mut manifest) = choose(&store, args.number, &wanted)?;
-        history::update_secrets(&store, &name, &mut manifest)?;
-        let (older, revoked) =
-            (history::older(&store, &name, &manifest, &wanted)?, history::revoked(&store, &name, &manifest)?);
-        let removed = history::removed_cameras(&store, &name, &manifest)?;
-        let removed_receivers = history::removed_receivers(&store, &name, &manifest)?;
-        let logins = history::logins(&store, &name, &manifest)?;
-        Ok::<_, Error>((store, name, manifest, older, revoked, removed, removed_receivers, logins))
-    });
-    let (store, name, manifest, older, revoked, removed, removed_receivers, logins) =
-        chosen.await.expect("reading files does not panic")?;
-    let hints: Vec<String> = older.iter().map(|older| hint(older, name.number, &store, &prefix)).collect();
+    let plan = spawn_blocking(move || RestorePlan::read(&dir, args.number, &wanted));
+    let plan = plan.await.expect("reading files does not panic")?;
+    let RestorePlan { store, number, manifest, older, .. } = &plan;
+    let hints: Vec<String> = older.iter().map(|older| hint(older, *number, store, &prefix)).collect();
     if !manifest.is_complete() {
-        console.warn(&format!("backup {} is incomplete: some of its keys have no value", name.number));
+        console.warn(&format!("backup {} is incomplete: some of its keys have no value", number));
     }
     let client = with_transfer_timeout(connect(settings).await?);
     let (bar, begun) = (FilesBar::new(console), Instant::now());
     let restorer = Restorer {
         client: &client,
-        store: Arc::new(store),
-        manifest: &manifest,
+        store: store.clone(),
+        manifest,
         prefix: &prefix,
         overwrite: args.overwrite,
         evicts_newer: args.evict_newer,
         console,
         bar: &bar,
     };
+    let target = Target {
+        client: &client,
+        origin: &manifest.cluster_id,
+        known_until: &plan.known_until,
+        overwrite: args.overwrite,
+        console,
+    };
     let (mut report, mut access_keys, mut cameras, mut receivers) = (Report::default(), 0, 0, 0);
     let work = async {
         restorer.buckets(&mut report).await?;
+        plan.cors.restore(&target).await?;
         // Before the keys, which a revoked login must not read.
-        restorer.logins(&logins).await?;
+        plan.logins.restore(&target).await?;
         // Before the keys: a program that finds its data again may take a lock at once.
-        let has_fences = restorer.fences().await?;
+        let has_fences = match fence::raise(manifest, &target).await {
+            Err(error) if is_unsupported(&error) => false,
+            raised => raised.map(|()| true)?,
+        };
         if args.access_keys {
-            access_keys = restorer.access_keys(&revoked).await?;
+            access_keys = plan.access_keys.restore(&target).await?;
         }
         restorer.keys(&mut report).await?;
         bar.clear();
-        cameras = restorer.cameras(removed).await?;
+        cameras = plan.cameras.restore(&target).await?;
         // Only on request: the heartbeats of a trial restore would hide the death of the real cluster.
         if args.access_keys {
-            receivers = restorer.receivers(&removed_receivers).await?;
+            receivers = plan.receivers.restore(&target).await?;
         }
         // A cluster that has just formed may have reached its feature level meanwhile.
-        if !has_fences && !restorer.fences().await? {
-            console.warn(
-                "the fencing numbers of locks may be lower than before, because some nodes run an older \
-                 version or are off; upgrade or start them, and run this command again",
-            );
+        if !has_fences {
+            let raised = fence::raise(manifest, &target).await;
+            target.if_supported(raised, "the fencing numbers of locks may be lower than before")?;
         }
         Ok::<(), Error>(())
     };
@@ -90,7 +91,7 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     bar.clear();
     let mut text = format!(
         "backup {} from {}: {} ({}) restored",
-        name.number,
+        number,
         manifest.time,
         counted(report.done.files, "key"),
         size(report.done.bytes),
@@ -118,8 +119,8 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     }
     // Otherwise a user who restores onto new boards only notices when the cameras fail.
     let secrets = [
-        (manifest.access_keys.len(), "access key"),
-        (manifest.receivers.as_ref().map_or(0, Vec::len), "notification receiver"),
+        (plan.access_keys.records.len(), "access key"),
+        (plan.receivers.records.len(), "notification receiver"),
     ];
     let secrets: Vec<String> = secrets
         .into_iter()
@@ -132,11 +133,10 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     match ended {
         Some(Ok(())) => {
             if console.is_json() {
-                console.object(&to_json(&report, &older))?;
+                console.object(&to_json(&report, older))?;
             }
             if report.is_empty() && !prefix.is_empty() {
-                let text =
-                    format!("backup {} has no key that begins with \"{}\"", name.number, escape(&prefix));
+                let text = format!("backup {} has no key that begins with \"{}\"", number, escape(&prefix));
                 return Ok(console.no("absent", &[vec![text], hints].concat().join("\n  ")));
             }
             console.message(&text);
@@ -172,59 +172,6 @@ fn hint(older: &Older, chosen: u64, store: &Store, prefix: &[u8]) -> String {
         store.quoted(),
         older.number,
     )
-}
-
-/// The newest backup that has all keys with this prefix, or the one with this number. If there are several
-/// clusters, the user has to choose: the newest backup may be that of a new cluster that is still empty.
-fn choose(store: &Store, number: Option<u64>, prefix: &[u8]) -> Result<(Name, Manifest), Error> {
-    let (mut narrower, mut newest) = (None, Vec::<(Name, Manifest)>::new());
-    for name in store.manifests()?.into_iter().rev().filter(|name| number.is_none_or(|n| n == name.number)) {
-        let manifest = match store.manifest(&name)? {
-            Ok(manifest) => manifest,
-            Err(_) if !newest.is_empty() => continue,
-            Err(why) => {
-                let message = format!("backup {} cannot be used: {why}", name.number);
-                let next = format!("choose another with --number: {}", numbers(store)?);
-                return Err(Error::new(Kind::Verification, message, next));
-            }
-        };
-        if !prefix.starts_with(&manifest.prefix()) {
-            narrower.get_or_insert(manifest.prefix());
-        } else if newest.iter().all(|(_, known)| known.cluster_id != manifest.cluster_id) {
-            newest.push((name, manifest));
-        }
-    }
-    if newest.len() > 1 {
-        let each = newest.iter().map(|(name, manifest)| {
-            let (keys, cluster) = (counted(manifest.keys, "key"), escape(manifest.cluster.as_bytes()));
-            format!("--number {} ({keys} of \"{cluster}\" from {})", name.number, manifest.time)
-        });
-        let next = format!("choose one: {}", each.collect::<Vec<_>>().join(", or "));
-        return Err(Error::new(Kind::Usage, "these are backups of several clusters", next));
-    }
-    if let Some(chosen) = newest.pop() {
-        return Ok(chosen);
-    }
-    Err(match (narrower, number) {
-        (Some(only), _) => {
-            let only = escape(&only);
-            let message = format!("this backup has only keys that begin with {only}");
-            Error::new(Kind::Usage, message, format!("add --prefix {}", quote(&only)))
-        }
-        (None, Some(number)) => {
-            let next = format!("available: {}", numbers(store)?);
-            Error::new(Kind::File, format!("there is no backup {number}"), next)
-        }
-        (None, None) => {
-            Error::new(Kind::File, "there is no complete backup yet", "`rusty-kv backup DIR` creates one")
-        }
-    })
-}
-
-/// All backups, the oldest first.
-fn numbers(store: &Store) -> Result<String, Error> {
-    let numbers: Vec<String> = store.manifests()?.iter().map(|name| name.number.to_string()).collect();
-    Ok(numbers.join(", "))
 }
 
 fn to_json(report: &Report, older: &[Older]) -> Restored {
