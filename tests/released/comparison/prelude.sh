@@ -13,7 +13,26 @@ start() {
 # start_web: starts a cluster of one node with HTTP and FTP.
 start_web() {
     start 1 --expect 1 --http 127.0.0.1:5180 --ftp 127.0.0.1:5121
-    kv wait --ready --timeout 60s
+    await_level kv
+}
+
+# await_level CLIENT: waits until the cluster serves, and has enabled all features of its version.
+await_level() {
+    "$1" wait --ready --timeout 60s && eventually has_level "$1"
+}
+
+has_level() {
+    "$1" -o json status | python3 -c 'import json, sys
+status = json.load(sys.stdin)
+sys.exit(any(member.get("feature_level") != status.get("feature_level") for member in status["members"]))'
+}
+
+# timing_out COMMAND...: runs a write that is retried until its timeout. If that falls into an attempt, the exit code is
+# 4 instead of 3, so both count as 3.
+timing_out() {
+    "$@"
+    code=$?
+    return $((code == 4 ? 3 : code))
 }
 
 # stop N: stops the node nN, and waits until it is gone.
