@@ -18,12 +18,13 @@ pub async fn connect(settings: &Settings) -> Result<Client, Error> {
         client.identify_nodes(left / 2).await;
         client.ambiguity().map_or(Ok(()), Err)?;
     }
-    client.options.timeout = settings
-        .options()
-        .timeout
-        .saturating_sub(started.elapsed())
-        .max(Duration::from_millis(LAST_ATTEMPT_MS));
+    client.options.timeout = time_left(settings, started);
     Ok(client)
+}
+
+/// Looking for the cluster counts towards the command's time, but there is always some left for a last attempt.
+fn time_left(settings: &Settings, started: Instant) -> Duration {
+    settings.options().timeout.saturating_sub(started.elapsed()).max(Duration::from_millis(LAST_ATTEMPT_MS))
 }
 
 /// The name of the cluster with this id, if it was used before. After a recovery, a cluster has the same name
@@ -41,14 +42,14 @@ pub async fn reach(settings: &Settings) -> Result<Client, Error> {
     let started = Instant::now();
     let mut options = settings.options();
     let mut peers = settings.peers.clone();
-    let mut away = None;
+    let (wanted, mut away) = (settings.cluster.as_deref(), None);
     // A user who names the socket of a node means that node, even if there are logins to other clusters.
     let is_node_named = peers.is_none() && settings.cluster.is_none() && socket::is_named();
     options.login = match (&settings.login, Logins::of_user()) {
         (None, Some(logins)) if !is_node_named => {
-            let mut meant = logins.matching(settings.cluster.as_deref())?;
+            let mut meant = logins.matching(wanted)?;
             if meant.is_empty()
-                && let Some(name) = settings.cluster.as_deref().and_then(remembered_name)
+                && let Some(name) = wanted.and_then(remembered_name)
             {
                 meant = logins.matching(Some(&name))?;
             }
@@ -74,13 +75,7 @@ pub async fn reach(settings: &Settings) -> Result<Client, Error> {
     {
         match admission::log_in_locally(&socket, options.timeout / 2).await {
             // A user who may read a node's files needs no token on its board.
-            Ok(login)
-                if matches_cluster(
-                    settings.cluster.as_deref(),
-                    &login.cluster_name,
-                    Some(login.cluster_id),
-                ) =>
-            {
+            Ok(login) if matches_cluster(wanted, &login.cluster_name, Some(login.cluster_id)) => {
                 peers = Some(login.peers.clone());
                 options.login = Some(login);
                 // The board's node knows the others, so no addresses need to be stored, and writing them
@@ -99,14 +94,9 @@ pub async fn reach(settings: &Settings) -> Result<Client, Error> {
     // With a login, the client talks only to nodes that prove their identity, even while none of the login's
     // clusters is in reach: anybody could run the open cluster that is found instead.
     options.login = options.login.or(away);
-    let left =
-        |of: Duration| of.saturating_sub(started.elapsed()).max(Duration::from_millis(LAST_ATTEMPT_MS));
-    let total = options.timeout;
-    options.timeout = left(total);
+    options.timeout = time_left(settings, started);
     let targets = peers.map_or(Targets::Find, Targets::Given);
     let mut client = Client::connect(targets, options).await?;
-    // Looking for the cluster counts towards the command's time, but there is always some time left for a
-    // last attempt.
-    client.options.timeout = left(total);
+    client.options.timeout = time_left(settings, started);
     Ok(client)
 }

@@ -1,6 +1,6 @@
 //! Exit codes, on which scripts rely.
 
-use client::Kind;
+use client::{Error, Kind, Reason, explain::next_step};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
@@ -57,4 +57,9 @@ impl From<Kind> for Exit {
             Kind::Verification => Exit::Verification,
         }
     }
+}
+
+/// A rejection that this program decides itself, with the advice that the same one by a node would have.
+pub fn rejected(message: impl Into<String>, reason: Reason) -> Error {
+    Error::new(Kind::Rejected, message, next_step(Kind::Rejected, reason)).because(reason)
 }

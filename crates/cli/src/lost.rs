@@ -9,13 +9,10 @@ use proto::v1::Reason;
 use tokio::time::sleep;
 
 use crate::{
-    survey::{LOOK_MS, everybody},
+    survey::{LOOK_MS, everybody, silent},
     terminal::escape::escape,
 };
-use client::{
-    Client, Error, Kind, Meta, Progress, Sink,
-    view::{ClusterView, MemberView},
-};
+use client::{Client, Error, Kind, Meta, Progress, Sink, view::ClusterView};
 
 /// What to do about a lost blob if no board is off.
 pub const NEXT: &str = "upload it again, restore it from a backup (`rusty-kv restore DIR`), or delete it";
@@ -83,7 +80,7 @@ async fn lost(client: &Client, key: &[u8], has_begun: &AtomicBool, notify: &(dyn
             notify(&format!(
                 "nothing of {} has arrived yet; waiting for {}, which {do_not} answer",
                 escape(key),
-                names(&silent)
+                silent.join(" and ")
             ));
         }
     }
@@ -94,20 +91,12 @@ async fn look(client: &Client) -> Option<ClusterView> {
     Some(ClusterView::of(&survey)).filter(|view| !view.members.is_empty())
 }
 
-fn silent(view: &ClusterView) -> Vec<&MemberView> {
-    view.members.iter().filter(|member| member.status.is_none()).collect()
-}
-
-fn names(members: &[&MemberView]) -> String {
-    members.iter().map(|member| &member.label[..]).collect::<Vec<_>>().join(" and ")
-}
-
 /// `silent`: the boards that do not answer.
-fn no_copy(silent: &[&MemberView]) -> Error {
+fn no_copy(silent: &[&str]) -> Error {
     let (message, next) = match silent {
         [] => ("no board has an intact copy of this file", NEXT.into()),
         silent => {
-            let next = format!("start {}, which may have one; otherwise {NEXT}", names(silent));
+            let next = format!("start {}, which may have one; otherwise {NEXT}", silent.join(" and "));
             ("no board that answers has an intact copy of this file", next)
         }
     };

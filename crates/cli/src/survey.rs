@@ -81,11 +81,8 @@ pub async fn survey_all_or_local(settings: &Settings) -> Result<Surveyed, Error>
 
 async fn local_status(settings: &Settings) -> Option<Survey> {
     let status = admission::local_status(&socket::present()?, settings.options().timeout).await.ok()?;
-    let matches = matches_cluster(
-        settings.cluster.as_deref(),
-        &status.cluster_name,
-        ClusterId::from_wire(&status.cluster_id),
-    );
+    let id = ClusterId::from_wire(&status.cluster_id);
+    let matches = matches_cluster(settings.cluster.as_deref(), &status.cluster_name, id);
     let own = Peer { host: "127.0.0.1".into(), port: u16::try_from(status.port).unwrap_or_default() };
     matches.then(|| Survey { answers: vec![(own, status)], silent: Vec::new() })
 }
@@ -119,4 +116,9 @@ pub fn to_own_cluster(settings: &Settings, own: &StatusResponse) -> Settings {
 /// Never zero, so that each step is tried at least once.
 pub fn left(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(PAUSE_MS))
+}
+
+/// The labels of the members that do not answer.
+pub fn silent(view: &ClusterView) -> Vec<&str> {
+    view.members.iter().filter(|member| member.status.is_none()).map(|member| member.label.as_str()).collect()
 }

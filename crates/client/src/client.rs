@@ -16,7 +16,7 @@ use crate::connection::retry::Retry;
 use crate::error::{Error, Kind};
 use crate::explain;
 use crate::fault::{Effect, Fault};
-use crate::find;
+use crate::find::{self, Found};
 use crate::meta::{Condition, Meta};
 use crate::options::Options;
 use crate::survey::Survey;
@@ -80,21 +80,12 @@ impl Client {
     pub async fn connect(targets: Targets, options: Options) -> Result<Client, Error> {
         let cache = AddressCache::of_user();
         let keep = cache.clone().filter(|_| options.remember);
-        let pool = match targets {
-            Targets::Given(peers) => {
-                Pool::new(peers, options.cluster.clone(), None, keep, options.connections)
-            }
-            Targets::Find => {
-                let found = find::find(
-                    options.cluster.as_deref(),
-                    cache.as_ref(),
-                    options.login.as_ref(),
-                    options.timeout,
-                )
-                .await?;
-                Pool::new(found.peers, options.cluster.clone(), found.cluster, keep, options.connections)
-            }
+        let (wanted, login) = (options.cluster.as_deref(), options.login.as_ref());
+        let Found { peers, cluster } = match targets {
+            Targets::Given(peers) => Found { peers, cluster: None },
+            Targets::Find => find::find(wanted, cache.as_ref(), login, options.timeout).await?,
         };
+        let pool = Pool::new(peers, options.cluster.clone(), cluster, keep, options.connections);
         let pool = pool.with_login(options.login.clone());
         Ok(Client { pool: Arc::new(pool), options })
     }

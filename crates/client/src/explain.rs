@@ -40,8 +40,7 @@ pub fn gave_up(failures: &BTreeMap<Peer, NodeError>, survey: &Survey, elapsed: D
     }
     let not_executed = |message: String, next: &str| Error::new(Kind::NotExecuted, message, next);
     if let Some(trouble) = trouble(&view) {
-        return not_executed(format!("{} (tried for {seconds})", trouble.found), &trouble.next)
-            .because(trouble.reason);
+        return tried_for(trouble, elapsed);
     }
     let refusal = failures.iter().find_map(|(peer, failure)| match failure {
         NodeError::Refused(reason, text) if *reason != Reason::NotLeader => Some((peer, *reason, text)),
@@ -70,7 +69,7 @@ pub fn unknown(request_kind: RequestKind, peer: &Peer, fault: &Fault, survey: &S
     };
     let sent = format!("{peer}: the {what} was sent, but its outcome is unknown: {}", fault.message);
     let (message, next) = match trouble(&ClusterView::of(survey)) {
-        Some(trouble) => (format!("{sent}; {}", trouble.found), format!("{read_first}; {}", trouble.next)),
+        Some(trouble) => (format!("{sent}; {}", trouble.message), format!("{read_first}; {}", trouble.next)),
         None => (sent, read_first.to_string()),
     };
     Error::new(Kind::Unknown, message, next).because(fault.reason)
@@ -84,13 +83,9 @@ pub fn refusal(peer: &Peer, fault: &Fault) -> Error {
 }
 
 /// What keeps a cluster from serving.
-struct Trouble {
-    found: String,
-    next: String,
-    reason: Reason,
-}
-
-fn trouble(view: &ClusterView) -> Option<Trouble> {
+fn trouble(view: &ClusterView) -> Option<Error> {
+    let trouble =
+        |found: String, next: &str, reason| Some(Error::new(Kind::NotExecuted, found, next).because(reason));
     let voters: Vec<_> = view.voters().collect();
     let silent: Vec<&str> =
         voters.iter().filter(|voter| voter.status.is_none()).map(|voter| voter.label.as_str()).collect();
@@ -99,8 +94,7 @@ fn trouble(view: &ClusterView) -> Option<Trouble> {
         let waits: Vec<&str> = view.waits.iter().map(|wait| wait.text.as_str()).collect();
         let waits = if waits.is_empty() { String::new() } else { format!(": {}", waits.join("; ")) };
         let found = format!("no cluster is formed yet{waits}");
-        let next = "`rusty-kv status` shows what each node waits for".into();
-        return Some(Trouble { found, next, reason: Reason::Unformed });
+        return trouble(found, "`rusty-kv status` shows what each node waits for", Reason::Unformed);
     }
     let found = format!(
         "found {all} node{}, {answering} answer{}",
@@ -109,19 +103,11 @@ fn trouble(view: &ClusterView) -> Option<Trouble> {
     );
     if answering < quorum(all) {
         let next = format!("check power and network of {}", silent.join(", "));
-        return Some(Trouble {
-            found: format!("{found}; a quorum needs {}", quorum(all)),
-            next,
-            reason: Reason::NoLeader,
-        });
+        return trouble(format!("{found}; a quorum needs {}", quorum(all)), &next, Reason::NoLeader);
     }
     if view.leader_id.is_none() {
-        let next = "try again; `rusty-kv status` shows what the nodes wait for".into();
-        return Some(Trouble {
-            found: format!("{found}, but no leader is elected"),
-            next,
-            reason: Reason::NoLeader,
-        });
+        let next = "try again; `rusty-kv status` shows what the nodes wait for";
+        return trouble(format!("{found}, but no leader is elected"), next, Reason::NoLeader);
     }
     None
 }
@@ -131,16 +117,15 @@ pub fn no_leader(survey: &Survey, elapsed: Duration) -> Error {
     if survey.answers.is_empty() {
         return no_answer(survey);
     }
-    let (found, next, reason) = match trouble(&ClusterView::of(survey)) {
-        Some(trouble) => (trouble.found, trouble.next, trouble.reason),
-        None => (
-            "the leader does not answer here".into(),
-            "name its address with --addr".into(),
-            Reason::NoLeader,
-        ),
-    };
-    Error::new(Kind::NotExecuted, format!("{found} (tried for {:.1} s)", elapsed.as_secs_f32()), next)
-        .because(reason)
+    let trouble = trouble(&ClusterView::of(survey)).unwrap_or_else(|| {
+        Error::new(Kind::NotExecuted, "the leader does not answer here", "name its address with --addr")
+            .because(Reason::NoLeader)
+    });
+    tried_for(trouble, elapsed)
+}
+
+fn tried_for(error: Error, elapsed: Duration) -> Error {
+    Error { message: format!("{} (tried for {:.1} s)", error.message, elapsed.as_secs_f32()), ..error }
 }
 
 /// The error if no node answered at all in the first round.

@@ -63,13 +63,8 @@ pub struct Found {
 /// Browses for `time` and returns every matching node seen, sorted by cluster and name.
 pub async fn discover(wanted: Option<&str>, time: Duration) -> Result<Vec<Seen>, Error> {
     let mut seen = matching(wanted, browse(time, |_| time).await?)?;
-    seen.sort_by(|a, b| {
-        (&a.cluster_name, a.cluster_id, &a.name, a.node_id).cmp(&(
-            &b.cluster_name,
-            b.cluster_id,
-            &b.name,
-            b.node_id,
-        ))
+    seen.sort_by_cached_key(|node| {
+        (node.cluster_name.clone(), node.cluster_id, node.name.clone(), node.node_id)
     });
     Ok(seen)
 }
@@ -103,10 +98,7 @@ pub async fn find(
     if let Some(login) = login {
         known = with_own(known, login.cluster_id, &login.cluster_name, &login.peers);
     }
-    let known: Vec<KnownCluster> = known
-        .into_iter()
-        .filter(|cluster| matches_cluster(wanted, &cluster.name, Some(cluster.id)))
-        .collect();
+    known.retain(|cluster| matches_cluster(wanted, &cluster.name, Some(cluster.id)));
     let browse_time = Duration::from_millis(BROWSE_MS).min(time);
     // If several clusters are remembered under one name, those that no longer exist prove nothing. With a
     // login, multicast is not used as long as nodes prove themselves at their known addresses, because
@@ -244,30 +236,23 @@ fn choose(wanted: Option<&str>, proven: Vec<KnownCluster>, seen: Vec<Seen>) -> R
         }
     }
     let mut clusters: Vec<KnownCluster> = clusters.into_values().collect();
-    match (clusters.len(), unformed.is_empty()) {
-        (0, true) => Err(not_in_sight(wanted, others)),
-        (0, false) => Ok(Found { peers: unformed, cluster: None }),
-        (1, _) => Ok(clusters
-            .pop()
-            .map(|cluster| Found { peers: cluster.peers, cluster: Some(cluster.id) })
-            .expect("there is one")),
-        _ => Err(ambiguous_cluster(&clusters)),
+    if clusters.len() > 1 {
+        return Err(ambiguous_cluster(&clusters));
+    }
+    match clusters.pop() {
+        Some(cluster) => Ok(Found { peers: cluster.peers, cluster: Some(cluster.id) }),
+        None if unformed.is_empty() => Err(not_in_sight(wanted, others)),
+        None => Ok(Found { peers: unformed, cluster: None }),
     }
 }
 
 /// The error if it is not clear which of these clusters is meant.
 pub fn ambiguous_cluster(clusters: &[KnownCluster]) -> Error {
-    let shown: Vec<String> = clusters
-        .iter()
-        .map(|cluster| {
-            format!(
-                "\"{}\" ({}) at {}",
-                cluster.name,
-                cluster.id.short(),
-                cluster.peers.first().map(Peer::to_string).unwrap_or_default()
-            )
-        })
-        .collect();
+    let show = |cluster: &KnownCluster| {
+        let address = cluster.peers.first().map(Peer::to_string).unwrap_or_default();
+        format!("\"{}\" ({}) at {address}", cluster.name, cluster.id.short())
+    };
+    let shown: Vec<String> = clusters.iter().map(show).collect();
     let message = format!("{} clusters are in sight: {}", clusters.len(), shown.join(", "));
     Error::new(
         Kind::Usage,

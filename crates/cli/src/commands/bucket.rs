@@ -16,7 +16,7 @@ use crate::{
     json_output,
     settings::Settings,
     terminal::{
-        ask::ask,
+        ask::{ask, confirm},
         console::Console,
         quote::quote,
         spinner::Spinner,
@@ -56,10 +56,8 @@ pub async fn create(args: SetBucket, settings: &Settings, console: &Console) -> 
             }
         }
     };
-    if console.is_json() {
-        let result = if is_new || has_changed { "done" } else { "unchanged" };
-        console.object(&json!({"result": result, "name": name}))?;
-    }
+    let result = if is_new || has_changed { "done" } else { "unchanged" };
+    console.json(&json!({"result": result, "name": name}))?;
     console.message(&match is_new {
         true => format!(
             "created {name}; its objects are the keys that begin with {name}/, and `rusty-kv key new NAME \
@@ -99,10 +97,8 @@ pub async fn set(args: SetBucket, settings: &Settings, console: &Console) -> Res
         console.message("nothing was changed");
         return Ok(Exit::Done);
     };
-    if console.is_json() {
-        let result = if has_changed { "done" } else { "unchanged" };
-        console.object(&json!({"result": result, "name": name}))?;
-    }
+    let result = if has_changed { "done" } else { "unchanged" };
+    console.json(&json!({"result": result, "name": name}))?;
     let now = if has_changed { "has new rules" } else { "had these rules already" };
     console.message(&format!("{name} {now}; `rusty-kv bucket list` shows them"));
     Ok(Exit::Done)
@@ -126,7 +122,7 @@ async fn set_rules(client: &Client, buckets: &[v1::Bucket], args: &SetBucket) ->
             return Ok(None);
         }
         let goes = loss_by(client, buckets, &args.name, &rules).await?;
-        if goes.objects > 0 && !confirm(&args.name, goes).await? {
+        if goes.objects > 0 && !confirm_loss(&args.name, goes).await? {
             return Ok(None);
         }
         // The listing and the questions can take minutes, and the request replaces all rules.
@@ -140,17 +136,13 @@ async fn set_rules(client: &Client, buckets: &[v1::Bucket], args: &SetBucket) ->
     client.set_bucket(&args.name, rules).await.map(Some)
 }
 
-async fn confirm(name: &str, goes: Loss) -> Result<bool, Error> {
+async fn confirm_loss(name: &str, goes: Loss) -> Result<bool, Error> {
     let summary = summary(name, goes);
-    if !std::io::stdin().is_terminal() {
-        let message = format!("{summary}, and there is no terminal to confirm on");
-        let next = match goes.uncertain {
-            0 => "add --yes to confirm",
-            _ => "`rusty-kv doctor` says whether the clocks are synchronized; or add --yes to confirm",
-        };
-        return Err(Error::new(Kind::Usage, message, next));
-    }
-    ask(&format!("{summary}; continue?")).await
+    let next = match goes.uncertain {
+        0 => "add --yes to confirm",
+        _ => "`rusty-kv doctor` says whether the clocks are synchronized; or add --yes to confirm",
+    };
+    confirm(&format!("{summary}; continue?"), &format!("{summary}, and"), next).await
 }
 
 fn summary(name: &str, goes: Loss) -> String {
@@ -279,9 +271,7 @@ fn own_part(name: &str) -> Option<&str> {
 pub async fn delete(args: BucketName, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let name = args.name;
     let was_there = connect(settings).await?.delete_bucket(&name).await?;
-    if console.is_json() {
-        console.object(&json!({"result": if was_there { "done" } else { "absent" }, "name": name}))?;
-    }
+    console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": name}))?;
     if !was_there {
         let next = match own_part(&name) {
             Some(_) => {

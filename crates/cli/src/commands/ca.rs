@@ -6,7 +6,7 @@
 //! every member has taken the previous one, because a node that missed two steps could no longer prove its
 //! identity.
 
-use std::{io::IsTerminal as _, time::Duration};
+use std::time::Duration;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use proto::v1::{self, RotationStep, StatusResponse};
@@ -19,7 +19,7 @@ use crate::{
     exit::Exit,
     settings::Settings,
     survey::{PAUSE_MS, wait_for_leader},
-    terminal::{ask::ask, console::Console},
+    terminal::{ask::confirm, console::Console},
 };
 use client::{Client, Error, Kind, view::MemberView};
 
@@ -34,14 +34,11 @@ const PEM_LINE_CHARS: usize = 64;
 
 pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
-    let found = step(&client, RotationStep::Unspecified).await?;
+    let found = client.rotate_authority(RotationStep::Unspecified).await?;
     let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
     if console.is_json() {
-        let nodes: Vec<_> = view
-            .members
-            .iter()
-            .map(|member| json!({"name": member.name, "status": standing(member, &found)}))
-            .collect();
+        let node = |member: &MemberView| json!({"name": member.name, "status": standing(member, &found)});
+        let nodes: Vec<_> = view.members.iter().map(node).collect();
         let authorities: Vec<String> = found.authorities.iter().map(hex::encode).collect();
         console.object(
             &json!({"authorities": authorities, "shown": hex::encode(&found.shown), "nodes": nodes}),
@@ -69,24 +66,17 @@ pub async fn rotate(args: RotateCa, settings: &Settings, console: &Console) -> R
 
 async fn rotate_https(client: &Client, is_confirmed: bool, console: &Console) -> Result<Exit, Error> {
     const EFFECT: &str = "devices will reject the boards over https until they trust the new root";
-    if !is_confirmed {
-        if !std::io::stdin().is_terminal() {
-            let message = format!("{EFFECT}, and there is no terminal to confirm on");
-            return Err(Error::new(Kind::Usage, message, "add --yes to confirm"));
-        }
-        if !ask(&format!("{EFFECT}; continue?")).await? {
-            console.message("nothing was changed");
-            return Ok(Exit::Done);
-        }
+    let (question, what) = (format!("{EFFECT}; continue?"), format!("{EFFECT}, and"));
+    if !is_confirmed && !confirm(&question, &what, "add --yes to confirm").await? {
+        console.message("nothing was changed");
+        return Ok(Exit::Done);
     }
     let rotate = async || client.rotate_http_authority(client.http_authority().await?).await;
     // The first root may have come from a node that had missed a rotation.
     if !rotate().await? {
         rotate().await?;
     }
-    if console.is_json() {
-        console.object(&json!({"result": "done"}))?;
-    }
+    console.json(&json!({"result": "done"}))?;
     console.message(
         "the authority for https is replaced; a board that is down follows when it has caught up\n\
          devices must now trust the new root, and no longer the old one:\n  \
@@ -127,19 +117,12 @@ pub async fn export(settings: &Settings, console: &Console) -> Result<Exit, Erro
 /// A certificate as text (RFC 7468).
 fn pem(der: &[u8]) -> String {
     let text = STANDARD.encode(der);
-    let mut lines = vec!["-----BEGIN CERTIFICATE-----"];
-    let mut rest = &text[..];
-    while !rest.is_empty() {
-        let (line, more) = rest.split_at(rest.len().min(PEM_LINE_CHARS));
-        lines.push(line);
-        rest = more;
-    }
-    lines.push("-----END CERTIFICATE-----\n");
-    lines.join("\n")
+    let lines: Vec<_> = text.as_bytes().chunks(PEM_LINE_CHARS).map(String::from_utf8_lossy).collect();
+    format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
 }
 
 async fn begin(client: &Client, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let begun = step(client, RotationStep::Begin).await?;
+    let begun = client.rotate_authority(RotationStep::Begin).await?;
     if let [newest, _old] = &begun.authorities[..] {
         console.message("waiting until every board signs with the new authority, about ten seconds");
         // Only after this does every login that is used get a certificate of the new authority.
@@ -163,7 +146,7 @@ async fn begin(client: &Client, settings: &Settings, console: &Console) -> Resul
 }
 
 async fn finish(client: &Client, force: bool, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let found = step(client, RotationStep::Unspecified).await?;
+    let found = client.rotate_authority(RotationStep::Unspecified).await?;
     let [newest, _old] = &found.authorities[..] else {
         done(console, false, &found)?;
         console.message(
@@ -175,19 +158,15 @@ async fn finish(client: &Client, force: bool, settings: &Settings, console: &Con
     let timeout = settings.timeout.unwrap_or(Duration::from_secs(STEP_TIMEOUT_S));
     until_all(client, force, timeout, |status| status.authorities.contains(newest)).await?;
     until_own_login_lasts(newest, timeout, settings).await?;
-    step(client, RotationStep::Show).await?;
+    client.rotate_authority(RotationStep::Show).await?;
     until_all(client, force, timeout, |status| status.shown_authority == *newest).await?;
-    let dropped = step(client, RotationStep::Drop).await?;
+    let dropped = client.rotate_authority(RotationStep::Drop).await?;
     done(console, dropped.changed, &dropped)?;
     console.message(
         "the old authority is no longer trusted. Earlier tokens are invalid (`rusty-kv token new`); a \
          login that was not used meanwhile needs a new token",
     );
     Ok(Exit::Done)
-}
-
-async fn step(client: &Client, step: RotationStep) -> Result<v1::RotateAuthorityResponse, Error> {
-    client.rotate_authority(step).await
 }
 
 /// Waits until every member has taken the step; with `force`, only the members that answer.
@@ -223,7 +202,7 @@ async fn until_own_login_lasts(newest: &[u8], timeout: Duration, settings: &Sett
     let deadline = Instant::now() + timeout;
     loop {
         let client = connect(settings).await?;
-        step(&client, RotationStep::Unspecified).await?;
+        client.rotate_authority(RotationStep::Unspecified).await?;
         if client.is_trusted_by(newest) {
             return Ok(());
         }
@@ -239,11 +218,8 @@ async fn until_own_login_lasts(newest: &[u8], timeout: Duration, settings: &Sett
 }
 
 fn done(console: &Console, changed: bool, now: &v1::RotateAuthorityResponse) -> Result<(), Error> {
-    if !console.is_json() {
-        return Ok(());
-    }
     let authorities: Vec<String> = now.authorities.iter().map(hex::encode).collect();
-    console.object(&json!({"result": if changed { "done" } else { "unchanged" }, "authorities": authorities, "shown": hex::encode(&now.shown)}))
+    console.json(&json!({"result": if changed { "done" } else { "unchanged" }, "authorities": authorities, "shown": hex::encode(&now.shown)}))
 }
 
 fn standing(member: &MemberView, wanted: &v1::RotateAuthorityResponse) -> String {

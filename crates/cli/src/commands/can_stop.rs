@@ -53,10 +53,7 @@ async fn among_others(wanted: &str, settings: &Settings, console: &Console) -> R
     let Some(node) = meant(wanted, &among)? else {
         // A misspelt name must not look like a yes, nor like an error that a script retries.
         let why = no_such(wanted, &among);
-        let printed = match console.is_json() {
-            true => console.object(&json!({"can_stop": false, "why": [why], "name": wanted})),
-            false => Ok(()),
-        };
+        let printed = console.json(&json!({"can_stop": false, "why": [why], "name": wanted}));
         console.message(&why);
         return console.answer(Exit::MustNotStop, printed);
     };
@@ -65,11 +62,8 @@ async fn among_others(wanted: &str, settings: &Settings, console: &Console) -> R
 
 fn report(why: &[String], node_id: u64, name: &str, label: &str, console: &Console) -> Result<Exit, Error> {
     let node_id = json_output::node_id(node_id);
-    let printed = if console.is_json() {
-        console.object(&json!({"can_stop": why.is_empty(), "why": why, "node_id": node_id, "name": name}))
-    } else {
-        Ok(())
-    };
+    let printed =
+        console.json(&json!({"can_stop": why.is_empty(), "why": why, "node_id": node_id, "name": name}));
     if why.is_empty() {
         console.message(&format!("{label} can be stopped"));
         return console.answer(Exit::Done, printed);

@@ -89,11 +89,9 @@ pub async fn join(args: JoinCluster, settings: &Settings, console: &Console) -> 
     let addresses = settings.peers.iter().flatten().map(ToString::to_string).collect();
     let request = v1::JoinClusterRequest { token, addresses };
     let joined = within(settings, JOIN_TIMEOUT_S, node.join_cluster(request)).await?;
-    if console.is_json() {
-        let id = ClusterId::from_wire(&joined.cluster_id).map(|id| id.to_string()).unwrap_or_default();
-        let result = if joined.joined { "done" } else { "unchanged" };
-        console.object(&json!({"result": result, "cluster_name": joined.cluster_name, "cluster_id": id}))?;
-    }
+    let id = ClusterId::from_wire(&joined.cluster_id).map(|id| id.to_string()).unwrap_or_default();
+    let result = if joined.joined { "done" } else { "unchanged" };
+    console.json(&json!({"result": result, "cluster_name": joined.cluster_name, "cluster_id": id}))?;
     console.message(&match joined.joined {
         true => format!(
             "this board belongs to cluster \"{}\" now; it becomes a voter automatically if one is needed",
@@ -126,14 +124,10 @@ async fn own_node(named: Option<&Path>, settings: &Settings) -> Result<Channel, 
                     another board"
             .into(),
     };
-    Err(Error::new(
-        Kind::Usage,
-        format!(
-            "the node of this board belongs to cluster \"{name}\", not to \"{wanted}\"; nothing was \
-             changed"
-        ),
-        next,
-    ))
+    let message = format!(
+        "the node of this board belongs to cluster \"{name}\", not to \"{wanted}\"; nothing was changed"
+    );
+    Err(Error::new(Kind::Usage, message, next))
 }
 
 async fn within<T>(

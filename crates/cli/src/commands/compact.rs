@@ -7,7 +7,7 @@ use crate::{
     json_output,
     operands::named::{self, meant, nobody},
     settings::Settings,
-    survey::formed,
+    survey::{formed, silent},
     terminal::console::Console,
 };
 use client::{Error, view::MemberView};
@@ -23,30 +23,17 @@ pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> R
             Some(node) => Some(node.node_id),
         },
     };
-    let asked: Vec<&MemberView> =
-        view.members
-            .iter()
-            .filter(|member| {
-                if let Some(wanted) = wanted { member.node_id == wanted } else { member.status.is_some() }
-            })
-            .collect();
+    let is_asked = |member: &&MemberView| wanted.map_or(member.status.is_some(), |id| member.node_id == id);
     let mut exit = Exit::Done;
-    for member in asked {
+    for member in view.members.iter().filter(is_asked) {
         let done = client.compact(&member.addresses).await;
-        if console.is_json() {
-            let (node_id, name) = (json_output::node_id(member.node_id), member.name.clone());
-            let (mark_index, freed_entries) = (
-                done.as_ref().ok().map(|done| done.mark_index),
-                done.as_ref().ok().map(|done| done.freed_entries),
-            );
-            console.object(&json_output::Compacted {
-                node_id,
-                name,
-                mark_index,
-                freed_entries,
-                error: done.as_ref().err().map(Error::to_string),
-            })?;
-        }
+        console.json(&json_output::Compacted {
+            node_id: json_output::node_id(member.node_id),
+            name: member.name.clone(),
+            mark_index: done.as_ref().ok().map(|done| done.mark_index),
+            freed_entries: done.as_ref().ok().map(|done| done.freed_entries),
+            error: done.as_ref().err().map(Error::to_string),
+        })?;
         match done {
             Ok(done) => console.message(&format!(
                 "{}: freed {}, the log starts after {}",
@@ -60,12 +47,7 @@ pub async fn compact(args: Compact, settings: &Settings, console: &Console) -> R
             }
         }
     }
-    let silent: Vec<&str> = view
-        .members
-        .iter()
-        .filter(|member| member.status.is_none())
-        .map(|member| member.label.as_str())
-        .collect();
+    let silent = silent(&view);
     if wanted.is_none() && !silent.is_empty() {
         let why = if silent.len() == 1 { "it does not answer" } else { "they do not answer" };
         console.message(&format!("not asked, because {why}: {}", silent.join(", ")));

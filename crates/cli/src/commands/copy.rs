@@ -3,7 +3,7 @@
 //! A move deletes the old key only if it still has the value that was copied. If it was written meanwhile,
 //! the new value is copied, too. Within one bucket the cluster does both steps at once, and keeps the value's age.
 
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 
 use crate::{
     args::Copy,
@@ -74,9 +74,7 @@ pub async fn copy(args: Copy, action: Action, settings: &Settings, console: &Con
         };
         return Ok(console.no("absent", &format!("there is no key {}{hint}", escape(&from))));
     };
-    if console.is_json() {
-        console.object(&json_output::write(&to, "done", Some(&meta)))?;
-    }
+    console.json(&json_output::write(&to, "done", Some(&meta)))?;
     console.message(&format!("{} {} to {}", action.done(), escape(&from), escape(&to)));
     Ok(Exit::Done)
 }
@@ -104,21 +102,28 @@ async fn many(
     }
     let mut listing = client.list(from, b"", None);
     let (mut tasks, mut done) = (JoinSet::new(), 0);
+    let mut settle = |joined: Result<Result<Option<json_output::Write>, Error>, JoinError>| {
+        let Some(written) = joined.expect("a copy does not panic")? else { return Ok(()) };
+        done += 1;
+        console.json(&written)
+    };
     let result: Result<(), Error> = async {
         while let Some(page) = listing.next_page().await? {
             for item in page {
-                while tasks.len() >= KEYS_MAX {
-                    settle(tasks.join_next().await, &mut done, console)?;
+                if tasks.len() >= KEYS_MAX
+                    && let Some(joined) = tasks.join_next().await
+                {
+                    settle(joined)?;
                 }
                 let (client, key) = (client.clone(), [to, &item.key[from.len()..]].concat());
                 tasks.spawn(async move {
                     let copied = one(&client, &item.key, &key, Some(item.meta.modify_revision), action).await;
-                    (key, copied)
+                    copied.map(|meta| meta.map(|meta| json_output::write(&key, "done", Some(&meta))))
                 });
             }
         }
-        while !tasks.is_empty() {
-            settle(tasks.join_next().await, &mut done, console)?;
+        while let Some(joined) = tasks.join_next().await {
+            settle(joined)?;
         }
         Ok(())
     }
@@ -162,16 +167,6 @@ async fn check_eviction(client: &Client, from: &[u8], to: &[u8], action: Action)
             Err(Error::new(Kind::Rejected, message, eviction::NEXT))
         }
     }
-}
-
-type Joined = Option<Result<(Vec<u8>, Result<Option<Meta>, Error>), tokio::task::JoinError>>;
-
-fn settle(joined: Joined, done: &mut u64, console: &Console) -> Result<(), Error> {
-    let Some(joined) = joined else { return Ok(()) };
-    let (key, copied) = joined.expect("a copy does not panic");
-    let Some(meta) = copied? else { return Ok(()) };
-    *done += 1;
-    if console.is_json() { console.object(&json_output::write(&key, "done", Some(&meta))) } else { Ok(()) }
 }
 
 /// Copies or moves one key, which has this revision as far as the caller knows. Returns the new key, or

@@ -118,9 +118,7 @@ async fn delete_key(
         Deleted::Absent => "absent",
         Deleted::ConditionFalse(meta) => return condition_false(key, meta, console),
     };
-    if console.is_json() {
-        console.object(&json_output::write(key, result, None))?;
-    }
+    console.json(&json_output::write(key, result, None))?;
     if result == "done" {
         console.message(&format!("deleted {}", escape(key)));
         return Ok(Exit::Done);
@@ -174,19 +172,16 @@ async fn delete_selected(
         return Ok(Exit::Done);
     }
     let mut tally = Tally { deleted: 0, kept: 0 };
-    match sweep(client, prefix, newest, &mut selection, &mut tally).await {
-        Ok(()) => {}
-        Err(error) => {
-            let message =
-                format!("{} ({} of {} deleted before)", error.message, tally.deleted, counted(count, "key"));
-            return Err(Error { message, ..error });
-        }
+    if let Err(error) = sweep(client, prefix, newest, &mut selection, &mut tally).await {
+        let message =
+            format!("{} ({} of {} deleted before)", error.message, tally.deleted, counted(count, "key"));
+        return Err(Error { message, ..error });
     }
-    if console.is_json() {
-        let mut object = json_output::bytes("prefix", prefix);
-        object.extend([("deleted".into(), json!(tally.deleted)), ("kept".into(), json!(tally.kept))]);
-        console.object(&object)?;
-    }
+    console.json(&json_output::with(
+        "prefix",
+        prefix,
+        json!({"deleted": tally.deleted, "kept": tally.kept}),
+    ))?;
     let kept =
         if tally.kept > 0 { format!("; kept {} written meanwhile", tally.kept) } else { String::new() };
     if count == 0 && !selection.is_needed() {
@@ -252,8 +247,7 @@ async fn settle(deleting: &mut JoinSet<Result<Deleted, Error>>, tally: &mut Tall
     let Some(joined) = deleting.join_next().await else { return Ok(()) };
     match joined.expect("a delete does not panic")? {
         Deleted::Done => tally.deleted += 1,
-        Deleted::Absent => {}
-        Deleted::ConditionFalse(None) => {}
+        Deleted::Absent | Deleted::ConditionFalse(None) => {}
         Deleted::ConditionFalse(Some(_)) => tally.kept += 1,
     }
     Ok(())

@@ -23,13 +23,8 @@ pub async fn discover(settings: &Settings, console: &Console) -> Result<Exit, Er
     if console.is_json() {
         seen.iter().try_for_each(|node| console.object(&json_output::Node::from(node)))?;
     } else {
-        console.data(
-            table(
-                ["CLUSTER", "CLUSTER ID", "NAME", "ID", "STATE", "ADDRESS"],
-                seen.iter().map(row).collect(),
-            )
-            .as_bytes(),
-        )?;
+        let head = ["CLUSTER", "CLUSTER ID", "NAME", "ID", "STATE", "ADDRESS"];
+        console.data(table(head, seen.iter().map(row).collect()).as_bytes())?;
     }
     Ok(Exit::Done)
 }

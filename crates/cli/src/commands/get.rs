@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
 use tokio::fs::File;
 use tokio::io::AsyncWrite;
 
@@ -16,12 +17,7 @@ use crate::{
     json_output, lost,
     operands::escaped_key::meant,
     settings::Settings,
-    terminal::{
-        bar::Bar,
-        console::Console,
-        escape::{escape, escape_line},
-        text::precise_size,
-    },
+    terminal::{bar::Bar, console::Console, escape::escape, text::precise_size},
 };
 use client::{Client, Error, Kind, Meta, Sink, Value, standard};
 
@@ -31,10 +27,11 @@ pub async fn get(args: Get, settings: &Settings, console: &Console) -> Result<Ex
         return get_prefix(&client, &args, console).await;
     }
     let key = &meant(&client, args.key.0).await?;
-    if console.is_json() {
-        return get_json(&client, key, console).await;
+    if !console.is_json() {
+        return show(&client, key, args.force, console).await;
     }
-    show(&client, key, args.force, console).await
+    let Some(value) = client.get(key).await? else { return Ok(absent(key, console)) };
+    write_json(&client, key, value, console).await
 }
 
 /// Each key on a line, and its value on the next, as `etcdctl get --prefix` prints them.
@@ -69,8 +66,7 @@ async fn write_pair(
     if console.is_json() {
         return write_json(client, key, value, console).await.map(drop);
     }
-    let name = if console.is_for_humans() { escape(key) } else { escape_line(key) };
-    console.data(format!("{name}\n").as_bytes())?;
+    console.data(format!("{}\n", console.key(key)).as_bytes())?;
     let is_raw = force || !console.is_for_humans();
     match value {
         Value::Inline(_, value) if is_raw || is_text(&value) => console.data(&value)?,
@@ -129,22 +125,10 @@ pub async fn fetch(
     lost::download(client, key, sink, &mut |done, total| bar.moved(done, total), &notify).await
 }
 
-async fn get_json(client: &Client, key: &[u8], console: &Console) -> Result<Exit, Error> {
-    match client.get(key).await? {
-        None => Ok(absent(key, console)),
-        Some(value) => write_json(client, key, value, console).await,
-    }
-}
-
 async fn write_json(client: &Client, key: &[u8], value: Value, console: &Console) -> Result<Exit, Error> {
     match value {
         Value::Inline(meta, value) => {
-            let mut object =
-                serde_json::to_value(json_output::entry(key, &meta)).expect("our own types are JSON");
-            object
-                .as_object_mut()
-                .expect("an entry is an object")
-                .extend(json_output::bytes("value", &value));
+            let object = json_output::with("value", &value, json!(json_output::entry(key, &meta)));
             console.object(&object).map(|()| Exit::Done)
         }
         Value::Large(_) => {

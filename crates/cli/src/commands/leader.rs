@@ -89,11 +89,9 @@ pub async fn transfer(args: Transfer, settings: &Settings, console: &Console) ->
 
 fn leads(view: &ClusterView, result: &str, text: &str, console: &Console) -> Result<Exit, Error> {
     let leader = view.leader().expect("it was looked for until it answered");
-    if console.is_json() {
-        console.object(
-            &json!({"result": result, "node_id": json_output::node_id(leader.node_id), "name": leader.name}),
-        )?;
-    }
+    console.json(
+        &json!({"result": result, "node_id": json_output::node_id(leader.node_id), "name": leader.name}),
+    )?;
     console.message(&format!("{} {text}", leader.label));
     Ok(Exit::Done)
 }

@@ -1,7 +1,6 @@
 //! `list`: prints keys as they arrive, page by page.
 
 use std::fmt::Display;
-use std::io::Write as _;
 
 use crate::{
     args::List,
@@ -13,7 +12,7 @@ use crate::{
     settings::Settings,
     terminal::{
         console::Console,
-        escape::{escape, escape_line},
+        escape::escape,
         quote::quote,
         text::{precise_size, timestamp},
     },
@@ -57,7 +56,7 @@ pub async fn list(args: List, settings: &Settings, console: &Console) -> Result<
             lines.extend_from_slice(HEADING.as_bytes());
         }
         for item in &page {
-            write(item, &args, console, &mut lines);
+            lines.extend(key_line(item, &args, console));
         }
         console.data(&lines)?;
     }
@@ -91,7 +90,7 @@ async fn list_levels(
                 lines.extend_from_slice(HEADING.as_bytes());
             }
             match entry {
-                Entry::Key(item) => write(item, args, console, &mut lines),
+                Entry::Key(item) => lines.extend(key_line(item, args, console)),
                 Entry::Folder(folder) => lines.extend(folder_line(folder, args, console)),
             }
             shown += 1;
@@ -111,36 +110,29 @@ fn folder_line(folder: &[u8], args: &List, console: &Console) -> Vec<u8> {
     if args.null {
         return [folder, b"\0"].concat();
     }
-    let line = match (args.long, console.is_for_humans()) {
-        (true, true) => row("-", "-", "-", &format!("{:<21} {}", "-", escape(folder))),
-        (true, false) => row("-", "-", "-", &escape_line(folder)),
-        (false, true) => format!("{}\n", escape(folder)),
-        (false, false) => format!("{}\n", escape_line(folder)),
-    };
-    line.into()
+    let time = if console.is_for_humans() { format!("{:<21} ", "-") } else { String::new() };
+    let name = console.key(folder);
+    if args.long { row("-", "-", "-", &(time + &name)) } else { name + "\n" }.into()
 }
 
-fn write(item: &Item, args: &List, console: &Console, lines: &mut Vec<u8>) {
-    let infallible = "memory takes every byte";
+fn key_line(item: &Item, args: &List, console: &Console) -> Vec<u8> {
     if console.is_json() {
-        serde_json::to_writer(&mut *lines, &json_output::listed(item)).expect(infallible);
-        lines.push(b'\n');
-        return;
+        return (serde_json::to_string(&json_output::listed(item)).expect("our own types are JSON") + "\n")
+            .into();
     }
     if args.null {
-        lines.extend_from_slice(&item.key);
-        lines.push(0);
-        return;
+        return [&item.key[..], b"\0"].concat();
     }
-    let key = if console.is_for_humans() { escape(&item.key) } else { escape_line(&item.key) };
-    let meta = &item.meta;
-    let time = if console.is_for_humans() { format!("{:<21} ", time(item.written)) } else { String::new() };
-    let size = if console.is_for_humans() { precise_size(meta.size) } else { meta.size.to_string() };
-    let line = match args.long {
-        true => row(size, meta.modify_revision, meta.create_revision, &format!("{time}{key}")),
-        false => format!("{key}\n"),
+    let (key, meta) = (console.key(&item.key), &item.meta);
+    let line = match (args.long, console.is_for_humans()) {
+        (false, _) => key + "\n",
+        (true, false) => row(meta.size, meta.modify_revision, meta.create_revision, &key),
+        (true, true) => {
+            let dated = format!("{:<21} {key}", time(item.written));
+            row(precise_size(meta.size), meta.modify_revision, meta.create_revision, &dated)
+        }
     };
-    lines.write_all(line.as_bytes()).expect(infallible);
+    line.into()
 }
 
 fn row(size: impl Display, modified: impl Display, created: impl Display, key: &str) -> String {

@@ -34,7 +34,7 @@ use crate::{
         text::{clean, timestamp},
     },
 };
-use client::{Answer, Client, Error, Kind, LockHolder};
+use client::{Answer, Error, Kind, LockHolder};
 
 const FENCE: &str = "RUSTY_KV_FENCE";
 const LOST: Exit = Exit::Passed(124);
@@ -81,21 +81,11 @@ enum End {
 pub async fn lock(args: Lock, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let mut signals = Signals::new()?;
     let until = settings.timeout.map(|time| Instant::now() + time);
-    let taken = async {
-        let client = connect(settings).await?;
-        wait(&client, &args, until, console).await
-    };
     let taken = tokio::select! {
-        taken = taken => taken,
+        taken = wait(settings, &args, until, console) => taken,
         _ = signals.interrupted() => Err(Error::new(Kind::NotExecuted, "interrupted before the command ran", "")),
     };
-    let lock = match taken {
-        Ok(lock) => lock,
-        Err(error) => {
-            console.fail(&explain_stopped_node(error, settings));
-            return Ok(NEVER_RAN);
-        }
-    };
+    let Some(lock) = or_report(taken, settings, console) else { return Ok(NEVER_RAN) };
     Ok(match run(&args, lock, Leftovers::Await, &mut signals, console).await {
         End::Ended { code, .. } => Exit::Passed(code),
         End::Lost { .. } => LOST,
@@ -111,13 +101,7 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
             taken = campaign(&args, settings, console) => taken,
             _ = signals.interrupted() => return Ok(Exit::Done),
         };
-        let lock = match taken {
-            Ok(lock) => lock,
-            Err(error) => {
-                console.fail(&explain_stopped_node(error, settings));
-                return Ok(NEVER_RAN);
-            }
-        };
+        let Some(lock) = or_report(taken, settings, console) else { return Ok(NEVER_RAN) };
         let begun = Instant::now();
         match run(&args, lock, Leftovers::End, &mut signals, console).await {
             // Dying from the forwarded signal is a clean shutdown.
@@ -147,15 +131,16 @@ pub async fn elect(args: Lock, settings: &Settings, console: &Console) -> Result
     }
 }
 
+/// The error is printed here, because its own exit code could be taken for the command's.
+fn or_report<T>(taken: Result<T, Error>, settings: &Settings, console: &Console) -> Option<T> {
+    taken.map_err(|error| console.fail(&explain_stopped_node(error, settings))).ok()
+}
+
 /// Waits for the lock, however long the cluster is away: a service may be started before it.
 async fn campaign(args: &Lock, settings: &Settings, console: &Console) -> Result<client::Lock, Error> {
     let mut is_reported = false;
     loop {
-        let taken = async {
-            let client = connect(settings).await?;
-            wait(&client, args, None, console).await
-        };
-        match taken.await {
+        match wait(settings, args, None, console).await {
             Err(error) if error.kind == Kind::NotExecuted => {
                 if !std::mem::replace(&mut is_reported, true) {
                     console.fail(&error);
@@ -169,11 +154,12 @@ async fn campaign(args: &Lock, settings: &Settings, console: &Console) -> Result
 
 /// Waits for the lock. Once a node has said who holds it, the cluster may be away for a while.
 async fn wait(
-    client: &Client,
+    settings: &Settings,
     args: &Lock,
     until: Option<Instant>,
     console: &Console,
 ) -> Result<client::Lock, Error> {
+    let client = connect(settings).await?;
     let spinner = Spinner::new(console);
     // Without a terminal, one line in the log of a service or a cron job says why nothing happens.
     let mut is_reported = console.shows_progress();

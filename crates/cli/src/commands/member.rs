@@ -5,7 +5,6 @@
 //! - A change is accepted first and completed later. Each command waits for the completion, except with
 //!   `--no-wait`. After the deadline the change still continues.
 
-use std::io::IsTerminal;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -13,16 +12,16 @@ use tokio::time::{Instant, sleep};
 use crate::{
     args::{AddMember, PromoteMember, RemoveMember, ReplaceMember, WaitOptions},
     connect::connect,
-    exit::Exit,
+    exit::{Exit, rejected},
     json_output,
     membership::{Goal, Progress},
     operands::named::{self, Candidate, meant, nobody},
     settings::Settings,
     survey::{PAUSE_MS, left, wait_for_leader},
-    terminal::{ask::ask, console::Console, spinner::Spinner},
+    terminal::{ask::confirm, console::Console, spinner::Spinner},
 };
 use client::{
-    Change, Client, Error, Kind, Stage, explain,
+    Change, Client, Error, Kind, Stage,
     view::{ClusterView, Intent, Standing},
 };
 use proto::v1::Reason;
@@ -35,7 +34,7 @@ const UNSEEN_MS: u64 = 5_000;
 const SAFE_VOTERS: usize = 3;
 
 pub async fn add(args: AddMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin(settings, console, args.waiting).await?;
+    let work = Work::begin("add", settings, console, args.waiting).await?;
     let among = work.everybody();
     let Some(node) = meant(&args.node, &among)? else { return Ok(nobody(console, &args.node, &among)) };
     refuse_removed(&node)?;
@@ -49,11 +48,11 @@ pub async fn add(args: AddMember, settings: &Settings, console: &Console) -> Res
     let votes = standing.is_some_and(|standing| !matches!(standing, Standing::Learner(_)));
     let what = if args.learner && !votes { "a learner" } else { "a voter" };
     let goal = if args.learner { Goal::Member(node_id) } else { Goal::Voter(node_id) };
-    work.apply("add", node_id, change, goal, format!("is {what}")).await
+    work.apply(node_id, change, goal, format!("is {what}")).await
 }
 
 pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin(settings, console, args.waiting).await?;
+    let work = Work::begin("promote", settings, console, args.waiting).await?;
     let members = named::members(&work.view);
     let Some(node) = meant(&args.node, &members)? else {
         if let Some(pending) = meant(&args.node, &named::pending(&work.view))? {
@@ -67,7 +66,6 @@ pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console
     let stays =
         work.view.member(node_id).is_some_and(|member| member.standing == Standing::Learner(Intent::Stay));
     work.apply(
-        "promote",
         node_id,
         stays.then_some(Change::Promote { node_id }),
         Goal::Voter(node_id),
@@ -77,7 +75,7 @@ pub async fn promote(args: PromoteMember, settings: &Settings, console: &Console
 }
 
 pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin(settings, console, args.waiting).await?;
+    let work = Work::begin("replace", settings, console, args.waiting).await?;
     let (voters, learners): (Vec<Candidate>, Vec<Candidate>) = named::members(&work.view)
         .into_iter()
         .partition(|member| work.view.member(member.node_id).is_some_and(|member| member.voter));
@@ -101,7 +99,7 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
             return Ok(nobody(console, &args.old, &work.everybody()));
         }
         let state = format!("is a voter, and {} is not", args.old);
-        return work.apply("replace", new.node_id, None, Goal::Voter(new.node_id), state).await;
+        return work.apply(new.node_id, None, Goal::Voter(new.node_id), state).await;
     };
     if votes && !work.view.is_joint() {
         let message = format!(
@@ -123,29 +121,26 @@ pub async fn replace(args: ReplaceMember, settings: &Settings, console: &Console
     let change = (!in_progress && !votes).then_some(Change::Replace { old_id, new_id, address: new.address });
     let state = format!("is the replacement for {}", work.label(old_id));
     let card = work.left_behind(old_id);
-    let exit =
-        work.apply("replace", new_id, change, Goal::Replaced { old: old_id, new: new_id }, state).await?;
+    let exit = work.apply(new_id, change, Goal::Replaced { old: old_id, new: new_id }, state).await?;
     card.into_iter().for_each(|text| console.message(&text));
     Ok(exit)
 }
 
 pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let work = Work::begin(settings, console, args.waiting).await?;
+    let work = Work::begin("remove", settings, console, args.waiting).await?;
     let members = named::members(&work.view);
     let Some(node) = meant(&args.node, &members)? else {
         // A full id is not a typing mistake: its node has already been removed. A name may be misspelt.
         if !named::is_full_id(&args.node) {
             return Ok(nobody(console, &args.node, &members));
         }
-        if console.is_json() {
-            console.object(&json_output::Change {
-                result: "unchanged",
-                change: "remove",
-                node_id: None,
-                name: args.node.clone(),
-                next: None,
-            })?;
-        }
+        console.json(&json_output::Change {
+            result: "unchanged",
+            change: "remove",
+            node_id: None,
+            name: args.node.clone(),
+            next: None,
+        })?;
         console.message(&format!(
             "{} is already removed; the members are {}",
             args.node,
@@ -154,21 +149,11 @@ pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) 
         return Ok(Exit::Done);
     };
     let node_id = node.node_id;
-    let voters: Vec<u64> = work
-        .view
-        .members
-        .iter()
-        .filter(|member| member.standing == Standing::Voter)
-        .map(|member| member.node_id)
-        .collect();
+    let voters = work.view.members.iter().filter(|member| member.standing == Standing::Voter);
+    let voters: Vec<u64> = voters.map(|member| member.node_id).collect();
     if voters == [node_id] {
         let message = format!("{} is the only voter; without it there is no cluster", work.label(node_id));
-        return Err(Error::new(
-            Kind::Rejected,
-            message,
-            explain::next_step(Kind::Rejected, Reason::LastVoter),
-        )
-        .because(Reason::LastVoter));
+        return Err(rejected(message, Reason::LastVoter));
     }
     let left = voters.len() - 1;
     if !args.yes && voters.contains(&node_id) && (left < SAFE_VOTERS || left.is_multiple_of(2)) {
@@ -178,27 +163,14 @@ pub async fn remove(args: RemoveMember, settings: &Settings, console: &Console) 
             "{} is one of {voters} voters, and the {left} left can lose {spare}",
             work.label(node_id)
         );
-        if !std::io::stdin().is_terminal() {
-            return Err(Error::new(
-                Kind::Usage,
-                format!("{what}; there is no terminal to confirm on"),
-                "add --yes to confirm",
-            ));
-        }
-        if !ask(&format!("{what}; remove it?")).await? {
+        if !confirm(&format!("{what}; remove it?"), &format!("{what};"), "add --yes to confirm").await? {
             console.message("nothing was changed");
             return Ok(Exit::Done);
         }
     }
     let card = work.left_behind(node_id);
     let exit = work
-        .apply(
-            "remove",
-            node_id,
-            Some(Change::Remove { node_id }),
-            Goal::Gone(node_id),
-            "is not a member".into(),
-        )
+        .apply(node_id, Some(Change::Remove { node_id }), Goal::Gone(node_id), "is not a member".into())
         .await?;
     card.into_iter().for_each(|text| console.message(&text));
     Ok(exit)
@@ -218,6 +190,8 @@ fn refuse_removed(node: &Candidate) -> Result<(), Error> {
 
 /// One membership change, from the first look at the cluster on.
 struct Work<'a> {
+    /// The name of the command.
+    verb: &'static str,
     client: Client,
     console: &'a Console,
     view: ClusterView,
@@ -228,6 +202,7 @@ struct Work<'a> {
 
 impl<'a> Work<'a> {
     async fn begin(
+        verb: &'static str,
         settings: &Settings,
         console: &'a Console,
         waiting: WaitOptions,
@@ -236,7 +211,7 @@ impl<'a> Work<'a> {
         let deadline = Instant::now() + time;
         let client = connect(settings).await?;
         let view = wait_for_leader(&client, Instant::now() + client.options.timeout).await?;
-        Ok(Work { client, console, view, waits: !waiting.no_wait, deadline, time })
+        Ok(Work { verb, client, console, view, waits: !waiting.no_wait, deadline, time })
     }
 
     /// All nodes that can be named: those outside the cluster, and those that are members already.
@@ -264,26 +239,21 @@ impl<'a> Work<'a> {
     /// Requests the change, if one is needed, and waits for it. `state` describes the node afterwards.
     async fn apply(
         mut self,
-        verb: &'static str,
         node_id: u64,
         change: Option<Change>,
         goal: Goal,
         state: String,
     ) -> Result<Exit, Error> {
         let label = self.label(node_id);
-        let print = |result, next: &str| self.print_json(verb, node_id, &label, result, next);
         let Some(change) = change else {
             if goal.progress(&self.view) == Progress::Done {
-                print("unchanged", "")?;
-                self.console.message(&format!("{label} {state} already"));
-                return Ok(Exit::Done);
+                return self.report(node_id, &label, "unchanged", "", &format!("{label} {state} already"));
             }
             if !self.waits {
-                print("under_way", "the change is already in progress")?;
-                self.console.message(&format!("{label}: the change is already in progress"));
-                return Ok(Exit::Done);
+                let next = "the change is already in progress";
+                return self.report(node_id, &label, "under_way", next, &format!("{label}: {next}"));
             }
-            return self.wait_for(verb, node_id, goal, &state, "done", None).await;
+            return self.wait_for(node_id, goal, &state, "done", None).await;
         };
         // A request that was lost on its way to a leader that failed is repeated. This is safe, because a
         // repeated request does not make the change twice.
@@ -296,7 +266,7 @@ impl<'a> Work<'a> {
                 Err(error) => return Err(lost.unwrap_or(error)),
             };
             // The membership itself may show whether the change was made.
-            match self.wait_for(verb, node_id, goal, &state, "done", Some(error)).await {
+            match self.wait_for(node_id, goal, &state, "done", Some(error)).await {
                 Err(error) if error.kind == Kind::Unknown && Instant::now() < self.deadline => {
                     lost = Some(error)
                 }
@@ -305,23 +275,21 @@ impl<'a> Work<'a> {
         };
         let done = matches!(changed.stage, Stage::Done | Stage::Unchanged);
         if changed.stage == Stage::Done || !self.waits {
-            self.print_json(verb, node_id, &label, if done { "done" } else { "under_way" }, &changed.next)?;
             let next =
                 if changed.next.is_empty() { "the change continues automatically" } else { &changed.next };
             let text = if done { format!("{label} {state}") } else { format!("{label}: {next}") };
-            self.console.message(&text);
-            return Ok(Exit::Done);
+            let result = if done { "done" } else { "under_way" };
+            return self.report(node_id, &label, result, &changed.next, &text);
         }
         if !changed.next.is_empty() {
             self.console.message(&format!("{label}: {}", changed.next));
         }
-        self.wait_for(verb, node_id, goal, &state, if done { "unchanged" } else { "done" }, None).await
+        self.wait_for(node_id, goal, &state, if done { "unchanged" } else { "done" }, None).await
     }
 
     /// Waits until the goal is reached. `unknown` is set if it is not known whether the change was accepted.
     async fn wait_for(
         &mut self,
-        verb: &'static str,
         node_id: u64,
         goal: Goal,
         state: &str,
@@ -358,31 +326,24 @@ impl<'a> Work<'a> {
             sleep(Duration::from_millis(PAUSE_MS).min(left(self.deadline))).await;
         };
         drop(spinner);
-        self.print_json(verb, node_id, &label, result, "")?;
-        self.console.message(&format!("{label} {state}"));
-        Ok(Exit::Done)
+        self.report(node_id, &label, result, "", &format!("{label} {state}"))
     }
 
-    fn print_json(
+    /// Prints the result: as JSON, or as `text`.
+    fn report(
         &self,
-        change: &'static str,
         node_id: u64,
         label: &str,
         result: &'static str,
         next: &str,
-    ) -> Result<(), Error> {
-        if !self.console.is_json() {
-            return Ok(());
-        }
+        text: &str,
+    ) -> Result<Exit, Error> {
         let name = self.view.member(node_id).map_or(label, |member| &member.name).to_string();
         let next = Some(next.to_string()).filter(|next| !next.is_empty());
-        self.console.object(&json_output::Change {
-            result,
-            change,
-            node_id: Some(json_output::node_id(node_id)),
-            name,
-            next,
-        })
+        let node_id = Some(json_output::node_id(node_id));
+        self.console.json(&json_output::Change { result, change: self.verb, node_id, name, next })?;
+        self.console.message(text);
+        Ok(Exit::Done)
     }
 }
 

@@ -45,12 +45,8 @@ pub async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error>
 }
 
 fn report(view: &ClusterView) -> String {
-    let ids: Vec<u64> = view
-        .members
-        .iter()
-        .map(|member| member.node_id)
-        .chain(view.pending.iter().map(|node| node.node_id))
-        .collect();
+    let members = view.members.iter().map(|member| member.node_id);
+    let ids: Vec<u64> = members.chain(view.pending.iter().map(|node| node.node_id)).collect();
     let id = |node_id| distinct_id(node_id, ids.iter().copied());
     let mut text = String::new();
     if !view.members.is_empty() {

@@ -55,9 +55,7 @@ async fn add(
 ) -> Result<Exit, Error> {
     let added = connect(settings).await?.add_receiver(url, format, after_s).await?;
     let Receiver { id, format, after_s, .. } = added.receiver.unwrap_or_default().into();
-    if console.is_json() {
-        console.object(&json!({"result": "done", "id": id, "existed": added.existed}))?;
-    }
+    console.json(&json!({"result": "done", "id": id, "existed": added.existed}))?;
     let gets = match after_s {
         Some(after_s) => format!("it gets alerts that last {}, as {format}", span(after_s)),
         None => "it is called every minute while the cluster serves and stores".into(),
@@ -72,14 +70,12 @@ async fn list(settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let receivers: Vec<Receiver> = receivers.into_iter().map(Receiver::from).collect();
     if console.is_json() {
         receivers.iter().try_for_each(|receiver| console.object(receiver))?;
-        return Ok(Exit::Done);
-    }
-    if receivers.is_empty() {
+    } else if receivers.is_empty() {
         console.message(NONE);
-        return Ok(Exit::Done);
+    } else {
+        let head = ["ID", "FORMAT", "AFTER", "PENDING", "DROPPED", "URL", "STATE"];
+        console.data(table(head, receivers.iter().map(row).collect()).as_bytes())?;
     }
-    let head = ["ID", "FORMAT", "AFTER", "PENDING", "DROPPED", "URL", "STATE"];
-    console.data(table(head, receivers.iter().map(row).collect()).as_bytes())?;
     Ok(Exit::Done)
 }
 
@@ -118,9 +114,7 @@ async fn remove(given: &str, settings: &Settings, console: &Console) -> Result<E
         // It was just listed. If this finds nothing, an attempt whose response was lost has removed it.
         client.remove_receiver(id).await?;
     }
-    if console.is_json() {
-        console.object(&json!({"result": if id.is_some() { "done" } else { "absent" }, "id": id}))?;
-    }
+    console.json(&json!({"result": if id.is_some() { "done" } else { "absent" }, "id": id}))?;
     let Some(id) = id else { return Ok(console.no("absent", UNKNOWN)) };
     console.message(&format!("removed receiver {id}"));
     Ok(Exit::Done)
@@ -156,10 +150,8 @@ async fn test(given: Option<&str>, settings: &Settings, console: &Console) -> Re
 /// The id of the receiver that has this id or URL.
 async fn find(client: &Client, given: &str) -> Result<Option<u64>, Error> {
     let receivers = client.list_receivers().await?;
-    Ok(receivers
-        .iter()
-        .find(|known| known.url == given || given.parse() == Ok(known.id))
-        .map(|known| known.id))
+    let known = receivers.iter().find(|known| known.url == given || given.parse() == Ok(known.id));
+    Ok(known.map(|known| known.id))
 }
 
 /// `-` stands for a line of stdin, where no process list shows it.

@@ -16,7 +16,7 @@ use std::process::{Command, Stdio};
 use crate::{
     args::Recover,
     connect::connect,
-    exit::Exit,
+    exit::{Exit, rejected},
     json_output,
     local_node::own_node::StoppedNode,
     settings::Settings,
@@ -28,7 +28,7 @@ use crate::{
     },
 };
 use client::{
-    Error, Kind, NodeError, Survey, explain,
+    Error, Kind, NodeError, Survey,
     view::{ClusterView, MemberView, Verdict, quorum, short_id},
 };
 use proto::v1::Reason;
@@ -45,8 +45,7 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
     let survey = look(settings, &own).await?;
     if survey.silent.iter().any(|(_, miss)| matches!(miss, NodeError::Foreign(Reason::Removed, _))) {
         let message = "the node of this machine was removed from its cluster, which continues without it";
-        return Err(Error::new(Kind::Rejected, message, explain::next_step(Kind::Rejected, Reason::Removed))
-            .because(Reason::Removed));
+        return Err(rejected(message, Reason::Removed));
     }
     let view = ClusterView::of(&survey);
     if let Some(why) = refusal(&view) {
@@ -75,17 +74,10 @@ pub async fn recover(args: Recover, settings: &Settings, console: &Console) -> R
             ask_for("To start a new cluster from the node of this machine, type the cluster's name:").await?
         }
     };
-    match own.cluster_name.as_deref().or(Some(view.name.as_str()).filter(|name| !name.is_empty())) {
-        Some(real) if real != name => {
-            return Err(usage(
-                &format!("that is not the cluster's name (it is called {real})"),
-                "nothing was changed",
-            ));
-        }
-        None if name.is_empty() => {
-            return Err(usage("that is not the cluster's name", "nothing was changed"));
-        }
-        _ => {}
+    let real = own.cluster_name.as_deref().or(Some(view.name.as_str()).filter(|name| !name.is_empty()));
+    if real.map_or(name.is_empty(), |real| real != name) {
+        let called = real.map(|real| format!(" (it is called {real})")).unwrap_or_default();
+        return Err(usage(&format!("that is not the cluster's name{called}"), "nothing was changed"));
     }
     run(&name, args.data_dir.as_deref(), console).await
 }
@@ -201,8 +193,7 @@ fn remains(view: &ClusterView, own: &StoppedNode) -> Vec<Remnant> {
 /// The error if it is better to recover from another node.
 fn further(nodes: &[Remnant], own: &StoppedNode) -> Option<Error> {
     let here = own.last_index?;
-    let other = furthest(nodes).filter(|(_, index)| *index > here);
-    let (other, index) = other?;
+    let (other, index) = furthest(nodes).filter(|(_, index)| *index > here)?;
     let message = format!(
         "{} has a longer log ({index}) than the node of this machine ({here}): the difference would be lost",
         other.label
@@ -315,16 +306,15 @@ async fn run(name: &str, data_dir: Option<&Path>, console: &Console) -> Result<E
         .await
         .expect("waiting for a program does not panic");
     let ended = ended.map_err(|error| Error::file(format!("cannot run {}", program.display()), error))?;
-    match ended.code() {
-        Some(0) => console.message("rusty-kvd finished the recovery; start the node on this machine now"),
-        Some(code) => console.warn(&format!("rusty-kv: rusty-kvd exited with code {code}")),
-        None => console.warn("rusty-kv: rusty-kvd was killed"),
+    let Some(code) = ended.code() else {
+        console.warn("rusty-kv: rusty-kvd was killed");
+        return Ok(Exit::Unknown);
+    };
+    match code {
+        0 => console.message("rusty-kvd finished the recovery; start the node on this machine now"),
+        code => console.warn(&format!("rusty-kv: rusty-kvd exited with code {code}")),
     }
-    Ok(match ended.code() {
-        Some(0) => Exit::Done,
-        Some(code) => Exit::Passed(u8::try_from(code).unwrap_or(u8::MAX)),
-        None => Exit::Unknown,
-    })
+    Ok(Exit::Passed(u8::try_from(code).unwrap_or(u8::MAX)))
 }
 
 /// Finds the node's program: next to this one, or else in the system's search path.

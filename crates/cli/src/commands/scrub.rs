@@ -35,9 +35,7 @@ pub async fn scrub(settings: &Settings, console: &Console) -> Result<Exit, Error
     let (mut exit, mut lost) = (Exit::Done, BTreeMap::new());
     for member in &view.members {
         let result = results.remove(&member.node_id).unwrap_or_else(|| Err(silent(member)));
-        if console.is_json() {
-            console.object(&to_json(member, &result))?;
-        }
+        console.json(&to_json(member, &result))?;
         match result {
             Ok(done) => {
                 console.message(&format!("{}: {}", member.label, summary(&done)));
@@ -105,12 +103,7 @@ async fn ask_all(
             (node_id, client.scrub(&addresses, seen).await)
         });
     }
-    let mut results = BTreeMap::new();
-    while let Some(joined) = asked.join_next().await {
-        let (node_id, result) = joined.expect("asking a node does not panic");
-        results.insert(node_id, result);
-    }
-    results
+    asked.join_all().await.into_iter().collect()
 }
 
 fn silent(member: &MemberView) -> Error {

@@ -31,9 +31,10 @@ pub async fn set(args: Set, settings: &Settings, console: &Console) -> Result<Ex
         (None, None) => unreachable!("the grammar asks for one of them"),
     };
     let (key, condition) = (&args.key.0, args.condition.condition());
+    let client = connect(settings).await?;
     let exit = match args.ttl {
-        Some(ttl) => store_for(key, source, condition, ttl, settings, console).await,
-        None => store(key, source, false, condition, &connect(settings).await?, console).await,
+        Some(ttl) => store_for(key, source, condition, ttl, &client, console).await,
+        None => store(key, source, false, condition, &client, console).await,
     }?;
     if let Some(warning) = warning.filter(|_| exit == Exit::Done) {
         console.warn(&warning);
@@ -61,11 +62,7 @@ pub async fn store(
     drop(bar);
     match written {
         Written::Done(meta) => {
-            let printed = if console.is_json() {
-                console.object(&json_output::write(key, "done", Some(&meta)))
-            } else {
-                Ok(())
-            };
+            let printed = console.json(&json_output::write(key, "done", Some(&meta)));
             console.message(&format!(
                 "stored {}: {}, revision {}",
                 escape(key),
@@ -84,18 +81,16 @@ async fn store_for(
     source: Source,
     condition: Option<Condition>,
     ttl: Duration,
-    settings: &Settings,
+    client: &Client,
     console: &Console,
 ) -> Result<Exit, Error> {
-    let client = connect(settings).await?;
     match client.put_for(key, source, condition, ttl).await? {
         Transacted::Done { revision } => {
             let printed = if console.is_json() {
                 // The response has only the revision. By now the key may be gone, or have another value.
                 let now = client.get(key).await.ok().flatten().map(meta_of);
-                let mut object = json_output::bytes("key", key);
-                object
-                    .extend([("result".into(), json!("done")), ("modify_revision".into(), json!(revision))]);
+                let object =
+                    json_output::with("key", key, json!({"result": "done", "modify_revision": revision}));
                 match now.filter(|meta| meta.modify_revision == revision) {
                     Some(meta) => console.object(&json_output::write(key, "done", Some(&meta))),
                     None => console.object(&object),
@@ -125,11 +120,7 @@ fn not_printed(key: &[u8], error: Error) -> Error {
 
 /// Reports that a write did not happen because its condition does not hold.
 pub fn condition_false(key: &[u8], meta: Option<Meta>, console: &Console) -> Result<Exit, Error> {
-    let printed = if console.is_json() {
-        console.object(&json_output::write(key, "condition_false", meta.as_ref()))
-    } else {
-        Ok(())
-    };
+    let printed = console.json(&json_output::write(key, "condition_false", meta.as_ref()));
     let state = match meta {
         Some(meta) => format!("the key has revision {}", meta.modify_revision),
         None => "there is no such key".into(),

@@ -76,11 +76,8 @@ fn report(view: &ClusterView, colours: bool, width: Option<usize>) -> String {
         blobs => format!(", but {}", lost::counted(blobs)),
     };
     let mut text = format!("cluster {}{id}: {}{but}\n", clean(&view.name), verdict(&view.verdict, colours));
-    let (Verdict::Degraded { why, .. } | Verdict::Unavailable { why }) = &view.verdict else {
-        return text + &details(view, width);
-    };
-    for why in why {
-        text += &format!("  {}\n", clean(why));
+    if let Verdict::Degraded { why, .. } | Verdict::Unavailable { why } = &view.verdict {
+        text.extend(why.iter().map(|why| format!("  {}\n", clean(why))));
     }
     text + &details(view, width)
 }
@@ -151,7 +148,7 @@ pub fn unfinished(upload: &UploadView) -> String {
 }
 
 fn lost_image(lost: &LostView) -> String {
-    let hash = hex::encode(&lost.hash[..lost.hash.len().min(4)]);
+    let hash = short(&lost.hash);
     let mut keys: Vec<String> = lost.keys.iter().take(LOST_KEYS_SHOWN).map(|key| escape(key)).collect();
     if lost.keys.len() > LOST_KEYS_SHOWN {
         keys.push(format!("and {} more", lost.keys.len() - LOST_KEYS_SHOWN));
@@ -167,6 +164,10 @@ fn lost_image(lost: &LostView) -> String {
         "warning: no board that answers has an intact copy of the file {hash}{stored}{part_of}; if a \
          board is off, start it; otherwise {next}"
     )
+}
+
+fn short(hash: &[u8]) -> String {
+    hex::encode(&hash[..hash.len().min(4)])
 }
 
 fn verdict(verdict: &Verdict, colours: bool) -> String {
@@ -196,13 +197,7 @@ fn row(member: &MemberView, view: &ClusterView) -> [String; 9] {
         status.map_or_else(none, |status| size(status.free_bytes)),
         contact(member, view),
         status.map_or_else(none, |status| clean(&status.version)),
-        status.map_or_else(none, |status| {
-            format!(
-                "{}@{}",
-                hex::encode(status.state_hash.slice(..status.state_hash.len().min(4))),
-                status.applied_index
-            )
-        }),
+        status.map_or_else(none, |status| format!("{}@{}", short(&status.state_hash), status.applied_index)),
     ]
 }
 

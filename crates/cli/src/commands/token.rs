@@ -133,12 +133,8 @@ pub async fn show(settings: &Settings, console: &Console) -> Result<Exit, Error>
         let role = json_output::client_role(token.role());
         let id = hex::encode(&token.id);
         if console.is_json() {
-            let mut shown = json_output::bytes("prefix", &token.prefix);
-            shown.extend([("id".to_owned(), json!(id)), ("for".to_owned(), json!(role))]);
-            shown.extend([
-                ("left_s".to_owned(), json!(token.left_s)),
-                ("uses_left".to_owned(), json!(token.uses_left)),
-            ]);
+            let fields = json!({"id": id, "for": role, "left_s": token.left_s, "uses_left": token.uses_left});
+            let mut shown = json_output::with("prefix", &token.prefix, fields);
             if !token.name.is_empty() {
                 shown.insert("name".to_owned(), json!(token.name));
             }

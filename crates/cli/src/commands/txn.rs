@@ -32,11 +32,7 @@ pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Ex
     }
     match connect(settings).await?.transact(&steps.transaction).await? {
         Transacted::Done { revision } => {
-            let printed = if console.is_json() {
-                console.object(&json!({"result": "done", "revision": revision}))
-            } else {
-                Ok(())
-            };
+            let printed = console.json(&json!({"result": "done", "revision": revision}));
             // A key to delete may not have been there.
             let (sets, deletes) = (counted(steps.sets, "set"), counted(steps.deletes, "delete"));
             console.message(&format!("committed: {sets}, {deletes}; revision {revision}"));
@@ -46,9 +42,8 @@ pub async fn txn(args: Txn, settings: &Settings, console: &Console) -> Result<Ex
         }
         Transacted::ConditionFalse { place: index } => {
             let (line, key) = &steps.conditions[index];
-            let mut object = json_output::bytes("key", key);
-            object.extend([("result".into(), json!("condition_false")), ("line".into(), json!(line))]);
-            let printed = if console.is_json() { console.object(&object) } else { Ok(()) };
+            let fields = json!({"result": "condition_false", "line": line});
+            let printed = console.json(&json_output::with("key", key, fields));
             let message = format!("nothing is changed: line {line} does not hold for {}", escape(key));
             console.answer(console.no("condition_false", &message), printed)
         }

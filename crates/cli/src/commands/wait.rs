@@ -28,15 +28,16 @@ const PROBE: &[u8] = b"ready?";
 pub async fn wait(args: Wait, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let time = settings.timeout.unwrap_or(Duration::from_millis(DEFAULT_MS));
     let deadline = Instant::now() + time;
-    let found = find(settings, deadline).await?;
+    let mut found = find(settings, deadline).await?;
     let result = if args.healthy { "healthy" } else { "ready" };
     if args.healthy {
         healthy(&found, deadline, time).await?;
     } else {
         let key = found.options.login.as_ref().map_or_else(|| PROBE.to_vec(), Login::readable_key);
-        drop(with_time(&found, deadline).get(&key).await?);
+        found.options.timeout = left(deadline);
+        found.get(&key).await?;
     }
-    let printed = if console.is_json() { console.object(&json!({"result": result})) } else { Ok(()) };
+    let printed = console.json(&json!({"result": result}));
     console.message(&format!("the cluster is {result}"));
     console.answer(Exit::Done, printed)
 }
@@ -85,10 +86,4 @@ async fn healthy(client: &Client, deadline: Instant, time: Duration) -> Result<(
         }
         sleep(Duration::from_millis(PAUSE_MS).min(left(deadline))).await;
     }
-}
-
-fn with_time(client: &Client, deadline: Instant) -> Client {
-    let mut client = client.clone();
-    client.options.timeout = left(deadline);
-    client
 }

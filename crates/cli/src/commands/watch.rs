@@ -27,11 +27,7 @@ use crate::{
     interrupt::unless_interrupted,
     json_output,
     settings::Settings,
-    terminal::{
-        console::Console,
-        escape::{escape, escape_line},
-        text::counted,
-    },
+    terminal::{console::Console, escape::escape, text::counted},
 };
 use client::{
     Client, Error, Kind, Reason,
@@ -51,12 +47,12 @@ const COMMANDS_WAITING_MAX: usize = 65_536;
 
 /// A command that runs once for each change, one after the other.
 struct Commands {
-    changes: mpsc::Sender<(OsString, KeyChanged)>,
+    changes: mpsc::Sender<KeyChanged>,
     runs: JoinHandle<()>,
 }
 
 pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let mut commands = args.exec.clone().map(|line| (Commands::start(console.is_json()), line));
+    let commands = args.exec.clone().map(|line| Commands::start(line, console.is_json()));
     let work = async {
         tokio::select! {
             ended = follow(&args, commands.as_ref(), settings, console) => ended,
@@ -65,7 +61,7 @@ pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Resul
     };
     // Ctrl+C is the normal end of it.
     let ended = unless_interrupted(work).await?;
-    if let Some((commands, _)) = commands.take() {
+    if let Some(commands) = commands {
         match ended {
             Some(_) => commands.finish().await,
             None => commands.abandon(console),
@@ -76,7 +72,7 @@ pub async fn watch(args: Watch, settings: &Settings, console: &Console) -> Resul
 
 async fn follow(
     args: &Watch,
-    commands: Option<&(Commands, OsString)>,
+    commands: Option<&Commands>,
     settings: &Settings,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -110,7 +106,7 @@ async fn question(client: &Client, prefix: &[u8], presence: &Presence<'_>) -> In
 /// Prints the events of a watch.
 async fn print_changes(
     mut watch: client::watch::Watch,
-    commands: Option<&(Commands, OsString)>,
+    commands: Option<&Commands>,
     presence: &Presence<'_>,
     console: &Console,
 ) -> Result<Exit, Error> {
@@ -128,9 +124,9 @@ async fn print_changes(
                 let mut lines = Vec::new();
                 changes.iter().for_each(|change| write(change, console, &mut lines));
                 console.data(&lines)?;
-                if let Some((commands, line)) = commands {
+                if let Some(commands) = commands {
                     for change in changes {
-                        let _ended = commands.changes.send((line.clone(), without_value(change))).await;
+                        let _ended = commands.changes.send(without_value(change)).await;
                     }
                 }
             }
@@ -197,8 +193,7 @@ fn write(change: &KeyChanged, console: &Console, lines: &mut Vec<u8>) {
         let change = json_output::key_change(kind(change), change);
         serde_json::to_writer(&mut *lines, &change).expect("memory takes every byte");
     } else {
-        let key = if console.is_for_humans() { escape(&change.key) } else { escape_line(&change.key) };
-        lines.extend_from_slice(format!("{} {key}", kind(change)).as_bytes());
+        lines.extend_from_slice(format!("{} {}", kind(change), console.key(&change.key)).as_bytes());
     }
     lines.push(b'\n');
 }
@@ -243,10 +238,10 @@ fn without_value(mut change: KeyChanged) -> KeyChanged {
 
 impl Commands {
     /// `is_json`: stdout is for JSON only, so what the commands print goes to stderr.
-    fn start(is_json: bool) -> Commands {
-        let (changes, mut waiting) = mpsc::channel::<(OsString, KeyChanged)>(COMMANDS_WAITING_MAX);
+    fn start(line: OsString, is_json: bool) -> Commands {
+        let (changes, mut waiting) = mpsc::channel(COMMANDS_WAITING_MAX);
         let runs = spawn_blocking(move || {
-            while let Some((line, change)) = waiting.blocking_recv() {
+            while let Some(change) = waiting.blocking_recv() {
                 if let Err(why) = run(&line, &change, is_json) {
                     let message = format!("the command for {} {}: {why}", kind(&change), escape(&change.key));
                     let _stderr_closed = writeln!(std::io::stderr(), "{message}");
@@ -278,11 +273,8 @@ fn run(line: &OsStr, change: &KeyChanged, is_json: bool) -> Result<(), String> {
     if is_json {
         command.stdout(std::io::stderr());
     }
-    match command.status() {
-        Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(status.to_string()),
-        Err(error) => Err(error.to_string()),
-    }
+    let status = command.status().map_err(|error| error.to_string())?;
+    if status.success() { Ok(()) } else { Err(status.to_string()) }
 }
 
 #[cfg(test)]

@@ -11,7 +11,6 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
-use bytes::Bytes;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
@@ -111,7 +110,7 @@ impl Origin<'_> {
                     }
                 };
                 while tasks.len() >= FILES_MAX {
-                    self.settle(tasks.join_next().await, &folder, report)?;
+                    self.settle(tasks, &folder, report).await?;
                 }
                 let (client, folder, shared) = (self.client.clone(), folder.clone(), shared.clone());
                 let mut share = self.bar.begin(item.meta.size);
@@ -121,25 +120,18 @@ impl Origin<'_> {
                     Done { item, path, result }
                 });
             }
-            page = match listing.next_page().await? {
-                Some(page) => page,
-                None => break,
-            };
+            let Some(next) = listing.next_page().await? else { break };
+            page = next;
         }
         while !tasks.is_empty() {
-            self.settle(tasks.join_next().await, &folder, report)?;
+            self.settle(tasks, &folder, report).await?;
         }
         let synced = spawn_blocking(move || folder.sync()).await.expect("syncing does not panic");
         synced.map_err(|error| cannot("sync", error))
     }
 
-    fn settle(
-        &self,
-        joined: Option<Result<Done, tokio::task::JoinError>>,
-        folder: &Folder,
-        report: &mut Report,
-    ) -> Result<(), Error> {
-        let Some(joined) = joined else { return Ok(()) };
+    async fn settle(&self, tasks: &mut Tasks, folder: &Folder, report: &mut Report) -> Result<(), Error> {
+        let Some(joined) = tasks.join_next().await else { return Ok(()) };
         let Done { item, path, result } = joined.expect("a download does not panic");
         let outcome = match result {
             Ok(Got::Written) => {
@@ -161,13 +153,7 @@ impl Origin<'_> {
                 return Ok(());
             }
         };
-        if self.console.is_json() {
-            report.note_printed(self.console.object(&json_output::file(
-                &item.key,
-                &self.path.join(path),
-                outcome,
-            )));
-        }
+        report.note_printed(self.console.json(&json_output::file(&item.key, &self.path.join(path), outcome)));
         Ok(())
     }
 
@@ -242,8 +228,7 @@ async fn get(
     }
     let _permit = if is_large { Some(shared.large.acquire().await.expect("nobody closes it")) } else { None };
     let mut sink = folder.sink(path, item.written).await?.with_mtime();
-    let key: &Bytes = &item.key;
     let mut progress = |moved, _| share.moved(moved);
-    let found = lost::download(client, key, &mut sink, &mut progress, &*shared.notify).await?;
+    let found = lost::download(client, &item.key, &mut sink, &mut progress, &*shared.notify).await?;
     Ok(if found.is_some() { Got::Written } else { Got::Gone })
 }

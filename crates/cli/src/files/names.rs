@@ -22,16 +22,13 @@ pub fn target_of(name: &[u8]) -> Result<Target, &'static str> {
         None => (name, name.is_empty()),
     };
     let mut path = PathBuf::new();
-    for part in parts.split(|byte| *byte == b'/').filter(|_| !parts.is_empty()) {
+    for part in parts.split(|byte| *byte == b'/').filter(|_| !name.is_empty()) {
         match part {
             b"" => return Err("it has two slashes in a row, or one at its beginning"),
             b"." | b".." => return Err("a part of it is `.` or `..`"),
             _ if part.contains(&0) => return Err("it contains a zero byte"),
             _ => path.push(OsStr::from_bytes(part)),
         }
-    }
-    if parts.is_empty() && !name.is_empty() {
-        return Err("it has two slashes in a row, or one at its beginning");
     }
     Ok(if is_folder { Target::Folder(path) } else { Target::File(path) })
 }

@@ -16,14 +16,9 @@ pub struct Present {
     prefix: Vec<u8>,
     /// Keys of the last listing that are still ahead.
     ahead: VecDeque<Item>,
-    reached: Reached,
+    /// How far the listings have come; `None` at the end.
+    reached: Option<Vec<u8>>,
     keys: u64,
-}
-
-/// How far the listings have come.
-enum Reached {
-    Key(Vec<u8>),
-    End,
 }
 
 impl Present {
@@ -32,7 +27,7 @@ impl Present {
             client,
             prefix: prefix.into(),
             ahead: VecDeque::new(),
-            reached: Reached::Key(Vec::new()),
+            reached: Some(Vec::new()),
             keys: FIRST_KEYS,
         }
     }
@@ -43,10 +38,9 @@ impl Present {
             while self.ahead.front().is_some_and(|item| item.key < key) {
                 self.ahead.pop_front();
             }
-            let Reached::Key(reached) = &self.reached else { return Ok(self.take(key)) };
-            if key <= &reached[..] {
-                return Ok(self.take(key));
-            }
+            let Some(reached) = self.reached.as_ref().filter(|reached| key > &reached[..]) else {
+                return Ok(self.ahead.pop_front_if(|item| item.key == key));
+            };
             let after = before(key).max(reached.clone());
             let mut listing = self.client.list(&self.prefix, &after, Some(self.keys)).with_hashes();
             let mut found = 0;
@@ -54,16 +48,9 @@ impl Present {
                 found += page.len() as u64;
                 self.ahead.extend(page);
             }
-            self.reached = match self.ahead.back() {
-                Some(last) if found == self.keys => Reached::Key(last.key.to_vec()),
-                _ => Reached::End,
-            };
+            self.reached = self.ahead.back().filter(|_| found == self.keys).map(|last| last.key.to_vec());
             self.keys = (2 * self.keys).min(MOST_KEYS);
         }
-    }
-
-    fn take(&mut self, key: &[u8]) -> Option<Item> {
-        self.ahead.pop_front_if(|item| item.key == key)
     }
 }
 

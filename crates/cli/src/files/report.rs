@@ -103,8 +103,7 @@ impl Report {
     /// The worst of what happened decides.
     pub fn ends_with(&mut self, exit: Exit) {
         let rank = |exit: &Exit| WORST_FIRST.iter().position(|bad| bad == exit).unwrap_or(WORST_FIRST.len());
-        self.exit =
-            Some(self.exit.map_or(exit, |known| if rank(&exit) < rank(&known) { exit } else { known }));
+        self.exit = self.exit.into_iter().chain([exit]).min_by_key(rank);
     }
 
     /// The result of work that an error has ended early. Something worse may have happened before.
@@ -128,14 +127,8 @@ impl Report {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.done.files
-            + self.unchanged.files
-            + self.kept
-            + self.too_old
-            + self.deleted
-            + self.failed
-            + self.skipped
-            == 0
+        let others = self.kept + self.too_old + self.deleted + self.failed + self.skipped;
+        self.done.files + self.unchanged.files + others == 0
     }
 
     /// The summary in one sentence.

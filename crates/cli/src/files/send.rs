@@ -118,17 +118,11 @@ impl Destination<'_> {
     /// Stores these files. An error concerns all that are not stored yet.
     pub async fn send(
         &self,
-        files: impl Iterator<Item = Visited> + Send + 'static,
+        mut files: impl Iterator<Item = Visited> + Send + 'static,
         report: &mut Report,
     ) -> Result<(), Error> {
         let (found, mut queue) = mpsc::channel(FOUND_MAX);
-        spawn_blocking(move || {
-            for visited in files {
-                if found.blocking_send(visited).is_err() {
-                    return;
-                }
-            }
-        });
+        spawn_blocking(move || files.try_for_each(|visited| found.blocking_send(visited)).is_ok());
         let mut uploads = Uploads {
             limits: Arc::new(Limits {
                 large: Semaphore::new(LARGE_MAX),
@@ -271,19 +265,16 @@ impl Destination<'_> {
             }
             Ok(Sent::Gone) => return Ok(()),
             Err(error) if is_fatal(&error) => return Err(error),
-            Err(error) if error.kind == Kind::File => {
-                self.failed(&error, report);
-                return Ok(());
-            }
             Err(error) => {
-                let message = format!("{} is not stored: {}", file.path.display(), error.message);
+                let message = match error.kind {
+                    Kind::File => error.message,
+                    _ => format!("{} is not stored: {}", file.path.display(), error.message),
+                };
                 self.failed(&Error { message, ..error }, report);
                 return Ok(());
             }
         };
-        if self.console.is_json() {
-            report.note_printed(self.console.object(&json_output::file(&key, &file.path, outcome)));
-        }
+        report.note_printed(self.console.json(&json_output::file(&key, &file.path, outcome)));
         Ok(())
     }
 

@@ -124,7 +124,7 @@ impl From<&Meta> for MetaFields {
             create_revision: meta.create_revision,
             modify_revision: meta.modify_revision,
             size: meta.size,
-            hash: meta.hash.map(|hash| blake3::Hash::from_bytes(hash).to_hex().to_string()),
+            hash: meta.hash.map(hex::encode),
         }
     }
 }

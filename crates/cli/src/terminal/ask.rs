@@ -1,11 +1,21 @@
 //! Questions to the user at the terminal.
 
-use client::Error;
+use std::io::{IsTerminal as _, stdin};
+
+use client::{Error, Kind};
 
 /// Whether the answer is yes. Anything else means no.
 pub async fn ask(question: &str) -> Result<bool, Error> {
     let answer = ask_for(&format!("{question} [y/N]")).await?;
     Ok(matches!(answer.as_str(), "y" | "Y" | "yes"))
+}
+
+/// The same, but without a terminal it is a usage error that begins with `what`.
+pub async fn confirm(question: &str, what: &str, next: &str) -> Result<bool, Error> {
+    if !stdin().is_terminal() {
+        return Err(Error::new(Kind::Usage, format!("{what} there is no terminal to confirm on"), next));
+    }
+    ask(question).await
 }
 
 /// The line that the user types, without surrounding blanks.
@@ -14,7 +24,7 @@ pub async fn ask_for(question: &str) -> Result<String, Error> {
     let answer = tokio::task::spawn_blocking(move || {
         eprint!("{question}");
         let mut answer = String::new();
-        std::io::stdin().read_line(&mut answer).map(|_| answer)
+        stdin().read_line(&mut answer).map(|_| answer)
     });
     let answer = answer.await.expect("reading a line does not panic");
     let answer = answer.map_err(|error| Error::file("cannot read the answer", error))?;

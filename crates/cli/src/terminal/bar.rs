@@ -1,6 +1,6 @@
 //! A progress bar on stderr, shown only if a user can see it.
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 
 use crate::terminal::console::Console;
 
@@ -28,17 +28,13 @@ impl Bar {
     }
 }
 
-impl Drop for Bar {
-    fn drop(&mut self) {
-        self.bar.finish_and_clear();
-    }
-}
-
-/// A progress bar on stderr that is only drawn on a terminal.
+/// A progress bar on stderr that is only drawn on a terminal. It is cleared when it is dropped.
 pub(super) fn shown(console: &Console, template: &str) -> ProgressBar {
     let target =
         if console.shows_progress() { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
-    ProgressBar::with_draw_target(None, target).with_style(style(template))
+    ProgressBar::with_draw_target(None, target)
+        .with_style(style(template))
+        .with_finish(ProgressFinish::AndClear)
 }
 
 pub(super) fn style(template: &str) -> ProgressStyle {

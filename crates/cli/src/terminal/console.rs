@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::{
     exit::Exit,
     terminal::{
-        escape::is_bidi_control,
+        escape::{escape, escape_line, is_bidi_control},
         fit::wrap,
         text::{counted, precise_size},
     },
@@ -88,6 +88,16 @@ impl Console {
         let mut line = serde_json::to_vec(value).expect("our own types are JSON");
         line.push(b'\n');
         self.data(&line)
+    }
+
+    /// Writes the object only if the output is JSON.
+    pub fn json(&self, value: &impl Serialize) -> Result<(), Error> {
+        if self.is_json() { self.object(value) } else { Ok(()) }
+    }
+
+    /// A key, escaped for whoever reads stdout.
+    pub fn key(&self, key: &[u8]) -> String {
+        if self.is_for_humans() { escape(key) } else { escape_line(key) }
     }
 
     /// Prints a status message, unless the output is quiet or JSON.

@@ -10,11 +10,9 @@ const NOTICE_AFTER: Duration = Duration::from_secs(3);
 /// Calls `notify` if the cluster is slow to respond, and keeps waiting.
 pub async fn with_notice<T>(work: impl Future<Output = T>, notify: impl FnOnce(&str)) -> T {
     let mut work = std::pin::pin!(work);
-    match timeout(NOTICE_AFTER, &mut work).await {
-        Ok(done) => done,
-        Err(_) => {
-            notify("rusty-kv: the cluster does not answer yet; waiting for it");
-            work.await
-        }
+    if let Ok(done) = timeout(NOTICE_AFTER, &mut work).await {
+        return done;
     }
+    notify("rusty-kv: the cluster does not answer yet; waiting for it");
+    work.await
 }

@@ -23,9 +23,3 @@ impl Spinner {
         self.bar.suspend(notify);
     }
 }
-
-impl Drop for Spinner {
-    fn drop(&mut self) {
-        self.bar.finish_and_clear();
-    }
-}

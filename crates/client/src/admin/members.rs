@@ -91,15 +91,10 @@ impl Client {
     /// the voter that was asked to stand for election, possibly before it leads.
     pub async fn transfer_leader(&self, to: Option<u64>) -> Result<u64, Error> {
         let request = v1::TransferLeaderRequest { node_id: to.unwrap_or(0) };
-        let mut retry = Retry::of_operator(&self.pool, self.options.timeout);
-        loop {
-            let node = retry.next().await?;
-            let call = async { node.admin().transfer_leader(request).await };
-            match attempt(retry.bound(), Effect::Possible, call).await {
-                Ok(response) => return Ok(response.node_id),
-                Err(fault) => retry.failed(&node, fault).await?,
-            }
-        }
+        let asked = self.administer(Effect::Possible, request, async |node, request| {
+            node.admin().transfer_leader(request).await
+        });
+        asked.await.map(|asked| asked.node_id)
     }
 
     /// Asks the node at one of these addresses, and no other node, to compact its log.
@@ -124,19 +119,13 @@ impl Client {
         let mut last = Error::new(Kind::NotExecuted, "no address of it is known", "name it with --addr HOST");
         for peer in addresses.iter().filter_map(|address| address.parse::<Peer>().ok()) {
             let left = bound.saturating_duration_since(Instant::now());
-            match timeout(left, self.pool.dial(&peer, 0)).await {
+            let why = match timeout(left, self.pool.dial(&peer, 0)).await {
                 Ok(Ok(node)) => return Ok(node),
-                failed => {
-                    let why = failed.map_or("no answer".into(), |dialled| {
-                        dialled.err().map(|failure| failure.to_string()).unwrap_or_default()
-                    });
-                    last = Error::new(
-                        Kind::NotExecuted,
-                        format!("{peer}: {why}"),
-                        "check power and network of that node",
-                    );
-                }
-            }
+                Ok(Err(failure)) => failure.to_string(),
+                Err(_) => "no answer".into(),
+            };
+            let next = "check power and network of that node";
+            last = Error::new(Kind::NotExecuted, format!("{peer}: {why}"), next);
         }
         Err(last)
     }

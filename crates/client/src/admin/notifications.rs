@@ -31,12 +31,9 @@ impl Client {
 
     /// All receivers, with their URLs and the state of their deliveries.
     pub async fn list_receivers(&self) -> Result<Vec<v1::Receiver>, Error> {
-        let listed = Retry::of_operator(&self.pool, self.options.timeout).send(
-            Effect::None,
-            Retry::attempt_bound,
-            v1::ListReceiversRequest {},
-            async |node, request| node.notifications().list_receivers(request).await,
-        );
+        let listed = self.administer(Effect::None, v1::ListReceiversRequest {}, async |node, request| {
+            node.notifications().list_receivers(request).await
+        });
         listed.await.map(|listed| listed.receivers).map_err(advise)
     }
 

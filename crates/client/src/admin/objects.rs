@@ -11,7 +11,7 @@ use proto::v1::{self, Reason};
 use tonic::{Response, Status};
 
 use crate::client::Client;
-use crate::connection::{pool::Node, retry::Retry};
+use crate::connection::pool::Node;
 use crate::error::{Error, Kind};
 use crate::fault::Effect;
 
@@ -100,13 +100,7 @@ impl Client {
             Error::new(Kind::NotExecuted, format!("no random numbers: {error}"), "try again")
         })?;
         let request = v1::RotateAccessKeyRequest { id: id.into(), rotations, request_id: request_id.max(1) };
-        let rotated = Retry::of_write(&self.pool, self.options.timeout).send(
-            Effect::Possible,
-            Retry::attempt_bound,
-            request,
-            async |node, request| node.objects().rotate_access_key(request).await,
-        );
-        rotated.await.map_err(|error| {
+        let advise = |error: Error| {
             let next = match (error.kind, error.reason) {
                 (Kind::Unknown, _) => "the old secret may have stopped working; rotate the key again",
                 (_, Reason::Busy | Reason::ProtocolVersion) => {
@@ -116,7 +110,11 @@ impl Client {
                 _ => return error,
             };
             Error { next: next.into(), ..error }
+        };
+        self.send_change(advise, request, async |node, request| {
+            node.objects().rotate_access_key(request).await
         })
+        .await
     }
 
     /// Revokes the access key with this id. Returns whether there was one.

@@ -94,6 +94,7 @@ pub struct Pool {
     state: Mutex<State>,
 }
 
+#[derive(Default)]
 struct State {
     learned: Vec<Peer>,
     /// The presumed leader: it executed the last write, or another node named it.
@@ -212,13 +213,6 @@ impl Pool {
         cache: Option<AddressCache>,
         lanes: usize,
     ) -> Pool {
-        let state = State {
-            learned: Vec::new(),
-            preferred: None,
-            cluster,
-            seen: BTreeMap::new(),
-            slots: BTreeMap::new(),
-        };
         Pool {
             given,
             wanted,
@@ -227,7 +221,7 @@ impl Pool {
             lanes: lanes.max(1),
             turn: AtomicUsize::new(0),
             sessions: Sessions::default(),
-            state: Mutex::new(state),
+            state: Mutex::new(State { cluster, ..State::default() }),
         }
     }
 

@@ -81,11 +81,8 @@ async fn status(pool: &Pool, peer: &Peer, bound: Duration) -> Result<StatusRespo
         }
         answer => answer,
     };
-    match answer {
-        Ok(status) => Ok(status),
-        Err(fault) => {
-            pool.forget(&node).await;
-            Err(NodeError::Unreachable(fault.message))
-        }
+    if answer.is_err() {
+        pool.forget(&node).await;
     }
+    answer.map_err(|fault| NodeError::Unreachable(fault.message))
 }

@@ -140,17 +140,11 @@ impl<'a> Applicant<'a> {
             }
         })?;
         let login = Login::of(answer.into_inner(), &self.key).map_err(|error| (error, None))?;
-        match login.trusts(&self.token.ca_hash) {
-            true => Ok(login),
-            false => Err((
-                Error::new(
-                    Kind::Verification,
-                    "the node's certificate is of another authority than the token's",
-                    "",
-                ),
-                None,
-            )),
+        if !login.trusts(&self.token.ca_hash) {
+            let message = "the node's certificate is of another authority than the token's";
+            return Err((Error::new(Kind::Verification, message, ""), None));
         }
+        Ok(login)
     }
 }
 
@@ -195,12 +189,8 @@ async fn admitted_locally(socket: &Path) -> Result<Login, Error> {
     let (mut trust, mut admin) = (TrustClient::new(channel.clone()), AdminClient::new(channel));
     let key = KeyPair::make().map_err(key_error)?;
     let csr = key.csr().map_err(key_error)?;
-    let answer = trust
-        .local_login(v1::RenewRequest { csr: csr.into() })
-        .await
-        .map_err(|status| refused(&status))?
-        .into_inner();
-    let status = admin.status(v1::StatusRequest {}).await.map_err(|status| refused(&status))?.into_inner();
+    let answer = answered(trust.local_login(v1::RenewRequest { csr: csr.into() }).await)?;
+    let status = answered(admin.status(v1::StatusRequest {}).await)?;
     let mut login = Login::of(answer, &key)?;
     let own = Peer { host: "127.0.0.1".into(), port: u16::try_from(status.port).unwrap_or_default() };
     login.peers.insert(0, own);
@@ -209,20 +199,21 @@ async fn admitted_locally(socket: &Path) -> Result<Login, Error> {
 
 /// The status of the node on this board, which it reports without needing other nodes.
 pub async fn local_status(socket: &Path, time: Duration) -> Result<v1::StatusResponse, Error> {
-    let asking = async {
-        let answer = AdminClient::new(local(socket).await?).status(v1::StatusRequest {}).await;
-        answer.map(tonic::Response::into_inner).map_err(|status| refused(&status))
-    };
+    let asking =
+        async { answered(AdminClient::new(local(socket).await?).status(v1::StatusRequest {}).await) };
     in_time(socket, time, asking).await
 }
 
 /// The authorities of this board's cluster, with their private keys.
 pub async fn saved_authority(socket: &Path, time: Duration) -> Result<v1::SavedAuthority, Error> {
     let asking = async {
-        let answer = TrustClient::new(local(socket).await?).save_authority(v1::SaveAuthorityRequest {}).await;
-        answer.map(tonic::Response::into_inner).map_err(|status| refused(&status))
+        answered(TrustClient::new(local(socket).await?).save_authority(v1::SaveAuthorityRequest {}).await)
     };
     in_time(socket, time, asking).await
+}
+
+fn answered<T>(answer: Result<tonic::Response<T>, tonic::Status>) -> Result<T, Error> {
+    answer.map(tonic::Response::into_inner).map_err(|status| refused(&status))
 }
 
 /// The timeout is necessary because the kernel accepts connections even for a node that hangs.
@@ -248,12 +239,8 @@ pub async fn local(socket: &Path) -> Result<Channel, Error> {
         Endpoint::from_static("http://local").connect_timeout(Duration::from_millis(CONNECT_TIMEOUT_MS));
     let connected = dial::local(endpoint, socket).await;
     connected.map_err(|error| {
-        let message = format!(
-            "no node of this board answers at {}: \
-                               {}",
-            socket.display(),
-            dial::cause(&error)
-        );
+        let message =
+            format!("no node of this board answers at {}: {}", socket.display(), dial::cause(&error));
         Error::new(
             Kind::NotExecuted,
             message,

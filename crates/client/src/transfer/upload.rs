@@ -13,8 +13,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use proto::v1;
 use proto::v1::upload_request::{End, Header, Part};
-use proto::v1::{self, Reason};
 use tokio::sync::mpsc;
 use tokio::time::sleep_until;
 use tokio_stream::wrappers::ReceiverStream;
@@ -271,17 +271,12 @@ async fn again(
     last: &str,
 ) -> Result<(), Error> {
     state.restart(sent, last)?;
-    if reader.rewind().await? { Ok(()) } else { Err(cannot_repeat(last)) }
-}
-
-fn cannot_repeat(last: &str) -> Error {
+    if reader.rewind().await? {
+        return Ok(());
+    }
     let message = format!("the upload was not executed ({last}), and its input cannot be read a second time");
-    Error::new(
-        Kind::NotExecuted,
-        message,
-        "run the command again, or upload from a file, which is retried by itself",
-    )
-    .because(Reason::Unspecified)
+    let next = "run the command again, or upload from a file, which is retried by itself";
+    Err(Error::new(Kind::NotExecuted, message, next))
 }
 
 const _: () = assert!(TRANSFER_BYTES > (CHUNKS_IN_FLIGHT * CHUNK_BYTES) as u64);

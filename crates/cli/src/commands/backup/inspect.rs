@@ -82,9 +82,7 @@ pub async fn check(dir: PathBuf, console: &Console) -> Result<Exit, Error> {
     let verified = spawn_blocking(move || verify(&Store::open(&dir, Use::Verify)?, &shown)).await;
     let verified = verified.expect("reading files does not panic")?;
     bar.clear();
-    if console.is_json() {
-        console.object(&verified_json(&verified))?;
-    }
+    console.json(&verified_json(&verified))?;
     for damage in &verified.damage {
         console.warn(damage);
     }

@@ -117,10 +117,8 @@ pub async fn backup(args: Backup, settings: &Settings, console: &Console) -> Res
         console.message(&format!("deleted {}", named(&pruned.deleted)));
     }
     report_kept(&pruned, &store, console);
-    if console.is_json() {
-        pruned.deleted.splice(..0, freed.deleted);
-        console.object(&to_json(&saved, &pruned))?;
-    }
+    pruned.deleted.splice(..0, freed.deleted);
+    console.json(&to_json(&saved, &pruned))?;
     if saved.manifest.keys == 0 && !prefix.is_empty() {
         console.warn(&format!("this backup is empty: no key begins with \"{}\"", escape(&prefix)));
     }

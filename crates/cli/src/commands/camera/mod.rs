@@ -120,8 +120,9 @@ fn row(camera: &json_output::Camera) -> [String; 6] {
 pub async fn set(args: SetCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let was_there = client.set_camera(&args.name, args.silent_after_s).await?;
-    if let Some(exit) = report_presence(&args.name, was_there, console)? {
-        return Ok(exit);
+    console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;
+    if !was_there {
+        return Ok(absent(&args.name, console));
     }
     console.message(&watching(&clean(&args.name), args.silent_after_s));
     Ok(Exit::Done)
@@ -137,20 +138,16 @@ fn watching(name: &str, silent_after_s: u64) -> String {
     }
 }
 
-/// Prints the result of a change. Returns the exit code if there was no such camera.
-fn report_presence(name: &str, was_there: bool, console: &Console) -> Result<Option<Exit>, Error> {
-    if console.is_json() {
-        console.object(&json!({"result": if was_there { "done" } else { "absent" }, "name": name}))?;
-    }
-    let absent = format!("there is no camera {}; `rusty-kv camera list` shows all", clean(name));
-    Ok((!was_there).then(|| console.no("absent", &absent)))
+fn absent(name: &str, console: &Console) -> Exit {
+    console.no("absent", &format!("there is no camera {}; `rusty-kv camera list` shows all", clean(name)))
 }
 
 pub async fn remove(args: RemoveCamera, settings: &Settings, console: &Console) -> Result<Exit, Error> {
     let client = connect(settings).await?;
     let was_there = client.remove_camera(&args.name).await?;
-    if let Some(exit) = report_presence(&args.name, was_there, console)? {
-        return Ok(exit);
+    console.json(&json!({"result": if was_there { "done" } else { "absent" }, "name": args.name}))?;
+    if !was_there {
+        return Ok(absent(&args.name, console));
     }
     let name = clean(&args.name);
     let folder = format!("{BUCKET}/{name}/");

@@ -123,8 +123,6 @@ pub async fn upload_stdin(prefix: Vec<u8>, settings: &Settings, console: &Consol
         }
     };
     console.message(&format!("stored {}: {}", escape(&key), console.size(meta.size)));
-    if console.is_json() {
-        console.object(&json_output::file(&key, Path::new("-"), "done"))?;
-    }
+    console.json(&json_output::file(&key, Path::new("-"), "done"))?;
     Ok(Exit::Done)
 }

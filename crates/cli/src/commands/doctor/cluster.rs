@@ -17,10 +17,8 @@ use crate::{
 };
 use client::{Client, Error, Kind, Logins, Options, Peer, Survey, Targets, view::ClusterView};
 
-/// Longest wait for what the nodes say of their clocks.
-const CLOCKS_MS: u64 = 2_000;
-/// Longest wait for the list of cameras or of receivers, or for the first key.
-const LIST_MS: u64 = 2_000;
+/// Longest wait for the clocks, the cameras, the receivers and the first key.
+const ANSWER_MS: u64 = 2_000;
 
 pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration) -> Cluster {
     let was_named = settings.peers.is_some();
@@ -33,82 +31,58 @@ pub async fn look(settings: &Settings, node: Option<&LocalNode>, time: Duration)
     let login = (!logins.is_empty()).then(|| logins.join("; "));
     let settings = Settings { timeout: Some(time), ..settings.clone() };
     let settings = node.and_then(|node| by_node(&settings, node)).unwrap_or(settings);
-    let late = || {
-        Error::new(
-            Kind::NotExecuted,
-            format!("the nodes do not answer within {:.1} s", time.as_secs_f32()),
-            "try again with a longer --timeout",
-        )
-    };
+    let late = format!("the nodes do not answer within {:.1} s", time.as_secs_f32());
     let deadline = Instant::now() + time;
-    match timeout(time, survey_all_or_local(&settings)).await.unwrap_or_else(|_| Err(late())) {
-        Ok(Surveyed { survey, caveat, client }) => {
-            let view = ClusterView::of(&survey);
-            let caveat = caveat.map(|caveat| caveat.describe(&view));
-            let clocks = async {
-                let time = left(deadline).min(Duration::from_millis(CLOCKS_MS));
-                Some(unsynchronized(client.as_ref()?, &survey, time).await)
-            };
-            let alerts = async {
-                view.id?;
-                let settings = Settings { timeout: Some(left(deadline)), ..settings.clone() };
-                Some(alerts::fetch(client.as_ref(), &survey, &settings).await)
-            };
-            let cameras = async { Some(has_cameras(client.as_ref()?, &survey, left(deadline)).await) };
-            let failing = async { failing_receivers(client.as_ref()?, &survey, left(deadline)).await };
-            let data = async { Some(has_data(client.as_ref()?, &survey, left(deadline)).await) };
-            let (clocks, alerts, cameras, failing, data) =
-                tokio::join!(clocks, alerts, cameras, failing, data);
-            Cluster {
-                survey: Ok(survey),
-                caveat,
-                login,
-                was_named,
-                has_cameras: cameras.unwrap_or_default(),
-                failing_receivers: failing.unwrap_or_default(),
-                has_data: data.unwrap_or_default(),
-                unsynchronized: clocks.unwrap_or_default(),
-                alerts,
-            }
-        }
-        Err(error) => Cluster {
-            survey: Err(error),
-            caveat: None,
-            login,
-            was_named,
-            has_cameras: false,
-            failing_receivers: Vec::new(),
-            has_data: false,
-            unsynchronized: Vec::new(),
-            alerts: None,
-        },
-    }
-}
-
-async fn has_cameras(client: &Client, survey: &Survey, time: Duration) -> bool {
-    // Without a leader, nobody answers.
-    survey.answers.iter().any(|(_, status)| status.leader_id != 0)
-        && timeout(time.min(Duration::from_millis(LIST_MS)), client.list_cameras())
-            .await
-            .is_ok_and(|listed| listed.is_ok_and(|listed| !listed.cameras.is_empty()))
+    let mut cluster = Cluster {
+        survey: Err(Error::new(Kind::NotExecuted, late, "try again with a longer --timeout")),
+        caveat: None,
+        login,
+        was_named,
+        has_cameras: false,
+        failing_receivers: Vec::new(),
+        has_data: false,
+        unsynchronized: Vec::new(),
+        alerts: None,
+    };
+    let Surveyed { survey, caveat, client } = match timeout(time, survey_all_or_local(&settings)).await {
+        Ok(Ok(surveyed)) => surveyed,
+        Ok(Err(error)) => return Cluster { survey: Err(error), ..cluster },
+        Err(_) => return cluster,
+    };
+    let view = ClusterView::of(&survey);
+    cluster.caveat = caveat.map(|caveat| caveat.describe(&view));
+    let alerts = async {
+        view.id?;
+        let settings = Settings { timeout: Some(left(deadline)), ..settings.clone() };
+        Some(alerts::fetch(client.as_ref(), &survey, &settings).await)
+    };
+    let details = async {
+        // Without a leader, nobody answers.
+        let has_leader = survey.answers.iter().any(|(_, status)| status.leader_id != 0);
+        let Some(client) = client.as_ref().filter(|_| has_leader) else { return };
+        let time = left(deadline).min(Duration::from_millis(ANSWER_MS));
+        let mut keys = client.list(b"", b"", Some(1));
+        let (clocks, cameras, failing, first) = tokio::join!(
+            unsynchronized(client, &survey, time),
+            timeout(time, client.list_cameras()),
+            failing_receivers(client, &survey, time),
+            timeout(time, keys.next_page()),
+        );
+        cluster.unsynchronized = clocks;
+        cluster.has_cameras = matches!(cameras, Ok(Ok(listed)) if !listed.cameras.is_empty());
+        cluster.failing_receivers = failing.unwrap_or_default();
+        cluster.has_data = matches!(first, Ok(Ok(Some(_))));
+    };
+    let (alerts, ()) = tokio::join!(alerts, details);
+    Cluster { survey: Ok(survey), alerts, ..cluster }
 }
 
 async fn failing_receivers(client: &Client, survey: &Survey, time: Duration) -> Option<Vec<(u64, String)>> {
     // Older nodes do not report their health, and have no receivers.
     survey.answers.iter().find(|(_, status)| status.leader_id != 0 && status.health.is_some())?;
-    let listed =
-        timeout(time.min(Duration::from_millis(LIST_MS)), client.list_receivers()).await.ok()?.ok()?;
+    let listed = timeout(time, client.list_receivers()).await.ok()?.ok()?;
     let failing = listed.into_iter().filter(|receiver| !receiver.last_error.is_empty());
     Some(failing.map(|receiver| (receiver.id, receiver.last_error)).collect())
-}
-
-async fn has_data(client: &Client, survey: &Survey, time: Duration) -> bool {
-    let mut first = client.list(b"", b"", Some(1));
-    survey.answers.iter().any(|(_, status)| status.leader_id != 0)
-        && matches!(
-            timeout(time.min(Duration::from_millis(LIST_MS)), first.next_page()).await,
-            Ok(Ok(Some(_)))
-        )
 }
 
 /// Whether the socket alone selects the cluster, so that the user's logins do not count.

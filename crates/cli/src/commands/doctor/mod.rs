@@ -70,12 +70,7 @@ async fn look(settings: &Settings, time: Duration) -> Facts {
             .clone()
             .filter(|_| node.as_ref().and_then(LocalNode::space).is_some_and(|(free, low)| free < low));
         let large_files = full.map(|config| spawn_blocking(move || large_files::beside(&config.data_dir)));
-        let disk = async {
-            match config {
-                Some(config) => Some(node::look_at_disk(&config, left(deadline)).await),
-                None => None,
-            }
-        };
+        let disk = async { Some(node::look_at_disk(&config?, left(deadline)).await) };
         let (disk, cluster) = tokio::join!(disk, cluster::look(settings, node.as_ref(), left(deadline)));
         if let Some(node) = &mut node {
             node.disk = disk.or(node.disk.take());

@@ -58,12 +58,8 @@ pub async fn look() -> Option<LocalNode> {
             let status = status_reply.clone().and_then(Result::ok);
             // The directory may be on a disk that hangs.
             let looking = spawn_blocking(move || config_of(&socket, status.as_ref(), config));
-            timeout(Duration::from_millis(ANSWER_MS), looking)
-                .await
-                .ok()
-                .and_then(Result::ok)
-                .flatten()
-                .map(Ok)
+            let looked = timeout(Duration::from_millis(ANSWER_MS), looking).await;
+            looked.ok().and_then(Result::ok).flatten().map(Ok)
         }
         None => config,
     };

@@ -61,12 +61,10 @@ pub async fn download(args: Download, settings: &Settings, console: &Console) ->
 
 async fn one(client: &Client, key: &[u8], file: Option<PathBuf>, console: &Console) -> Result<Exit, Error> {
     if file.as_deref() == Some(Path::new("-")) {
-        let terminal = std::io::stdout().is_terminal();
-        return if terminal {
-            show(client, key, false, console).await
-        } else {
-            stream(client, key, console).await
-        };
+        if std::io::stdout().is_terminal() {
+            return show(client, key, false, console).await;
+        }
+        return stream(client, key, console).await;
     }
     let asked = Asked { client, key, file: file.as_deref(), console };
     let file = match &file {
@@ -82,12 +80,8 @@ async fn one(client: &Client, key: &[u8], file: Option<PathBuf>, console: &Conso
     let Some(meta) = fetch(client, key, &mut sink, console).await? else {
         return Ok(console.no("absent", &asked.absent().await));
     };
-    if console.is_json() {
-        let mut object =
-            serde_json::to_value(json_output::entry(key, &meta)).expect("our own types are JSON");
-        object["file"] = json!(file.to_string_lossy());
-        console.object(&object)?;
-    }
+    let file_name = file.to_string_lossy();
+    console.json(&json_output::with("file", file_name.as_bytes(), json!(json_output::entry(key, &meta))))?;
     console.message(&format!(
         "{} is in {}: {}, verified",
         escape(key),

@@ -143,9 +143,7 @@ pub async fn revoke(args: RevokeKey, settings: &Settings, console: &Console) -> 
         Ok(id) => (id, client.revoke_access_key(id).await?),
         Err(_) => (&args.id, false),
     };
-    if console.is_json() {
-        console.object(&json!({"result": if was_there { "done" } else { "absent" }, "id": id}))?;
-    }
+    console.json(&json!({"result": if was_there { "done" } else { "absent" }, "id": id}))?;
     if !was_there {
         let unknown = || format!("there is no access key {}; `rusty-kv key list` shows all", clean(id));
         return Ok(console.no("absent", &meant.clone().err().unwrap_or_else(unknown)));

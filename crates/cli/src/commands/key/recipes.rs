@@ -41,10 +41,7 @@ impl Scope {
     /// prefix is not a line of text, because most programs could not name such objects.
     pub fn of(prefix: &[u8], any: &str) -> Option<Scope> {
         let prefix = str::from_utf8(prefix).ok().filter(|prefix| !prefix.contains(char::is_control))?;
-        let (bucket, folder) = match prefix.split_once('/') {
-            Some((bucket, folder)) => (bucket, folder),
-            None => (any, ""),
-        };
+        let (bucket, folder) = prefix.split_once('/').unwrap_or((any, ""));
         let end = if folder.is_empty() || folder.ends_with('/') { "" } else { "/" };
         Some(Scope { bucket: bucket.into(), folder: format!("{folder}{end}"), camera: None })
     }

@@ -26,9 +26,7 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
     let index = match found {
         Ok(index) => index,
         Err(why) => {
-            if console.is_json() {
-                console.object(&json!({"result": "absent", "id": args.id}))?;
-            }
+            console.json(&json!({"result": "absent", "id": args.id}))?;
             return Ok(console.no("absent", &why));
         }
     };
@@ -67,12 +65,9 @@ pub async fn rotate(args: RotateKey, settings: &Settings, console: &Console) -> 
 }
 
 fn as_camera(key: &v1::AccessKey, rotated: &v1::RotateAccessKeyResponse) -> Option<Setup> {
-    let v1::RotateAccessKeyResponse {
-        camera: name, secret, node_name, host, http_address, ftp_address, ..
-    } = rotated.clone();
-    if name.is_empty() {
-        return None;
-    }
+    let name = Some(rotated.camera.clone()).filter(|name| !name.is_empty())?;
+    let v1::RotateAccessKeyResponse { secret, node_name, host, http_address, ftp_address, .. } =
+        rotated.clone();
     let prefix = String::from_utf8_lossy(&key.prefix).into_owned();
     let camera = Some(v1::Camera { name, prefix, key_id: key.id.clone(), ..Default::default() });
     let added = v1::AddCameraResponse {

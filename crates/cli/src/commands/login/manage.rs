@@ -80,10 +80,8 @@ pub async fn revoke(given: &str, all: bool, settings: &Settings, console: &Conso
     for login in in_order {
         client.revoke_login(login.id).await?;
         let is_new = login.revoked.is_none();
-        if console.is_json() {
-            let result = if is_new { "done" } else { "unchanged" };
-            console.object(&json!({"result": result, "id": login_id(login.id), "name": login.name}))?;
-        }
+        let result = if is_new { "done" } else { "unchanged" };
+        console.json(&json!({"result": result, "id": login_id(login.id), "name": login.name}))?;
         console.message(&format!(
             "{} {}",
             named(&[login]),

@@ -8,12 +8,7 @@ pub fn sentence(view: &ClusterView) -> Option<String> {
     if matches!(view.verdict, Verdict::Healthy { .. }) {
         return Some("all boards are up and healthy".into());
     }
-    let silent: Vec<&str> = view
-        .members
-        .iter()
-        .filter(|member| member.status.is_none())
-        .map(|member| member.label.as_str())
-        .collect();
+    let silent = crate::survey::silent(view);
     let does = if silent.len() == 1 { "does" } else { "do" };
     (!silent.is_empty()).then(|| format!("{} {does} not answer", silent.join(", ")))
 }

@@ -71,7 +71,8 @@ pub async fn run(args: RunPowertest, settings: &Settings, console: &Console) -> 
     tasks.spawn(test.clone().watch_boards());
     console.message("writing; pull a plug. Ctrl+C ends the test");
     let ended = tokio::select! {
-        ended = interrupted_or_elapsed(args.time) => ended,
+        ended = interrupted() => ended,
+        () = sleep(args.time.unwrap_or(Duration::MAX)) => Ok(()),
         Some(ended) = tasks.join_next() => Err(ended.expect("a writer does not panic")),
         () = test.report(console) => Ok(()),
     };
@@ -208,12 +209,10 @@ impl Test {
                     (KeyStatus::Fine, _) => Condition::Absent,
                     (verdict, _) => {
                         key.state = State::Wrong;
-                        self.progress.lock().unwrap().found_wrong(&Wrong {
-                            key: full,
-                            verdict,
-                            last: key.last,
-                            found,
-                        });
+                        let wrong = Wrong { key: full, verdict, last: key.last, found };
+                        let mut progress = self.progress.lock().unwrap();
+                        progress.wrong += 1;
+                        progress.news.push(format!("{wrong}. The key is left as it is"));
                         return Ok(());
                     }
                 }
@@ -281,11 +280,8 @@ impl Test {
             let client = self.client.lock().await.clone();
             let view = ClusterView::of(&client.survey(Duration::from_millis(survey::LOOK_MS)).await);
             if let Some(sentence) = boards::sentence(&view).filter(|sentence| *sentence != last) {
-                self.progress
-                    .lock()
-                    .unwrap()
-                    .news
-                    .push(format!("{}: {sentence}", self.clock(Instant::now())));
+                let news = format!("{}: {sentence}", self.clock(Instant::now()));
+                self.progress.lock().unwrap().news.push(news);
                 last = sentence;
             }
             sleep(Duration::from_millis(BOARDS_MS)).await;
@@ -328,17 +324,15 @@ impl Test {
 
     fn sum(&self, verify: &str, console: &Console) -> Result<(), Error> {
         let (progress, now) = (self.progress.lock().unwrap(), Instant::now());
-        let (acknowledged, silences, longest) =
+        let (acknowledged, gaps, longest) =
             (progress.acknowledged, progress.gaps.count, progress.gaps.longest(now));
-        if console.is_json() {
-            let longest_gap_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
-            console.object(&json_output::PowertestRun {
-                acknowledged,
-                gaps: silences,
-                longest_gap_ms,
-                wrong: progress.wrong,
-            })?;
-        }
+        let longest_gap_ms = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
+        console.json(&json_output::PowertestRun {
+            acknowledged,
+            gaps,
+            longest_gap_ms,
+            wrong: progress.wrong,
+        })?;
         console.message(&format!(
             "{} acknowledged in {}; the longest time without one was {:.1} s\nonce all boards are up and \
              healthy: {verify}",
@@ -353,25 +347,5 @@ impl Test {
     fn clock(&self, now: Instant) -> String {
         let seconds = now.saturating_duration_since(self.start).as_secs();
         format!("{}:{:02}", seconds / 60, seconds % 60)
-    }
-}
-
-impl Progress {
-    fn found_wrong(&mut self, wrong: &Wrong) {
-        self.wrong += 1;
-        self.news.push(format!("{wrong}. The key is left as it is"));
-    }
-}
-
-async fn interrupted_or_elapsed(time: Option<Duration>) -> Result<(), Error> {
-    let timer = async {
-        match time {
-            Some(time) => sleep(time).await,
-            None => std::future::pending().await,
-        }
-    };
-    tokio::select! {
-        result = interrupted() => result,
-        () = timer => Ok(()),
     }
 }

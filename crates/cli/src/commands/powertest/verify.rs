@@ -44,16 +44,14 @@ pub async fn verify(args: VerifyPowertest, settings: &Settings, console: &Consol
     if let Some(error) = unread.clone().filter(|_| wrong.is_empty()) {
         return Err(no_answer(error));
     }
-    if console.is_json() {
-        let wrong = wrong.iter().map(as_json).collect();
-        console.object(&json_output::Verified {
-            acknowledged: history.acknowledged,
-            keys: history.last.len(),
-            wrong,
-        })?;
-    }
+    let (acknowledged, keys) = (history.acknowledged, history.last.len());
+    console.json(&json_output::Verified {
+        acknowledged,
+        keys,
+        wrong: wrong.iter().map(as_json).collect(),
+    })?;
     if !wrong.is_empty() {
-        let count = format!("{} of {}", wrong.len(), counted(history.last.len() as u64, "key"));
+        let count = format!("{} of {}", wrong.len(), counted(keys as u64, "key"));
         let lines: Vec<String> = wrong.iter().map(|wrong| format!("\n  {wrong}")).collect();
         let next = "write nothing more, keep the ledger, and look at `rusty-kv status` and at the logs of \
                     the boards (journalctl -u rusty-kv)";

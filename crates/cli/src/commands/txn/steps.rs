@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::words::{Line, lines};
-use crate::terminal::escape::escape;
-use client::{Check, Error, INLINE_VALUE_BYTES, KEY_BYTES, Kind, Reason, Transaction, explain::next_step};
+use crate::{exit::rejected, terminal::escape::escape};
+use client::{Check, Error, INLINE_VALUE_BYTES, KEY_BYTES, Kind, Reason, Transaction};
 
 /// Lines of one transaction, without comments.
 const LINES_MAX: usize = 128;
@@ -109,9 +109,7 @@ fn beginning(word: &[u8]) -> String {
 
 fn check(number: usize, key: &[u8], value: &[u8]) -> Result<(), Error> {
     if !(1..=KEY_BYTES).contains(&key.len()) {
-        let message = format!("line {number}: the key has {} bytes", key.len());
-        let next = next_step(Kind::Rejected, Reason::KeySize);
-        return Err(Error::new(Kind::Rejected, message, next).because(Reason::KeySize));
+        return Err(rejected(format!("line {number}: the key has {} bytes", key.len()), Reason::KeySize));
     }
     if value.len() > INLINE_VALUE_BYTES {
         let message = format!("line {number}: the value has {} bytes; at most 64 KiB", value.len());
