@@ -17,10 +17,7 @@ use trust::Role;
 
 use crate::{
     listener::{Connection, Gate},
-    services::{
-        AdminService, AlertsService, BackupService, CamerasService, KeysService, KvService, LocksService,
-        LoginsService, NotificationsService, ObjectsService, PageService, ScrubService, TrustService,
-    },
+    services::Services,
 };
 
 /// One message of a client: a chunk of 256 KiB, or a value of 64 KiB with its key, with a margin.
@@ -60,64 +57,39 @@ pub async fn serve(node: Arc<Node>, monitor: Arc<Monitor>, callers: ReceiverStre
     // Existing tools use either of the two versions.
     let reflection_v1 = reflection().build_v1().expect("our own descriptors are sound");
     let reflection_v1alpha = reflection().build_v1alpha().expect("our own descriptors are sound");
-    let kv = KvServer::new(KvService::new(node.clone())).max_decoding_message_size(CLIENT_MESSAGE_MAX_BYTES);
+    let ours = Services::new(node.clone(), monitor);
     let raft = RaftServer::new(RaftService::new(node.clone()))
         .max_decoding_message_size(PEER_MESSAGE_MAX_BYTES)
         .max_encoding_message_size(PEER_MESSAGE_MAX_BYTES);
-    let admin =
-        AdminServer::new(AdminService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
-    let alerts =
-        AlertsServer::new(AlertsService::new(monitor)).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
-    let objects = ObjectsServer::new(ObjectsService::new(node.clone()))
-        .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
-    let cameras = CamerasServer::new(CamerasService::new(node.clone()))
-        .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
-    let notifications = NotificationsServer::new(NotificationsService::new(node.clone()))
-        .max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
-    let page =
-        PageServer::new(PageService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
-    let keys = KeysServer::new(KeysService::new(node.clone()))
-        .max_decoding_message_size(TRANSACTION_MESSAGE_MAX_BYTES);
-    let locks =
-        LocksServer::new(LocksService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
-    let backup = BackupServer::new(BackupService::new(node.clone()))
-        .max_decoding_message_size(CLIENT_MESSAGE_MAX_BYTES);
-    let scrub =
-        ScrubServer::new(ScrubService::new(node.clone())).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES);
-    let trust =
-        TrustServer::new(TrustService::new(node.clone())).max_decoding_message_size(TRUST_MESSAGE_MAX_BYTES);
-    let logins = LoginsServer::new(LoginsService::new(node.clone()))
-        .max_decoding_message_size(LOGINS_MESSAGE_MAX_BYTES);
     // These library services do not check their callers themselves. Nodes do not need them.
     let known = |request: Request<()>| {
         Caller::of(&request).may_somewhere(Role::Read)?;
         Ok(request)
     };
-    let health_service = InterceptedService::new(health_service, known);
-    let reflection_v1 = InterceptedService::new(reflection_v1, known);
-    let reflection_v1alpha = InterceptedService::new(reflection_v1alpha, known);
-    let served =
-        limited(node.config().limits.streams_per_connection, Duration::from_millis(CONNECTION_AGE_MS))
-            .layer(Gate::default())
-            .add_service(kv)
-            .add_service(raft)
-            .add_service(admin)
-            .add_service(alerts)
-            .add_service(notifications)
-            .add_service(objects)
-            .add_service(cameras)
-            .add_service(page)
-            .add_service(keys)
-            .add_service(locks)
-            .add_service(backup)
-            .add_service(scrub)
-            .add_service(trust)
-            .add_service(logins)
-            .add_service(health_service)
-            .add_service(reflection_v1)
-            .add_service(reflection_v1alpha)
-            .serve_with_incoming_shutdown(callers, node.stopped())
-            .await;
+    let streams_max = node.config().limits.streams_per_connection;
+    let served = limited(streams_max, Duration::from_millis(CONNECTION_AGE_MS))
+        .layer(Gate::default())
+        .add_service(KvServer::new(ours.clone()).max_decoding_message_size(CLIENT_MESSAGE_MAX_BYTES))
+        .add_service(raft)
+        .add_service(AdminServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(AlertsServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(
+            NotificationsServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES),
+        )
+        .add_service(ObjectsServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(CamerasServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(PageServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(KeysServer::new(ours.clone()).max_decoding_message_size(TRANSACTION_MESSAGE_MAX_BYTES))
+        .add_service(LocksServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(BackupServer::new(ours.clone()).max_decoding_message_size(CLIENT_MESSAGE_MAX_BYTES))
+        .add_service(ScrubServer::new(ours.clone()).max_decoding_message_size(ADMIN_MESSAGE_MAX_BYTES))
+        .add_service(TrustServer::new(ours.clone()).max_decoding_message_size(TRUST_MESSAGE_MAX_BYTES))
+        .add_service(LoginsServer::new(ours.clone()).max_decoding_message_size(LOGINS_MESSAGE_MAX_BYTES))
+        .add_service(InterceptedService::new(health_service, known))
+        .add_service(InterceptedService::new(reflection_v1, known))
+        .add_service(InterceptedService::new(reflection_v1alpha, known))
+        .serve_with_incoming_shutdown(callers, node.stopped())
+        .await;
     health_watch.abort();
     if let Err(error) = served {
         log::error!(error:%; "the server ended");
@@ -147,7 +119,7 @@ fn limited(streams_max: u32, age: Duration) -> Server {
 
 /// Reports the process as healthy as soon as it listens, and the data service while a leader is known.
 async fn report_health(node: Arc<Node>, health: HealthReporter) {
-    health.set_not_serving::<KvServer<KvService>>().await;
+    health.set_not_serving::<KvServer<Services>>().await;
     let mut formed = node.formed();
     if formed.wait_for(|formed| *formed).await.is_err() {
         return;
@@ -160,8 +132,8 @@ async fn report_health(node: Arc<Node>, health: HealthReporter) {
         if now != serving {
             serving = now;
             match serving {
-                true => health.set_serving::<KvServer<KvService>>().await,
-                false => health.set_not_serving::<KvServer<KvService>>().await,
+                true => health.set_serving::<KvServer<Services>>().await,
+                false => health.set_not_serving::<KvServer<Services>>().await,
             }
         }
         if statuses.changed().await.is_err() {

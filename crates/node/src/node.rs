@@ -1,6 +1,9 @@
 //! What the parts of a running node share.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::{
+    sync::{Arc, Mutex, OnceLock},
+    time::Instant,
+};
 
 use config::{Config, Listen};
 use raft::NodeId;
@@ -32,6 +35,7 @@ pub struct Node {
     pub(crate) id: NodeId,
     /// A random number drawn at each start of the process.
     pub(crate) boot: u64,
+    pub(crate) started: Instant,
     /// A hint that identifies the board, if one can be derived.
     pub(crate) board: Option<u64>,
     pub(crate) config: Config,
@@ -99,6 +103,7 @@ impl Node {
         Node {
             id: parts.id,
             boot: parts.boot,
+            started: Instant::now(),
             board: board_hint::of(&parts.config),
             blobs: Arc::new(Holdings::new(parts.blobs, parts.config.limits.uploads)),
             config: parts.config,

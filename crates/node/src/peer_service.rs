@@ -22,7 +22,7 @@ use crate::{
     error::{malformed, not_executed, rejected, stopping},
     recovery::serve_state,
     repair::serve_copy,
-    requests::{blocking, write},
+    requests::{blocking, read_state, write},
     retention::space_report,
     shared::unformed::Hello,
     snapshots,
@@ -71,6 +71,15 @@ impl RaftService {
         caller.is_node(id).inspect_err(|refusal| self.count(caller, refusal.message()))
     }
 
+    fn is_addressed(&self, to: u64) -> Result<(), Error> {
+        match to == self.node.id.0 {
+            true => Ok(()),
+            false => {
+                Err(rejected(Reason::OtherCluster, format!("here is node {}, not {to:016x}", self.node.id)))
+            }
+        }
+    }
+
     fn count(&self, caller: &Caller, why: &str) {
         if let Some(remote) = caller.remote {
             self.node.tls.refused(remote.ip(), why);
@@ -78,9 +87,8 @@ impl RaftService {
     }
 
     async fn not_removed(&self, caller: &Caller, from: NodeId) -> Result<(), Error> {
-        let state = self.node.state.get();
         // If a worn SD card cannot be read, a healthy member must not be told that it was removed.
-        if blocking(move || state::is_removed(&*state, from)).await? {
+        if read_state(&self.node, move |state| state::is_removed(state, from)).await? {
             self.count(caller, "a removed node");
             return Err(rejected(
                 Reason::Removed,
@@ -100,12 +108,7 @@ impl RaftService {
             );
             return Err(rejected(Reason::ProtocolVersion, message));
         }
-        if hello.to != self.node.id.0 {
-            return Err(rejected(
-                Reason::OtherCluster,
-                format!("here is node {}, not {:016x}", self.node.id, hello.to),
-            ));
-        }
+        self.is_addressed(hello.to)?;
         if self.node.member().is_none() && self.node.tls.current().is_none() {
             let cluster_id = crate::convert::cluster_id(&hello.cluster_id).map_err(malformed)?;
             self.node.unformed.note_hello(Hello {
@@ -195,13 +198,7 @@ impl raft_server::Raft for RaftService {
             return Err(malformed("a blob transfer starts with a header").into());
         };
         self.member_of(&caller, &header.cluster_id, NodeId(header.from)).await?;
-        if header.to != self.node.id.0 {
-            return Err(rejected(
-                Reason::OtherCluster,
-                format!("here is node {}, not {:016x}", self.node.id, header.to),
-            )
-            .into());
-        }
+        self.is_addressed(header.to)?;
         let open = || Sink::open(&self.node.blobs, &self.node.fatal);
         let mut sink = None;
         loop {
@@ -241,9 +238,7 @@ impl raft_server::Raft for RaftService {
                     };
                     return Ok(Response::new(have));
                 }
-                Some(_) => {
-                    return Err(malformed("a blob transfer is one header, chunks, one end").into());
-                }
+                Some(_) => return Err(malformed("a blob transfer is one header, chunks, one end").into()),
                 None => {
                     return Err(
                         not_executed(Reason::Truncated, "the transfer ended before its end marker").into()

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Error, Node,
-    requests::{blocking, member, write},
+    requests::{member, read_state, write},
 };
 
 /// Keys that one entry looks at. Writes wait while it is applied.
@@ -41,8 +41,7 @@ async fn step(node: &Arc<Node>) -> Result<Option<Duration>, Error> {
     if node.features.level() < levels::PICTURES {
         return Ok(Some(PERIOD));
     }
-    let state = node.state.get();
-    if blocking(move || state::has_picture_index(&*state)).await? {
+    if read_state(node, state::has_picture_index).await? {
         return Ok(None);
     }
     if !member(node)?.engine.status().settled_leader {

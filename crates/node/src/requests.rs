@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use proto::v1::{self as wire, ErrorDetail, Reason};
 use replica::{BlobAcks, Command, Failure, Reply, state::Outcome};
+use storage::StateStore;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::spawn_blocking,
@@ -40,6 +41,12 @@ pub fn member(node: &Node) -> Result<&Member, Error> {
             format!("this node belongs to no cluster yet: {}", node.unformed.waits_for()),
         )
     })
+}
+
+/// The term in which this node leads, or a redirect to the leader.
+pub fn leads(node: &Node) -> Result<raft::Term, Error> {
+    let status = member(node)?.engine.status();
+    if status.leader == Some(node.id) { Ok(status.term) } else { Err(not_leader(node, status.leader)) }
 }
 
 /// Takes one of a limited number of permits; dropping it releases it.
@@ -114,6 +121,24 @@ pub async fn blocking<T: Send + 'static>(
     }
 }
 
+/// Reads this node's state, which may lag behind the cluster's, on a thread that may block.
+pub async fn read_state<T: Send + 'static>(
+    node: &Node,
+    read: impl FnOnce(&dyn StateStore) -> Result<T, replica::Error> + Send + 'static,
+) -> Result<T, Error> {
+    let state = node.state.get();
+    blocking(move || read(&*state)).await
+}
+
+/// A linearizable read: [`read_barrier`], then [`read_state`].
+pub async fn read_current<T: Send + 'static>(
+    node: &Arc<Node>,
+    read: impl FnOnce(&dyn StateStore) -> Result<T, replica::Error> + Send + 'static,
+) -> Result<T, Error> {
+    read_barrier(node).await?;
+    read_state(node, read).await
+}
+
 /// The deadline of a read passed.
 pub fn unconfirmed_read() -> Error {
     not_executed(
@@ -137,9 +162,7 @@ pub async fn read_barrier(node: &Arc<Node>) -> Result<(), Error> {
             }
             Ok(Ok(Reply::NotExecuted(_))) => sleep(READ_RETRY_PAUSE).await,
             Ok(Ok(_)) => unreachable!("a read is not answered as anything else"),
-            Ok(Err(_)) => {
-                return Err(stopping());
-            }
+            Ok(Err(_)) => return Err(stopping()),
             Err(_) => return Err(unconfirmed_read()),
         }
     }

@@ -92,7 +92,7 @@ pub fn local(node: &Node) -> wire::StatusResponse {
 fn snapshot(node: &Node) -> wire::StatusResponse {
     let space = *node.disk.space.borrow();
     let secured = node.tls.current();
-    let credentials = secured.as_ref().map(|secured| &secured.credentials.tls);
+    let authorities = secured.iter().flat_map(|secured| &secured.credentials.tls.authorities);
     let now = crate::clock::now();
     let mut response = wire::StatusResponse {
         node_id: node.id.0,
@@ -111,15 +111,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         closed: secured.is_some(),
         certificate_left_s: node.tls.certificate_left_s(),
         refused: node.tls.refused_count(),
-        authorities: credentials
-            .map(|credentials| {
-                credentials
-                    .authorities
-                    .iter()
-                    .map(|authority| trust::hash_of(authority).to_vec().into())
-                    .collect()
-            })
-            .unwrap_or_default(),
+        authorities: authorities.map(|authority| trust::hash_of(authority).to_vec().into()).collect(),
         shown_authority: secured.as_ref().map(|secured| secured.signer.to_vec()).unwrap_or_default().into(),
         cluster_time_s: node.tls.time().0,
         clock_ms: now.ms,
@@ -143,7 +135,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
             sync_p99_us: node.hardware.sync_p99_us(&node.counts.log_syncs.tally()),
             blobs_damaged: node.blobs.damaged(),
             values_repaired: node.damage.repaired.get(),
-            uptime_s: node.counts.started.elapsed().as_secs(),
+            uptime_s: node.started.elapsed().as_secs(),
             disk_bytes: space.free_bytes.saturating_add(space.used_bytes),
         }),
         buckets: node.counts.buckets().into_iter().filter_map(bucket).collect(),

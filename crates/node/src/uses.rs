@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     Error, Node, clock, objects,
-    requests::{self, blocking, member, read_barrier},
+    requests::{self, blocking, member, read_barrier, read_state},
 };
 
 const DAY_MS: u64 = 86_400_000;
@@ -49,8 +49,8 @@ pub async fn record_uses(node: Arc<Node>) {
 }
 
 async fn note_connected(node: &Node) {
-    let (state, ids) = (node.state.get(), node.revocations.connected());
-    let logins = blocking(move || ids.into_iter().map(|id| state::login(&*state, id)).collect());
+    let ids = node.revocations.connected();
+    let logins = read_state(node, move |state| ids.into_iter().map(|id| state::login(state, id)).collect());
     let logins: Vec<Option<state::Login>> = logins.await.unwrap_or_default();
     logins.into_iter().flatten().for_each(|login| node.uses.note(Used::Login(login)));
 }
@@ -58,8 +58,8 @@ async fn note_connected(node: &Node) {
 async fn report(node: &Arc<Node>, used: &Used) -> Result<(), Error> {
     // Any other date is worth asking the leader, whose clock may be better.
     let at = WallTime { is_certain: true, ..clock::now() };
-    let (state, credential) = (node.state.get(), used.credential());
-    if !blocking(move || is_due(&*state, &credential, at)).await? {
+    let credential = used.credential();
+    if !read_state(node, move |state| is_due(state, &credential, at)).await? {
         return Ok(());
     }
     match member(node)?.engine.status().leader == Some(node.id) {

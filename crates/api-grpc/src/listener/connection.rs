@@ -26,12 +26,10 @@ use node::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    net::{TcpStream, UnixStream},
     sync::{oneshot, watch},
     task::coop::unconstrained,
     time::{Instant, Sleep, sleep, sleep_until},
 };
-use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use super::Activity;
@@ -63,7 +61,7 @@ const TIMEOUTS: Timeouts = Timeouts {
 
 /// One caller's connection. Dropping it releases its slots.
 pub struct Connection {
-    wire: Wire,
+    wire: Box<dyn Wire>,
     caller: Caller,
     activity: Activity,
     /// Ends the connection of a caller without a certificate.
@@ -88,25 +86,23 @@ pub struct Met {
 }
 
 /// The transport of a connection.
-pub enum Wire {
-    Plain(TcpStream),
-    Tls(Box<TlsStream<TcpStream>>),
-    Local(UnixStream),
-}
+pub trait Wire: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Wire for T {}
 
 impl Connection {
-    pub fn new(wire: Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
+    pub fn new(wire: impl Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
         Connection::within(TIMEOUTS, wire, caller, permits)
     }
 
-    fn within(timeouts: Timeouts, wire: Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
+    fn within(timeouts: Timeouts, wire: impl Wire, caller: Caller, permits: Vec<Permit>) -> Connection {
         let after = |duration| Box::pin(sleep(duration));
         let life = matches!(caller.proven, Proven::Unauthenticated { .. } | Proven::Revoked)
             .then(|| after(timeouts.life));
         let idle = (!matches!(caller.proven, Proven::Node(_))).then(|| (after(timeouts.idle), timeouts.idle));
         let preface = Some((PREFACE_BYTES, after(timeouts.preface)));
         Connection {
-            wire,
+            wire: Box::new(wire),
             caller,
             activity: Activity::default(),
             life,
@@ -178,11 +174,7 @@ impl AsyncRead for Connection {
             return Poll::Ready(Err(over.into()));
         }
         let before = buf.filled().len();
-        let read = match &mut self.wire {
-            Wire::Plain(socket) => Pin::new(socket).poll_read(cx, buf),
-            Wire::Tls(session) => Pin::new(session).poll_read(cx, buf),
-            Wire::Local(socket) => Pin::new(socket).poll_read(cx, buf),
-        };
+        let read = Pin::new(&mut self.wire).poll_read(cx, buf);
         if let Some((missing, timeouts)) = &mut self.preface {
             *missing = missing.saturating_sub(buf.filled().len() - before);
             if *missing == 0 {
@@ -203,30 +195,18 @@ impl AsyncWrite for Connection {
         if let Some(over) = self.is_over(cx) {
             return Poll::Ready(Err(over.into()));
         }
-        match &mut self.wire {
-            Wire::Plain(socket) => Pin::new(socket).poll_write(cx, buf),
-            Wire::Tls(session) => Pin::new(session).poll_write(cx, buf),
-            Wire::Local(socket) => Pin::new(socket).poll_write(cx, buf),
-        }
+        Pin::new(&mut self.wire).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if let Some(over) = self.is_over(cx) {
             return Poll::Ready(Err(over.into()));
         }
-        match &mut self.wire {
-            Wire::Plain(socket) => Pin::new(socket).poll_flush(cx),
-            Wire::Tls(session) => Pin::new(session).poll_flush(cx),
-            Wire::Local(socket) => Pin::new(socket).poll_flush(cx),
-        }
+        Pin::new(&mut self.wire).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match &mut self.wire {
-            Wire::Plain(socket) => Pin::new(socket).poll_shutdown(cx),
-            Wire::Tls(session) => Pin::new(session).poll_shutdown(cx),
-            Wire::Local(socket) => Pin::new(socket).poll_shutdown(cx),
-        }
+        Pin::new(&mut self.wire).poll_shutdown(cx)
     }
 
     fn poll_write_vectored(
@@ -237,19 +217,11 @@ impl AsyncWrite for Connection {
         if let Some(over) = self.is_over(cx) {
             return Poll::Ready(Err(over.into()));
         }
-        match &mut self.wire {
-            Wire::Plain(socket) => Pin::new(socket).poll_write_vectored(cx, bufs),
-            Wire::Tls(session) => Pin::new(session).poll_write_vectored(cx, bufs),
-            Wire::Local(socket) => Pin::new(socket).poll_write_vectored(cx, bufs),
-        }
+        Pin::new(&mut self.wire).poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
-        match &self.wire {
-            Wire::Plain(socket) => socket.is_write_vectored(),
-            Wire::Tls(session) => session.is_write_vectored(),
-            Wire::Local(socket) => socket.is_write_vectored(),
-        }
+        self.wire.is_write_vectored()
     }
 }
 
@@ -260,6 +232,7 @@ mod tests {
     use raft::NodeId;
     use tokio::{
         io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::UnixStream,
         time::timeout,
     };
     use trust::{Grant, Role};
@@ -277,7 +250,7 @@ mod tests {
         let (mut far, near) = UnixStream::pair().unwrap();
         let mut connection = Connection::within(
             Timeouts { preface: Duration::from_secs(60), ..SHORT },
-            Wire::Local(near),
+            near,
             Caller { remote: None::<SocketAddr>, proven },
             Vec::new(),
         );
@@ -306,12 +279,8 @@ mod tests {
     async fn who_does_not_begin_in_time_is_gone() {
         let (mut far, near) = UnixStream::pair().unwrap();
         let begun = Instant::now();
-        let mut connection = Connection::within(
-            SHORT,
-            Wire::Local(near),
-            Caller { remote: None, proven: client() },
-            Vec::new(),
-        );
+        let mut connection =
+            Connection::within(SHORT, near, Caller { remote: None, proven: client() }, Vec::new());
         far.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r").await.unwrap();
         connection.read_exact(&mut [0; PREFACE_BYTES - 1]).await.unwrap();
         let ended = connection.read(&mut [0; 8]).await.unwrap_err();

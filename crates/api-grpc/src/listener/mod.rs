@@ -46,7 +46,7 @@ use trust::Who;
 use self::handshakes::{Handshake, Handshakes};
 
 pub use activity::{Activity, OpenStream};
-pub use connection::{Connection, Met, Wire};
+pub use connection::{Connection, Met};
 pub use gate::Gate;
 
 /// Connections accepted and not yet served.
@@ -197,7 +197,7 @@ async fn accept_tcp(
         let met = match secured {
             None => limits.client().map(|permit| {
                 let caller = Caller { remote: Some(remote), proven: Proven::Open };
-                Connection::new(Wire::Plain(socket), caller, vec![permit]).until_closed(open.clone())
+                Connection::new(socket, caller, vec![permit]).until_closed(open.clone())
             }),
             Some(secured) => {
                 let from_node = node.book().has_node_at(remote.ip());
@@ -302,7 +302,7 @@ async fn authenticate(
     };
     let Some(held) = held else { return };
     let caller = Caller { remote: Some(remote), proven };
-    let connection = Connection::new(Wire::Tls(Box::new(session)), caller, held);
+    let connection = Connection::new(session, caller, held);
     let _ = accepted.send(Ok(connection.until_closed(standing).until_revoked(revocation))).await;
 }
 
@@ -346,7 +346,7 @@ async fn accept_local(listener: UnixListener, accepted: Accepted) {
         let vouched = socket.peer_cred().is_ok_and(|peer| peer.uid() == 0 || peer.uid() == me);
         if vouched {
             let caller = Caller { remote: None, proven: Proven::Local };
-            if accepted.send(Ok(Connection::new(Wire::Local(socket), caller, Vec::new()))).await.is_err() {
+            if accepted.send(Ok(Connection::new(socket, caller, Vec::new()))).await.is_err() {
                 return;
             }
         }

@@ -84,13 +84,12 @@ pub fn shown_activity(KeyActivity { last_use, last_rotation }: KeyActivity) -> w
 
 /// Creates an access key with a random id and secret.
 pub fn new_key(asked: wire::NewAccessKeyRequest) -> Result<AccessKey, Error> {
-    let malformed = |message: String| malformed(message);
     // An unknown role from a later version must not become the default one, which may have more rights.
     let role = match wire::AccessRole::try_from(asked.role) {
         Ok(wire::AccessRole::Read) => AccessRole::Read,
         Ok(wire::AccessRole::Add) => AccessRole::Add,
         Ok(wire::AccessRole::Write | wire::AccessRole::Unspecified) => AccessRole::Write,
-        Err(_) => return Err(malformed("this node does not know that role; update it".into())),
+        Err(_) => return Err(malformed("this node does not know that role; update it")),
     };
     if !(1..=KEY_NAME_MAX_BYTES).contains(&asked.name.len()) {
         return Err(malformed(format!("an access key's name has 1 to {KEY_NAME_MAX_BYTES} bytes")));

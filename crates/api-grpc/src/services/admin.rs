@@ -1,27 +1,17 @@
 //! The service `Admin`: status, membership changes, leadership transfer, and log compaction.
 
-use std::sync::Arc;
-
 use node::{
-    Node, admin, caller::Caller, error::malformed, membership::changes::change_member, status, stream::Reply,
+    admin, caller::Caller, error::malformed, membership::changes::change_member, status, stream::Reply,
 };
 use proto::v1::{self as wire, admin_server};
 use raft::NodeId;
 use tonic::{Request, Response};
 use trust::Role;
 
-pub struct AdminService {
-    node: Arc<Node>,
-}
-
-impl AdminService {
-    pub fn new(node: Arc<Node>) -> AdminService {
-        AdminService { node }
-    }
-}
+use super::Services;
 
 #[tonic::async_trait]
-impl admin_server::Admin for AdminService {
+impl admin_server::Admin for Services {
     async fn status(&self, request: Request<wire::StatusRequest>) -> Reply<wire::StatusResponse> {
         Ok(Response::new(status::report(&self.node, &Caller::of(&request)).await?))
     }

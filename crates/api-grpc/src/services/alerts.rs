@@ -1,26 +1,15 @@
 //! The service `Alerts`. It works without a quorum.
 
-use std::sync::Arc;
-
-use alerts::Monitor;
 use node::{caller::Caller, stream::Reply};
 use proto::v1::{self as wire, alerts_server};
 use store::Principal;
 use tonic::{Request, Response};
 use trust::Role;
 
-pub struct AlertsService {
-    monitor: Arc<Monitor>,
-}
-
-impl AlertsService {
-    pub fn new(monitor: Arc<Monitor>) -> AlertsService {
-        AlertsService { monitor }
-    }
-}
+use super::Services;
 
 #[tonic::async_trait]
-impl alerts_server::Alerts for AlertsService {
+impl alerts_server::Alerts for Services {
     async fn list_alerts(
         &self,
         request: Request<wire::ListAlertsRequest>,

@@ -1,84 +1,64 @@
 //! The service `Backup`: takes and reads snapshots, and restores from a backup. For administrators only, because
 //! backups contain access keys.
 
-use std::sync::Arc;
-
 use node::{
     Error, Node,
     backup::{self, Restored, restore, restore_access_key},
     blobs::CHUNK_BYTES,
     caller::Caller,
+    convert::hash_of,
     error::{rejected, stopping},
     membership::features::require_level,
     objects::{self, Intake},
     requests::{fate_unknown, try_permit},
     retention,
-    stream::{ResponseStream, response_stream},
+    stream::{Reply, ResponseStream, response_stream},
 };
 use proto::v1::{self as wire, Reason, RestoreResult, backup_server};
 use replica::{
     Operation, Value, levels,
     state::{AccessKey, AccessRole, LockChange, LockOutcome, Outcome},
 };
-use tokio::{sync::Semaphore, task::JoinSet};
-use tonic::{Request, Response, Status, Streaming};
+use tokio::task::JoinSet;
+use tonic::{Request, Response, Streaming};
 use trust::Role;
 
-use super::messages;
+use super::{Services, messages};
 
 /// Maximum number of large values being streamed to backups.
-const VALUES_MAX: usize = 16;
+pub const VALUES_MAX: usize = 16;
 /// Maximum records per request. They are written concurrently.
 const RECORDS_MAX: usize = 64;
 
-#[derive(Clone)]
-pub struct BackupService {
-    node: Arc<Node>,
-    values: Arc<Semaphore>,
-}
-
-impl BackupService {
-    pub fn new(node: Arc<Node>) -> BackupService {
-        BackupService { node, values: Arc::new(Semaphore::new(VALUES_MAX)) }
-    }
-
-    async fn admit<T>(&self, request: &Request<T>) -> Result<(), Error> {
+impl Services {
+    async fn admit_backup<T>(&self, request: &Request<T>) -> Result<(), Error> {
         Caller::of(request).may(Role::Admin, None)?;
         require_level(&self.node, levels::BACKUPS).await
     }
 }
 
 #[tonic::async_trait]
-impl backup_server::Backup for BackupService {
+impl backup_server::Backup for Services {
     type FreezeStream = ResponseStream<wire::FreezeResponse>;
     type ReadValueStream = ResponseStream<wire::ReadValueResponse>;
 
-    async fn freeze(
-        &self,
-        request: Request<wire::FreezeRequest>,
-    ) -> Result<Response<Self::FreezeStream>, Status> {
-        self.admit(&request).await?;
+    async fn freeze(&self, request: Request<wire::FreezeRequest>) -> Reply<Self::FreezeStream> {
+        self.admit_backup(&request).await?;
         Ok(Response::new(backup::freeze(&self.node).await?))
     }
 
-    async fn read_keys(
-        &self,
-        request: Request<wire::ReadKeysRequest>,
-    ) -> Result<Response<wire::ReadKeysResponse>, Status> {
-        self.admit(&request).await?;
+    async fn read_keys(&self, request: Request<wire::ReadKeysRequest>) -> Reply<wire::ReadKeysResponse> {
+        self.admit_backup(&request).await?;
         let wire::ReadKeysRequest { moment, prefix, after } = request.into_inner();
         let records = backup::read_keys(&self.node, moment, prefix, after).await?;
         Ok(Response::new(wire::ReadKeysResponse { records }))
     }
 
-    async fn read_value(
-        &self,
-        request: Request<wire::ReadValueRequest>,
-    ) -> Result<Response<Self::ReadValueStream>, Status> {
-        self.admit(&request).await?;
+    async fn read_value(&self, request: Request<wire::ReadValueRequest>) -> Reply<Self::ReadValueStream> {
+        self.admit_backup(&request).await?;
         let wire::ReadValueRequest { moment, key, offset } = request.into_inner();
         let key = messages::key(&key)?;
-        let permit = try_permit(&self.values, "downloads for backups")?;
+        let permit = try_permit(&self.backup_values, "downloads for backups")?;
         let chunks = backup::read_value(&self.node, moment, key, offset).await?;
         let (parts, stream) = response_stream();
         tokio::spawn(async move {
@@ -91,8 +71,8 @@ impl backup_server::Backup for BackupService {
     async fn complete_backup(
         &self,
         request: Request<wire::CompleteBackupRequest>,
-    ) -> Result<Response<wire::CompleteBackupResponse>, Status> {
-        self.admit(&request).await?;
+    ) -> Reply<wire::CompleteBackupResponse> {
+        self.admit_backup(&request).await?;
         let wire::CompleteBackupRequest { revision, keys, bytes } = request.into_inner();
         backup::complete(&self.node, revision, keys, bytes).await?;
         Ok(Response::new(wire::CompleteBackupResponse {}))
@@ -101,8 +81,8 @@ impl backup_server::Backup for BackupService {
     async fn restore_keys(
         &self,
         request: Request<wire::RestoreKeysRequest>,
-    ) -> Result<Response<wire::RestoreKeysResponse>, Status> {
-        self.admit(&request).await?;
+    ) -> Reply<wire::RestoreKeysResponse> {
+        self.admit_backup(&request).await?;
         let wire::RestoreKeysRequest { records, expiry_time, overwrite } = request.into_inner();
         if records.len() > RECORDS_MAX {
             let message = format!("{} records in one request; at most {RECORDS_MAX}", records.len());
@@ -127,9 +107,9 @@ impl backup_server::Backup for BackupService {
     async fn restore_value(
         &self,
         request: Request<Streaming<wire::RestoreValueRequest>>,
-    ) -> Result<Response<wire::RestoreValueResponse>, Status> {
+    ) -> Reply<wire::RestoreValueResponse> {
         use wire::restore_value_request::Part;
-        self.admit(&request).await?;
+        self.admit_backup(&request).await?;
         let out_of_order = || rejected(Reason::Malformed, "a value comes as one header, then chunks");
         let mut parts = request.into_inner();
         let Some(Part::Header(header)) = parts.message().await?.and_then(|message| message.part) else {
@@ -149,11 +129,7 @@ impl backup_server::Backup for BackupService {
             intake.write(chunk).await?;
         }
         let received = intake.finish().await?;
-        let received_hash = match &received.value {
-            Value::Inline(bytes) => *blake3::hash(bytes).as_bytes(),
-            Value::Blob { hash, .. } | Value::Parts { hash, .. } => *hash,
-        };
-        if (received_hash, received.size) != (hash, size) {
+        if (hash_of(&received.value), received.size) != (hash, size) {
             return Err(rejected(Reason::HashMismatch, "the bytes received do not have the hash sent").into());
         }
         let record = Restored { value: received.value, ..record };
@@ -164,8 +140,8 @@ impl backup_server::Backup for BackupService {
     async fn restore_access_keys(
         &self,
         request: Request<wire::RestoreAccessKeysRequest>,
-    ) -> Result<Response<wire::RestoreAccessKeysResponse>, Status> {
-        self.admit(&request).await?;
+    ) -> Reply<wire::RestoreAccessKeysResponse> {
+        self.admit_backup(&request).await?;
         let mut results = Vec::new();
         for key in request.into_inner().keys {
             results.push(restore_access_key(&self.node, access_key(key)?).await?.into());
@@ -176,9 +152,9 @@ impl backup_server::Backup for BackupService {
     async fn restore_cors(
         &self,
         request: Request<wire::RestoreCorsRequest>,
-    ) -> Result<Response<wire::RestoreCorsResponse>, Status> {
-        self.admit(&request).await?;
-        let store = store::Store::new(self.node.clone()).handle(Caller::of(&request));
+    ) -> Reply<wire::RestoreCorsResponse> {
+        self.admit_backup(&request).await?;
+        let store = self.handle(&request);
         let wire::RestoreCorsRequest { cors, overwrite } = request.into_inner();
         let wire::BucketCors { bucket, rules } = cors.unwrap_or_default();
         let rules: Vec<_> = rules.into_iter().map(node::convert::cors::from_wire).collect();
@@ -203,8 +179,8 @@ impl backup_server::Backup for BackupService {
     async fn raise_fence(
         &self,
         request: Request<wire::RaiseFenceRequest>,
-    ) -> Result<Response<wire::RaiseFenceResponse>, Status> {
-        self.admit(&request).await?;
+    ) -> Reply<wire::RaiseFenceResponse> {
+        self.admit_backup(&request).await?;
         let raise = Operation::Lock(LockChange::RaiseFence { floor: request.into_inner().floor });
         require_level(&self.node, raise.spec().level).await?;
         match objects::write(&self.node, raise, None).await? {

@@ -1,10 +1,7 @@
 //! The service `Cameras`. Any node serves it, reading at the read index and forwarding writes to the leader.
 
-use std::sync::Arc;
-
 use node::{
-    Error, Node,
-    caller::Caller,
+    Error,
     convert::{shown_bucket, shown_camera, time_from_wire, time_to_wire},
     error::{malformed, not_executed, rejected},
     peers::{public_address, public_host},
@@ -12,28 +9,13 @@ use node::{
 };
 use proto::v1::{self as wire, Reason, cameras_server};
 use replica::state::{ACCESS_KEYS_MAX, BUCKETS_MAX, CAMERAS_MAX};
-use store::{Camera, CameraName, CameraStatus, Handle, NewCamera, Store};
+use store::{Camera, CameraName, CameraStatus, NewCamera};
 use tonic::{Request, Response};
 
-use super::{access_keys::credentials, messages};
-
-#[derive(Clone)]
-pub struct CamerasService {
-    store: Store,
-}
-
-impl CamerasService {
-    pub fn new(node: Arc<Node>) -> CamerasService {
-        CamerasService { store: Store::new(node) }
-    }
-
-    fn handle<T>(&self, request: &Request<T>) -> Handle {
-        self.store.handle(Caller::of(request))
-    }
-}
+use super::{Services, access_keys::credentials, messages};
 
 #[tonic::async_trait]
-impl cameras_server::Cameras for CamerasService {
+impl cameras_server::Cameras for Services {
     async fn add_camera(&self, request: Request<wire::AddCameraRequest>) -> Reply<wire::AddCameraResponse> {
         let (store, asked) = (self.handle(&request), request.into_inner());
         let (key_id, secret) = credentials(true)?;

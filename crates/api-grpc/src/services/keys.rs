@@ -1,33 +1,23 @@
 //! The service `Keys`: watches and transactions.
 
-use std::{pin::Pin, sync::Arc};
+use std::pin::Pin;
 
-use node::{Node, caller::Caller, stream::Reply};
+use node::stream::Reply;
 use proto::v1::{self as wire, keys_server};
-use store::Store;
 use tokio_stream::Stream;
 use tonic::{Request, Status};
 
-#[derive(Clone)]
-pub struct KeysService {
-    store: Store,
-}
-
-impl KeysService {
-    pub fn new(node: Arc<Node>) -> KeysService {
-        KeysService { store: Store::new(node) }
-    }
-}
+use super::Services;
 
 #[tonic::async_trait]
-impl keys_server::Keys for KeysService {
+impl keys_server::Keys for Services {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<wire::WatchResponse, Status>> + Send>>;
 
     async fn watch(&self, request: Request<wire::WatchRequest>) -> Reply<Self::WatchStream> {
-        super::watch::watch(self.store.handle(Caller::of(&request)), request.into_inner()).await
+        super::watch::watch(self.handle(&request), request.into_inner()).await
     }
 
     async fn transact(&self, request: Request<wire::TransactRequest>) -> Reply<wire::TransactResponse> {
-        super::transact::transact(self.store.handle(Caller::of(&request)), request.into_inner()).await
+        super::transact::transact(self.handle(&request), request.into_inner()).await
     }
 }

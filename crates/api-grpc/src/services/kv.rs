@@ -2,10 +2,7 @@
 
 mod listing;
 
-use std::sync::Arc;
-
 use node::{
-    Node,
     blobs::CHUNK_BYTES,
     caller::Caller,
     error::{malformed, not_executed, rejected},
@@ -13,42 +10,26 @@ use node::{
     stream::{Reply, ResponseStream, Source, response_stream},
 };
 use proto::v1::{self as wire, Reason, kv_server};
-use store::{Access, Download, Handle, Meta, Metadata, Store, dates, now, optional};
-use tokio::sync::Semaphore;
+use store::{Access, Download, Handle, Meta, Metadata, dates, now, optional};
 use tokio_stream::StreamExt as _;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
+    Services,
     calls::Calls,
     messages::{self, Put, failure},
 };
 
-const LISTS_MAX: usize = 64;
-
-#[derive(Clone)]
-pub struct KvService {
-    store: Store,
-    lists: Arc<Semaphore>,
-}
-
-impl KvService {
-    pub fn new(node: Arc<Node>) -> KvService {
-        KvService { store: Store::new(node), lists: Arc::new(Semaphore::new(LISTS_MAX)) }
-    }
-
-    fn handle<T>(&self, request: &Request<T>) -> Handle {
-        self.store.handle(Caller::of(request)).at_leader(None)
-    }
-}
+pub const LISTS_MAX: usize = 64;
 
 #[tonic::async_trait]
-impl kv_server::Kv for KvService {
+impl kv_server::Kv for Services {
     type CallsStream = Calls;
     type ListStream = ResponseStream<wire::ListResponse>;
     type DownloadStream = ResponseStream<wire::DownloadResponse>;
 
     async fn set(&self, request: Request<wire::SetRequest>) -> Reply<wire::SetResponse> {
-        let store = self.handle(&request);
+        let store = self.handle(&request).at_leader(None);
         let mtime_ns = request.get_ref().mtime_ns;
         let (Put { key, condition, session }, value) = messages::set(request.into_inner())?;
         let (result, meta) =
@@ -58,12 +39,12 @@ impl kv_server::Kv for KvService {
 
     async fn get(&self, request: Request<wire::GetRequest>) -> Reply<wire::GetResponse> {
         let key = messages::key(&request.get_ref().key)?;
-        let object = optional(self.handle(&request).get(&key).await).map_err(failure)?;
+        let object = optional(self.handle(&request).at_leader(None).get(&key).await).map_err(failure)?;
         Ok(Response::new(messages::found(object.map(|object| object.record))))
     }
 
     async fn delete(&self, request: Request<wire::DeleteRequest>) -> Reply<wire::DeleteResponse> {
-        let store = self.handle(&request);
+        let store = self.handle(&request).at_leader(None);
         let Put { key, condition, session } = messages::delete(request.into_inner())?;
         let (result, meta) = messages::written(store.at_leader(session).delete(key, condition).await)?;
         Ok(Response::new(wire::DeleteResponse { result, meta }))
@@ -71,11 +52,11 @@ impl kv_server::Kv for KvService {
 
     async fn calls(&self, request: Request<Streaming<wire::CallRequest>>) -> Reply<Calls> {
         let caller = Caller::of(&request);
-        Ok(Response::new(Calls::new(self.store.node().clone(), caller, request.into_inner())))
+        Ok(Response::new(Calls::new(self.node.clone(), caller, request.into_inner())))
     }
 
     async fn list(&self, request: Request<wire::ListRequest>) -> Reply<Self::ListStream> {
-        let store = self.handle(&request);
+        let store = self.handle(&request).at_leader(None);
         // A caller that may not list these keys must not take a permit.
         store.principal().readable(&request.get_ref().prefix).map_err(failure)?;
         member(store.node())?;
@@ -89,13 +70,13 @@ impl kv_server::Kv for KvService {
     }
 
     async fn upload(&self, request: Request<Streaming<wire::UploadRequest>>) -> Reply<wire::UploadResponse> {
-        let store = self.handle(&request);
+        let store = self.handle(&request).at_leader(None);
         store.principal().check_any(Access::Change).map_err(failure)?;
-        Ok(Response::new(receive(store, Parts { stream: request.into_inner() }).await?))
+        Ok(Response::new(receive(store, request.into_inner()).await?))
     }
 
     async fn download(&self, request: Request<wire::DownloadRequest>) -> Reply<Self::DownloadStream> {
-        let store = self.handle(&request);
+        let store = self.handle(&request).at_leader(None);
         let wire::DownloadRequest { key, revision, offset, length } = request.into_inner();
         let object = optional(store.get(&messages::key(&key)?).await).map_err(failure)?;
         let meta = object.as_ref().map(|object| object.record.meta());
@@ -116,7 +97,7 @@ impl kv_server::Kv for KvService {
 
     /// A copy has the headers of its source, but its own write time.
     async fn copy(&self, request: Request<wire::CopyRequest>) -> Reply<wire::CopyResponse> {
-        let (store, request) = (self.handle(&request), request.into_inner());
+        let (store, request) = (self.handle(&request).at_leader(None), request.into_inner());
         let Put { key, condition, session } = Put::parse(&request.to, request.condition, request.session)?;
         let (store, from) = (store.at_leader(session), messages::key(&request.from)?);
         let changed =
@@ -149,38 +130,35 @@ impl kv_server::Kv for KvService {
     }
 }
 
-/// The parts of an upload as they come in.
-struct Parts {
-    stream: Streaming<wire::UploadRequest>,
-}
-
-impl Parts {
-    async fn next(&mut self) -> Result<wire::upload_request::Part, Status> {
-        let truncated =
-            || not_executed(Reason::Truncated, "the upload ended before its end marker; nothing was stored");
-        match self.stream.message().await {
-            Err(broken) if broken.code() == tonic::Code::OutOfRange => {
-                Err(malformed(broken.message()).into())
-            }
-            // The upload arrived too slowly, or there was no memory for it.
-            Err(ours) if !ours.details().is_empty() => Err(ours),
-            Err(_) | Ok(None) => Err(truncated().into()),
-            Ok(Some(request)) => {
-                Ok(request.part.ok_or_else(|| malformed("an upload message without content"))?)
-            }
+/// The next part of an upload.
+async fn next_part(
+    stream: &mut Streaming<wire::UploadRequest>,
+) -> Result<wire::upload_request::Part, Status> {
+    let truncated =
+        || not_executed(Reason::Truncated, "the upload ended before its end marker; nothing was stored");
+    match stream.message().await {
+        Err(broken) if broken.code() == tonic::Code::OutOfRange => Err(malformed(broken.message()).into()),
+        // The upload arrived too slowly, or there was no memory for it.
+        Err(ours) if !ours.details().is_empty() => Err(ours),
+        Err(_) | Ok(None) => Err(truncated().into()),
+        Ok(Some(request)) => {
+            Ok(request.part.ok_or_else(|| malformed("an upload message without content"))?)
         }
     }
 }
 
-async fn receive(store: Handle, mut parts: Parts) -> Result<wire::UploadResponse, Status> {
+async fn receive(
+    store: Handle,
+    mut parts: Streaming<wire::UploadRequest>,
+) -> Result<wire::UploadResponse, Status> {
     use wire::upload_request::Part;
     let out_of_order = || malformed("an upload is one header, chunks, one end");
-    let Part::Header(header) = parts.next().await? else { return Err(out_of_order().into()) };
+    let Part::Header(header) = next_part(&mut parts).await? else { return Err(out_of_order().into()) };
     let Put { key, condition, session } = Put::parse(&header.key, header.condition, header.session)?;
     let store = store.at_leader(session);
     let mut upload = store.upload(&key, header.size).await.map_err(failure)?;
     let promised = loop {
-        match parts.next().await? {
+        match next_part(&mut parts).await? {
             Part::Chunk(chunk) if chunk.len() > CHUNK_BYTES => {
                 let message = format!("a chunk of {} bytes; at most {CHUNK_BYTES}", chunk.len());
                 return Err(malformed(message).into());

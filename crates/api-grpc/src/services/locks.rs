@@ -1,10 +1,10 @@
 //! The service `Locks`: parses requests and checks the caller's permissions. A caller that is bound to a prefix
 //! can use the locks whose names start with it.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use node::{
-    Error, Node,
+    Error,
     caller::Caller,
     clock,
     error::malformed,
@@ -20,6 +20,8 @@ use replica::{
 use tonic::{Request, Response};
 use trust::Role;
 
+use super::Services;
+
 const LEASE_DEFAULT_S: u32 = 30;
 /// With a shorter lease, every lock would be lost in a leader election.
 const LEASE_MIN_S: u32 = 5;
@@ -28,18 +30,9 @@ const WAIT_MAX_S: u32 = 60;
 /// Locks in one response.
 const LISTED_MAX: usize = 1_000;
 
-#[derive(Clone)]
-pub struct LocksService {
-    node: Arc<Node>,
-}
-
-impl LocksService {
-    pub fn new(node: Arc<Node>) -> LocksService {
-        LocksService { node }
-    }
-
+impl Services {
     /// Checks that the name is valid, that the caller may change this lock, and that the cluster supports locks.
-    async fn admit(&self, caller: &Caller, name: &str) -> Result<(), Error> {
+    async fn admit_to_lock(&self, caller: &Caller, name: &str) -> Result<(), Error> {
         if !(1..=LOCK_NAME_MAX_BYTES).contains(&name.len()) {
             return Err(malformed(format!("a lock's name has 1 to {LOCK_NAME_MAX_BYTES} bytes")));
         }
@@ -49,11 +42,11 @@ impl LocksService {
 }
 
 #[tonic::async_trait]
-impl locks_server::Locks for LocksService {
+impl locks_server::Locks for Services {
     async fn take_lock(&self, request: Request<wire::TakeLockRequest>) -> Reply<wire::TakeLockResponse> {
         let caller = Caller::of(&request);
         let request = request.into_inner();
-        self.admit(&caller, &request.name).await?;
+        self.admit_to_lock(&caller, &request.name).await?;
         let wait = Duration::from_secs(request.wait_s.min(WAIT_MAX_S).into());
         let (taken, lock) = match locks::take(&self.node, wanted(request)?, wait).await? {
             Asked::Taken(lock) => (true, Some(lock)),
@@ -65,7 +58,7 @@ impl locks_server::Locks for LocksService {
     async fn renew_lock(&self, request: Request<wire::RenewLockRequest>) -> Reply<wire::RenewLockResponse> {
         let caller = Caller::of(&request);
         let wire::RenewLockRequest { name, fence } = request.into_inner();
-        self.admit(&caller, &name).await?;
+        self.admit_to_lock(&caller, &name).await?;
         let held = locks::renew(&self.node, &name, fence).await?;
         Ok(Response::new(wire::RenewLockResponse { held }))
     }
@@ -73,7 +66,7 @@ impl locks_server::Locks for LocksService {
     async fn free_lock(&self, request: Request<wire::FreeLockRequest>) -> Reply<wire::FreeLockResponse> {
         let caller = Caller::of(&request);
         let wire::FreeLockRequest { name, fence } = request.into_inner();
-        self.admit(&caller, &name).await?;
+        self.admit_to_lock(&caller, &name).await?;
         let freed = locks::free(&self.node, name, fence).await?;
         Ok(Response::new(wire::FreeLockResponse { freed }))
     }
@@ -95,10 +88,8 @@ fn wanted(request: wire::TakeLockRequest) -> Result<Lock, Error> {
     let holder = <[u8; 16]>::try_from(&request.holder[..])
         .map_err(|_| malformed("the holder of a lock is named by 16 random bytes"))?;
     if request.who.len() > LOCK_WHO_MAX_BYTES {
-        return Err(malformed(format!(
-            "the description of a lock's holder has at most {LOCK_WHO_MAX_BYTES} \
-                                      bytes"
-        )));
+        let message = format!("the description of a lock's holder has at most {LOCK_WHO_MAX_BYTES} bytes");
+        return Err(malformed(message));
     }
     let silence_s = if request.lease_s == 0 { LEASE_DEFAULT_S } else { request.lease_s };
     if !(LEASE_MIN_S..=LEASE_MAX_S).contains(&silence_s) {

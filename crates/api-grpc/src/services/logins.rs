@@ -1,25 +1,14 @@
 //! The service `Logins`. Any node serves it, reading at the read index and forwarding writes to the leader.
 
-use std::sync::Arc;
-
-use node::{Node, auth, caller::Caller, stream::Reply};
+use node::{auth, caller::Caller, stream::Reply};
 use proto::v1::{self as wire, logins_server};
 use tonic::{Request, Response};
 use trust::Role;
 
-#[derive(Clone)]
-pub struct LoginsService {
-    node: Arc<Node>,
-}
-
-impl LoginsService {
-    pub fn new(node: Arc<Node>) -> LoginsService {
-        LoginsService { node }
-    }
-}
+use super::Services;
 
 #[tonic::async_trait]
-impl logins_server::Logins for LoginsService {
+impl logins_server::Logins for Services {
     async fn new_named_token(
         &self,
         request: Request<wire::NewNamedTokenRequest>,

@@ -44,7 +44,7 @@ pub fn delete(request: wire::DeleteRequest) -> Result<Put, Error> {
 }
 
 pub fn key(bytes: &[u8]) -> Result<Key, Error> {
-    node::convert::key(bytes).map_err(|size| rejected(Reason::KeySize, size.to_string()))
+    Key::new(bytes).map_err(|size| rejected(Reason::KeySize, size.to_string()))
 }
 
 pub fn found(record: Option<Record>) -> wire::GetResponse {

@@ -19,16 +19,38 @@ mod transact;
 mod trust;
 mod watch;
 
-pub use admin::AdminService;
-pub use alerts::AlertsService;
-pub use backup::BackupService;
-pub use cameras::CamerasService;
-pub use keys::KeysService;
-pub use kv::KvService;
-pub use locks::LocksService;
-pub use logins::LoginsService;
-pub use notifications::NotificationsService;
-pub use objects::ObjectsService;
-pub use page::PageService;
-pub use scrub::ScrubService;
-pub use trust::TrustService;
+use std::sync::Arc;
+
+use node::{Node, caller::Caller};
+use store::{Handle, Store};
+use tokio::sync::Semaphore;
+use tonic::Request;
+
+/// Implements every service for clients, each in its own module.
+#[derive(Clone)]
+pub struct Services {
+    node: Arc<Node>,
+    store: Store,
+    monitor: Arc<::alerts::Monitor>,
+    lists: Arc<Semaphore>,
+    backup_values: Arc<Semaphore>,
+    receiver_tests: Arc<Semaphore>,
+}
+
+impl Services {
+    pub fn new(node: Arc<Node>, monitor: Arc<::alerts::Monitor>) -> Services {
+        Services {
+            store: Store::new(node.clone()),
+            node,
+            monitor,
+            lists: Arc::new(Semaphore::new(kv::LISTS_MAX)),
+            backup_values: Arc::new(Semaphore::new(backup::VALUES_MAX)),
+            receiver_tests: Arc::new(Semaphore::new(notifications::TESTS_MAX)),
+        }
+    }
+
+    /// The store, with the permissions of the request's caller.
+    fn handle<T>(&self, request: &Request<T>) -> Handle {
+        self.store.handle(Caller::of(request))
+    }
+}

@@ -1,11 +1,8 @@
 //! The service `Notifications`. Any node serves it, reading at the read index and forwarding writes to the leader.
 
-use std::sync::Arc;
-
 use alerts::notify::{AFTER_DEFAULT_S, check_url, send_test};
 use node::{
-    Error, Node,
-    caller::Caller,
+    Error,
     convert::receivers::{format_from_wire, to_wire},
     error::{malformed, not_executed, rejected},
     requests::try_permit,
@@ -13,33 +10,16 @@ use node::{
 };
 use proto::v1::{self as wire, Reason, notifications_server, test_receivers_response::Attempt};
 use replica::state::{RECEIVERS_MAX, ReceiverFormat, ReceiverSettings};
-use store::{Handle, Store};
-use tokio::{sync::Semaphore, task::JoinSet};
+use tokio::task::JoinSet;
 use tonic::{Request, Response};
 
-use super::messages;
+use super::{Services, messages};
 
 /// Tests that one node runs at a time.
-const TESTS_MAX: usize = 4;
-
-#[derive(Clone)]
-pub struct NotificationsService {
-    store: Store,
-    tests: Arc<Semaphore>,
-}
-
-impl NotificationsService {
-    pub fn new(node: Arc<Node>) -> NotificationsService {
-        NotificationsService { store: Store::new(node), tests: Arc::new(Semaphore::new(TESTS_MAX)) }
-    }
-
-    fn handle<T>(&self, request: &Request<T>) -> Handle {
-        self.store.handle(Caller::of(request))
-    }
-}
+pub const TESTS_MAX: usize = 4;
 
 #[tonic::async_trait]
-impl notifications_server::Notifications for NotificationsService {
+impl notifications_server::Notifications for Services {
     async fn add_receiver(
         &self,
         request: Request<wire::AddReceiverRequest>,
@@ -80,10 +60,10 @@ impl notifications_server::Notifications for NotificationsService {
     ) -> Reply<wire::TestReceiversResponse> {
         let id = request.get_ref().id;
         let receivers = self.handle(&request).receivers().await.map_err(failure)?;
-        let _permit = try_permit(&self.tests, "tests of receivers")?;
+        let _permit = try_permit(&self.receiver_tests, "tests of receivers")?;
         let mut tests = JoinSet::new();
         for receiver in receivers.into_iter().filter(|receiver| id == 0 || receiver.id == id) {
-            let node = self.store.node().clone();
+            let node = self.node.clone();
             tests.spawn(async move {
                 let error = send_test(&node, &receiver.settings).await.err().map(|error| error.to_string());
                 Attempt { receiver: Some(to_wire(receiver)), error: error.unwrap_or_default() }

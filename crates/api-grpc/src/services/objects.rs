@@ -4,10 +4,8 @@
 //! A caller that is bound to a prefix sees only buckets with keys that it may read. Access keys can grant access
 //! to any prefix, so only administrators see and create them.
 
-use std::sync::Arc;
-
 use node::{
-    Error, Node,
+    Error,
     caller::Caller,
     convert::{shown, shown_bucket},
     error::{malformed, rejected},
@@ -16,32 +14,18 @@ use node::{
 };
 use proto::v1::{self as wire, Reason, objects_server};
 use replica::state::BUCKETS_MAX;
-use store::{BucketRules, Handle, Store, WhenFull};
+use store::{BucketRules, WhenFull};
 use tonic::{Request, Response};
 use trust::Role;
 
 use super::{
+    Services,
     access_keys::{add_key, rotate_key, shown_activity},
     messages::failure,
 };
 
-#[derive(Clone)]
-pub struct ObjectsService {
-    store: Store,
-}
-
-impl ObjectsService {
-    pub fn new(node: Arc<Node>) -> ObjectsService {
-        ObjectsService { store: Store::new(node) }
-    }
-
-    fn handle<T>(&self, request: &Request<T>) -> Handle {
-        self.store.handle(Caller::of(request))
-    }
-}
-
 #[tonic::async_trait]
-impl objects_server::Objects for ObjectsService {
+impl objects_server::Objects for Services {
     async fn create_bucket(
         &self,
         request: Request<wire::CreateBucketRequest>,
@@ -188,9 +172,7 @@ fn rules_of(asked: Option<wire::BucketRules>) -> Result<BucketRules, Error> {
     let when_full = match wire::WhenFull::try_from(asked.when_full) {
         Ok(wire::WhenFull::Refuse) => WhenFull::Refuse,
         Ok(wire::WhenFull::DeleteOldest) => WhenFull::DeleteOldest,
-        Err(_) => {
-            return Err(malformed("this node does not know that rule; update it"));
-        }
+        Err(_) => return Err(malformed("this node does not know that rule; update it")),
     };
     let some = |number: u64| (number > 0).then_some(number);
     Ok(BucketRules { keep_s: some(asked.keep_s), max_bytes: some(asked.max_bytes), when_full })

@@ -2,11 +2,7 @@
 //!
 //! A link grants the same access as an access key, so only administrators get one.
 
-use std::sync::Arc;
-
 use node::{
-    Node,
-    caller::Caller,
     convert::shown,
     error::malformed,
     peers::http_addresses,
@@ -14,36 +10,24 @@ use node::{
     web_access::{links::link, pass::LINK_S},
 };
 use proto::v1::{self as wire, page_server};
-use store::{AccessKey, AccessRole, Store};
+use store::{AccessKey, AccessRole};
 use tonic::{Request, Response};
 
-use super::{access_keys::add_key, messages::failure};
+use super::{Services, access_keys::add_key, messages::failure};
 
 /// The default name of the access key.
 const KEY_NAME: &str = "page";
 
-#[derive(Clone)]
-pub struct PageService {
-    store: Store,
-}
-
-impl PageService {
-    pub fn new(node: Arc<Node>) -> PageService {
-        PageService { store: Store::new(node) }
-    }
-}
-
 #[tonic::async_trait]
-impl page_server::Page for PageService {
+impl page_server::Page for Services {
     async fn new_link(&self, request: Request<wire::NewLinkRequest>) -> Reply<wire::NewLinkResponse> {
-        let store = self.store.handle(Caller::of(&request));
+        let store = self.handle(&request);
         let mut keys = store.access_keys().await.map_err(failure)?.into_iter();
         let addresses = http_addresses(store.node());
         if addresses.is_empty() {
-            return Err(malformed(
-                "this node shows no page, because it does not answer HTTP: set network.http, or ask another",
-            )
-            .into());
+            let message =
+                "this node shows no page, because it does not answer HTTP: set network.http, or ask another";
+            return Err(malformed(message).into());
         }
         let id = request.into_inner().key_id;
         let key = match id.is_empty() {

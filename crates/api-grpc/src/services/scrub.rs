@@ -1,9 +1,7 @@
 //! The service `Scrub`.
 
-use std::sync::Arc;
-
 use node::{
-    Error, Node,
+    Error,
     caller::Caller,
     error::not_executed,
     requests::member,
@@ -15,19 +13,10 @@ use proto::v1::{self as wire, Reason, scrub_server};
 use tonic::{Request, Response};
 use trust::Role;
 
-#[derive(Clone)]
-pub struct ScrubService {
-    node: Arc<Node>,
-}
-
-impl ScrubService {
-    pub fn new(node: Arc<Node>) -> ScrubService {
-        ScrubService { node }
-    }
-}
+use super::Services;
 
 #[tonic::async_trait]
-impl scrub_server::Scrub for ScrubService {
+impl scrub_server::Scrub for Services {
     type ScrubNowStream = ResponseStream<wire::ScrubNowResponse>;
 
     async fn scrub_now(&self, request: Request<wire::ScrubNowRequest>) -> Reply<Self::ScrubNowStream> {

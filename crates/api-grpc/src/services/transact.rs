@@ -35,9 +35,7 @@ fn change(write: wire::transact_request::Write) -> Result<(Key, TransactionWrite
             let expires = (write.ttl_s > 0).then_some(write.ttl_s);
             TransactionWrite::Put { value: value.into(), expires }
         }
-        None if write.ttl_s > 0 => {
-            return Err(malformed("a delete cannot have a time to live").into());
-        }
+        None if write.ttl_s > 0 => return Err(malformed("a delete cannot have a time to live").into()),
         None => TransactionWrite::Delete,
     };
     Ok((messages::key(&write.key)?, change))

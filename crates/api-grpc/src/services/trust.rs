@@ -7,19 +7,10 @@ use proto::v1::{self as wire, trust_server};
 use tonic::{Request, Response};
 use trust::Role;
 
-#[derive(Clone)]
-pub struct TrustService {
-    node: Arc<Node>,
-}
-
-impl TrustService {
-    pub fn new(node: Arc<Node>) -> TrustService {
-        TrustService { node }
-    }
-}
+use super::Services;
 
 #[tonic::async_trait]
-impl trust_server::Trust for TrustService {
+impl trust_server::Trust for Services {
     async fn admit(&self, request: Request<wire::AdmitRequest>) -> Reply<wire::AdmitResponse> {
         let caller = Caller::of(&request);
         Ok(Response::new(auth::admit(&self.node, &caller, request.into_inner()).await?))

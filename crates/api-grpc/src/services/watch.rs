@@ -10,12 +10,7 @@
 
 mod listing;
 
-use std::{
-    pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::{pin::Pin, sync::Arc, time::Duration};
 
 use node::{
     Error, Node,
@@ -31,7 +26,7 @@ use tokio::{
     sync::mpsc::{self, Permit},
     time::{Instant, sleep, sleep_until},
 };
-use tokio_stream::Stream;
+use tokio_stream::{Stream, StreamExt, wrappers::ReceiverStream};
 use tonic::{Response, Status};
 
 use super::messages::failure;
@@ -64,30 +59,27 @@ pub async fn watch(store: Handle, request: wire::WatchRequest) -> Reply<Changes>
         ),
     })?;
     let (messages, read) = mpsc::channel(1);
-    let end = Arc::new(Mutex::new(None));
-    let answer = Answer { messages: read, end: end.clone() };
+    let (end, error) = mpsc::channel(1);
     let watch = Watch { node: node.clone(), store, watcher, messages };
     tokio::spawn(async move {
         let ended = watch.run(lists.then(|| listing::Listing::new(prefix, listed))).await;
-        if let End::Error(status) = ended {
-            *end.lock().unwrap_or_else(PoisonError::into_inner) = Some(*status);
+        if let End::Error(error) = ended {
+            let _ = end.try_send(Err(error.into()));
         }
-        // Dropping this ends the response, so the error must be set first.
-        drop(watch);
     });
-    Ok(Response::new(Box::pin(answer)))
+    Ok(Response::new(Box::pin(ReceiverStream::new(read).map(Ok).chain(ReceiverStream::new(error)))))
 }
 
 /// Why a watch ends.
 enum End {
     /// The client has disconnected, or should reconnect.
     Quiet,
-    Error(Box<Status>),
+    Error(Error),
 }
 
 impl From<Error> for End {
     fn from(error: Error) -> End {
-        End::Error(Box::new(error.into()))
+        End::Error(error)
     }
 }
 
@@ -109,14 +101,12 @@ struct Watch {
 
 impl Watch {
     async fn run(&self, listing: Option<listing::Listing>) -> End {
-        let listed = match listing {
-            Some(listing) => self.list(listing).await,
-            None => Ok(()),
-        };
-        match listed {
-            Ok(()) => self.follow().await.unwrap_or_else(|end| end),
-            Err(end) => end,
+        if let Some(listing) = listing
+            && let Err(end) = self.list(listing).await
+        {
+            return end;
         }
+        self.follow().await.unwrap_or_else(|end| end)
     }
 
     /// Sends the changes as they come.
@@ -183,21 +173,4 @@ impl Watch {
 
 fn message(batch: Batch) -> wire::WatchResponse {
     wire::WatchResponse { changes: batch.changes, complete: batch.complete, ..Default::default() }
-}
-
-/// The outgoing messages of a watch, and the error that ends them.
-struct Answer {
-    messages: mpsc::Receiver<wire::WatchResponse>,
-    end: Arc<Mutex<Option<Status>>>,
-}
-
-impl Stream for Answer {
-    type Item = Result<wire::WatchResponse, Status>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.messages.poll_recv(cx).map(|message| match message {
-            Some(message) => Some(Ok(message)),
-            None => self.end.lock().unwrap_or_else(PoisonError::into_inner).take().map(Err),
-        })
-    }
 }

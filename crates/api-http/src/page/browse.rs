@@ -193,9 +193,16 @@ pub async fn folder(store: &Handle, params: &Params<'_>) -> Result<Response<Body
         let entries = buckets.into_iter().map(|folder| Entry::Folder { folder }).collect();
         return Ok(json(&Entries { entries, ..Entries::default() }));
     }
-    let (name, order) = (folder_name(params)?, Order::of(params)?);
-    let page =
-        browse(store, 0, move |browser| order.page(browser, &Folder::open(browser.view, name.as_bytes())?));
+    let (name, is_up, from) = (folder_name(params)?, params.text("order")? == "up", params.position("from")?);
+    let page = browse(store, 0, move |browser| {
+        let folder = Folder::open(browser.view, name.as_bytes())?;
+        let (begin, end, from) = (folder.readable, prefix_end(folder.readable), from.as_deref());
+        if is_up {
+            folders::forwards(browser, &folder, from.map_or(begin, |from| from.max(begin)), &end, ENTRIES)
+        } else {
+            folders::backwards(browser, &folder, begin, from.map_or(&end, |from| from.min(&end)), ENTRIES)
+        }
+    });
     Ok(json(&Entries::from(page.await?)))
 }
 
@@ -271,28 +278,6 @@ fn neighbour(
         }
     }
     Ok(None)
-}
-
-/// In which order a folder is shown, and where the page begins that is asked for.
-struct Order {
-    is_up: bool,
-    from: Option<Vec<u8>>,
-}
-
-impl Order {
-    fn of(params: &Params<'_>) -> Result<Order, PageError> {
-        Ok(Order { is_up: params.text("order")? == "up", from: params.position("from")? })
-    }
-
-    fn page(&self, browser: &Browser<'_>, folder: &Folder<'_>) -> store::Result<Page> {
-        let (begin, end) = (folder.readable, prefix_end(folder.readable));
-        let from = self.from.as_deref();
-        if self.is_up {
-            folders::forwards(browser, folder, from.map_or(begin, |from| from.max(begin)), &end, ENTRIES)
-        } else {
-            folders::backwards(browser, folder, begin, from.map_or(&end, |from| from.min(&end)), ENTRIES)
-        }
-    }
 }
 
 /// The folders of all buckets that the viewer may know of.

@@ -51,10 +51,9 @@ pub async fn keep(store: &Handle, key: &str) -> Result<Kept, PageError> {
     }
     for _ in 0..TRIES_MAX {
         let source = store.find(&named(key)?).await?;
-        let Some(free) = free(store, &names, &source.record).await? else {
+        let Some((name, is_there)) = free(store, &names, &source.record).await? else {
             return Err(PageError::new(Why::Full, "too many files of this name are kept already"));
         };
-        let (name, is_there) = free;
         if is_there {
             return Ok(Kept { key: name });
         }

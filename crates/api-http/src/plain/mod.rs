@@ -38,8 +38,7 @@ pub async fn answer(
         _ => {
             return Err(s3_error!(
                 MethodNotAllowed,
-                "the supported methods are GET, HEAD, PUT, POST and \
-                                        DELETE"
+                "the supported methods are GET, HEAD, PUT, POST and DELETE"
             ));
         }
     };

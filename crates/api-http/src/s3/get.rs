@@ -163,11 +163,7 @@ async fn look(store: &Handle, bucket: &str, name: &str, wanted: Wanted<'_>) -> S
         ConditionResult::Fine => {}
         ConditionResult::NotModified => return Err(not_modified(&etag)),
         ConditionResult::Failed => {
-            return Err(s3_error!(
-                PreconditionFailed,
-                "the object does not meet the \
-                                        precondition"
-            ));
+            return Err(s3_error!(PreconditionFailed, "the object does not meet the precondition"));
         }
     }
     let range = wanted.range.filter(|_| goes_on(wanted.headers, &etag));

@@ -17,7 +17,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use cache::{Cache, Hash, Lookup};
-use store::{Handle, Object, Value};
+use store::{Handle, Object};
 use thiserror::Error;
 use tokio::{
     sync::Semaphore,
@@ -55,10 +55,7 @@ impl Default for Thumbnails {
 impl Thumbnails {
     /// A small JPEG of a stored picture.
     pub async fn get(self: &Arc<Self>, store: &Handle, object: Object) -> Made {
-        let hash = match &object.record.value {
-            Value::Inline(bytes) => *blake3::hash(bytes).as_bytes(),
-            Value::Blob { hash, .. } | Value::Parts { hash, .. } => *hash,
-        };
+        let hash = node::convert::hash_of(&object.record.value);
         let mut made = match self.cache.find(hash, Instant::now()) {
             Lookup::Finished(made) => return made,
             Lookup::Full => return Err(ThumbnailError::Busy),

@@ -101,17 +101,13 @@ impl Book {
             return;
         }
         if pages.candidates.len() >= CANDIDATES_MAX {
-            let stalest = |pages: &Pages| {
-                let loose = pages.candidates.iter().filter(|(_, known)| known.origin == Origin::Heard);
-                // Addresses that responded are evicted last. They cannot stay forever: a board has many over the
-                // years.
-                let use_of = |known: &Candidate| (known.answer.as_ref().map(|(_, at)| *at), known.suggested);
-                loose.min_by_key(|(_, known)| use_of(known)).map(|(address, _)| address.clone())
-            };
-            match stalest(&pages) {
-                Some(address) => drop(pages.candidates.remove(&address)),
-                None => return,
-            }
+            let loose = pages.candidates.iter().filter(|(_, known)| known.origin == Origin::Heard);
+            // Addresses that responded are evicted last. They cannot stay forever: a board has many over the
+            // years.
+            let use_of = |known: &Candidate| (known.answer.as_ref().map(|(_, at)| *at), known.suggested);
+            let stalest = loose.min_by_key(|(_, known)| use_of(known)).map(|(address, _)| address.clone());
+            let Some(stalest) = stalest else { return };
+            pages.candidates.remove(&stalest);
         }
         let fresh = Candidate {
             origin,
@@ -298,6 +294,12 @@ impl Book {
         let pages = self.pages.lock().unwrap();
         let known = pages.names.get(&id).filter(|name| !name.is_empty());
         known.or_else(|| pages.callers.get(&id).map(|(_, identity, _)| &identity.name)).cloned()
+    }
+
+    /// A list for a message. A node whose name is not known appears with its id.
+    pub fn names(&self, ids: impl IntoIterator<Item = NodeId>) -> String {
+        let name = |id| self.name_of(id).unwrap_or_else(|| id.to_string());
+        ids.into_iter().map(name).collect::<Vec<_>>().join(", ")
     }
 
     /// The feature level that the node reported on the stream that is up now; without one, with its latest

@@ -59,17 +59,15 @@ impl Memory {
         for id in members {
             let addresses: Vec<String> =
                 book.addresses_of(id).iter().take(ADDRESSES_MAX).map(Address::to_string).collect();
-            match self.written.get(&id.to_string()) {
-                Some(before) if addresses.is_empty() => drop(now.insert(id.to_string(), before.clone())),
-                _ => drop(now.insert(
-                    id.to_string(),
-                    Member {
-                        name: book.name_of(id).unwrap_or_default(),
-                        addresses,
-                        board: book.board_of(id).map(|board| format!("{board:016x}")),
-                    },
-                )),
-            }
+            let member = match self.written.get(&id.to_string()) {
+                Some(before) if addresses.is_empty() => before.clone(),
+                _ => Member {
+                    name: book.name_of(id).unwrap_or_default(),
+                    addresses,
+                    board: book.board_of(id).map(|board| format!("{board:016x}")),
+                },
+            };
+            now.insert(id.to_string(), member);
         }
         // The order of addresses changes with every answer; that alone is not worth a write to a card.
         let sorted = |members: &BTreeMap<String, Member>| {

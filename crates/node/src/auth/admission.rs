@@ -24,7 +24,7 @@ use crate::{
     convert::PROTOCOL_VERSION,
     error::{malformed, not_admitted, not_executed, rejected, unreadable},
     membership::changes::add_learner,
-    requests::{member, not_leader, read_barrier},
+    requests::{leads, member, read_barrier},
     shared::{charged::Charged, tls::Secured},
 };
 
@@ -34,6 +34,8 @@ const CSR_MAX_BYTES: usize = 8 << 10;
 /// spreads the authority as fast as any write, and nodes poll for it every second. A client with a certificate of
 /// the new authority may connect to any node.
 const HEARD_BY_ALL_S: u64 = 5;
+const TOKEN_USED_UP: &str = "this token is used up; `rusty-kv token new` makes another";
+const TOKEN_EXPIRED: &str = "this token has expired; `rusty-kv token new` makes another";
 
 /// The authorities that sign certificates, and the cluster that they sign for.
 pub struct Signer {
@@ -86,10 +88,7 @@ pub async fn admit(
     };
     may_try()?;
     // Only the leader admits callers, because it knows every use of the token.
-    let status = member(node)?.engine.status();
-    if status.leader != Some(node.id) {
-        return Err(not_leader(node, status.leader));
-    }
+    leads(node)?;
     let mut paid = node.tls.admitting.lock().await;
     // Check again: many callers may have been waiting for the lock, and their wrong proofs have been counted since.
     may_try()?;
@@ -103,10 +102,10 @@ pub async fn admit(
         ));
     };
     if token.uses_left == Some(0) && !paid.has(&token.id, &request.csr) {
-        return Err(not_admitted("this token is used up; `rusty-kv token new` makes another"));
+        return Err(not_admitted(TOKEN_USED_UP));
     }
     if token.expires.is_some_and(|expires| expires <= cluster_time::now(node)) {
-        return Err(not_admitted("this token has expired; `rusty-kv token new` makes another"));
+        return Err(not_admitted(TOKEN_EXPIRED));
     }
     match (request.who, &token.grants) {
         (Some(Applicant::Node(applicant)), TokenGrant::Node) => {
@@ -290,7 +289,7 @@ pub fn certificate(node: &Node, signer: &Signer, leaf: Vec<u8>) -> wire::Certifi
     wire::Certificate { leaf: leaf.into(), authorities, time_s: cluster_time::now(node) }
 }
 
-fn trust_of(node: &Node) -> Result<state::Trust, Error> {
+pub fn trust_of(node: &Node) -> Result<state::Trust, Error> {
     state::trust(&*node.state.get())
         .map_err(|error| unreadable(&error))?
         .ok_or_else(|| tokens::no_authority(node))
@@ -301,12 +300,8 @@ async fn use_token(node: &Arc<Node>, paid: &mut Charged, id: &[u8; 8], csr: &[u8
         return Ok(());
     }
     match tokens::change(node, TrustChange::UseToken { id: *id, at: cluster_time::now(node) }).await? {
-        TrustOutcome::TokenExpired => {
-            Err(not_admitted("this token has expired; `rusty-kv token new` makes another"))
-        }
-        TrustOutcome::TokenUsedUp => {
-            Err(not_admitted("this token is used up; `rusty-kv token new` makes another"))
-        }
+        TrustOutcome::TokenExpired => Err(not_admitted(TOKEN_EXPIRED)),
+        TrustOutcome::TokenUsedUp => Err(not_admitted(TOKEN_USED_UP)),
         TrustOutcome::TokenUnknown => {
             Err(not_admitted("this token was revoked; `rusty-kv token new` makes another"))
         }

@@ -13,8 +13,8 @@ use raft::RoleName;
 use replica::state::{self, TrustChange};
 use tokio::time::{Instant, interval};
 
-use super::{creation::wall_clock, tokens};
-use crate::Node;
+use super::tokens;
+use crate::{Node, clock};
 
 /// Interval between the leader's time entries, which are small. When all boards restart, the time since the last
 /// entry is lost, and tokens stay valid for that much longer.
@@ -38,7 +38,7 @@ pub async fn keep_time(node: Arc<Node>) {
         }
         let elapsed = heard_at.elapsed().as_secs();
         if elapsed >= PERIOD_S && member.engine.status().role == RoleName::Leader {
-            let at = as_late_as_may_be(trust.time, elapsed, wall_clock());
+            let at = as_late_as_may_be(trust.time, elapsed, clock::now_s());
             if let Err(status) = tokens::change(&node, TrustChange::Time { at }).await {
                 log::debug!(reason = status.message(); "cluster time was not written");
             }

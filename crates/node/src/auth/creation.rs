@@ -7,7 +7,7 @@
 //! 3. Once this node is the leader, it writes the authority to the log.
 //! 4. The key is removed from the credentials, because the replicated state now holds it.
 
-use std::{sync::Arc, time::SystemTime};
+use std::sync::Arc;
 
 use proto::v1::{self as wire, Reason};
 use raft::{Membership, RoleName};
@@ -21,7 +21,7 @@ use trust::{Authority, Credentials, KeyPair, NODE_LIFE_S, Subject, UnixSecs, Who
 
 use super::{SavedAuthority, tokens};
 use crate::{
-    Error, Node,
+    Error, Node, clock,
     credentials::{Founding, NodeCredentials},
     error::{malformed, not_executed, rejected},
     requests::write,
@@ -125,34 +125,27 @@ async fn make_credentials(
     earlier: Option<&SavedAuthority>,
 ) -> Result<[u8; 16], Error> {
     // Cluster time must not go backwards, or expired logins would become valid again.
-    let now = wall_clock().max(earlier.map_or(0, |earlier| earlier.time_s));
-    let made = {
-        let (id, name) = (node.id.0, node.config.cluster_name.to_string());
-        let saved = earlier.map(|earlier| earlier.signs.clone());
-        move || -> Result<([u8; 16], NodeCredentials), trust::Error> {
-            let formed_id: [u8; 16] = rand_id()?;
-            let authority = match saved {
-                Some(saved) => Authority::from_der(&saved.cert, &saved.key)?,
-                None => Authority::make(formed_id, &name, UnixSecs(now))?,
-            };
-            let key = KeyPair::make()?;
-            let subject = Subject { cluster_id: authority.cluster_id(), who: Who::Node(id) };
-            let leaf = authority.sign(&key.csr()?, &subject, UnixSecs(now), NODE_LIFE_S)?;
-            let credentials = Credentials {
-                leaf,
-                key: key.key_der().to_vec(),
-                authorities: vec![authority.cert_der().to_vec()],
-            };
-            let founding = Founding { authority_key: authority.key_der().to_vec(), voters };
-            Ok((
-                formed_id,
-                NodeCredentials { tls: credentials, formed_id, time_s: now, founding: Some(founding) },
-            ))
-        }
+    let now = clock::now_s().max(earlier.map_or(0, |earlier| earlier.time_s));
+    let made = || -> Result<NodeCredentials, trust::Error> {
+        let mut formed_id = [0; 16];
+        getrandom::fill(&mut formed_id).map_err(|error| trust::Error::NoRandomness(error.to_string()))?;
+        let authority = match earlier {
+            Some(earlier) => Authority::from_der(&earlier.signs.cert, &earlier.signs.key)?,
+            None => Authority::make(formed_id, node.config.cluster_name.as_str(), UnixSecs(now))?,
+        };
+        let key = KeyPair::make()?;
+        let subject = Subject { cluster_id: authority.cluster_id(), who: Who::Node(node.id.0) };
+        let leaf = authority.sign(&key.csr()?, &subject, UnixSecs(now), NODE_LIFE_S)?;
+        let credentials = Credentials {
+            leaf,
+            key: key.key_der().to_vec(),
+            authorities: vec![authority.cert_der().to_vec()],
+        };
+        let founding = Founding { authority_key: authority.key_der().to_vec(), voters };
+        Ok(NodeCredentials { tls: credentials, formed_id, time_s: now, founding: Some(founding) })
     };
-    let (cluster_id, credentials) =
-        made().map_err(|error| not_executed(Reason::Unformed, error.to_string()))?;
-    let node = node.clone();
+    let credentials = made().map_err(|error| not_executed(Reason::Unformed, error.to_string()))?;
+    let (node, cluster_id) = (node.clone(), credentials.formed_id);
     match spawn_blocking(move || node.tls.install(credentials)).await {
         Ok(Ok(())) => Ok(cluster_id),
         Ok(Err(error)) => Err(not_executed(Reason::Unformed, error.to_string())),
@@ -179,25 +172,19 @@ pub async fn found(node: Arc<Node>) {
         let leads = statuses.borrow_and_update().role == RoleName::Leader;
         if leads {
             let cert = secured.credentials.tls.authorities[0].clone();
-            let authority = Authority::from_der(&cert, &founding.authority_key).map(|authority| {
-                AuthorityRecord { hash: authority.hash(), cert, key: founding.authority_key.clone() }
-            });
-            match authority {
+            let authority = match Authority::from_der(&cert, &founding.authority_key) {
                 Ok(authority) => {
-                    let change = TrustChange::Found {
-                        authority,
-                        voters_wanted: founding.voters,
-                        at: secured.credentials.time_s,
-                    };
-                    let command = Command { session: None, operation: Operation::Trust(change) };
-                    if let Err(status) = write(&node, command, None).await {
-                        log::debug!(reason = status.message(); "the authority is not in the log yet");
-                    } else {
-                        log::info!(cluster:% = node.config.cluster_name; "made a closed cluster");
-                        continue;
-                    }
+                    AuthorityRecord { hash: authority.hash(), cert, key: founding.authority_key.clone() }
                 }
                 Err(error) => return log::error!(error:%; "this node's credentials hold no authority"),
+            };
+            let (voters_wanted, at) = (founding.voters, secured.credentials.time_s);
+            let operation = Operation::Trust(TrustChange::Found { authority, voters_wanted, at });
+            if let Err(status) = write(&node, Command { session: None, operation }, None).await {
+                log::debug!(reason = status.message(); "the authority is not in the log yet");
+            } else {
+                log::info!(cluster:% = node.config.cluster_name; "made a closed cluster");
+                continue;
             }
         }
         if statuses.changed().await.is_err() {
@@ -215,15 +202,4 @@ async fn until_founded(node: &Arc<Node>) -> Result<(), Error> {
         Ok(Ok(_)) => Ok(()),
         _ => Err(not_executed(Reason::TimedOut, "the new cluster is not up yet; run the command again")),
     }
-}
-
-/// The time by this board's own clock. That may be in 1970; cluster time then starts there.
-pub fn wall_clock() -> u64 {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())
-}
-
-fn rand_id() -> Result<[u8; 16], trust::Error> {
-    let mut id = [0; 16];
-    getrandom::fill(&mut id).map_err(|error| trust::Error::NoRandomness(error.to_string()))?;
-    Ok(id)
 }

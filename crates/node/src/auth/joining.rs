@@ -58,13 +58,8 @@ pub async fn join(
         .parse()
         .map_err(|error: trust::Error| rejected(Reason::NotAdmitted, error.to_string()))?;
     if let Some(secured) = node.tls.current() {
-        let is_its_own = secured
-            .credentials
-            .tls
-            .authorities
-            .iter()
-            .any(|authority| trust::hash_of(authority) == token.ca_hash);
-        if !is_its_own {
+        let authorities = &secured.credentials.tls.authorities;
+        if !authorities.iter().any(|authority| trust::hash_of(authority) == token.ca_hash) {
             let message = "this board belongs to another cluster than the token, or to one that has \
                            rotated its authority since";
             let message = format!(
@@ -92,11 +87,8 @@ pub async fn join(
     }
     let (credentials, members) = be_admitted(node, &token, asked.addresses).await?;
     let cluster_id = credentials.formed_id;
-    let installed = {
-        let node = node.clone();
-        spawn_blocking(move || node.tls.install(credentials)).await
-    };
-    match installed {
+    let installing = node.clone();
+    match spawn_blocking(move || installing.tls.install(credentials)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => return Err(not_executed(Reason::NoRoom, error.to_string())),
         Err(_) => return Err(not_executed(Reason::Stopping, "this node is shutting down")),
@@ -203,12 +195,8 @@ async fn be_admitted(
             addresses.iter().partition(|address| asked.contains(*address));
         let mut to_ask: VecDeque<String> =
             fresh.into_iter().chain(known).take(CANDIDATES_MAX).cloned().collect();
-        let mut left = CANDIDATES_MAX;
-        while let Some(address) = to_ask.pop_front() {
-            if left == 0 {
-                break;
-            }
-            left -= 1;
+        for _ in 0..CANDIDATES_MAX {
+            let Some(address) = to_ask.pop_front() else { break };
             asked.insert(address.clone());
             match ask(node, token, (&key, &csr), &address).await {
                 Ok((credentials, mut members)) => {
@@ -223,9 +211,7 @@ async fn be_admitted(
                         | Reason::Removed
                         | Reason::OtherCluster
                         | Reason::ProtocolVersion
-                        | Reason::NotAMember => {
-                            return Err(status);
-                        }
+                        | Reason::NotAMember => return Err(status),
                         Reason::NotLeader if !detail.leader_address.is_empty() => {
                             to_ask.push_front(detail.leader_address.clone())
                         }

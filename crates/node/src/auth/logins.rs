@@ -24,7 +24,7 @@ use crate::{
     error::{not_admitted, rejected},
     membership::features::is_active,
     objects,
-    requests::{blocking, read_barrier},
+    requests::{read_barrier, read_current, read_state},
 };
 
 /// The lifetime of a login from a node's own socket.
@@ -92,8 +92,7 @@ pub async fn issue(node: &Arc<Node>, login: Login) -> Result<(), Error> {
 
 pub async fn list_logins(node: &Arc<Node>) -> Result<Vec<wire::Login>, Error> {
     ready(node).await?;
-    let state = node.state.get();
-    blocking(move || convert::current(&*state)).await
+    read_state(node, convert::current).await
 }
 
 /// Also revokes the login's token, which would let its holder log in again. Returns false if there is no such login.
@@ -103,8 +102,7 @@ pub async fn revoke_login(node: &Arc<Node>, caller: &Caller, id: u64) -> Result<
     if matches!(caller.proven, Proven::Client { id, .. } if node.revocations.contains(id)) {
         return Err(revoked());
     }
-    let state = node.state.get();
-    let Some(login) = blocking(move || state::login(&*state, id)).await? else { return Ok(false) };
+    let Some(login) = read_state(node, move |state| state::login(state, id)).await? else { return Ok(false) };
     // A login from an earlier version may have certificates that were never recorded.
     revoke(node, Login { valid_until: valid_until(node), ..login }, true).await.map(|()| true)
 }
@@ -136,10 +134,8 @@ pub async fn who_am_i(node: &Arc<Node>, caller: &Caller) -> Result<wire::WhoAmIR
         }
         _ => return Ok(wire::WhoAmIResponse::default()),
     };
-    read_barrier(node).await?;
-    let state = node.state.get();
-    let login = blocking(move || {
-        state::login(&*state, id)?.map(|login| convert::to_wire(&*state, login)).transpose()
+    let login = read_current(node, move |state| {
+        state::login(state, id)?.map(|login| convert::to_wire(state, login)).transpose()
     });
     Ok(wire::WhoAmIResponse { login: login.await?, local: false })
 }

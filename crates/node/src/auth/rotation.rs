@@ -20,7 +20,7 @@ use trust::{Authority, UnixSecs};
 use super::{admission, cluster_time, tokens};
 use crate::{
     Error, Node,
-    error::{malformed, not_executed, unreadable},
+    error::{malformed, not_executed},
     requests::read_barrier,
 };
 
@@ -58,9 +58,7 @@ pub async fn rotate(node: &Arc<Node>, step: RotationStep) -> Result<wire::Rotate
 
 async fn read(node: &Arc<Node>) -> Result<state::Trust, Error> {
     read_barrier(node).await?;
-    state::trust(&*node.state.get())
-        .map_err(|error| unreadable(&error))?
-        .ok_or_else(|| tokens::no_authority(node))
+    admission::trust_of(node)
 }
 
 fn new_authority(node: &Arc<Node>) -> Result<AuthorityRecord, Error> {

@@ -24,10 +24,10 @@ use trust::{Authority, WebAuthority};
 use super::{cluster_time, joining, logins, tokens};
 use crate::{
     Error, Node, convert,
-    error::{not_executed, rejected},
+    error::{malformed, not_executed, rejected},
     membership::features::is_active,
     objects,
-    requests::{blocking, read_barrier},
+    requests::read_current,
     web_access::authority::record_of,
 };
 
@@ -48,10 +48,8 @@ pub struct SavedAuthority {
 }
 
 pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Error> {
-    read_barrier(node).await?;
-    let state = node.state.get();
-    let (trust, https, logins) = blocking(move || {
-        Ok((state::trust(&*state)?, state::http_authority(&*state)?, convert::logins::current(&*state)?))
+    let (trust, https, logins) = read_current(node, move |state| {
+        Ok((state::trust(state)?, state::http_authority(state)?, convert::logins::current(state)?))
     })
     .await?;
     let mut authorities = trust.map(|trust| trust.authorities).unwrap_or_default();
@@ -76,15 +74,7 @@ pub async fn save_authority(node: &Arc<Node>) -> Result<wire::SavedAuthority, Er
 
 impl SavedAuthority {
     pub fn parse(saved: wire::SavedAuthority) -> Result<SavedAuthority, Error> {
-        let malformed = |error: trust::Error| {
-            rejected(
-                Reason::Malformed,
-                format!(
-                    "this is not a saved authority: \
-                                        {error}"
-                ),
-            )
-        };
+        let malformed = |error: trust::Error| malformed(format!("this is not a saved authority: {error}"));
         let signs = Authority::from_der(&saved.certificate, &saved.key).map_err(malformed)?;
         let https = (!saved.https_key.is_empty())
             .then(|| WebAuthority::from_der(&saved.https_certificate, &saved.https_key))
@@ -153,9 +143,7 @@ impl SavedAuthority {
         let level = if https.has_intermediate() { levels::HTTPS_ROTATION } else { levels::OBJECTS };
         until_active(node, level).await?;
         objects::write(node, Operation::Access(AccessChange::Authority(record_of(https))), None).await?;
-        read_barrier(node).await?;
-        let state = node.state.get();
-        let known = blocking(move || state::http_authority(&*state)).await?;
+        let known = read_current(node, state::http_authority).await?;
         if known.is_some_and(|known| known.hash == https.hash()) {
             return Ok(());
         }

@@ -10,7 +10,7 @@ use replica::{
 };
 use trust::Token;
 
-use super::cluster_time;
+use super::{admission, cluster_time};
 use crate::{
     Error, Node,
     convert::logins::role_to_wire,
@@ -70,8 +70,7 @@ pub async fn require_names(node: &Arc<Node>) -> Result<(), Error> {
 /// Adds a token to the log and returns its text. For `ttl_s` and `uses`, 0 means no limit.
 pub async fn issue(node: &Arc<Node>, grants: TokenGrant, ttl_s: u64, uses: u32) -> Result<String, Error> {
     read_barrier(node).await?;
-    let trust = state::trust(&*node.state.get()).map_err(|error| unreadable(&error))?;
-    let token = Token::make(trust.ok_or_else(|| no_authority(node))?.shown)
+    let token = Token::make(admission::trust_of(node)?.shown)
         .map_err(|error| not_executed(Reason::Stopping, error.to_string()))?;
     let expires = (ttl_s > 0).then(|| cluster_time::now(node).saturating_add(ttl_s));
     let record = TokenRecord {

@@ -13,7 +13,7 @@ use crate::{
     Error, Node, clock,
     error::rejected,
     objects,
-    requests::{blocking, read_barrier},
+    requests::{read_current, read_state},
 };
 
 const PERIOD_S: u64 = 10;
@@ -21,9 +21,8 @@ const PERIOD_S: u64 = 10;
 /// Runs as long as the node.
 pub async fn follow_backups(node: Arc<Node>) {
     while !node.is_stopping() {
-        let state = node.state.get();
         // Read errors are left for other readers of the state to report.
-        if let Ok(Some(note)) = blocking(move || state::last_backup(&*state)).await {
+        if let Ok(Some(note)) = read_state(&node, state::last_backup).await {
             node.last_backup.update(note);
         }
         sleep(Duration::from_secs(PERIOD_S)).await;
@@ -32,9 +31,7 @@ pub async fn follow_backups(node: Arc<Node>) {
 
 /// Records that a backup of this revision is complete.
 pub async fn complete(node: &Arc<Node>, revision: u64, keys: u64, bytes: u64) -> Result<(), Error> {
-    read_barrier(node).await?;
-    let state = node.state.get();
-    let newest = blocking(move || Ok(state.applied()?.index)).await?;
+    let newest = read_current(node, move |state| Ok(state.applied()?.index)).await?;
     if revision > newest {
         // A future revision would hide all later backups, because the state keeps only the newest one.
         let message = format!("there is no revision {revision} yet; the newest one is {newest}");

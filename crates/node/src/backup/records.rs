@@ -111,8 +111,7 @@ impl Restored {
         };
         let written = record.written.map_or_else(clock::now, crate::convert::time_from_wire);
         let left_s = (record.expires > 0).then(|| record.expires.saturating_sub(expiry_time).max(1));
-        let key = crate::convert::key(&record.key[..])
-            .map_err(|size| rejected(Reason::KeySize, size.to_string()))?;
+        let key = Key::new(&record.key[..]).map_err(|size| rejected(Reason::KeySize, size.to_string()))?;
         Ok(Restored { key, value, about: Metadata { written, etag, headers }, left_s })
     }
 }

@@ -21,9 +21,10 @@ use super::{Restored, records::value_of};
 use crate::{
     Error, Node,
     blobs::{fetch, is_here},
+    convert::hash_of,
     error::{not_executed, rejected},
     objects::{self, Confirmed},
-    requests::{blocking, fate_unknown, member, read_barrier},
+    requests::{fate_unknown, member, read_current, read_state},
     retention,
 };
 
@@ -38,9 +39,8 @@ pub async fn restore(
     mut blob: Option<Confirmed>,
 ) -> Result<RestoreResult, Error> {
     for _ in 0..LOOKS_MAX {
-        read_barrier(node).await?;
-        let (state, key) = (node.state.get(), wanted.key.clone());
-        let present = blocking(move || state::head(&*state, key.as_bytes())).await?;
+        let key = wanted.key.clone();
+        let present = read_current(node, move |state| state::head(state, key.as_bytes())).await?;
         let condition = match present {
             None => Condition::Absent,
             Some(present) if has_value(&present, &wanted.value) => {
@@ -84,8 +84,10 @@ pub async fn restore(
 
 /// Whether a reachable board has the key's value, as far as is known without reading it.
 async fn is_intact(node: &Arc<Node>, key: &Key) -> Result<bool, Error> {
-    let (state, key) = (node.state.get(), key.clone());
-    let Some((blobs, _)) = blocking(move || value_of(&*state, &key)).await? else { return Ok(true) };
+    let key = key.clone();
+    let Some((blobs, _)) = read_state(node, move |state| value_of(state, &key)).await? else {
+        return Ok(true);
+    };
     let member = member(node)?;
     for blob in blobs {
         // One byte is enough to see that another board has it.
@@ -102,9 +104,8 @@ pub async fn restore_access_key(node: &Arc<Node>, key: AccessKey) -> Result<Rest
     match objects::write(node, add, None).await? {
         Outcome::Object(ObjectOutcome::Changed) => Ok(RestoreResult::Done),
         Outcome::Object(ObjectOutcome::Unchanged) => {
-            read_barrier(node).await?;
-            let (state, id) = (node.state.get(), key.id.clone());
-            let present = blocking(move || state::access_key(&*state, &id)).await?;
+            let id = key.id.clone();
+            let present = read_current(node, move |state| state::access_key(state, &id)).await?;
             Ok(if present == Some(key) { RestoreResult::Unchanged } else { RestoreResult::Kept })
         }
         Outcome::Object(ObjectOutcome::TooMany) => Err(rejected(
@@ -148,12 +149,5 @@ fn has_value(present: &Head, value: &Value) -> bool {
     match &present.value {
         HeadValue::Whole(present) => hash_of(present) == hash_of(value),
         HeadValue::Hash(hash) => *hash == hash_of(value),
-    }
-}
-
-fn hash_of(value: &Value) -> [u8; 32] {
-    match value {
-        Value::Inline(bytes) => blake3::hash(bytes).into(),
-        Value::Blob { hash, .. } | Value::Parts { hash, .. } => *hash,
     }
 }

@@ -145,7 +145,16 @@ impl Collector {
         // Whatever is released from here on is in the next list.
         let unsaved = inventory.unsaved.swap(0, Ordering::Relaxed);
         let candidates = inventory.garbage().begin_collection();
-        let mut sweep = Sweep::new(&self.node, self.collected, candidates);
+        let mut sweep = Sweep {
+            node: &self.node,
+            state: self.node.state.get(),
+            collect: self.collected,
+            left: candidates,
+            kept: BTreeSet::new(),
+            removed: 0,
+            needed: 0,
+            file_error: None,
+        };
         let result = sweep.run();
         let Sweep { mut left, kept, removed, needed, file_error, .. } = sweep;
         if let Some(error) = result.err().or(file_error) {
@@ -197,20 +206,7 @@ struct Sweep<'a> {
     file_error: Option<replica::Error>,
 }
 
-impl<'a> Sweep<'a> {
-    fn new(node: &'a Node, collect: Index, left: Candidates) -> Sweep<'a> {
-        Sweep {
-            node,
-            state: node.state.get(),
-            collect,
-            left,
-            kept: BTreeSet::new(),
-            removed: 0,
-            needed: 0,
-            file_error: None,
-        }
-    }
-
+impl Sweep<'_> {
     fn run(&mut self) -> Result<(), replica::Error> {
         while !self.left.is_empty() && !self.must_end() {
             self.drop_referenced()?;

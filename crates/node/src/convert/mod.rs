@@ -6,7 +6,7 @@ use raft::{
     StateHash, Term,
 };
 use replica::{
-    Condition, Key, KeySize, Stamp, WallTime,
+    Condition, Stamp, Value, WallTime,
     state::{AccessKey, AccessRole, Bucket, Meta, WhenFull},
 };
 use storage::entry_crc;
@@ -82,6 +82,14 @@ pub fn cluster_id(bytes: &[u8]) -> Result<[u8; 16], Malformed> {
 
 pub fn hash(bytes: &[u8]) -> Result<[u8; 32], Malformed> {
     bytes.try_into().map_err(|_| Malformed("hash"))
+}
+
+/// The BLAKE3 hash of a value's bytes, however they are stored.
+pub fn hash_of(value: &Value) -> [u8; 32] {
+    match value {
+        Value::Inline(bytes) => blake3::hash(bytes).into(),
+        Value::Blob { hash, .. } | Value::Parts { hash, .. } => *hash,
+    }
 }
 
 /// The role of the client that a token is requested for; `None` if it is for a board. An unknown role, from a
@@ -184,10 +192,6 @@ pub fn message_from_wire(
         }
     };
     Ok(Envelope { from, to, term: Term(message.term), message: body })
-}
-
-pub fn key(bytes: impl Into<Vec<u8>>) -> Result<Key, KeySize> {
-    Key::new(bytes)
 }
 
 pub fn condition(condition: Option<wire::Condition>) -> Result<Condition, Malformed> {

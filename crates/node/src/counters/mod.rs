@@ -2,19 +2,16 @@
 
 pub mod durations;
 
-use std::{
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Instant,
+use std::sync::{
+    Mutex,
+    atomic::{AtomicU64, Ordering},
 };
 
 use replica::state::Bucket;
 
 use self::durations::Durations;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Counts {
     /// Changes from one known leader to another.
     pub leader_changes: Count,
@@ -34,7 +31,6 @@ pub struct Counts {
     /// Watches that missed changes, because those were no longer kept.
     pub watches_too_old: Count,
     buckets: Mutex<Vec<Bucket>>,
-    pub started: Instant,
 }
 
 impl Counts {
@@ -45,25 +41,6 @@ impl Counts {
 
     pub fn set_buckets(&self, all: &[Bucket]) {
         *self.buckets.lock().unwrap() = all.iter().filter(|bucket| bucket.usage.is_some()).cloned().collect();
-    }
-}
-
-impl Default for Counts {
-    fn default() -> Counts {
-        Counts {
-            leader_changes: Count::default(),
-            log_syncs: Durations::default(),
-            logged_bytes: Count::default(),
-            reads: Durations::default(),
-            writes: Durations::default(),
-            uploads: Durations::default(),
-            writes_not_executed: Count::default(),
-            writes_unknown: Count::default(),
-            blobs_repaired: Count::default(),
-            watches_too_old: Count::default(),
-            buckets: Mutex::default(),
-            started: Instant::now(),
-        }
     }
 }
 

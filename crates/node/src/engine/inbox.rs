@@ -122,11 +122,8 @@ impl Inbox {
 
     pub fn deliver(&self, messages: impl IntoIterator<Item = Envelope>) {
         let mut mail = self.mail.lock().unwrap();
-        for message in messages {
-            if mail.messages.len() < MESSAGES_MAX {
-                mail.messages.push(message);
-            }
-        }
+        let capacity = MESSAGES_MAX.saturating_sub(mail.messages.len());
+        mail.messages.extend(messages.into_iter().take(capacity));
         drop(mail);
         self.attend();
     }
@@ -203,7 +200,7 @@ impl Inbox {
 
     /// Runs the engine until it is stopped.
     pub(super) fn run(&self, engine: Run, watchdog: &Watchdog) {
-        let mut next_tick = engine.next_tick();
+        let mut next_tick = engine.next_tick;
         *self.engine.lock().unwrap() = Some(engine);
         loop {
             self.wait(next_tick);
@@ -211,7 +208,7 @@ impl Inbox {
             let mut engine = self.engine.lock().unwrap();
             let running = engine.as_mut().expect("only this thread ends it");
             if self.turn(running) {
-                next_tick = running.next_tick();
+                next_tick = running.next_tick;
             } else {
                 let ended = engine.take().expect("only this thread ends it");
                 drop(engine);

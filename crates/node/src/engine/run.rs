@@ -91,10 +91,6 @@ impl Run {
         self.publish(ticked);
     }
 
-    pub fn next_tick(&self) -> Instant {
-        self.next_tick
-    }
-
     /// The number of requests awaiting a reply.
     pub fn in_flight(&self) -> usize {
         self.tickets.len()

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use proto::v1::Reason;
-use raft::{Index, Term};
+use raft::Index;
 use replica::{
     Command, Operation,
     state::{self, LOCKS_MAX, Lock, LockChange, LockOutcome, Outcome},
@@ -14,7 +14,7 @@ use crate::{
     Error, Node,
     error::{not_executed, rejected},
     membership::features::leader_changed,
-    requests::{blocking, fate_unknown, member, not_leader, read_barrier, write},
+    requests::{fate_unknown, leads, read_barrier, read_current, read_state, write},
     shared::locks::queue::Ticket,
 };
 
@@ -88,13 +88,8 @@ fn is_next(node: &Node, wanted: &Lock, waiting: Option<&QueuedTicket<'_>>) -> bo
 
 fn queue_up<'a>(node: &'a Node, wanted: &Lock) -> Result<QueuedTicket<'a>, Error> {
     let ticket = node.locks.queue.lock().unwrap().join(&wanted.name, wanted.holder);
-    let ticket = ticket.ok_or_else(|| {
-        not_executed(
-            Reason::Overloaded,
-            "too many clients are waiting for locks; try \
-                                        again",
-        )
-    })?;
+    let message = "too many clients are waiting for locks; try again";
+    let ticket = ticket.ok_or_else(|| not_executed(Reason::Overloaded, message))?;
     Ok(QueuedTicket { node, ticket, is_served: false })
 }
 
@@ -120,18 +115,12 @@ pub async fn free(node: &Arc<Node>, name: String, fence: Index) -> Result<bool, 
     Ok(freed? == LockOutcome::Freed)
 }
 
-/// The term in which this node leads.
-fn leads(node: &Node) -> Result<Term, Error> {
-    let status = member(node)?.engine.status();
-    if status.leader == Some(node.id) { Ok(status.term) } else { Err(not_leader(node, status.leader)) }
-}
-
 /// The lock's current state.
 async fn read(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Error> {
     read_barrier(node).await?;
     leads(node)?;
-    let (state, name) = (node.state.get(), name.to_owned());
-    blocking(move || state::lock(&*state, &name)).await
+    let name = name.to_owned();
+    read_state(node, move |state| state::lock(state, &name)).await
 }
 
 async fn change_lock(node: &Arc<Node>, change: LockChange) -> Result<LockOutcome, Error> {
@@ -146,7 +135,5 @@ async fn change_lock(node: &Arc<Node>, change: LockChange) -> Result<LockOutcome
 
 /// All locks that are held, by name.
 pub async fn list(node: &Arc<Node>) -> Result<Vec<Lock>, Error> {
-    read_barrier(node).await?;
-    let state = node.state.get();
-    blocking(move || state::locks(&*state)).await
+    read_current(node, state::locks).await
 }

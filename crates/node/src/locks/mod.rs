@@ -29,7 +29,7 @@ use tokio::{
 use crate::{
     Error, Node,
     engine::EngineStatus,
-    requests::{blocking, write},
+    requests::{read_state, write},
     shared::locks::leases::Silent,
 };
 
@@ -64,8 +64,7 @@ pub async fn keep_locks(node: Arc<Node>) {
 async fn look(node: &Arc<Node>, status: &EngineStatus, seen: &mut Option<(u64, Index)>) -> Result<(), Error> {
     let now = (status.term.0, node.changes.locks_changed());
     if *seen != Some(now) {
-        let state = node.state.get();
-        let held = blocking(move || state::locks(&*state)).await?;
+        let held = read_state(node, state::locks).await?;
         // Releasing a lock wakes the next waiter, unless the releasing call ended before its entry took effect.
         let is_free = |name: &str| held.binary_search_by(|lock| (*lock.name).cmp(name)).is_err();
         node.locks.queue.lock().unwrap().wake_free(is_free);

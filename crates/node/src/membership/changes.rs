@@ -144,13 +144,11 @@ fn why_not_add(now: &EngineStatus, node: &Node, gets_on: impl Fn(NodeId) -> bool
         now.membership.voters.iter().copied().partition(|id| gets_on(*id));
     let is_majority = |count: usize| 2 * count > now.membership.voters.len() + 1;
     (!is_majority(up.len()) && is_majority(up.len() + down.len())).then(|| {
-        let names: Vec<String> =
-            down.iter().map(|id| node.book.name_of(*id).unwrap_or_else(|| id.to_string())).collect();
         format!(
             "the cluster would stop if the new voter failed, because these voters are off or cannot write to \
              their disks: {}; until they are back or replaced, a node can join only as a learner \
              (`rusty-kv member add --learner`)",
-            names.join(", ")
+            node.book.names(down)
         )
     })
 }
@@ -165,9 +163,7 @@ fn why_not_remove(
     let (up, down): (Vec<NodeId>, Vec<NodeId>) =
         now.membership.voters.iter().copied().partition(|other| gets_on(*other));
     let names = |ids: &[NodeId]| {
-        let names: Vec<String> =
-            ids.iter().map(|id| node.book.name_of(*id).unwrap_or_else(|| id.to_string())).collect();
-        format!("down, or unable to write to disk: {}", names.join(", "))
+        format!("down, or unable to write to disk: {}", node.book.names(ids.iter().copied()))
     };
     if !now.membership.has_quorum(&gets_on) {
         return Some(format!(

@@ -163,14 +163,12 @@ pub fn needs_upgrade(node: &Node, member: &Member, level: u32) -> Error {
     let status = member.engine.status();
     let understands = |id| node.book.streams.level_of(id).is_some_and(|known| known >= level);
     let behind = status.membership.members().filter(|id| *id != node.id && !understands(*id));
-    let names: Vec<String> =
-        behind.map(|id| node.book.name_of(id).unwrap_or_else(|| id.to_string())).collect();
+    let names = node.book.names(behind);
     let message = match names.is_empty() {
         true => "the cluster is still enabling this feature; try again".into(),
         false => format!(
             "the cluster can do this once all members understand it; these are of an earlier version, or \
-             off: {}",
-            names.join(", ")
+             off: {names}"
         ),
     };
     not_executed(Reason::Busy, message)

@@ -399,7 +399,7 @@ impl Look<'_> {
 
     /// A peer with no contact since this process started counts as silent for all that time.
     fn since_contact(&self, peer: &PeerStatus) -> Duration {
-        self.node.book.since_contact(peer.id).unwrap_or_else(|| self.node.counts.started.elapsed())
+        self.node.book.since_contact(peer.id).unwrap_or_else(|| self.node.started.elapsed())
     }
 }
 

@@ -27,14 +27,9 @@ pub struct ConnectionLimits {
     nodes: Arc<Semaphore>,
     clients: Arc<Semaphore>,
     unauthenticated: Arc<Semaphore>,
-    by_address: Addresses,
-}
-
-/// Slots by address, with a maximum for each address.
-#[derive(Debug)]
-struct Addresses {
-    taken: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
-    each_max: usize,
+    /// The number of connections from each address.
+    by_address: Arc<Mutex<BTreeMap<IpAddr, usize>>>,
+    per_address_max: usize,
 }
 
 /// One slot; dropping it releases it.
@@ -56,7 +51,8 @@ impl ConnectionLimits {
             nodes: Arc::new(Semaphore::new(NODE_CONNECTIONS_MAX)),
             clients: Arc::new(Semaphore::new(clients_max)),
             unauthenticated: Arc::new(Semaphore::new(UNAUTHENTICATED_MAX)),
-            by_address: Addresses { taken: Arc::default(), each_max: per_address_max },
+            by_address: Arc::default(),
+            per_address_max,
         }
     }
 
@@ -74,20 +70,14 @@ impl ConnectionLimits {
 
     /// Takes one of the slots of an address. A connection holds it from when it is accepted.
     pub fn at(&self, address: IpAddr) -> Option<Permit> {
-        self.by_address.take(address)
-    }
-}
-
-impl Addresses {
-    fn take(&self, address: IpAddr) -> Option<Permit> {
         let address = address.to_canonical();
-        let mut taken = self.taken.lock().unwrap();
+        let mut taken = self.by_address.lock().unwrap();
         let held = taken.get(&address).copied().unwrap_or(0);
-        if held >= self.each_max && !address.is_loopback() {
+        if held >= self.per_address_max && !address.is_loopback() {
             return None;
         }
         taken.insert(address, held + 1);
-        Some(Permit::At(AtAddress { address, all: self.taken.clone() }))
+        Some(Permit::At(AtAddress { address, all: self.by_address.clone() }))
     }
 }
 
@@ -161,6 +151,6 @@ mod tests {
     fn what_is_free_again_leaves_no_trace() {
         let limits = ConnectionLimits::new(1, 1);
         drop(limits.at("192.168.1.7".parse().unwrap()).unwrap());
-        assert!(limits.by_address.taken.lock().unwrap().is_empty());
+        assert!(limits.by_address.lock().unwrap().is_empty());
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Node,
-    requests::{blocking, write},
+    requests::{read_state, write},
 };
 
 /// An upload older than this is aborted.
@@ -38,8 +38,8 @@ pub async fn expire_uploads(node: Arc<Node>) {
             overdue.clear();
             continue;
         }
-        let state = node.state.get();
-        let look = blocking(move || Ok((state::uploads(&*state)?, state::expiry_time(&*state)?))).await;
+        let look =
+            read_state(&node, move |state| Ok((state::uploads(state)?, state::expiry_time(state)?))).await;
         let Ok((uploads, now)) = look else { continue };
         overdue = overdue_at(now, &uploads, &overdue, Instant::now());
         for upload in abandoned(&overdue, Instant::now()) {

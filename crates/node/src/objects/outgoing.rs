@@ -15,7 +15,7 @@ use crate::{
     Error, Node,
     blobs::{fetch, is_here, serve},
     error::not_executed,
-    requests::blocking,
+    requests::read_state,
 };
 
 /// How long to wait for each chunk of a value that this node fetches from a peer's disk.
@@ -65,8 +65,7 @@ pub fn outgoing_blobs(node: &Arc<Node>, blobs: Vec<BlobRef>, offset: u64, length
 }
 
 async fn parts(node: &Arc<Node>, list: u64, size: u64) -> Result<Vec<BlobRef>, Error> {
-    let state = node.state.get();
-    let parts = blocking(move || state::parts(&*state, list, 0, PARTS_MAX.into())).await?;
+    let parts = read_state(node, move |state| state::parts(state, list, 0, PARTS_MAX.into())).await?;
     // The list of parts is deleted with the value, which may have been replaced since its record was read.
     if parts.iter().map(|part| part.size).sum::<u64>() != size {
         return Err(not_executed(Reason::Changed, "the value was replaced while it was read; read it again"));
@@ -119,17 +118,14 @@ async fn send(node: &Arc<Node>, piece: &Piece, chunks: &mpsc::Sender<Result<Byte
     };
     let mut left = piece.length;
     while left > 0 {
-        match timeout(Duration::from_millis(PEER_TIMEOUT_MS), remote.message()).await {
-            Ok(Ok(Some(part))) => {
-                left = left.saturating_sub(part.chunk.len() as u64);
-                if chunks.send(Ok(part.chunk)).await.is_err() {
-                    return false;
-                }
-            }
-            _ => {
-                let _ = chunks.send(missing()).await;
-                return false;
-            }
+        let next = timeout(Duration::from_millis(PEER_TIMEOUT_MS), remote.message()).await;
+        let Ok(Ok(Some(part))) = next else {
+            let _ = chunks.send(missing()).await;
+            return false;
+        };
+        left = left.saturating_sub(part.chunk.len() as u64);
+        if chunks.send(Ok(part.chunk)).await.is_err() {
+            return false;
         }
     }
     true

@@ -140,11 +140,7 @@ async fn connect(
 /// Whether the other side did not speak TLS, or failed to prove the expected identity. A closed connection
 /// does not count, because a node that is too busy closes connections as well.
 fn is_of_tls(error: &(dyn Error + 'static)) -> bool {
-    causes(error)
+    successors(Some(error), |error| (*error).source())
         .filter_map(|cause| cause.downcast_ref::<io::Error>())
         .any(|error| error.kind() == io::ErrorKind::InvalidData)
-}
-
-fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    successors(Some(error), |error| (*error).source())
 }

@@ -160,8 +160,6 @@ fn pack(messages: &mut Vec<Envelope>) -> Vec<wire::PeerFrame> {
     if !packed.messages.is_empty() {
         frames.push(packed);
     }
-    frames
-        .into_iter()
-        .map(|messages| wire::PeerFrame { part: Some(wire::peer_frame::Part::Messages(messages)) })
-        .collect()
+    let frame = |messages| wire::PeerFrame { part: Some(wire::peer_frame::Part::Messages(messages)) };
+    frames.into_iter().map(frame).collect()
 }

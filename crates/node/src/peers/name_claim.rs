@@ -20,9 +20,10 @@ const CLEAR_CHECKS: u32 = 3;
 /// Pauses between announcements, for the same reason. The last one repeats.
 const ANNOUNCE_PAUSES_S: [u64; 3] = [5, 10, 60];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
     /// Belongs to no cluster, or was removed.
+    #[default]
     Outsider,
     Follower,
     Leader,
@@ -37,7 +38,7 @@ pub struct Answers {
     pub other_host: Option<IpAddr>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Claim {
     shared_address: Option<IpAddr>,
     role: Role,
@@ -56,17 +57,7 @@ pub struct Claim {
 
 impl Claim {
     pub fn new(shared_address: Option<IpAddr>) -> Claim {
-        Claim {
-            shared_address,
-            role: Role::Outsider,
-            own: Vec::new(),
-            check_started: None,
-            is_checked: false,
-            conflict: None,
-            is_vacant: false,
-            announced: Vec::new(),
-            sent: None,
-        }
+        Claim { shared_address, ..Claim::default() }
     }
 
     pub fn set_role(&mut self, role: Role) {

@@ -2,11 +2,9 @@
 //!
 //! The file is only informational, so a failed write is only logged.
 
-use std::{
-    fs,
-    path::Path,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::{fs, path::Path};
+
+use crate::clock;
 
 const FILE: &str = "repairs";
 /// Exists if the last attempt was given up because no leader offered its state.
@@ -22,7 +20,7 @@ const REST_S: u64 = 3_600;
 /// would otherwise wear out the card within days.
 pub fn are_too_many(data_dir: &Path) -> bool {
     let before = fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
-    is_too_soon(&before, now())
+    is_too_soon(&before, clock::now_s())
 }
 
 fn is_too_soon(before: &str, now: u64) -> bool {
@@ -34,7 +32,7 @@ fn is_too_soon(before: &str, now: u64) -> bool {
 pub fn note(data_dir: &Path) -> Option<usize> {
     let path = data_dir.join(FILE);
     let before = fs::read_to_string(&path).unwrap_or_default();
-    let times = recent(&before, now());
+    let times = recent(&before, clock::now_s());
     let lines: String = times.iter().map(|time| format!("{time}\n")).collect();
     if let Err(error) = fs::write(&path, lines) {
         log::warn!(path:% = path.display(), error:%; "could not record that the state was fetched again");
@@ -50,10 +48,6 @@ pub fn lacked_leader(data_dir: &Path) -> bool {
 pub fn set_lacked_leader(data_dir: &Path, lacked_leader: bool) {
     let path = data_dir.join(NO_LEADER_FILE);
     let _ = if lacked_leader { fs::write(path, "") } else { fs::remove_file(path) };
-}
-
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
 /// The recent timestamps plus this one. Older ones are dropped, so the file stays small.

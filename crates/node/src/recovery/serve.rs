@@ -13,7 +13,7 @@ use crate::{
     Error, Node,
     engine::EngineStatus,
     error::not_executed,
-    requests::{blocking, member, not_leader, read_barrier},
+    requests::{member, not_leader, read_barrier, read_state},
     snapshots,
     stream::{ResponseStream, response_stream},
 };
@@ -69,8 +69,7 @@ pub async fn serve_state(
     if timeout(Duration::from_millis(APPLY_TIMEOUT_MS), applied).await.is_err() {
         return Err(not_executed(Reason::TimedOut, "the latest writes are not committed yet"));
     }
-    let state = node.state.get();
-    let (copy, mark) = blocking(move || {
+    let (copy, mark) = read_state(node, move |state| {
         let copy = state.freeze()?;
         let mark = copy.applied()?;
         Ok((copy, mark))

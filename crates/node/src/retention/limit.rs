@@ -15,7 +15,7 @@ use super::choice::held_by_giving;
 use crate::{
     Error, Node,
     error::{exceeds_bucket, not_executed},
-    requests::{blocking, refused},
+    requests::{read_state, refused},
 };
 
 /// The maximum size of an incoming value.
@@ -67,14 +67,14 @@ impl Limit {
         part: Option<(u64, u16)>,
         announced: Option<u64>,
     ) -> Result<Limit, Error> {
-        let (state, key) = (node.state.get(), key.to_vec());
-        let mut limit = blocking(move || {
-            let mut limit = Limit { rules: state::rules_of(&*state, &key)?, ..Limit::default() };
+        let key = key.to_vec();
+        let mut limit = read_state(node, move |state| {
+            let mut limit = Limit { rules: state::rules_of(state, &key)?, ..Limit::default() };
             if limit.rules.refuses_above().is_some() {
-                limit.replaced_bytes = state::head(&*state, &key)?.map_or(0, |head| head.meta.size);
+                limit.replaced_bytes = state::head(state, &key)?.map_or(0, |head| head.meta.size);
             }
             if let (Some((upload, number)), Some(_)) = (part, limit.rules.max_bytes) {
-                let parts = state::parts(&*state, upload, 0, PARTS_MAX.into())?;
+                let parts = state::parts(state, upload, 0, PARTS_MAX.into())?;
                 limit.other_parts_bytes =
                     parts.iter().filter(|part| part.number != number).map(|part| part.size).sum();
             }
@@ -130,8 +130,7 @@ async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     if spare_bytes.saturating_sub_unsigned(size) >= 0 {
         return Ok(());
     }
-    let state = node.state.get();
-    let held_bytes = held_by_giving(&blocking(move || state::buckets(&*state)).await?);
+    let held_bytes = held_by_giving(&read_state(node, state::buckets).await?);
     let protected_bytes = node.disk.protected_bytes.load(Ordering::Relaxed);
     if held_bytes <= protected_bytes || fits(size, spare_bytes, held_bytes, protected_bytes) {
         return Ok(());

@@ -53,7 +53,7 @@ use self::{
 };
 use crate::{
     Error, Member, Node,
-    requests::{blocking, read_barrier, write},
+    requests::{blocking, read_barrier, read_state, write},
     shared::{allowance::Reservation, expiry_clock::pause_s},
 };
 
@@ -82,7 +82,7 @@ pub async fn keep_buckets(node: Arc<Node>) {
     let Some(member) = node.member() else { return };
     let data_dir = node.config.data_dir.clone();
     let Ok(peak) = spawn_blocking(move || Peak::load(&data_dir)).await else { return };
-    let mut keeper = Keeper::new(peak);
+    let mut keeper = Keeper { peak, ..Keeper::default() };
     while !node.is_stopping() {
         let mut statuses = member.engine.watch();
         let was_leader = statuses.borrow_and_update().settled_leader;
@@ -98,6 +98,7 @@ pub async fn keep_buckets(node: Arc<Node>) {
     }
 }
 
+#[derive(Default)]
 struct Keeper {
     seen: Seen,
     peak: Peak,
@@ -154,16 +155,6 @@ impl Seen {
 }
 
 impl Keeper {
-    fn new(peak: Peak) -> Keeper {
-        Keeper {
-            seen: Seen::default(),
-            peak,
-            inflow: Inflow::default(),
-            members: Members::default(),
-            leading: Leading::default(),
-        }
-    }
-
     /// Does what is due, and returns the delay until the next check.
     async fn look(&mut self, node: &Arc<Node>, member: &Member) -> Result<Duration, Error> {
         // Below that level there is no expiry clock.
@@ -211,8 +202,7 @@ impl Keeper {
     }
 
     async fn read(&mut self, node: &Node) -> Result<(), Error> {
-        let state = node.state.get();
-        self.seen = blocking(move || Seen::read(&*state)).await?;
+        self.seen = read_state(node, Seen::read).await?;
         node.counts.set_buckets(&self.seen.buckets);
         node.timekeeper.set_pause(self.seen.pause_s());
         node.disk.is_reclaiming.store(held_by_giving(&self.seen.buckets) > 0, Ordering::Relaxed);
@@ -318,8 +308,7 @@ impl Keeper {
             change(node, Operation::Bucket(choice.change)).await?;
             self.peak.protect(self.peak.protected_bytes().saturating_sub(choice.shared_bytes));
             if choice.values > 0 {
-                let state = node.state.get();
-                let through = blocking(move || Ok(state.applied()?.index)).await?;
+                let through = read_state(node, move |state| Ok(state.applied()?.index)).await?;
                 self.leading.making.deleted(choice.bytes, through, begun);
                 log::debug!(values = choice.values, bytes = choice.bytes; "a bucket's rules deleted values");
             }

@@ -14,7 +14,7 @@ use super::change;
 use crate::{
     Error, Member, Node,
     error::not_executed,
-    requests::{blocking, member, not_leader, read_barrier},
+    requests::{member, not_leader, read_barrier, read_state},
     shared::expiry_clock::View,
 };
 
@@ -109,9 +109,8 @@ async fn look(node: &Arc<Node>, member: &Member, seen: &mut Seen) -> Result<Dura
 }
 
 async fn read(node: &Node, seen: &mut Seen) -> Result<(), Error> {
-    let state = node.state.get();
-    let (applied, time, ends) = blocking(move || {
-        Ok((state.applied()?.index, state::expiry_time(&*state)?, state::next_expiry(&*state)?))
+    let (applied, time, ends) = read_state(node, move |state| {
+        Ok((state.applied()?.index, state::expiry_time(state)?, state::next_expiry(state)?))
     })
     .await?;
     (seen.applied, seen.time) = (applied, time);

@@ -21,8 +21,7 @@ pub fn of(config: &Config) -> Option<u64> {
     };
     let mut hasher = blake3::Hasher::new_derive_key(CONTEXT);
     hasher.update(config.cluster_name.as_str().as_bytes()).update(&[0]).update(&name);
-    let mut first = [0; 8];
-    first.copy_from_slice(&hasher.finalize().as_bytes()[..8]);
+    let first = *hasher.finalize().as_bytes().first_chunk()?;
     Some(u64::from_be_bytes(first).max(1))
 }
 

@@ -20,13 +20,7 @@ const AGE_MAX_MS: u64 = 600_000;
 
 #[derive(Debug, Default)]
 pub struct PushLinks {
-    idle: Mutex<BTreeMap<NodeId, Vec<Idle>>>,
-}
-
-#[derive(Debug)]
-struct Idle {
-    link: PushLink,
-    since: Instant,
+    idle: Mutex<BTreeMap<NodeId, Vec<PushLink>>>,
 }
 
 /// A connection to a peer.
@@ -35,17 +29,18 @@ pub struct PushLink {
     pub client: RaftClient<Channel>,
     peer: NodeId,
     opened: Instant,
+    idle_since: Instant,
 }
 
 impl PushLink {
     pub fn new(client: RaftClient<Channel>, peer: NodeId) -> PushLink {
-        PushLink { client, peer, opened: Instant::now() }
+        PushLink { client, peer, opened: Instant::now(), idle_since: Instant::now() }
     }
 }
 
 impl PushLinks {
     pub fn take(&self, peer: NodeId) -> Option<PushLink> {
-        self.idle.lock().unwrap().get_mut(&peer)?.pop().map(|idle| idle.link)
+        self.idle.lock().unwrap().get_mut(&peer)?.pop()
     }
 
     /// Keeps a connection whose last request succeeded.
@@ -57,7 +52,7 @@ impl PushLinks {
         if idle.is_empty() {
             tokio::spawn(self.clone().close_idle());
         }
-        idle.entry(link.peer).or_default().push(Idle { link, since: Instant::now() });
+        idle.entry(link.peer).or_default().push(PushLink { idle_since: Instant::now(), ..link });
     }
 
     /// Drops the idle connections to a peer after one has failed. If the peer restarted, all are dead, and each
@@ -75,7 +70,7 @@ impl PushLinks {
         loop {
             sleep(limit).await;
             let mut idle = self.idle.lock().unwrap();
-            idle.values_mut().for_each(|links| links.retain(|idle| idle.since.elapsed() < limit));
+            idle.values_mut().for_each(|links| links.retain(|link| link.idle_since.elapsed() < limit));
             idle.retain(|_, links| !links.is_empty());
             if idle.is_empty() {
                 return;

@@ -48,7 +48,13 @@ struct Staging {
 
 impl Fetcher {
     /// Runs until the engine stops.
-    pub async fn run(self, mut requests: SnapshotRequests) {
+    pub async fn run(self, requests: SnapshotRequests) {
+        if let Err(error) = self.serve(requests).await {
+            self.node.fatal.report("a snapshot", &error);
+        }
+    }
+
+    async fn serve(&self, mut requests: SnapshotRequests) -> Result<(), replica::Error> {
         let mut staging: Option<Staging> = None;
         while let Some(wanted) = requests.next().await {
             if self.node.disk.space.borrow().state == SpaceState::Floor {
@@ -60,62 +66,58 @@ impl Fetcher {
             let resumable = |held: &Staging| {
                 held.wanted.fetch.mark == wanted.fetch.mark && held.wanted.generation == wanted.generation
             };
-            let held = match staging.take().filter(resumable) {
-                Some(held) => Ok(held),
-                None => self.begin(wanted).await,
+            let mut held = match staging.take().filter(resumable) {
+                Some(held) => held,
+                None => self.begin(wanted).await?,
             };
             let begun = Instant::now();
-            match held {
-                Ok(mut held) => match self.transfer(wanted, &mut held).await {
-                    Ok(snapshot) => {
-                        log::info!(
-                            mark:% = snapshot.mark, seconds = begun.elapsed().as_secs();
-                            "fetched a snapshot"
-                        );
-                        requests.hand_over();
-                        self.inbox.complete([Input::Staged(snapshot)]);
+            match self.transfer(wanted, &mut held).await {
+                Ok(snapshot) => {
+                    log::info!(
+                        mark:% = snapshot.mark, seconds = begun.elapsed().as_secs();
+                        "fetched a snapshot"
+                    );
+                    requests.hand_over();
+                    self.inbox.complete([Input::Staged(snapshot)]);
+                }
+                Err(Failure::Broken(reason)) => {
+                    log::info!(
+                        from:% = wanted.fetch.from, reason = reason.as_str();
+                        "a snapshot could not be fetched yet"
+                    );
+                    if self.node.disk.space.borrow().state != SpaceState::Floor {
+                        staging = Some(held);
+                    } else {
+                        self.give_up(held).await?;
                     }
-                    Err(Failure::Broken(reason)) => {
-                        log::info!(
-                            from:% = wanted.fetch.from, reason = reason.as_str();
-                            "a snapshot could not be fetched yet"
-                        );
-                        if self.node.disk.space.borrow().state != SpaceState::Floor {
-                            staging = Some(held);
-                        } else if let Err(error) = self.give_up(held).await {
-                            return self.node.fatal.report("a snapshot", &error);
-                        }
-                        sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
+                    sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
+                }
+                Err(Failure::Untaken(Untaken::Wrong(reason))) => {
+                    log::warn!(from:% = wanted.fetch.from, reason; "received a damaged snapshot; retrying");
+                    sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
+                }
+                Err(Failure::Untaken(Untaken::NoSpace(Shortage { left_bytes, missing_bytes }))) => {
+                    // An estimate, because the size of the snapshot on the disk is not known.
+                    let more_bytes = (held.free_bytes.saturating_sub(left_bytes) / 4)
+                        .max(left_free_min_bytes(&self.node.config));
+                    let needed_bytes = held.free_bytes + more_bytes;
+                    let low_mark_bytes = self.node.disk.space.borrow().low_mark_bytes;
+                    log::warn!(
+                        message_id = events::DISK_SHORT, free_bytes = left_bytes, low_mark_bytes, needed_bytes;
+                        "the snapshot does not fit on the disk beside this node's old state; it lags \
+                         until needed_bytes are free, or its disk is wiped and it joins again"
+                    );
+                    self.give_up(held).await?;
+                    if !clear_aside(&self.node, self.cluster_id).await {
+                        self.offer_old_state(wanted.generation - 1, missing_bytes).await;
+                        self.until_free(needed_bytes).await;
                     }
-                    Err(Failure::Wrong(reason)) => {
-                        log::warn!(from:% = wanted.fetch.from, reason; "received a damaged snapshot; retrying");
-                        sleep(Duration::from_millis(RETRY_PAUSE_MS)).await;
-                    }
-                    Err(Failure::NoSpace(Shortage { left_bytes, missing_bytes })) => {
-                        // An estimate, because the size of the snapshot on the disk is not known.
-                        let more_bytes = (held.free_bytes.saturating_sub(left_bytes) / 4)
-                            .max(left_free_min_bytes(&self.node.config));
-                        let needed_bytes = held.free_bytes + more_bytes;
-                        let low_mark_bytes = self.node.disk.space.borrow().low_mark_bytes;
-                        log::warn!(
-                            message_id = events::DISK_SHORT, free_bytes = left_bytes, low_mark_bytes, needed_bytes;
-                            "the snapshot does not fit on the disk beside this node's old state; it lags \
-                             until needed_bytes are free, or its disk is wiped and it joins again"
-                        );
-                        if let Err(error) = self.give_up(held).await {
-                            return self.node.fatal.report("a snapshot", &error);
-                        }
-                        if !clear_aside(&self.node, self.cluster_id).await {
-                            self.offer_old_state(wanted.generation - 1, missing_bytes).await;
-                            self.until_free(needed_bytes).await;
-                        }
-                    }
-                    Err(Failure::Disk(error)) => return self.node.fatal.report("a snapshot", &error),
-                },
-                Err(error) => return self.node.fatal.report("a snapshot", &error),
+                }
+                Err(Failure::Untaken(Untaken::Disk(error))) => return Err(error),
             }
             requests.forget();
         }
+        Ok(())
     }
 
     async fn begin(&self, wanted: Wanted) -> Result<Staging, replica::Error> {
@@ -175,9 +177,7 @@ impl Fetcher {
                         membership: position.membership,
                     });
                 }
-                Err(Untaken::Wrong(why)) => return Err(Failure::Wrong(why)),
-                Err(Untaken::NoSpace(shortage)) => return Err(Failure::NoSpace(shortage)),
-                Err(Untaken::Disk(error)) => return Err(Failure::Disk(error)),
+                Err(untaken) => return Err(Failure::Untaken(untaken)),
             }
         }
     }
@@ -214,10 +214,7 @@ impl Fetcher {
 enum Failure {
     /// The transfer can resume where it stopped.
     Broken(String),
-    /// The snapshot would fill up the disk.
-    NoSpace(Shortage),
-    Wrong(&'static str),
-    Disk(replica::Error),
+    Untaken(Untaken),
 }
 
 fn broken(reason: impl Into<String>) -> Failure {

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use replica::{Formation, Plan, Step};
-use storage::{DataDir, Formation as Record, LogStore};
+use storage::{DataDir, Formation as Record};
 use tokio::task::spawn_blocking;
 
 use super::member::MemberParts;
@@ -36,16 +36,12 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
         let listed_only = matches!(plan, Plan::Peers { .. }) && formation.record().promised.is_none();
         let seen = node.book.seen(Duration::from_millis(FRESH_MS), listed_only);
         let seen: Vec<_> = seen.into_iter().map(|(_, identity)| identity.sighting()).collect();
-        if let Some(started) = node
-            .unformed
-            .take_start()
-            .filter(|_| formation.record().started.is_none() && formation.record().promised.is_none())
-        {
+        let is_blank = formation.record().started.is_none() && formation.record().promised.is_none();
+        if let Some(started) = node.unformed.take_start().filter(|_| is_blank) {
             let record = formation.with_start(started);
-            if !save(&member, &record).await {
+            if !save(&member, &mut formation, record).await {
                 return;
             }
-            formation.written(record);
         }
         let heard = node
             .unformed
@@ -62,20 +58,18 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
             }),
             Step::Promise(ids) => {
                 let record = formation.with_promise(ids.clone());
-                if !save(&member, &record).await {
+                if !save(&member, &mut formation, record).await {
                     return;
                 }
-                formation.written(record);
                 log::info!(nodes = ids.len(); "promised to form a cluster");
                 node.unformed.note_promise(ids);
                 continue;
             }
             Step::Start(started) => {
                 let record = formation.with_start(started);
-                if !save(&member, &record).await {
+                if !save(&member, &mut formation, record).await {
                     return;
                 }
-                formation.written(record);
                 continue;
             }
             Step::Formed => {
@@ -88,10 +82,13 @@ pub(super) async fn form(node: Arc<Node>, record: Record, member: MemberParts) {
 }
 
 /// Makes the record durable before any other node learns of it. Returns false if the process is about to end.
-async fn save(member: &MemberParts, record: &Record) -> bool {
-    let (log, record): (Arc<dyn LogStore>, Record) = (member.log.clone(), record.clone());
-    match spawn_blocking(move || log.save_formation(&record)).await {
-        Ok(Ok(())) => true,
+async fn save(member: &MemberParts, formation: &mut Formation, record: Record) -> bool {
+    let log = member.log.clone();
+    match spawn_blocking(move || log.save_formation(&record).map(|()| record)).await {
+        Ok(Ok(record)) => {
+            formation.written(record);
+            true
+        }
         Ok(Err(error)) => {
             member.fatal.report("formation", &error);
             false

@@ -50,18 +50,15 @@ impl MemberParts {
     pub async fn start(self, node: Arc<Node>, started: Started) {
         let fatal = self.fatal.clone();
         let cluster_id = started.cluster_id;
-        let opened = {
-            let node = node.clone();
-            spawn_blocking(move || self.open(&node, started)).await
-        };
-        match opened {
-            Ok(Ok((replica, stores, fatal))) => run(node, cluster_id, replica, stores, fatal),
+        let opening = node.clone();
+        match spawn_blocking(move || self.open(&opening, started)).await {
+            Ok(Ok((replica, stores))) => run(node, cluster_id, replica, stores, fatal),
             Ok(Err(error)) => fatal.report("this node", &error),
             Err(_) => {}
         }
     }
 
-    fn open(mut self, node: &Node, started: Started) -> Result<(Replica, Stores, Fatal), replica::Error> {
+    fn open(mut self, node: &Node, started: Started) -> Result<(Replica, Stores), replica::Error> {
         // Nothing is written before it is known that this version understands the state.
         let position = state::position(&*node.state.get())?;
         node.blobs.inventory.open(&node.blobs.files, &*node.state.get(), &position)?;
@@ -87,7 +84,7 @@ impl MemberParts {
             generation,
             anchor: self.anchor,
         };
-        Ok((replica, stores, self.fatal))
+        Ok((replica, stores))
     }
 }
 

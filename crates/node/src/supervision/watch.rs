@@ -10,7 +10,7 @@ use sd_notify::NotifyState;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Phase, notify, stall::Stall};
-use crate::{Node, engine::Engine, events};
+use crate::{Node, events};
 
 /// Longest time for one step of a thread, unless a watchdog sets another.
 const STALL_TIMEOUT_S: u64 = 30;
@@ -30,7 +30,7 @@ pub async fn watch(node: Arc<Node>) {
     let feed_every = limit / FEEDS_PER_PERIOD;
     let mut looks = interval(Duration::from_millis(LOOK_MS).min(feed_every));
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut threads = Threads::new(Instant::now());
+    let (mut engine, mut sync) = (Stall::new(Instant::now()), Stall::new(Instant::now()));
     let mut fed: Option<Instant> = None;
     let (mut reported, mut stalled_before) = (String::new(), None);
     loop {
@@ -46,9 +46,10 @@ pub async fn watch(node: Arc<Node>) {
             reported = text;
         }
         let stalled = node.member().and_then(|member| {
-            let steps = threads.look(now, &member.engine);
-            node.disk.set_waits(steps.sync);
-            steps.stalled(limit)
+            let engine_waits = engine.look(now, member.engine.watchdog().step());
+            let sync_waits = sync.look(now, member.engine.sync_watchdog().step());
+            node.disk.set_waits(sync_waits);
+            if engine_waits >= limit { Some("consensus") } else { (sync_waits >= limit).then_some("disk") }
         });
         if stalled != stalled_before {
             match stalled {
@@ -73,39 +74,4 @@ pub async fn watch(node: Arc<Node>) {
 fn knows_of_its_removal(node: &Node) -> bool {
     let is_out = node.member().is_some_and(|member| !member.engine.status().membership.contains(node.id));
     is_out && is_removed(&*node.state.get(), node.id).unwrap_or(false)
-}
-
-struct Threads {
-    engine: Stall,
-    sync: Stall,
-}
-
-impl Threads {
-    fn new(now: Instant) -> Threads {
-        Threads { engine: Stall::new(now), sync: Stall::new(now) }
-    }
-
-    fn look(&mut self, now: Instant, engine: &Engine) -> Steps {
-        Steps {
-            engine: self.engine.look(now, engine.watchdog().step()),
-            sync: self.sync.look(now, engine.sync_watchdog().step()),
-        }
-    }
-}
-
-/// How long each thread has been at its current step.
-struct Steps {
-    engine: Duration,
-    sync: Duration,
-}
-
-impl Steps {
-    /// The user-facing name of the part that makes no progress.
-    fn stalled(&self, limit: Duration) -> Option<&'static str> {
-        match () {
-            () if self.engine >= limit => Some("consensus"),
-            () if self.sync >= limit => Some("disk"),
-            () => None,
-        }
-    }
 }

@@ -24,7 +24,7 @@ use crate::{
     error::not_executed,
     membership::features::is_active,
     objects,
-    requests::{blocking, read_barrier},
+    requests::{read_barrier, read_state},
 };
 
 /// Interval between checks of the node's names, addresses and time, while https is in use.
@@ -50,8 +50,7 @@ pub async fn authority(node: &Arc<Node>) -> Result<WebAuthority, Error> {
 /// The secret for the ids of multipart uploads, which exists once there is an authority.
 pub async fn upload_secret(node: &Arc<Node>) -> Result<[u8; 32], Error> {
     authority(node).await?;
-    let state = node.state.get();
-    blocking(move || state::upload_secret(&*state)).await?.ok_or_else(not_known_yet)
+    read_state(node, state::upload_secret).await?.ok_or_else(not_known_yet)
 }
 
 /// The change that replaces the authority that has this root by a new one.
@@ -106,8 +105,7 @@ fn unusable(error: trust::Error) -> Error {
 }
 
 async fn known(node: &Arc<Node>) -> Result<Option<AuthorityRecord>, Error> {
-    let state = node.state.get();
-    blocking(move || state::http_authority(&*state)).await
+    read_state(node, state::http_authority).await
 }
 
 /// The certificate that this node presents, with its TLS configuration.
@@ -206,8 +204,7 @@ fn names(node: &str, host: &str, shared: Option<&str>) -> BTreeSet<String> {
 
 /// The time used to sign certificates and to expire browser sessions.
 pub async fn time(node: &Arc<Node>) -> Result<UnixSecs, Error> {
-    let state = node.state.get();
-    let cluster_s = blocking(move || state::cluster_time(&*state)).await?;
+    let cluster_s = read_state(node, state::cluster_time).await?;
     Ok(best_guess(clock::now(), cluster_s))
 }
 

@@ -193,23 +193,17 @@ pub fn command() -> Command {
              print all errors and exit 78",
         ))
         .arg(
-            Arg::new("forget-formation")
-                .long("forget-formation")
-                .action(ArgAction::SetTrue)
+            switch("forget-formation")
                 .help("Abandon a cluster formation that cannot finish, assign a new node id, and exit. \
                        Refused once the node has a log entry"),
         )
         .arg(
-            Arg::new("describe-data")
-                .long("describe-data")
-                .action(ArgAction::SetTrue)
+            switch("describe-data")
                 .conflicts_with_all(["check-config", "forget-formation"])
                 .help("Print the metadata of this stopped node's data directory as TOML, and exit"),
         )
         .arg(
-            Arg::new("describe-config")
-                .long("describe-config")
-                .action(ArgAction::SetTrue)
+            switch("describe-config")
                 .conflicts_with_all(["check-config", "forget-formation", "describe-data"])
                 .help("Print the effective configuration as TOML, and exit; works while the node is running"),
         )
@@ -236,6 +230,10 @@ fn path(long: &'static str, value_name: &'static str) -> Arg {
     Arg::new(long).long(long).value_name(value_name).value_parser(clap::value_parser!(PathBuf))
 }
 
+fn switch(long: &'static str) -> Arg {
+    Arg::new(long).long(long).action(ArgAction::SetTrue)
+}
+
 fn flag_of(key: &'static Key, flag: config::Flag) -> Arg {
     // A flag for two keys has the defaults of both, as it has their values.
     let defaults: Vec<&str> = config::keys_of_flag(flag.long).map(default_for_people).collect();
@@ -245,18 +243,13 @@ fn flag_of(key: &'static Key, flag: config::Flag) -> Arg {
     };
     let keys = config::keys_of_flag(flag.long).map(|key| key.path).collect::<Vec<_>>().join(", ");
     let arg = Arg::new(flag.long).long(flag.long).help(format!("{}{default} [{keys}]", key.doc));
+    let with_value = |arg: Arg| arg.value_name(flag.value_name).value_parser(clap::value_parser!(OsString));
     match key.kind {
         Kind::Switch => arg.action(ArgAction::SetTrue),
-        Kind::List { .. } => arg
-            .value_name(flag.value_name)
-            .action(ArgAction::Append)
-            .value_parser(clap::value_parser!(OsString)),
+        Kind::List { .. } => with_value(arg).action(ArgAction::Append),
         // A negative number is a wrong value, not an unknown flag.
-        Kind::Integer { .. } => arg
-            .value_name(flag.value_name)
-            .allow_negative_numbers(true)
-            .value_parser(clap::value_parser!(OsString)),
-        _ => arg.value_name(flag.value_name).value_parser(clap::value_parser!(OsString)),
+        Kind::Integer { .. } => with_value(arg).allow_negative_numbers(true),
+        _ => with_value(arg),
     }
 }
 

@@ -23,22 +23,16 @@ struct Description {
     /// The same for a member of a closed cluster.
     mdns_when_closed: bool,
     /// The address of `/metrics`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     metrics: Option<String>,
     /// The address for HTTP and S3.
-    #[serde(skip_serializing_if = "Option::is_none")]
     http: Option<String>,
     /// The address for FTP.
-    #[serde(skip_serializing_if = "Option::is_none")]
     ftp: Option<String>,
     /// The address that the boards share.
-    #[serde(skip_serializing_if = "Option::is_none")]
     shared_address: Option<String>,
     /// Free space on the disk of the data directory; absent if that directory does not exist.
-    #[serde(skip_serializing_if = "Option::is_none")]
     free_bytes: Option<u64>,
     /// Free space below which the node takes no new data.
-    #[serde(skip_serializing_if = "Option::is_none")]
     low_mark_bytes: Option<u64>,
 }
 

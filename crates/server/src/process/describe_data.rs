@@ -25,21 +25,15 @@ struct Description {
     /// The node's name in the configuration.
     node_name: String,
     /// `in_use`, `uninhabited` or `unreadable`; absent if there is no trouble.
-    #[serde(skip_serializing_if = "Option::is_none")]
     trouble: Option<&'static str>,
     /// The trouble, described for users.
-    #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
     /// 16 hexadecimal digits.
-    #[serde(skip_serializing_if = "Option::is_none")]
     node_id: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     cluster_name: Option<String>,
     /// 32 hexadecimal digits; absent if the node never belonged to a cluster.
-    #[serde(skip_serializing_if = "Option::is_none")]
     cluster_id: Option<String>,
     /// The index of the last entry in its log.
-    #[serde(skip_serializing_if = "Option::is_none")]
     last_index: Option<u64>,
 }
 

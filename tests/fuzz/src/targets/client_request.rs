@@ -3,7 +3,7 @@
 use prost::Message as _;
 use proto::v1 as wire;
 use replica::{
-    Command, Operation, Value, WallTime,
+    Command, Key, Operation, Value, WallTime,
     state::{AccessChange, AccessKey, AccessRole, BucketChange},
 };
 
@@ -18,7 +18,7 @@ pub fn client_request(bytes: &[u8]) {
             match wire::CallRequest::decode(bytes).ok().and_then(|call| call.call) {
                 Some(Call::Set(request)) => set(request),
                 Some(Call::Delete(request)) => delete(request),
-                Some(Call::Get(request)) => drop(node::convert::key(request.key)),
+                Some(Call::Get(request)) => drop(Key::new(request.key)),
                 _ => {}
             }
         }
@@ -29,7 +29,7 @@ pub fn client_request(bytes: &[u8]) {
             {
                 let (stamp, condition) =
                     (node::convert::stamp(header.session), node::convert::condition(header.condition));
-                if let (Ok(key), Ok(condition)) = (node::convert::key(header.key), condition) {
+                if let (Ok(key), Ok(condition)) = (Key::new(header.key), condition) {
                     let value = Value::Blob { hash: [7; 32], size: header.size.unwrap_or(0) };
                     keep(Command {
                         session: stamp,
@@ -59,7 +59,7 @@ pub fn client_request(bytes: &[u8]) {
 fn set(request: wire::SetRequest) {
     let (stamp, condition) =
         (node::convert::stamp(request.session), node::convert::condition(request.condition));
-    if let (Ok(key), Ok(condition)) = (node::convert::key(request.key), condition) {
+    if let (Ok(key), Ok(condition)) = (Key::new(request.key), condition) {
         let value = Value::Inline(request.value.to_vec());
         keep(Command { session: stamp, operation: Operation::Put { key, value, condition, expires: None } });
     }
@@ -68,7 +68,7 @@ fn set(request: wire::SetRequest) {
 fn delete(request: wire::DeleteRequest) {
     let (stamp, condition) =
         (node::convert::stamp(request.session), node::convert::condition(request.condition));
-    if let (Ok(key), Ok(condition)) = (node::convert::key(request.key), condition) {
+    if let (Ok(key), Ok(condition)) = (Key::new(request.key), condition) {
         keep(Command { session: stamp, operation: Operation::Delete { key, condition } });
     }
 }

@@ -9,7 +9,7 @@ use node::{
     stream::{Source, Unread},
 };
 use proto::v1 as wire;
-use store::{Handle, Head, HeadValue, Value, keys::successor};
+use store::{Handle, Head, HeadValue, keys::successor};
 
 use crate::services::messages::failure;
 
@@ -61,10 +61,8 @@ async fn page(
 fn item(key: Vec<u8>, head: &Head, has_hash: bool) -> wire::list_response::Item {
     let hash = match &head.value {
         _ if !has_hash => Bytes::new(),
-        HeadValue::Whole(Value::Inline(bytes)) => Bytes::copy_from_slice(blake3::hash(bytes).as_bytes()),
-        HeadValue::Whole(Value::Blob { hash, .. } | Value::Parts { hash, .. }) | HeadValue::Hash(hash) => {
-            Bytes::copy_from_slice(hash)
-        }
+        HeadValue::Whole(value) => Bytes::copy_from_slice(&node::convert::hash_of(value)),
+        HeadValue::Hash(hash) => Bytes::copy_from_slice(hash),
     };
     wire::list_response::Item {
         key: key.into(),
@@ -76,7 +74,7 @@ fn item(key: Vec<u8>, head: &Head, has_hash: bool) -> wire::list_response::Item 
 
 #[cfg(test)]
 mod tests {
-    use store::{Metadata, Record, WallTime};
+    use store::{Metadata, Record, Value, WallTime};
 
     use super::*;
 
