@@ -270,8 +270,8 @@ fn one_of_two_disks_is_unplugged() {
         mirror 0
         # An ordinary folder becomes a mount point, which only a run without --delete sees.
         rm dir/later/5; plug later 6; rusty-kv sync dir x
-        # The disk that stays gets another device number, and one of its folders is emptied.
-        plug one 1; mkdir dir/one/old
+        # A folder of the disk that stays is emptied.
+        rm dir/one/old/3
         umount dir/two dir/bound dir/later
         mirror 7
         # A camera creates its folder again, next to a stray file.
@@ -286,6 +286,35 @@ fn one_of_two_disks_is_unplugged() {
     expect(user.shell(&node.addr, &format!("export -f rusty-kv; {unshare} bash -ex script")), 0);
     let kept = ["bound/4", "kept/7", "later/5", "later/day/6", "one/day/1", "two/day/2", "two/stray"];
     assert_eq!(keys(&node), kept.map(|name| format!("x/{name}")));
+}
+
+#[test]
+fn missing_disks_never_pass_for_ordinary_folders() {
+    let (user, node) = (User::new("mirror-evidence"), Fake::start());
+    let unshare = "unshare --map-root-user --mount";
+    if !user.shell(&node.addr, &format!("{unshare} true")).status.success() {
+        return println!("SKIPPED: `{unshare}` does not work here");
+    }
+    let script = r#"
+        plug() { mount -t tmpfs none dir/$1; mkdir dir/$1/day; }
+        mkdir -p dir/{stray,swapped,around/disk,moved}; touch dir/{top,around/old,moved/1}
+        plug stray; plug swapped; plug around/disk; touch dir/{stray,swapped,around/disk}/day/1
+        rusty-kv sync dir x
+        # A file lands in the mount point, and is removed again.
+        umount dir/stray; touch dir/stray/new; rusty-kv sync dir x; rm dir/stray/new
+        # Another card has a folder of the same name.
+        plug swapped; touch dir/swapped/index
+        # The mount point goes with its disk.
+        umount dir/around/disk; rm -r dir/around/*
+        # Only a run for the subfolder sees that it has moved to a disk.
+        rm dir/moved/1; plug moved; touch dir/moved/1; rusty-kv sync dir/moved x/moved; umount dir/moved
+        ! rusty-kv sync dir x --delete
+    "#;
+    fs::write(user.home.join("script"), script).unwrap();
+    expect(user.shell(&node.addr, &format!("export -f rusty-kv; {unshare} bash -ex script")), 0);
+    for name in ["stray/day/1", "swapped/day/1", "around/disk/day/1", "moved/1"] {
+        assert!(keys(&node).contains(&format!("x/{name}")), "{name}");
+    }
 }
 
 #[test]

@@ -2,10 +2,13 @@
 //! is empty, its files were deleted.
 //!
 //! Each synced folder has a record in the user's state directory, which is a list of hashes. A hash covers the path of
-//! a subfolder and the mount point that it lay under, and no device number, because these change with a reboot.
+//! a subfolder, the mount point that it lay under, and when it was created, so that the same path on another disk
+//! does not match. It covers no device number, because these change with a reboot.
 //! - A record that is missing or damaged matches nothing.
 //! - Every run drops the folders that are gone or have become mount points. So a record that cannot be written may be
 //!   stale, and is not used.
+//! - A folder that any run has seen as a mount point, or around one, is never ordinary again: a stray file in it would
+//!   look like evidence.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -13,6 +16,7 @@ use std::io::{self, ErrorKind, Read as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use super::local::{has_files, is_clutter};
 use crate::files::mounts::Table;
@@ -23,25 +27,24 @@ const FOLDERS_MAX: usize = 100_000;
 /// Beyond this, the record that has been unchanged for longest is deleted.
 const RECORDS_MAX: usize = 256;
 const HASH_BYTES: usize = 16;
+/// Beside the records: the hashes of the paths that are never ordinary, at most [`FOLDERS_MAX`].
+const MOUNT_POINTS: &str = "mount-points";
 
 type Hash = [u8; HASH_BYTES];
 
 /// Updates the record of `top` in `dir`. Returns the ordinary subfolders that are now empty, relative to `top`.
 pub fn update(dir: &Path, top: &Path) -> io::Result<BTreeSet<PathBuf>> {
     let top = top.canonicalize()?;
-    let path = dir.join(hex::encode(hash(&top, &top)));
+    let path = dir.join(hex::encode(hash(&[bytes(&top)])));
     home::make(dir)?;
     // The record may lie below `top`, and must not become the only file of an unplugged disk.
-    let file = File::options().read(true).write(true).create(has_files(&top)).truncate(false).open(&path)?;
-    home::hand_over(&path, dir)?;
-    file.lock()?;
-    let mut old = Vec::new();
-    (&file).take((FOLDERS_MAX * HASH_BYTES) as u64).read_to_end(&mut old)?;
-
-    let before = old.as_chunks().0.iter().copied().collect();
-    let mounts = Table::read().points().cloned().collect();
-    let mut survey = Survey { mounts, before, capacity: FOLDERS_MAX, ..Survey::default() };
-    let point = top.ancestors().find(|path| survey.mounts.contains(*path)).unwrap_or(&top);
+    let (file, old) = open(&path, has_files(&top))?;
+    let mounts: BTreeSet<PathBuf> = Table::read().points().cloned().collect();
+    let point = top.ancestors().find(|path| mounts.contains(*path)).unwrap_or(&top);
+    let points = mounts.iter().filter(|mount| mount.starts_with(&top) || *mount == point);
+    let excluded = exclude(&dir.join(MOUNT_POINTS), points.flat_map(|point| point.ancestors()))?;
+    let mut survey =
+        Survey { mounts, excluded, before: hashes(&old), capacity: FOLDERS_MAX, ..Survey::default() };
     survey.visit(&top, point, top.metadata()?.dev());
 
     let new: Vec<u8> = survey.ordinary.into_iter().flatten().collect();
@@ -54,9 +57,39 @@ pub fn update(dir: &Path, top: &Path) -> io::Result<BTreeSet<PathBuf>> {
     Ok(survey.emptied.iter().filter_map(|folder| Some(folder.strip_prefix(&top).ok()?.into())).collect())
 }
 
+/// Locks and reads a list of hashes.
+fn open(path: &Path, creates: bool) -> io::Result<(File, Vec<u8>)> {
+    let file = File::options().read(true).write(true).create(creates).truncate(false).open(path)?;
+    home::hand_over(path, path.parent().expect("it is in the state directory"))?;
+    file.lock()?;
+    let mut list = Vec::new();
+    (&file).take((FOLDERS_MAX * HASH_BYTES) as u64).read_to_end(&mut list)?;
+    Ok((file, list))
+}
+
+fn hashes(list: &[u8]) -> BTreeSet<Hash> {
+    list.as_chunks().0.iter().copied().collect()
+}
+
+/// Adds folders to the list at `path`, and returns all that it has.
+fn exclude<'a>(path: &Path, folders: impl Iterator<Item = &'a Path>) -> io::Result<BTreeSet<Hash>> {
+    let (file, old) = open(path, true)?;
+    let mut all = hashes(&old);
+    let new: Vec<u8> =
+        folders.map(|folder| hash(&[bytes(folder)])).filter(|hash| all.insert(*hash)).flatten().collect();
+    if all.len() > FOLDERS_MAX {
+        return Err(io::Error::other("too many mount points"));
+    }
+    if !new.is_empty() {
+        file.write_all_at(&new, (old.len() - old.len() % HASH_BYTES) as u64).and(file.sync_data())?;
+    }
+    Ok(all)
+}
+
 #[derive(Default)]
 struct Survey {
     mounts: BTreeSet<PathBuf>,
+    excluded: BTreeSet<Hash>,
     before: BTreeSet<Hash>,
     capacity: usize,
     ordinary: BTreeSet<Hash>,
@@ -81,9 +114,17 @@ impl Survey {
                 self.visit(&path, &path, meta.dev());
                 continue;
             }
-            let (is_filled, hash) = (self.visit(&path, point, device), hash(&path, point));
+            // FAT numbers its inodes anew with each mount, and older file systems do not know when a folder was created.
+            let created = meta.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+            let identity = created.map_or(meta.ino().into(), |time| time.as_nanos()).to_le_bytes();
+            let is_excluded = self.excluded.contains(&hash(&[bytes(&path)]));
+            let (is_filled, hash) =
+                (self.visit(&path, point, device), hash(&[bytes(&path), bytes(point), &identity]));
             has_files |= is_filled;
-            if (is_filled || self.before.contains(&hash)) && self.ordinary.len() < self.capacity {
+            if (is_filled || self.before.contains(&hash))
+                && !is_excluded
+                && self.ordinary.len() < self.capacity
+            {
                 self.ordinary.insert(hash);
                 self.emptied.extend((!is_filled).then_some(path));
             }
@@ -92,14 +133,20 @@ impl Survey {
     }
 }
 
-fn hash(folder: &Path, point: &Path) -> Hash {
-    let both = [folder, point].map(|path| path.as_os_str().as_bytes()).join(&0);
-    *blake3::hash(&both).as_bytes().first_chunk().expect("a hash has 32 bytes")
+fn bytes(path: &Path) -> &[u8] {
+    path.as_os_str().as_bytes()
+}
+
+fn hash(parts: &[&[u8]]) -> Hash {
+    *blake3::hash(&parts.join(&0)).as_bytes().first_chunk().expect("a hash has 32 bytes")
 }
 
 fn forget_oldest(dir: &Path, current: &Path) -> io::Result<()> {
-    let mut others: Vec<PathBuf> =
-        fs::read_dir(dir)?.flatten().map(|entry| entry.path()).filter(|path| path != current).collect();
+    let mut others: Vec<PathBuf> = fs::read_dir(dir)?
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path != current && !path.ends_with(MOUNT_POINTS))
+        .collect();
     others.sort_by_cached_key(|path| path.metadata().and_then(|meta| meta.modified()).ok());
     others.iter().rev().skip(RECORDS_MAX - 1).try_for_each(|path| match fs::remove_file(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -129,7 +176,7 @@ mod tests {
         fs::remove_file(top.path().join("a/1")).unwrap();
         assert_eq!(emptied(), ["a".into()].into());
         assert_eq!(emptied(), ["a".into()].into(), "the run before may have failed");
-        let record = fs::read_dir(dir.path()).unwrap().next().unwrap().unwrap().path();
+        let record = dir.path().join(hex::encode(hash(&[bytes(&top.path().canonicalize().unwrap())])));
         fs::write(&record, &fs::read(&record).unwrap()[1..]).unwrap();
         assert_eq!(emptied(), [].into());
     }
@@ -153,7 +200,11 @@ mod tests {
         }
         File::open(dir.path().join("7")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
         update(dir.path(), top.path()).unwrap();
-        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), RECORDS_MAX);
-        assert!(!dir.path().join("7").exists());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), RECORDS_MAX + 1);
+        assert!(!dir.path().join("7").exists() && dir.path().join(MOUNT_POINTS).exists());
+
+        let full: Vec<u8> = (0..FOLDERS_MAX as u128).flat_map(u128::to_le_bytes).collect();
+        fs::write(dir.path().join(MOUNT_POINTS), full).unwrap();
+        assert!(update(dir.path(), top.path()).is_err());
     }
 }
