@@ -103,7 +103,8 @@ impl<'a> Schedule<'a> {
         let is_unknown = names::extension(&picture.bytes) == names::UNKNOWN_EXTENSION;
         if is_unknown && !std::mem::replace(&mut self.is_format_reported, true) {
             let name = self.name();
-            self.console.warn(&format!("rusty-kv: {name} printed no JPEG, PNG or GIF; storing it as .bin"));
+            self.console
+                .warn(&format!("rusty-kv: {name} printed no JPEG, PNG, GIF or WebP; storing it as .bin"));
         }
         let added = self.queue.with(move |spool| spool.add(picture)).await;
         self.queue.added.notify_one();

@@ -12,7 +12,6 @@ use std::{
     collections::BTreeMap,
     fs::{self, File, TryLockError},
     io::{self, ErrorKind, Write as _},
-    ops::Range,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::Instant,
@@ -46,8 +45,6 @@ pub struct Spool {
     boot: Boot,
     /// By sequence number, which no clock affects.
     entries: BTreeMap<u64, Entry>,
-    /// The ids that are uploaded first. Pictures that are taken later do not join them, so none waits for ever.
-    preferred: Range<u64>,
     next_id: u64,
     /// Whether the names in the directory are durable.
     is_synced: bool,
@@ -100,17 +97,8 @@ impl Spool {
         })?;
         let entries = scan(&dir).map_err(failed)?;
         let next_id = entries.last_key_value().map_or(1, |(id, _)| id.saturating_add(1));
-        let mut spool = Spool {
-            dir,
-            prefix: prefix.into(),
-            lock,
-            max_bytes,
-            boot,
-            entries,
-            preferred: 0..0,
-            next_id,
-            is_synced: false,
-        };
+        let mut spool =
+            Spool { dir, prefix: prefix.into(), lock, max_bytes, boot, entries, next_id, is_synced: false };
         match fs::read(spool.dir.join(OWNER)) {
             Ok(owner) if owner == prefix => {}
             Ok(owner) if spool.count() > 0 => {
@@ -256,13 +244,7 @@ impl Spool {
     /// The oldest picture that is not postponed.
     pub fn next(&self, now: Instant) -> Option<(u64, Taken)> {
         let is_due = |entry: &Entry| entry.postponed_until.is_none_or(|until| until <= now);
-        let mut entries = self.entries.range(self.preferred.clone()).chain(&self.entries);
-        entries.find(|(_, entry)| is_due(entry)).map(|(id, entry)| (*id, entry.taken))
-    }
-
-    /// Lets the pictures that wait behind this one go first.
-    pub fn pass_over(&mut self, id: u64) {
-        self.preferred = id.saturating_add(1)..self.next_id;
+        self.entries.iter().find(|(_, entry)| is_due(entry)).map(|(id, entry)| (*id, entry.taken))
     }
 
     /// Makes the picture's time final, and reads it for an upload.
@@ -408,18 +390,6 @@ mod tests {
             spool.remove(id).unwrap();
         }
         all
-    }
-
-    #[test]
-    fn only_waiting_pictures_pass() {
-        let dir = tempdir().unwrap();
-        let (mut spool, now) = (open(dir.path(), 1), reading(1, 500, TRUE_MS, true));
-        add(&mut spool, "a", now);
-        add(&mut spool, "b", now);
-        spool.pass_over(spool.next(Instant::now()).unwrap().0);
-        add(&mut spool, "c", now);
-        let order: Vec<Bytes> = drain(&mut spool).into_iter().map(|(.., bytes)| bytes).collect();
-        assert_eq!(order, ["b", "a", "c"]);
     }
 
     #[test]

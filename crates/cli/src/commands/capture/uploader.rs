@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     clock,
     dating::{Boot, Taken},
+    picture::Picture,
     queue::Queue,
     spool::Loaded,
     trouble::Trouble,
@@ -20,7 +21,7 @@ use super::{
 use crate::{
     connect::connect,
     explain_stopped_node,
-    files::with_transfer_timeout,
+    files::{eviction::max_bytes, with_transfer_timeout},
     json_output,
     settings::Settings,
     terminal::{
@@ -153,11 +154,6 @@ impl<'a> Uploader<'a> {
                 }
                 Ok(())
             }
-            // Nodes up to 0.3.0 may say this of a picture that can never fit, so the next attempt is for another.
-            Err(error) if error.reason == Reason::NoRoom => {
-                self.queue.with(move |spool| spool.pass_over(id)).await;
-                Err(error)
-            }
             done => done,
         }
     }
@@ -176,7 +172,13 @@ impl<'a> Uploader<'a> {
             }
         };
         let key = picture.key(self.folder, number);
-        let Some(meta) = picture.store(client, &key).await? else {
+        let stored = match picture.store(client, &key).await {
+            Err(error) if error.reason == Reason::NoRoom && never_fits(client, &key, &picture).await => {
+                return Err(error.because(Reason::ValueSize));
+            }
+            stored => stored?,
+        };
+        let Some(meta) = stored else {
             return self.queue.with(move |spool| spool.renumber(id)).await.map_err(failed);
         };
         if self.console.is_json()
@@ -191,4 +193,11 @@ impl<'a> Uploader<'a> {
         self.console.message(&format!("stored {}: {}{doubt}", escape(&key), self.console.size(meta.size)));
         self.queue.with(move |spool| spool.remove(id)).await.map_err(failed)
     }
+}
+
+/// Whether the picture is larger than its bucket. Only for nodes up to 0.3.0, which report that like a full bucket.
+async fn never_fits(client: &Client, key: &[u8], picture: &Picture) -> bool {
+    let buckets = client.list_buckets().await.unwrap_or_default();
+    let bucket = buckets.iter().find(|bucket| key.starts_with(format!("{}/", bucket.name).as_bytes()));
+    bucket.and_then(max_bytes).is_some_and(|max| picture.bytes.len() as u64 > max)
 }

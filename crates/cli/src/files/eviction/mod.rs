@@ -167,7 +167,7 @@ impl<'a> Evicting<'a> {
     }
 }
 
-fn max_bytes(bucket: &Bucket) -> Option<u64> {
+pub fn max_bytes(bucket: &Bucket) -> Option<u64> {
     bucket.rules.map(|rules| rules.max_bytes).filter(|max| *max > 0)
 }
 
