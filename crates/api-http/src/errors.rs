@@ -21,9 +21,9 @@ pub fn to_s3(error: Error) -> S3Error {
         Error::BucketNotEmpty => {
             s3_error!(BucketNotEmpty, "the bucket has keys, of which S3 may not show all")
         }
-        Error::BucketFull => {
-            no_space("the bucket would be larger than its rules allow; delete something, or raise its limit")
-        }
+        Error::BucketFull => no_space(
+            "the bucket would be larger than its rules allow; raise its limit, or delete files if this one fits then",
+        ),
         Error::BucketName(_) => s3_error!(InvalidBucketName, "{error}"),
         Error::KeptBucket | Error::NeedsBucket => s3_error!(InvalidRequest, "{error}"),
         // Not a code that clients retry, which would keep them busy for ever.

@@ -151,6 +151,7 @@ fn revoked_keys_stay_revoked_at_level_4() {
     run(&user, &old, &["backup"], 0);
     old.state.objects.lock().unwrap().keys.pop();
     let (_, said) = run(&user, &old, &["restore", "--access-keys"], 0);
+    assert!(!said.contains("valid again"), "RKGOOD was never missing: {said}");
     assert!(said.contains("RKSTOLEN was revoked") && !ids(&old).contains(&"RKSTOLEN".into()), "{said}");
 
     // On new boards, only the newer backup knows of it.
@@ -158,6 +159,10 @@ fn revoked_keys_stay_revoked_at_level_4() {
     let (_, said) = run(&user, &new, &["restore", "--access-keys", "--number", "1"], 0);
     assert_eq!(ids(&new), ["RKGOOD"]);
     assert!(said.contains("fencing numbers of locks may be lower"), "{said}");
+
+    expect(user.shell(&old.addr, "truncate --size 9 */moments/000002-*"), 0);
+    let (_, said) = run(&user, &new, &["restore", "--number", "1"], 0);
+    assert!(said.contains("backup 2 cannot be read"), "{said}");
 }
 
 #[test]

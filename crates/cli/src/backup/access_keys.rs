@@ -91,7 +91,7 @@ impl Record for AccessKey {
                 || target.client.restore_access_keys(vec![key.to_wire()]).await? == [RestoreResult::Kept];
             let why = match (is_refused, is_present) {
                 (false, _) => {
-                    done += 1;
+                    done += u64::from(!is_present);
                     continue;
                 }
                 (true, true) => "has a different secret or different rights now, and is kept",

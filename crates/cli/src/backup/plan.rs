@@ -21,6 +21,8 @@ pub struct RestorePlan {
     pub number: u64,
     pub manifest: Manifest,
     pub older: Vec<Older>,
+    /// The numbers of newer backups that cannot be read, and so cannot show what was revoked.
+    pub unreadable: Vec<u64>,
     /// The time of the cluster's newest backup.
     pub known_until: String,
     pub access_keys: Table<AccessKey>,
@@ -36,12 +38,15 @@ impl RestorePlan {
         let store = Store::open(dir, Use::Read)?;
         let (name, manifest) = choose(&store, number, prefix)?;
         let newer: Vec<_> = history::relatives(&store, &manifest, |other| *other > name)?.collect();
+        let is_unreadable = |other: &&Name| **other > name && !matches!(store.manifest(other), Ok(Ok(_)));
+        let unreadable = store.manifests()?.iter().filter(is_unreadable).map(|other| other.number).collect();
         let all = || std::iter::once(&manifest).chain(newer.iter().rev().map(|(_, newer)| newer));
         let mut cameras = Table::new(all().map(|backup| backup.cameras.clone()));
         cameras.records.retain(|camera| camera.prefix.as_bytes().starts_with(prefix));
         let cors = manifest.buckets.iter().filter(|bucket| bucket.overlaps(prefix)).filter_map(Bucket::cors);
         Ok(RestorePlan {
             number: name.number,
+            unreadable,
             older: history::older(&store, &name, &manifest, prefix)?,
             known_until: newer.first().map_or(&manifest, |(_, newest)| newest).time.clone(),
             access_keys: Table::new(all().map(|backup| Some(backup.access_keys.clone()))),

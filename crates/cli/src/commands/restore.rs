@@ -37,6 +37,11 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     let plan = plan.await.expect("reading files does not panic")?;
     let RestorePlan { store, number, manifest, older, .. } = &plan;
     let hints: Vec<String> = older.iter().map(|older| hint(older, *number, store, &prefix)).collect();
+    for newer in &plan.unreadable {
+        console.warn(&format!(
+            "backup {newer} cannot be read, so keys, logins and cameras that were revoked or removed before it may come back"
+        ));
+    }
     if !manifest.is_complete() {
         console.warn(&format!("backup {} is incomplete: some of its keys have no value", number));
     }
@@ -108,15 +113,15 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
     add(report.kept, "kept with a different value: --overwrite replaces them");
     add(report.too_old, "too old for their bucket");
     add(report.failed, "failed (see above)");
-    if cameras > 0 {
-        text.push_str(&format!("; {} restored", counted(cameras, "camera")));
-    }
-    if receivers > 0 {
-        text.push_str(&format!("; {} restored", counted(receivers, "notification receiver")));
-    }
-    if access_keys > 0 {
-        text.push_str(&format!("; {} valid again", counted(access_keys, "access key")));
-    }
+    let others = [
+        (cameras, "camera", "restored"),
+        (receivers, "notification receiver", "restored"),
+        (access_keys, "access key", "valid again"),
+    ];
+    let others = others.into_iter().filter(|(count, ..)| *count > 0);
+    let others: String =
+        others.map(|(count, noun, what)| format!("; {} {what}", counted(count, noun))).collect();
+    text.push_str(&others);
     // Otherwise a user who restores onto new boards only notices when the cameras fail.
     let secrets = [
         (plan.access_keys.records.len(), "access key"),
@@ -136,7 +141,8 @@ pub async fn restore(args: Restore, settings: &Settings, console: &Console) -> R
                 console.object(&to_json(&report, older))?;
             }
             if report.is_empty() && !prefix.is_empty() {
-                let text = format!("backup {} has no key that begins with \"{}\"", number, escape(&prefix));
+                let text =
+                    format!("backup {number} has no key that begins with \"{}\"{others}", escape(&prefix));
                 return Ok(console.no("absent", &[vec![text], hints].concat().join("\n  ")));
             }
             console.message(&text);

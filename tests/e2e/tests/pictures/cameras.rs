@@ -99,6 +99,8 @@ async fn restore_brings_back_all_but_removed_cameras() {
     old.cli(&["backup", &dir], 0);
 
     let new = cluster("pictures-camera-new").await;
+    let without_pictures = new.cli(&[&restore[..4], &["--prefix", "cams/front/"]].concat(), 1);
+    assert!(without_pictures.contains("1 camera restored"), "{without_pictures}");
     new.cli(&restore[..4], 0);
     assert_eq!(listed(&new, "has_key"), json!([false, false]));
     new.cli(&restore, 0);
