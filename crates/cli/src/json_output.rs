@@ -121,7 +121,7 @@ pub fn bytes(name: &str, bytes: &[u8]) -> Map<String, Value> {
     Map::from_iter([(name, Value::String(text))])
 }
 
-/// [`bytes`], and the fields of an object.
+/// [`bytes()`], and the fields of an object.
 pub fn with(name: &str, value: &[u8], fields: Value) -> Map<String, Value> {
     let Value::Object(fields) = fields else { unreachable!("only objects have fields") };
     bytes(name, value).into_iter().chain(fields).collect()

@@ -114,17 +114,15 @@ impl Survey {
                 self.visit(&path, &path, meta.dev());
                 continue;
             }
-            // FAT numbers its inodes anew with each mount, and older file systems do not know when a folder was created.
-            let created = meta.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-            let identity = created.map_or(meta.ino().into(), |time| time.as_nanos()).to_le_bytes();
-            let is_excluded = self.excluded.contains(&hash(&[bytes(&path)]));
-            let (is_filled, hash) =
-                (self.visit(&path, point, device), hash(&[bytes(&path), bytes(point), &identity]));
+            let is_filled = self.visit(&path, point, device);
             has_files |= is_filled;
-            if (is_filled || self.before.contains(&hash))
-                && !is_excluded
-                && self.ordinary.len() < self.capacity
-            {
+            // Inode numbers would not do instead: they repeat on other cards.
+            let created = meta.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+            let Some(created) = created.filter(|_| !self.excluded.contains(&hash(&[bytes(&path)]))) else {
+                continue;
+            };
+            let hash = hash(&[bytes(&path), bytes(point), &created.as_nanos().to_le_bytes()]);
+            if (is_filled || self.before.contains(&hash)) && self.ordinary.len() < self.capacity {
                 self.ordinary.insert(hash);
                 self.emptied.extend((!is_filled).then_some(path));
             }
