@@ -183,7 +183,8 @@ mod tests {
         facts.cluster.alerts =
             Some(Ok(Some(proto::v1::ListAlertsResponse { alerts, unchecked: Vec::new() })));
         let findings = crate::commands::doctor::judge::judge(&facts);
-        let details: String = findings.iter().map(|finding| finding.detail.as_str()).collect();
+        let own = findings.iter().filter(|finding| finding.check == CHECK);
+        let details: String = own.map(|finding| finding.detail.as_str()).collect();
         assert_eq!(details.matches("holds the shared address").count(), 1, "{details}");
     }
 
