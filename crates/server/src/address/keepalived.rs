@@ -43,7 +43,9 @@ impl Keepalived {
             let _ = fs::remove_file(dir.join(name));
         }
         let mut command = Command::new(PROGRAM);
-        command.args(["--dont-fork", "--dont-respawn", "--vrrp", "--log-console", "--no-syslog"]);
+        command.args(["--dont-fork", "--dont-respawn", "--log-console", "--no-syslog"]);
+        // `--vrrp` leaves BFD on, and keepalived 2.3 exits if it cannot create BFD's pid file in /run.
+        command.args(["--vrrp", "--no_bfd"]);
         for (flag, name) in [("-f", CONFIGURATION_FILE), ("-p", PID_FILE), ("-r", VRRP_PID_FILE)] {
             command.arg(flag).arg(dir.join(name));
         }

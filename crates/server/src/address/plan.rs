@@ -132,7 +132,8 @@ vrrp_instance rusty-kv {{
     advert_int 0.5
     virtual_ipaddress {{
         # As a /32, it is not the source address of this board's own connections.
-        {shared}/32 dev {interface} preferred_lft 0
+        # With the scope link, avahi does not announce it under this board's own name.
+        {shared}/32 dev {interface} scope link preferred_lft 0
     }}
     track_file {{
         down

@@ -3,6 +3,7 @@
 //! - It waits, for as long as it takes, until an interface is in the address's subnet, the node is up, and no
 //!   device outside the cluster answers for the address. Only then does it start keepalived.
 //! - It begins again when that interface changes, and fails when keepalived ends or freezes.
+//! - Its status says "standing by" only once keepalived's VRRP process has been seen to work.
 //! - It never ends with the address assigned. In case it is killed, the unit runs `RELEASE_FILE`.
 
 use std::{
@@ -103,7 +104,10 @@ async fn run(config: &Config, shared: Ipv4Addr, dir: &Path) -> io::Result<()> {
         keepalived.stop().await;
         ip::release(shared).await?;
         let Some(supervised) = supervised else { return Ok(()) };
-        supervised?;
+        if let Err(error) = supervised {
+            unit.show(format!("not taking {shared}: {error}; see `journalctl -u rusty-kv-address`"));
+            return Err(error);
+        }
     }
 }
 
@@ -165,7 +169,7 @@ impl Unit {
         let shared = self.shared;
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut wakeups, mut idle_ticks) = (None, 0);
+        let (mut wakeups, mut idle_ticks, mut has_worked) = (None, 0, false);
         loop {
             keepalived.set_state(self.state())?;
             tokio::select! {
@@ -184,6 +188,7 @@ impl Unit {
             let (before, is_due) = (wakeups, is_held || state != State::Down);
             wakeups = keepalived.wakeups();
             idle_ticks = if is_due && wakeups.is_some() && wakeups == before { idle_ticks + 1 } else { 0 };
+            has_worked |= before.is_some() && wakeups > before;
             if idle_ticks >= FROZEN_TICKS {
                 return Err(io::Error::other("keepalived is frozen"));
             }
@@ -193,6 +198,7 @@ impl Unit {
             self.show(match state {
                 _ if is_held => format!("holding {shared} on {interface}"),
                 State::Down => format!("not taking {shared}: {NODE_DOWN}"),
+                _ if !has_worked => format!("not taking {shared}: keepalived is starting"),
                 State::ReadOnly => {
                     format!("standing by for {shared} on {interface}; this board cannot store uploads")
                 }
