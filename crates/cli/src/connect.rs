@@ -11,8 +11,13 @@ const LAST_ATTEMPT_MS: u64 = 250;
 
 /// Connects to this cluster. Fails if the given addresses lead to several clusters.
 pub async fn connect(settings: &Settings) -> Result<Client, Error> {
+    connect_with(settings, true).await
+}
+
+/// `may_remember`: whether the cluster's addresses may be written to the cache.
+pub async fn connect_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
     let started = Instant::now();
-    let mut client = reach(settings).await?;
+    let mut client = reach_with(settings, may_remember).await?;
     let left = client.options.timeout;
     if settings.peers.is_some() {
         client.identify_nodes(left / 2).await;
@@ -39,8 +44,13 @@ fn remembered_name(id: &str) -> Option<String> {
 
 /// The same, but given addresses are not asked yet which cluster they belong to.
 pub async fn reach(settings: &Settings) -> Result<Client, Error> {
+    reach_with(settings, true).await
+}
+
+async fn reach_with(settings: &Settings, may_remember: bool) -> Result<Client, Error> {
     let started = Instant::now();
     let mut options = settings.options();
+    options.remember &= may_remember;
     let mut peers = settings.peers.clone();
     let (wanted, mut away) = (settings.cluster.as_deref(), None);
     // A user who names the socket of a node means that node, even if there are logins to other clusters.

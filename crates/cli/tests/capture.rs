@@ -3,7 +3,7 @@
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},
-    process::Child,
+    process::{Child, Command},
     time::{SystemTime, UNIX_EPOCH},
 };
 
@@ -44,8 +44,12 @@ struct Capture {
 
 impl Capture {
     fn start(user: &User, node: &Fake, options: &[&str], script: &str) -> Capture {
+        Capture::start_for("cam", user, node, options, script)
+    }
+
+    fn start_for(prefix: &str, user: &User, node: &Fake, options: &[&str], script: &str) -> Capture {
         let log = user.home.join("log");
-        let mut command = user.command(&["capture", "cam", "--spool", "spool", "--addr", &node.addr]);
+        let mut command = user.command(&["capture", prefix, "--spool", "spool", "--addr", &node.addr]);
         command.args(options).args(["--", "sh", "-c", script]).stderr(File::create(&log).unwrap());
         Capture { child: command.spawn().unwrap(), log }
     }
@@ -181,4 +185,63 @@ fn stdin_is_named_by_its_time() {
     let key = object(stdout)["key"].as_str().unwrap().to_owned();
     assert_eq!(key.replace(|c: char| c.is_ascii_digit(), "0"), "cam/0000-00-00T00-00-00.000Z.jpg");
     assert_eq!(stored(&node), [(key, b"\xff\xd8\xff".to_vec())]);
+}
+
+#[test]
+fn half_a_jpeg_is_stored_with_a_warning() {
+    let whole = b"\xff\xd8\xff\xda\0\x02pixels\xff\xd9 and a trailer";
+    for (picture, is_reported) in [(&whole[..], false), (&whole[..9], true)] {
+        let (user, node) = (User::new("capture-half"), node());
+        fs::write(user.home.join("picture"), picture).unwrap();
+        let capture = Capture::start(&user, &node, ONCE, "cat picture");
+        capture.wait_for("stored cam/");
+        assert_eq!(capture.stop().contains("without its end marker"), is_reported);
+        assert_eq!(stored(&node)[0].1, picture);
+    }
+}
+
+#[test]
+fn spool_that_cannot_be_created_stops_no_picture() {
+    let (user, node) = (User::new("capture-no-spool"), node());
+    fs::write(user.home.join("spool"), "").unwrap();
+    let capture = Capture::start(&user, &node, &["--every", "200ms"], "printf GIF8");
+    capture.wait_for("cannot use the spool");
+    capture.wait_for("stored cam/");
+    fs::remove_file(user.home.join("spool")).unwrap();
+    capture.wait_for("the spool spool works again");
+}
+
+#[test]
+fn comment_after_the_prefix_is_no_folder() {
+    let (user, node) = (User::new("capture-comment"), node());
+    let capture = Capture::start_for("cam/  # by the shed", &user, &node, ONCE, "printf GIF8");
+    capture.wait_for("stored cam/2");
+    assert!(capture.stop().contains("ignoring the comment '# by the shed'"));
+}
+
+/// Runs the unit's `ExecStartPre`.
+#[test]
+fn service_removes_comments_after_values() {
+    let lines = [
+        ("PREFIX=\"cams/door #2/\"", " # \"north\""),
+        ("PREFIX=cams/door #2/", ""),
+        ("EVERY=1m", " # it's enough"),
+        ("EVERY='1m'", "#or more"),
+        ("OPTIONS=--spool-max 2GiB", "\t#half"),
+        ("OPTIONS=\"--spool-max 2GiB\"", "  # half"),
+        ("RUSTY_KV_CLUSTER=home", " # upstairs"),
+        (r#"COMMAND="curl -u \"a:b\" # \\""#, " # the door"),
+        (r#"COMMAND="curl -u \"a:b\" # c""#, ""),
+        ("COMMAND=curl -u 'a: #b'", ""),
+    ];
+    let user = User::new("capture-unit");
+    fs::write(user.home.join("given"), lines.map(|(value, comment)| format!("{value}{comment}\n")).concat())
+        .unwrap();
+    let unit = include_str!("../../../systemd/rusty-kv-capture@.service").replace("\\\n", " ");
+    let line = unit.lines().find_map(|line| line.strip_prefix("ExecStartPre=+")).unwrap();
+    let line = line.replace(r"\\", r"\").replace("/etc/rusty-kv/capture/%i.conf", "given");
+    let line = line.replace("/run/rusty-kv-capture-%i.conf", "copy");
+    assert!(Command::new("sh").args(["-c", &line]).current_dir(&user.home).status().unwrap().success());
+    let copy = fs::read_to_string(user.home.join("copy")).unwrap();
+    assert_eq!(copy.lines().collect::<Vec<_>>(), lines.map(|(value, _)| value));
 }

@@ -10,6 +10,7 @@ pub use crate::write::why_not_fitting;
 use crate::{
     dates::{with_exif_time, with_mtime},
     error::{Result, done},
+    truncation,
     write::put_operation,
 };
 
@@ -24,6 +25,7 @@ pub fn set(
     mtime_ns: Option<i64>,
 ) -> Command {
     let about = written.map(|at| with_exif_time(node, with_mtime(Metadata::written(at), mtime_ns), &value));
+    let about = about.map(|about| truncation::mark(about, rules::jpeg::lacks_end(&value)));
     let operation = put_operation(key, Value::Inline(value), condition, about, None, false);
     Command { session, operation }
 }

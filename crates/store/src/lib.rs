@@ -36,6 +36,7 @@ mod principal;
 mod read;
 mod receivers;
 mod secrets;
+mod truncation;
 mod upload;
 mod upload_ids;
 mod view;

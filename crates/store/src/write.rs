@@ -22,6 +22,7 @@ use crate::{
     handle::Handle,
     principal::Access,
     read::Object,
+    truncation,
     upload::Uploaded,
 };
 
@@ -41,6 +42,7 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
         let about = with_exif_time(self.node(), with_mtime(Metadata::written(now()), mtime_ns), &value);
+        let about = truncation::mark(about, rules::jpeg::lacks_end(&value));
         let size = value.len() as u64;
         let operation = self.put_operation(key.clone(), Value::Inline(value), condition, about, None);
         let outcome = self.commit(operation, None).await?;
@@ -58,7 +60,8 @@ impl Handle {
     ) -> Result<Meta> {
         self.check_put(&key, condition)?;
         let received = &uploaded.received;
-        let mut about = Metadata { etag: received.etag(), ..about };
+        let mut about =
+            truncation::mark(Metadata { etag: received.etag(), ..about }, uploaded.lacks_jpeg_end);
         about.set_header(EXIF_TIME, exif_header(self.node(), uploaded.exif_time));
         let operation = self.put_operation(key.clone(), received.value.clone(), condition, about, None);
         let outcome = self.commit_upload(operation, uploaded).await?;
@@ -106,11 +109,12 @@ impl Handle {
         source: &Object,
         to: Key,
         condition: Condition,
-        mut about: Metadata,
+        about: Metadata,
     ) -> Result<Meta> {
         self.check_put(&to, condition)?;
         let Object { key: from, record, .. } = source;
-        // It follows from the bytes, so it stays when a client replaces the headers.
+        // These follow from the bytes, so they stay when a client replaces the headers.
+        let mut about = truncation::mark(about, truncation::is_marked(record.about.as_ref()));
         about.set_header(
             EXIF_TIME,
             record.about.as_ref().and_then(|old| old.header(EXIF_TIME)).map(Into::into),

@@ -17,4 +17,5 @@ mod sample;
 mod shutdown;
 mod store;
 mod thumbnails;
+mod truncation;
 mod uses;

@@ -1,16 +1,16 @@
 //! The newest picture of a folder, for `latest` and for the web page.
 //!
 //! It comes from the index. Where that cannot answer, a small folder is read in full, and in a large one the last
-//! picture by name counts.
+//! picture by name counts. A JPEG without its end marker gives way to the picture before it, if that one is complete.
 
-use replica::state::Head;
+use replica::state::{self, Head};
 
 use super::{
-    Browser, File, Folder, Kind, Sorting,
+    Browser, File, Folder, Kind, Sorting, camera_of,
     index::{self, Search},
     sorting,
 };
-use crate::{error::Result, handle::Handle, keys::prefix_end};
+use crate::{error::Result, handle::Handle, keys::prefix_end, truncation};
 
 /// From the end of a folder: how many files that are not wanted, and folders, are passed.
 const PASSED_MAX: usize = 64;
@@ -41,16 +41,54 @@ impl Handle {
 
 pub fn newest(browser: &Browser<'_>, folder: &Folder<'_>) -> Result<Option<File>> {
     if index::covers(browser.view, folder)? {
-        let found =
-            Search { browser, is_wanted: &|_, _| true, passed_max: PASSED_MAX }.in_folder(folder.name)?;
+        let search = Search { browser, is_wanted: &|_, _| true, passed_max: PASSED_MAX };
+        let found = search.in_folder(folder.name)?;
         if !found.gave_up {
-            return Ok(found.file());
+            return unless_truncated(browser, folder, found.file(), |last| before(&search, folder, last));
         }
     }
     match sorting(browser, folder)? {
-        Sorting::ByTime { timeline, .. } => Ok(timeline.newest_picture()),
-        Sorting::ByName { .. } => last_by_name(browser, folder, |file| file.kind == Kind::Picture),
+        Sorting::ByTime { timeline, .. } => {
+            unless_truncated(browser, folder, timeline.newest_picture(), |_| {
+                Ok(timeline.second_newest_picture())
+            })
+        }
+        Sorting::ByName { .. } => {
+            let is_picture = |file: &File| file.kind == Kind::Picture;
+            unless_truncated(browser, folder, last_by_name(browser, folder, is_picture)?, |last| {
+                last_by_name(browser, folder, |file| is_picture(file) && file.key != last.key)
+            })
+        }
     }
+}
+
+/// `last`, or the picture before it if only `last` lacks its end marker. It looks no further back, so a camera that
+/// never writes the marker still shows its newest picture.
+fn unless_truncated(
+    browser: &Browser<'_>,
+    folder: &Folder<'_>,
+    last: Option<File>,
+    before: impl FnOnce(&File) -> Result<Option<File>>,
+) -> Result<Option<File>> {
+    let Some(last) = last else { return Ok(None) };
+    let head = |file: &File| state::head(browser.view.state, file.key.as_bytes());
+    let is_truncated = |head: &Head| truncation::is_marked(head.about.as_ref());
+    let Some(Head { meta, .. }) = head(&last)?.filter(is_truncated) else { return Ok(Some(last)) };
+    let Some(earlier) = before(&last)? else { return Ok(Some(last)) };
+    // Of a camera that keeps overwriting one key, the picture before is gone.
+    let is_overwritten = meta.created < meta.modified && earlier.revision < meta.created;
+    // Folders such as `thumbs/` do not count beside a camera's own pictures.
+    let is_own = |file: &File| camera_of(file.key.as_bytes()) == folder.name;
+    let is_predecessor = !is_overwritten && (is_own(&earlier) || !is_own(&last));
+    let is_complete = head(&earlier)?.is_some_and(|head| !is_truncated(&head));
+    Ok(Some(if is_predecessor && is_complete { earlier } else { last }))
+}
+
+/// What the search would find without `last`.
+fn before(search: &Search<'_>, folder: &Folder<'_>, last: &File) -> Result<Option<File>> {
+    let is_wanted = |key: &[u8], head: &Head| key != last.key.as_bytes() && (search.is_wanted)(key, head);
+    let found = Search { is_wanted: &is_wanted, ..*search }.in_folder(folder.name)?;
+    Ok(if found.gave_up { None } else { found.file() })
 }
 
 /// The newest picture. If that cannot have a thumbnail, one shortly before it that can.
@@ -62,12 +100,12 @@ pub(super) fn cover(browser: &Browser<'_>, folder: &Folder<'_>) -> Result<Option
             && bytes().is_none_or(|bytes| thumbnails::is_picture(&bytes))
     };
     if index::covers(browser.view, folder)? {
-        let found =
-            Search { browser, is_wanted: &can_be_shown, passed_max: COVERS_MAX }.in_folder(folder.name)?;
+        let search = Search { browser, is_wanted: &can_be_shown, passed_max: COVERS_MAX };
+        let found = search.in_folder(folder.name)?;
         if !found.gave_up
             && let Some(file) = found.file()
         {
-            return Ok(Some(file));
+            return unless_truncated(browser, folder, Some(file), |last| before(&search, folder, last));
         }
     }
     newest(browser, folder)

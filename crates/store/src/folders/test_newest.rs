@@ -8,7 +8,7 @@ use replica::{
 };
 
 use super::{Browser, DateTime, Folder, cameras, newest, summary};
-use crate::fixture::Fixture;
+use crate::{fixture::Fixture, truncation};
 
 /// 2026-12-20T09:38:12Z
 const NOW_S: i64 = 1_797_759_492;
@@ -31,6 +31,12 @@ fn store_bytes(name: &str, written_s: i64, bytes: &[u8]) -> Operation {
 
 fn store(name: &str, written_s: i64) -> Operation {
     store_bytes(name, written_s, JPEG)
+}
+
+fn store_truncated(name: &str, written_s: i64) -> Operation {
+    let (value, about) =
+        (Value::Inline(JPEG.to_vec()), truncation::mark(Metadata::written(at(written_s)), true));
+    Operation::Store { key: key(name), value, condition: Condition::Always, about, in_bucket: false }
 }
 
 fn delete(name: &str) -> Operation {
@@ -279,5 +285,36 @@ fn summary_is_the_same_with_and_without_the_index() {
         );
         assert_eq!((summary.last_write, summary.is_complete), (Some(at(now_s)), true));
         fixture.apply([Operation::Level(LEVEL), Operation::IndexPictures { keys: 99 }]);
+    }
+}
+
+#[test]
+fn truncated_picture_gives_way_only_to_a_complete_one_right_before_it() {
+    let name = |number: i64| format!("cams/a/{number:05}.jpg");
+    // With the index, by reading a small folder, and by name in a large one.
+    for (fixture, old) in [(indexed(), 1), (Fixture::applying([]), 1), (Fixture::applying([]), 5_100)] {
+        fixture.apply((0..old).map(|number| store(&name(number), NOW_S + number)));
+        let mut was_complete = true;
+        // Every sequence of three occurs.
+        for (number, is_complete) in (old..).zip("0001011100".chars().map(|digit| digit == '1')) {
+            let write = if is_complete { store } else { store_truncated };
+            fixture.apply([write(&name(number), NOW_S + number)]);
+            let expected = Some(name(if was_complete && !is_complete { number - 1 } else { number }));
+            assert_eq!(latest(&fixture, "cams/a/"), expected);
+            assert_eq!(tile(&fixture, "cams/a/"), expected);
+            was_complete = is_complete;
+        }
+    }
+}
+
+#[test]
+fn camera_without_end_markers_is_not_stuck_on_an_unrelated_picture() {
+    let fixture = indexed();
+    fixture.apply([store("cams/a/thumbs/1.jpg", NOW_S), store_truncated("cams/a/1.jpg", NOW_S + 1)]);
+    assert_eq!(latest(&fixture, "cams/a/").as_deref(), Some("cams/a/1.jpg"));
+    fixture.apply([store("cams/b/old.jpg", NOW_S)]);
+    for (seconds, expected) in [(1, "cams/b/old.jpg"), (2, "cams/b/now.jpg")] {
+        fixture.apply([store_truncated("cams/b/now.jpg", NOW_S + seconds)]);
+        assert_eq!(latest(&fixture, "cams/b/").as_deref(), Some(expected));
     }
 }

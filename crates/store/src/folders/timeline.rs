@@ -15,7 +15,8 @@ pub struct Timeline {
     files: Vec<Item>,
     /// How many these are.
     timeless: usize,
-    newest_picture: Option<File>,
+    /// The newest picture and the one before it.
+    newest_pictures: Vec<File>,
     utc_offset_s: i64,
 }
 
@@ -42,16 +43,20 @@ impl Timeline {
         let mut files: Vec<Item> =
             shown.map(|file| Item { at_ms: at_ms(&file, utc_offset_s), file }).collect();
         files.sort_by_key(|item| (item.at_ms, item.file.revision));
-        let newest_picture = files.iter().rfind(|item| item.file.kind == Kind::Picture);
-        let newest_picture = newest_picture.map(|item| item.file.clone());
+        let pictures = files.iter().rev().filter(|item| item.file.kind == Kind::Picture);
+        let newest_pictures = pictures.take(2).map(|item| item.file.clone()).collect();
         join_uploads(&mut files);
         files.sort_by(|a, b| (a.at_ms, &a.file.key).cmp(&(b.at_ms, &b.file.key)));
         let timeless = files.partition_point(|item| item.file.time.is_none());
-        Timeline { files, timeless, newest_picture, utc_offset_s }
+        Timeline { files, timeless, newest_pictures, utc_offset_s }
     }
 
-    pub fn newest_picture(self) -> Option<File> {
-        self.newest_picture
+    pub fn newest_picture(&self) -> Option<File> {
+        self.newest_pictures.first().cloned()
+    }
+
+    pub fn second_newest_picture(&self) -> Option<File> {
+        self.newest_pictures.get(1).cloned()
     }
 
     /// All that have a time, the last one first, if there are no more than so many.

@@ -47,10 +47,7 @@ async fn capture_survives_outage_and_kill() {
     let start = |tool: &str, password: &str| -> Running {
         let command = match tool {
             "curl" => format!("curl -fsS --digest -u admin:{password} http://127.0.0.1:{port}/snapshot.jpg"),
-            _ => format!(
-                "ffmpeg -loglevel error -rtsp_transport tcp -i rtsp://admin:{password}@127.0.0.1:{port}/live \
-                 -frames:v 1 -q:v 2 -f mjpeg -"
-            ),
+            _ => rtsp_recipe(&format!("rtsp://admin:{password}@127.0.0.1:{port}/live")),
         };
         let line = format!("capture cams/{tool}/ --every 1s --spool {tool} -- {command}");
         user.start(&line.split_whitespace().collect::<Vec<_>>())
@@ -110,6 +107,42 @@ async fn capture_survives_outage_and_kill() {
     assert!(frames.iter().filter(|(name, _)| *name < back).count() > of_ffmpeg.len());
     assert!(frames.iter().all(|(_, bytes)| bytes.starts_with(b"\xff\xd8") && bytes.ends_with(b"\xff\xd9")));
     cluster.assert_no_panics();
+}
+
+/// The manual's command for this stream.
+fn rtsp_recipe(url: &str) -> String {
+    let manual = include_str!("../../../../docs/capture.md");
+    let recipe = manual.split('`').find(|code| code.starts_with("ffmpeg ")).unwrap();
+    let words = recipe.split(' ').map(|word| if word.starts_with("rtsp://") { url } else { word });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// A client joins a live stream between two key frames. The H.265 decoder paints grey until the next one.
+#[test]
+#[ignore = "run by the stage `pictures`"]
+fn rtsp_recipe_waits_for_a_key_frame() {
+    let Some(ffmpeg) = installed("ffmpeg") else { return skip("ffmpeg is missing") };
+    let home = tempfile::tempdir().unwrap();
+    let ffmpeg = Program::at(ffmpeg, home.path());
+    let run = |line: &str| ffmpeg.run(&line.split_whitespace().collect::<Vec<_>>());
+    let encode = "-f lavfi -i smptebars=s=160x120:d=1 -pix_fmt yuv420p -c:v libx265 \
+                  -x265-params keyint=10:bframes=0:open-gop=0 whole.hevc";
+    if !run(encode).status.success() {
+        return skip("ffmpeg cannot encode H.265");
+    }
+    // The first key frame is left out. Types 19 and 20 are key frames.
+    let mut stream = fs::read(home.path().join("whole.hevc")).unwrap();
+    let units: Vec<usize> = (0..stream.len()).filter(|at| stream[*at..].starts_with(&[0, 0, 1])).collect();
+    let key_frame = units.windows(2).find(|unit| matches!(stream[unit[0] + 3] >> 1, 19 | 20)).unwrap();
+    stream.drain(key_frame[0]..key_frame[1]);
+    fs::write(home.path().join("joined.hevc"), stream).unwrap();
+
+    let recipe = rtsp_recipe("joined.hevc").replace("-rtsp_transport tcp", "");
+    let options = recipe.strip_prefix("ffmpeg").and_then(|rest| rest.strip_suffix('-')).unwrap();
+    run(&format!("{options} picture.jpg")).assert_success();
+    run("-i picture.jpg -f rawvideo -pix_fmt gray pixels").assert_success();
+    let shades: BTreeSet<u8> = fs::read(home.path().join("pixels")).unwrap().into_iter().collect();
+    assert!(shades.len() > 3, "{shades:?}");
 }
 
 /// Small and large values take different paths to their rejection.

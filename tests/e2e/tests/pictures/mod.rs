@@ -3,6 +3,7 @@
 
 mod cameras;
 mod capture;
+mod capture_disks;
 mod cli;
 mod eviction;
 mod folders;

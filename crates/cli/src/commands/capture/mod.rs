@@ -1,14 +1,15 @@
 //! `capture`: runs a command on a schedule, and stores each picture that it prints exactly once, under the time
 //! at which it was taken. `upload - --to` stores one picture under such a name.
 //!
-//! `schedule` runs the `command` and fills the `spool`; `uploader` empties it. `dating` decides a picture's time
-//! from what `clock` reads.
+//! `schedule` runs the `command` and fills the `spool`; `uploader` empties it, and `disk_watch` reports its faults.
+//! `dating` decides a picture's time from what `clock` reads.
 
 mod clock;
 mod command;
+mod comment;
 mod dating;
+mod disk_watch;
 mod picture;
-mod queue;
 mod redact;
 mod schedule;
 mod spool;
@@ -26,10 +27,10 @@ use tokio::{
 };
 
 use self::{
+    disk_watch::DiskWatch,
     picture::{PICTURE_MAX_BYTES, Picture, Unusable, folder},
-    queue::Queue,
     schedule::Schedule,
-    spool::Spool,
+    spool::{Remaining, STALL_TIMEOUT, Spool},
     uploader::Uploader,
 };
 use super::lock::signals::Signals;
@@ -54,15 +55,20 @@ const DRAIN_POLL: Duration = Duration::from_millis(20);
 const SPOOL_NAME_MAX_BYTES: usize = 64;
 
 pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> Result<Exit, Error> {
-    let folder = folder(args.prefix.0.clone())?;
+    let (prefix, warning) = comment::strip(&args.prefix.0);
+    if let Some(warning) = warning {
+        console.warn(&format!("rusty-kv: {warning}"));
+    }
+    let folder = folder(prefix.into())?;
     let mut signals = Signals::new()?;
     let dir = args.spool.clone().map_or_else(|| default_spool(&folder), Ok)?;
-    let queue = Queue::new(Spool::open(&dir, &folder, args.spool_max, clock::this_boot())?, dir);
-    let mut schedule = Schedule::new(&args, &queue, console);
+    let spool = Spool::open(&dir, &folder, args.spool_max, clock::this_boot(), STALL_TIMEOUT).await?;
+    let (mut schedule, mut disk_watch) =
+        (Schedule::new(&args, &spool, console), DiskWatch::new(&spool, console));
     let capturing = async {
         schedule.run(&mut signals).await?;
         let drained = async {
-            while queue.with(|spool| spool.count()).await > 0 {
+            while spool.count() > 0 {
                 sleep(DRAIN_POLL).await;
             }
         };
@@ -71,13 +77,21 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
     };
     tokio::select! {
         ended = capturing => ended?,
-        never = Uploader::new(&folder, &queue, settings, console).run() => match never {},
+        never = Uploader::new(&folder, &spool, settings, console).run() => match never {},
+        never = disk_watch.run() => match never {},
     }
-    queue.with(Spool::flush).await;
-    let (left, lost) = queue.with(|spool| (spool.count(), spool.count_in_memory())).await;
-    if left > lost {
-        let (count, dir) = (counted(left - lost, "picture"), queue.dir.display());
+    let Remaining { in_directory, elsewhere, lost } = spool.close().await;
+    disk_watch.report();
+    let dir = dir.display();
+    if in_directory > 0 {
+        let count = counted(in_directory, "picture");
         console.warn(&format!("rusty-kv: keeping {count} in {dir} for the next capture with this spool"));
+    }
+    if elsewhere > 0 {
+        let count = counted(elsewhere, "picture");
+        console.warn(&format!(
+            "rusty-kv: keeping {count} on the disk that was at {dir} before, until it is there again"
+        ));
     }
     if schedule.dropped + lost > 0 {
         console.warn(&format!("rusty-kv: dropped {} in all", counted(schedule.dropped + lost, "picture")));

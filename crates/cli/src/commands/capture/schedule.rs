@@ -4,13 +4,13 @@
 
 use std::time::{Duration, Instant};
 
-use rules::names;
+use rules::{jpeg, names};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{
     command::{self, Outcome},
     picture::Picture,
-    queue::Queue,
+    spool::Spool,
     trouble::Trouble,
 };
 use crate::{
@@ -30,10 +30,11 @@ const KILL_AFTER_MAX: Duration = Duration::from_secs(60);
 
 pub struct Schedule<'a> {
     args: &'a Capture,
-    queue: &'a Queue,
+    spool: &'a Spool,
     console: &'a Console,
     failing: Trouble,
-    unwritten: Trouble,
+    truncated: Trouble,
+    has_seen_complete: bool,
     dropping: Trouble,
     is_format_reported: bool,
     /// All pictures that were dropped.
@@ -41,9 +42,19 @@ pub struct Schedule<'a> {
 }
 
 impl<'a> Schedule<'a> {
-    pub fn new(args: &'a Capture, queue: &'a Queue, console: &'a Console) -> Self {
-        let (failing, unwritten, dropping) = Default::default();
-        Schedule { args, queue, console, failing, unwritten, dropping, is_format_reported: false, dropped: 0 }
+    pub fn new(args: &'a Capture, spool: &'a Spool, console: &'a Console) -> Self {
+        let (failing, truncated, dropping) = Default::default();
+        Schedule {
+            args,
+            spool,
+            console,
+            failing,
+            truncated,
+            has_seen_complete: false,
+            dropping,
+            is_format_reported: false,
+            dropped: 0,
+        }
     }
 
     /// Returns when this program is asked to stop. Fails only if the command cannot start the first time.
@@ -96,6 +107,21 @@ impl<'a> Schedule<'a> {
         }
     }
 
+    /// A camera that never writes the end marker gets only one warning.
+    fn check_end(&mut self, picture: &Picture) {
+        if !jpeg::lacks_end(&picture.bytes) {
+            self.has_seen_complete = true;
+        } else if self.truncated.is_news("", Instant::now())
+            && (self.has_seen_complete || self.truncated.count == 1)
+        {
+            let (name, count) = (self.name(), self.truncated.count);
+            self.console.warn(&format!(
+                "rusty-kv: {name} printed a JPEG without its end marker, which may be truncated ({count} so far); \
+                 storing it anyway"
+            ));
+        }
+    }
+
     async fn keep(&mut self, picture: Picture) {
         if self.failing.end() {
             self.console.message(&format!("{} works again", self.name()));
@@ -106,24 +132,20 @@ impl<'a> Schedule<'a> {
             self.console
                 .warn(&format!("rusty-kv: {name} printed no JPEG, PNG, GIF or WebP; storing it as .bin"));
         }
-        let added = self.queue.with(move |spool| spool.add(picture)).await;
-        self.queue.added.notify_one();
-        let (dir, now) = (self.queue.dir.display(), Instant::now());
-        if let Some(error) = &added.unwritten
-            && self.unwritten.is_news(&error.to_string(), now)
-        {
-            let message = format!("cannot write to the spool {dir}: {error}");
-            let next =
-                "new pictures wait in memory, and are lost if this program ends before they are stored";
-            self.console.fail(&Error::new(Kind::File, message, next));
-        }
-        let Some(newest) = added.dropped.last() else { return };
-        self.dropped += added.dropped.len() as u64;
-        let full = match added.unwritten {
-            Some(_) => "the memory for pictures is full".into(),
-            None => format!("the spool {dir} is full (--spool-max {})", size(self.args.spool_max)),
+        self.check_end(&picture);
+        let dropped = self.spool.add(picture).await;
+        let Some(newest) = dropped.times_ms.last() else { return };
+        self.dropped += dropped.times_ms.len() as u64;
+        let full = if dropped.is_from_memory {
+            "the memory for pictures is full".into()
+        } else {
+            format!(
+                "the spool {} is full (--spool-max {})",
+                self.spool.dir.display(),
+                size(self.args.spool_max)
+            )
         };
-        if self.dropping.is_news(&full, now) {
+        if self.dropping.is_news(&full, Instant::now()) {
             let (count, time) = (counted(self.dropped, "picture"), timestamp(*newest));
             let message = format!("{full}, and drops its oldest pictures: {count} so far, up to {time}");
             self.console.fail(&Error::new(Kind::File, message, ""));

@@ -14,12 +14,11 @@ use super::{
     clock,
     dating::{Boot, Taken},
     picture::Picture,
-    queue::Queue,
-    spool::Loaded,
+    spool::{Id, Loaded, Spool},
     trouble::Trouble,
 };
 use crate::{
-    connect::connect,
+    connect::connect_with,
     explain_stopped_node,
     files::{eviction::max_bytes, with_transfer_timeout},
     json_output,
@@ -35,8 +34,10 @@ use client::{Client, Error, Kind, Reason};
 /// The pause after a failure doubles from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// When a picture that is too large or unreadable is tried again.
+/// When a picture that is too large is tried again.
 const POSTPONE: Duration = Duration::from_secs(3_600);
+/// How often an idle uploader looks for pictures that are due again, or whose disk is back.
+const IDLE_POLL: Duration = Duration::from_secs(1);
 /// A login is renewed, and learns of a new CA, only when it connects.
 const RECONNECT_AFTER: Duration = Duration::from_secs(3_600);
 /// How long the nodes' clocks are relied on while this machine's is not synchronized.
@@ -46,7 +47,7 @@ const CLOCKS_POLL: Duration = Duration::from_secs(5);
 
 pub struct Uploader<'a> {
     folder: &'a [u8],
-    queue: &'a Queue,
+    spool: &'a Spool,
     settings: &'a Settings,
     console: &'a Console,
     client: Option<(Client, Instant)>,
@@ -54,13 +55,14 @@ pub struct Uploader<'a> {
     clocks_asked: Option<Instant>,
     unsynchronized: Trouble,
     postponed: Trouble,
+    unreadable: Trouble,
 }
 
 impl<'a> Uploader<'a> {
-    pub fn new(folder: &'a [u8], queue: &'a Queue, settings: &'a Settings, console: &'a Console) -> Self {
+    pub fn new(folder: &'a [u8], spool: &'a Spool, settings: &'a Settings, console: &'a Console) -> Self {
         Uploader {
             folder,
-            queue,
+            spool,
             settings,
             console,
             client: None,
@@ -68,6 +70,7 @@ impl<'a> Uploader<'a> {
             clocks_asked: None,
             unsynchronized: Trouble::default(),
             postponed: Trouble::default(),
+            unreadable: Trouble::default(),
         }
     }
 
@@ -75,9 +78,9 @@ impl<'a> Uploader<'a> {
         let (mut pause, mut outage) = (PAUSE_MIN, Trouble::default());
         loop {
             self.boot.observe(clock::read());
-            self.redate().await;
-            let Some((id, taken)) = self.queue.with(|spool| spool.next(Instant::now())).await else {
-                let _some_are_due_again = timeout(POSTPONE, self.queue.added.notified()).await;
+            self.spool.redate(self.boot);
+            let Some((id, taken)) = self.spool.next(Instant::now()) else {
+                let _some_are_due_again = timeout(IDLE_POLL, self.spool.added.notified()).await;
                 continue;
             };
             let Err(error) = self.attempt(id, taken).await else {
@@ -91,7 +94,7 @@ impl<'a> Uploader<'a> {
             self.client = None;
             if outage.is_news(error.reason.as_str_name(), Instant::now()) {
                 let error = explain_stopped_node(error, self.settings);
-                let waiting = counted(self.queue.with(|spool| spool.count()).await, "picture");
+                let waiting = counted(self.spool.count(), "picture");
                 let message = format!("keeping {waiting} in the spool: {}", error.message);
                 // Other advice is about repeating a request, which happens by itself here.
                 let next = if error.kind == Kind::Unknown { String::new() } else { error.next };
@@ -102,17 +105,14 @@ impl<'a> Uploader<'a> {
         }
     }
 
-    async fn redate(&self) {
-        let boot = self.boot;
-        self.queue.with(move |spool| spool.redate(boot)).await;
-    }
-
     async fn client(&mut self) -> Result<Client, Error> {
         if let Some((client, _)) = self.client.as_ref().filter(|(_, since)| since.elapsed() < RECONNECT_AFTER)
         {
             return Ok(client.clone());
         }
-        let client = connect(self.settings).await?;
+        // The address cache is usually on the spool's disk, and writing it would hang with that.
+        self.spool.flush().await;
+        let client = connect_with(self.settings, !self.spool.is_stalled()).await?;
         // No picture's time becomes final while the cluster is away, because the cluster may know better.
         client.get(self.folder).await?;
         let client = with_transfer_timeout(client);
@@ -128,12 +128,12 @@ impl<'a> Uploader<'a> {
             clock::ask_nodes(client, &mut self.boot).await;
             self.clocks_asked = Some(Instant::now());
         }
-        self.redate().await;
+        self.spool.redate(self.boot);
         !self.boot.should_wait(taken, now)
     }
 
     /// An error concerns all pictures.
-    async fn attempt(&mut self, id: u64, taken: Taken) -> Result<(), Error> {
+    async fn attempt(&mut self, id: Id, taken: Taken) -> Result<(), Error> {
         let client = self.client().await?;
         if !self.date(&client, taken).await {
             if self.unsynchronized.is_news("", Instant::now()) {
@@ -146,7 +146,7 @@ impl<'a> Uploader<'a> {
         }
         match self.upload(&client, id, taken).await {
             Err(error) if error.kind == Kind::File || error.reason == Reason::ValueSize => {
-                self.queue.with(move |spool| spool.postpone(id, Instant::now() + POSTPONE)).await;
+                self.spool.postpone(id, Instant::now() + POSTPONE);
                 if self.postponed.is_news(error.reason.as_str_name(), Instant::now()) {
                     let message = format!("the picture of {}: {}", timestamp(taken.ms), error.message);
                     let next = "while it is in the spool, it is tried again every hour".into();
@@ -158,11 +158,19 @@ impl<'a> Uploader<'a> {
         }
     }
 
-    async fn upload(&self, client: &Client, id: u64, taken: Taken) -> Result<(), Error> {
-        let failed = |error| Error::file(format!("cannot use the spool {}", self.queue.dir.display()), error);
-        let (picture, number) = match self.queue.with(move |spool| spool.load(id)).await.map_err(failed)? {
+    async fn upload(&mut self, client: &Client, id: Id, taken: Taken) -> Result<(), Error> {
+        let (picture, number) = match self.spool.load(id).await {
             Loaded::Ready(picture, number) => (picture, number),
-            Loaded::Dropped => return Ok(()),
+            Loaded::Unavailable => return Ok(()),
+            Loaded::Unreadable(error) => {
+                if self.unreadable.is_news("", Instant::now()) {
+                    let (time, dir) = (timestamp(taken.ms), self.spool.dir.display());
+                    let error =
+                        Error::file(format!("cannot read the picture of {time} in the spool {dir}"), error);
+                    self.console.fail(&Error { next: "it is tried again later".into(), ..error });
+                }
+                return Ok(());
+            }
             Loaded::Lost => {
                 let time = timestamp(taken.ms);
                 let message =
@@ -179,7 +187,8 @@ impl<'a> Uploader<'a> {
             stored => stored?,
         };
         let Some(meta) = stored else {
-            return self.queue.with(move |spool| spool.renumber(id)).await.map_err(failed);
+            self.spool.renumber(id);
+            return Ok(());
         };
         if self.console.is_json()
             && let Err(error) = self.console.object(&json_output::write(&key, "done", Some(&meta)))
@@ -191,7 +200,8 @@ impl<'a> Uploader<'a> {
             None => "",
         };
         self.console.message(&format!("stored {}: {}{doubt}", escape(&key), self.console.size(meta.size)));
-        self.queue.with(move |spool| spool.remove(id)).await.map_err(failed)
+        self.spool.remove(id);
+        Ok(())
     }
 }
 

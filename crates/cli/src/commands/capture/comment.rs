@@ -1,0 +1,54 @@
+//! A comment at the end of the prefix. systemd passes `PREFIX=cams/garden/  # by the shed` on as one value, but a folder
+//! may have a `#` in its name too.
+
+use crate::terminal::escape::escape;
+
+/// The prefix without what can only be a comment, and a warning if there is one or may be one.
+pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
+    let is_closed = prefix.ends_with(b"/");
+    let begins_comment = |at: &usize| {
+        let (before, after) = (&prefix[..*at], &prefix[at + 1..]);
+        let is_after_space = before.last().is_some_and(u8::is_ascii_whitespace);
+        let is_before_space = after.first().is_none_or(u8::is_ascii_whitespace);
+        if before.trim_ascii_end().ends_with(b"/") {
+            is_after_space || is_before_space && !is_closed
+        } else {
+            is_after_space && is_before_space && !is_closed
+        }
+    };
+    if let Some(at) = (0..prefix.len()).filter(|at| prefix[*at] == b'#').find(begins_comment) {
+        let (kept, comment) = (prefix[..at].trim_ascii_end(), &prefix[at..]);
+        return (
+            kept,
+            Some(format!("ignoring the comment '{}' after the prefix {}", escape(comment), escape(kept))),
+        );
+    }
+    let doubt = || {
+        format!("'#' is part of the folder's name in '{}'; end it with / if that is meant", escape(prefix))
+    };
+    (prefix, (prefix.contains(&b'#') && !is_closed).then(doubt))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn comments_are_removed_and_names_are_kept() {
+        for (given, expected, is_reported) in [
+            ("cams/garden/  # by the shed", "cams/garden/", true),
+            ("cams/garden/\t#was cams/yard/", "cams/garden/", true),
+            ("cams/garden/# shed", "cams/garden/", true),
+            ("cams/garden # shed #2", "cams/garden", true),
+            ("cams/door #2/ # north", "cams/door #2/", true),
+            ("cams/door #2", "cams/door #2", true),
+            ("cams/door #2/", "cams/door #2/", false),
+            ("cams/door # 2/", "cams/door # 2/", false),
+            ("cams/#2/", "cams/#2/", false),
+            ("cams/garden", "cams/garden", false),
+        ] {
+            let (kept, warning) = strip(given.as_bytes());
+            assert_eq!((kept, warning.is_some()), (expected.as_bytes(), is_reported), "{given}");
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! One open directory of the spool. Every call may block for ever.
+//!
+//! - All access goes through its descriptor, so its files stay reachable when a disk is mounted over it.
+//! - A file gets its name when it is complete and synced.
+//! - One process uses a directory, for one prefix. Files with other names are never touched.
+
+use std::{
+    fs::{self, File, TryLockError},
+    io::{self, ErrorKind, Read as _, Write as _},
+    os::unix::fs::MetadataExt as _,
+    path::Path,
+};
+
+use bytes::Bytes;
+use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstatvfs, openat, renameat, statat, unlinkat};
+
+use super::name::{Name, checksum};
+use crate::{backup::disk::sync_folder, terminal::escape::escape};
+use client::{Error, Kind, home};
+
+/// The spool leaves a twentieth of its disk to the system, but no more than this.
+const RESERVE_MAX_BYTES: u64 = 256 << 20;
+/// The file with the prefix that the pictures are for.
+const OWNER: &str = "rusty-kv-prefix";
+pub const TEMPORARY: &str = ".rusty-kv-new";
+
+/// Device and inode. No other directory has them while this one is open.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DirectoryId(pub u64, pub u64);
+
+impl DirectoryId {
+    pub fn of(metadata: &fs::Metadata) -> DirectoryId {
+        DirectoryId(metadata.dev(), metadata.ino())
+    }
+}
+
+pub struct Directory {
+    pub id: DirectoryId,
+    /// How many directories are above its mount point. It grows when a disk is mounted on the way to it.
+    pub mount_depth: usize,
+    locked: File,
+    /// The prefix, until it is in the file [`OWNER`].
+    unwritten_owner: Option<Vec<u8>>,
+    /// Whether the names in it are durable.
+    is_synced: bool,
+}
+
+impl Directory {
+    /// Creates it if it is missing, and returns its pictures with their sizes. It may be full or read-only. The error
+    /// is of the kind `Usage` if the directory belongs to another capture.
+    pub fn open(path: &Path, prefix: &[u8]) -> Result<(Directory, Vec<(Name, u64)>), Error> {
+        let failed = |error| Error::file(format!("cannot use the spool {}", path.display()), error);
+        let taken = |by: String, next: String| {
+            Error::new(Kind::Usage, format!("the spool {} {by}", path.display()), next)
+        };
+        let locked = home::make(path).and_then(|()| File::open(path)).map_err(failed)?;
+        let id = DirectoryId::of(&locked.metadata().map_err(failed)?);
+        locked.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => {
+                taken("is in use by another capture".into(), "stop that one, or give another --spool".into())
+            }
+            TryLockError::Error(error) => failed(error),
+        })?;
+        let is_on_other_disk = |dir: &&Path| fs::metadata(dir).is_ok_and(|dir| dir.dev() != id.0);
+        let mount_depth =
+            fs::canonicalize(path).map_err(failed)?.ancestors().filter(is_on_other_disk).count();
+        let mut directory =
+            Directory { id, mount_depth, locked, unwritten_owner: Some(prefix.into()), is_synced: false };
+        let pictures = directory.scan().map_err(failed)?;
+        match directory.read_file(OWNER) {
+            Ok(owner) if owner == prefix => directory.unwritten_owner = None,
+            Ok(owner) if !pictures.is_empty() => {
+                let next = format!(
+                    "give another --spool; or, to store them below {}, delete the file {OWNER} there",
+                    escape(prefix)
+                );
+                return Err(taken(format!("has pictures for {}", escape(&owner)), next));
+            }
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(error)),
+            _ => {}
+        }
+        // The directories may be new. One that cannot be opened was not made here.
+        for parent in path.ancestors().skip(1) {
+            let _not_ours = sync_folder(parent);
+        }
+        Ok((directory, pictures))
+    }
+
+    fn scan(&self) -> io::Result<Vec<(Name, u64)>> {
+        let mut pictures = Vec::new();
+        for file in Dir::read_from(&self.locked)? {
+            let file = file?;
+            if let Some(name) = file.file_name().to_str().ok().and_then(Name::parse) {
+                // One damaged inode must not hide the other pictures. Reading it will fail too.
+                let stat = statat(&self.locked, file.file_name(), AtFlags::empty());
+                pictures.push((name, stat.map_or(0, |stat| stat.st_size.unsigned_abs())));
+            }
+        }
+        Ok(pictures)
+    }
+
+    /// `None` if the file is gone or damaged.
+    pub fn read(&self, name: &Name) -> io::Result<Option<Bytes>> {
+        match self.read_file(&name.to_string()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => read.map(|bytes| (checksum(&bytes) == name.checksum).then(|| bytes.into())),
+        }
+    }
+
+    fn read_file(&self, name: &str) -> io::Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.open_file(name, OFlags::RDONLY)?.read_to_end(&mut bytes)?;
+        Ok(bytes)
+    }
+
+    fn open_file(&self, name: &str, flags: OFlags) -> io::Result<File> {
+        Ok(openat(&self.locked, name, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o666))?.into())
+    }
+
+    /// Records the prefix, which must precede the first picture.
+    pub fn claim(&mut self) -> io::Result<()> {
+        if let Some(prefix) = self.unwritten_owner.clone() {
+            self.write_file(OWNER, &prefix)?;
+            self.unwritten_owner = None;
+        }
+        Ok(())
+    }
+
+    pub fn write(&mut self, name: &Name, bytes: &[u8]) -> io::Result<()> {
+        self.claim()?;
+        self.write_file(&name.to_string(), bytes)
+    }
+
+    pub fn check_space(&self, size: u64) -> io::Result<()> {
+        let disk = fstatvfs(&self.locked)?;
+        let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+        let reserve = (bytes(disk.f_blocks) / 20).min(RESERVE_MAX_BYTES);
+        // Some file systems report no size.
+        if disk.f_blocks > 0 && bytes(disk.f_bavail) < reserve + size {
+            return Err(io::Error::other("its disk is full"));
+        }
+        Ok(())
+    }
+
+    fn write_file(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        self.is_synced = false;
+        let written = self
+            .open_file(TEMPORARY, OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC)
+            .and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()))
+            .and_then(|()| Ok(renameat(&self.locked, TEMPORARY, &self.locked, name)?))
+            .and_then(|()| self.sync());
+        if written.is_err() {
+            // A file that nobody knows of would be stored a second time after a restart.
+            let _one_is_absent = [TEMPORARY, name].map(|name| unlinkat(&self.locked, name, AtFlags::empty()));
+        }
+        written
+    }
+
+    pub fn rename(&mut self, from: &Name, to: &Name) -> io::Result<()> {
+        self.is_synced = false;
+        Ok(renameat(&self.locked, from.to_string(), &self.locked, to.to_string())?)
+    }
+
+    /// Needs no sync: if the file returns, its key shows that it was stored.
+    pub fn remove(&self, name: &Name) -> io::Result<()> {
+        match unlinkat(&self.locked, name.to_string(), AtFlags::empty()) {
+            Err(rustix::io::Errno::NOENT) => Ok(()),
+            removed => Ok(removed?),
+        }
+    }
+
+    pub fn sync(&mut self) -> io::Result<()> {
+        if !self.is_synced {
+            self.locked.sync_all()?;
+            self.is_synced = true;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        // Closing is not enough while a child process that is just starting shares the descriptor.
+        let _ends_with_the_process = self.locked.unlock();
+    }
+}

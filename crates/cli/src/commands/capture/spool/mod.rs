@@ -1,0 +1,238 @@
+//! The pictures that wait for the cluster, in the order in which they were taken: one file each, in a directory.
+//!
+//! - No fault of the disk stops new pictures. The `backlog` is in memory, only the `worker` thread touches the disk,
+//!   and nobody waits for a step of that thread for longer than the stall timeout.
+//! - Before an upload, a picture's time is final. If the disk works, its file's name is durable too, so an upload that is
+//!   repeated after a crash uses the same key.
+
+mod backlog;
+mod directory;
+mod name;
+mod state;
+#[cfg(test)]
+mod tests;
+mod worker;
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    pin::pin,
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
+
+use tokio::{sync::Notify, time::timeout};
+
+pub use self::backlog::{Dropped, Id};
+use self::{
+    backlog::{Backlog, Place},
+    state::{Shared, State},
+    worker::Worker,
+};
+use super::{
+    dating::{Boot, Taken},
+    picture::Picture,
+};
+use client::{Error, Kind};
+
+/// A disk that needs longer for one file counts as not responding.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the exit waits for a disk that makes progress. systemd allows 30 s.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
+
+pub struct Spool {
+    shared: Arc<Shared>,
+    stall_timeout: Duration,
+    /// For messages.
+    pub dir: PathBuf,
+    /// Notified of each new picture.
+    pub added: Notify,
+}
+
+pub enum Loaded {
+    /// With its number among the pictures of its time.
+    Ready(Picture, usize),
+    /// It was dropped meanwhile, or its disk does not respond.
+    Unavailable,
+    /// It is tried again later.
+    Unreadable(io::Error),
+    /// Its file was deleted or damaged.
+    Lost,
+}
+
+/// Where the pictures are when the spool is closed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Remaining {
+    pub in_directory: u64,
+    /// In a directory that is no longer at the spool's path.
+    pub elsewhere: u64,
+    pub lost: u64,
+}
+
+impl Spool {
+    /// Fails if the directory belongs to another capture, but not for a fault of the disk.
+    pub async fn open(
+        dir: &Path,
+        prefix: &[u8],
+        max_bytes: u64,
+        boot: Boot,
+        stall_timeout: Duration,
+    ) -> Result<Spool, Error> {
+        let failed = |error| Error::file(format!("cannot use the spool {}", dir.display()), error);
+        let shared = Arc::new(Shared::new(Backlog::new(max_bytes, boot)));
+        let worker = Worker::new(shared.clone(), std::path::absolute(dir).map_err(failed)?, prefix.into());
+        thread::Builder::new().name("spool".into()).spawn(|| worker.run()).map_err(failed)?;
+        let spool = Spool { shared, stall_timeout, dir: dir.into(), added: Notify::new() };
+        spool.flush().await;
+        let Some(taken) = spool.failure().filter(|error| error.kind == Kind::Usage) else { return Ok(spool) };
+        spool.close().await;
+        Err(taken)
+    }
+
+    /// Wakes the thread, and returns the number of this request.
+    fn request(&self) -> u64 {
+        let mut state = self.shared.lock();
+        state.requested += 1;
+        self.shared.requested.notify_one();
+        state.requested
+    }
+
+    /// Waits until the thread has tried to write the new pictures, or the disk does not respond.
+    pub async fn flush(&self) {
+        let request = self.request();
+        self.wait_until(|state| state.served >= request).await;
+    }
+
+    async fn wait_until(&self, is_done: impl Fn(&State) -> bool) {
+        loop {
+            let progressed = pin!(self.shared.progressed.notified());
+            let left = {
+                let state = self.shared.lock();
+                if is_done(&state) { Duration::ZERO } else { self.until_stall(&state) }
+            };
+            if left.is_zero() {
+                return;
+            }
+            let _checked_above = timeout(left, progressed).await;
+        }
+    }
+
+    fn until_stall(&self, state: &State) -> Duration {
+        self.stall_timeout.saturating_sub(state.busy_since.map_or(Duration::ZERO, |since| since.elapsed()))
+    }
+
+    pub fn is_stalled(&self) -> bool {
+        self.until_stall(&self.shared.lock()).is_zero()
+    }
+
+    /// What is wrong with the disk.
+    pub fn failure(&self) -> Option<Error> {
+        if self.is_stalled() {
+            let message =
+                format!("cannot write to the spool {}: its disk does not respond", self.dir.display());
+            return Some(Error::new(Kind::File, message, ""));
+        }
+        self.shared.lock().failure.clone()
+    }
+
+    /// Whether another directory has appeared at the spool's path since the last call.
+    pub fn take_replacement(&self) -> bool {
+        std::mem::take(&mut self.shared.lock().is_replaced)
+    }
+
+    pub fn count(&self) -> u64 {
+        self.shared.lock().backlog.entries().len() as u64
+    }
+
+    pub async fn add(&self, picture: Picture) -> Dropped {
+        let id = self.shared.lock().backlog.add(picture);
+        self.flush().await;
+        let dropped = self.shared.lock().backlog.trim(id);
+        if !dropped.times_ms.is_empty() {
+            self.request();
+        }
+        self.added.notify_one();
+        dropped
+    }
+
+    /// Corrects the times of the pictures, also in their files' names, so that they survive a power cut.
+    pub fn redate(&self, boot: Boot) {
+        if self.shared.lock().backlog.redate(boot) {
+            self.request();
+        }
+    }
+
+    /// The oldest picture that is due. Those in memory pass those on a disk that cannot be read.
+    pub fn next(&self, now: Instant) -> Option<(Id, Taken)> {
+        let state = self.shared.lock();
+        let is_stalled = self.until_stall(&state).is_zero();
+        let in_memory = state.has_last_read_failed.then(|| state.backlog.next(now, true)).flatten();
+        in_memory.or_else(|| state.backlog.next(now, is_stalled))
+    }
+
+    /// Makes the picture's time final, and reads it for an upload.
+    pub async fn load(&self, id: Id) -> Loaded {
+        let (name, in_memory) = {
+            let mut state = self.shared.lock();
+            let Some(name) = state.backlog.finalize(id) else { return Loaded::Unavailable };
+            state.wanted = Some(id);
+            (name, state.backlog.bytes(id).cloned())
+        };
+        self.flush().await;
+        let mut state = self.shared.lock();
+        let read = state.read.take().filter(|(read, _)| *read == id).map(|(_, bytes)| bytes);
+        let Some(entry) = state.backlog.get(id) else { return Loaded::Unavailable };
+        match in_memory.map(Ok).or(read) {
+            Some(Ok(bytes)) => Loaded::Ready(Picture { bytes, taken: name.taken }, name.number),
+            Some(Err(error)) => Loaded::Unreadable(error),
+            None if matches!(entry.place, Place::Lost) => {
+                state.backlog.remove(id);
+                Loaded::Lost
+            }
+            None => Loaded::Unavailable,
+        }
+    }
+
+    /// Gives the picture the next key, because another picture has this one.
+    pub fn renumber(&self, id: Id) {
+        self.shared.lock().backlog.renumber(id);
+    }
+
+    pub fn postpone(&self, id: Id, until: Instant) {
+        self.shared.lock().backlog.postpone(id, until);
+    }
+
+    pub fn remove(&self, id: Id) {
+        self.shared.lock().backlog.remove(id);
+        self.request();
+    }
+
+    /// Brings all pictures into the directory, as far as the disk allows, and unlocks it.
+    pub async fn close(&self) -> Remaining {
+        self.begin_closing();
+        let _the_rest_is_counted = timeout(CLOSE_TIMEOUT, self.wait_until(|state| state.is_closed)).await;
+        let (state, mut remaining) = (self.shared.lock(), Remaining::default());
+        for (_, entry) in state.backlog.entries() {
+            match entry.file() {
+                Some(file) if Some(file.directory) == state.current => remaining.in_directory += 1,
+                Some(_) => remaining.elsewhere += 1,
+                None => remaining.lost += 1,
+            }
+        }
+        remaining
+    }
+
+    fn begin_closing(&self) {
+        // In one step, so that the request does not interrupt the thread's last round.
+        let mut state = self.shared.lock();
+        (state.is_closing, state.requested) = (true, state.requested + 1);
+        self.shared.requested.notify_one();
+    }
+}
+
+impl Drop for Spool {
+    fn drop(&mut self) {
+        self.begin_closing();
+    }
+}

@@ -1,0 +1,47 @@
+//! The name of a picture's file. It holds everything that the picture's key is made of.
+
+use std::fmt;
+
+use super::super::dating::{Taken, Uptime};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Name {
+    /// The order within a directory, which no clock affects.
+    pub sequence: u64,
+    pub taken: Taken,
+    /// Counts the pictures with this time in the cluster, from 1.
+    pub number: usize,
+    pub checksum: u64,
+    pub extension: String,
+}
+
+/// `SEQUENCE_TIME_NUMBER_CHECKSUM.jpg`, or with a provisional time `SEQUENCE_TIME_NUMBER_CHECKSUM_BOOT_UPTIME.jpg`.
+impl fmt::Display for Name {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Name { sequence, taken, number, checksum, extension } = self;
+        let uptime = taken.provisional.map(|uptime| format!("_{}_{}", uptime.boot_id, uptime.ms));
+        write!(
+            out,
+            "{sequence:010}_{}_{number}_{checksum}{}.{extension}",
+            taken.ms,
+            uptime.unwrap_or_default()
+        )
+    }
+}
+
+impl Name {
+    pub fn parse(text: &str) -> Option<Name> {
+        let (stem, extension) = text.split_once('.')?;
+        let fields: Vec<u64> = stem.split('_').map(|field| field.parse().ok()).collect::<Option<_>>()?;
+        let (&[sequence, ms, number, checksum], rest) = fields.split_first_chunk::<4>()?;
+        let provisional = rest.first_chunk::<2>().map(|&[boot_id, ms]| Uptime { boot_id, ms });
+        let (taken, number) = (Taken { ms, provisional }, number.try_into().ok()?);
+        let name = Name { sequence, taken, number, checksum, extension: extension.into() };
+        (name.to_string() == text).then_some(name)
+    }
+}
+
+/// Detects a card that has lost what it claimed to have synced.
+pub fn checksum(bytes: &[u8]) -> u64 {
+    u64::from_le_bytes(*blake3::hash(bytes).as_bytes().first_chunk().expect("a hash has 32 bytes"))
+}

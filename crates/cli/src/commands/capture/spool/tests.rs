@@ -1,0 +1,245 @@
+//! The spool on a real directory. Mounts and frozen disks need root, so the stage `pictures` has those.
+
+use std::fs;
+
+use bytes::Bytes;
+use client::WallTime;
+use rustix::fs::{CWD, Mode, mkfifoat};
+use tempfile::tempdir;
+
+use super::{
+    super::dating::{Reading, Uptime},
+    backlog::MEMORY_MAX_BYTES,
+    directory::TEMPORARY,
+    *,
+};
+
+const TRUE_MS: u64 = 1_797_759_492_000;
+const NEVER: Duration = Duration::from_secs(3_600);
+
+async fn open_for(dir: &Path, prefix: &str, boot_id: u64) -> Result<Spool, Error> {
+    Spool::open(dir, prefix.as_bytes(), 10, Boot::new(boot_id), NEVER).await
+}
+
+async fn open(dir: &Path, boot_id: u64) -> Spool {
+    open_for(dir, "cams/a/", boot_id).await.unwrap()
+}
+
+fn reading(boot_id: u64, uptime_ms: u64, ms: u64, is_certain: bool) -> Reading {
+    Reading { uptime: Uptime { boot_id, ms: uptime_ms }, wall: WallTime { ms, is_certain } }
+}
+
+async fn add_taken(spool: &Spool, text: &str, taken: Reading) -> Vec<u64> {
+    spool.add(Picture { bytes: text.to_owned().into(), taken: taken.into() }).await.times_ms
+}
+
+/// Returns the times of the pictures that were dropped.
+async fn add(spool: &Spool, text: &str, ms: u64) -> Vec<u64> {
+    add_taken(spool, text, reading(1, 0, ms, true)).await
+}
+
+fn synchronize(spool: &Spool, now: Reading) {
+    let mut boot = Boot::new(now.uptime.boot_id);
+    boot.observe(now);
+    spool.redate(boot);
+}
+
+/// Empties and closes the spool, and returns the time, number and content of each picture.
+async fn drain(spool: Spool) -> Vec<(u64, usize, Bytes)> {
+    let mut all = Vec::new();
+    while let Some((id, _)) = spool.next(Instant::now()) {
+        if let Loaded::Ready(picture, number) = spool.load(id).await {
+            all.push((picture.taken.ms, number, picture.bytes));
+        }
+        spool.remove(id);
+    }
+    spool.close().await;
+    all
+}
+
+fn pictures(dir: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
+    paths.filter(|path| path.extension().is_some()).collect()
+}
+
+#[tokio::test]
+async fn times_and_order_survive_restarts() {
+    let dir = tempdir().unwrap();
+    // The second boot begins in 1970, and a later run learns its time.
+    for (text, taken) in [
+        ("a", reading(1, 500, TRUE_MS, true)),
+        ("b", reading(2, 1_000, 1_000, false)),
+        ("", reading(2, 9_000, TRUE_MS + 60_000, true)),
+        ("c", reading(3, 700, 700, false)),
+    ] {
+        let spool = open(dir.path(), taken.uptime.boot_id).await;
+        match text {
+            "" => synchronize(&spool, taken),
+            _ => drop(add_taken(&spool, text, taken).await),
+        }
+        spool.close().await;
+    }
+    let spool = open(dir.path(), 4).await;
+    synchronize(&spool, reading(4, 100, TRUE_MS + 999_000, true));
+    let expected = [(TRUE_MS, 1, "a".into()), (TRUE_MS + 52_000, 1, "b".into()), (700, 1, "c".into())];
+    assert_eq!(drain(spool).await, expected);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "only the prefix is left");
+}
+
+#[tokio::test]
+async fn key_is_final_after_the_first_attempt() {
+    let dir = tempdir().unwrap();
+    let spool = open(dir.path(), 1).await;
+    add_taken(&spool, "a", reading(1, 500, 500, false)).await;
+    spool.renumber(1);
+    spool.load(1).await;
+    let on_disk = name::Name::parse(pictures(dir.path())[0].file_name().unwrap().to_str().unwrap()).unwrap();
+    assert_eq!((on_disk.taken.provisional, on_disk.number), (None, 2));
+    spool.close().await;
+    let spool = open(dir.path(), 1).await;
+    synchronize(&spool, reading(1, 900, TRUE_MS, true));
+    assert_eq!(drain(spool).await, [(500, 2, "a".into())]);
+}
+
+#[tokio::test]
+async fn full_spool_drops_the_oldest() {
+    let dir = tempdir().unwrap();
+    let spool = open(dir.path(), 1).await;
+    // The clock goes back.
+    for (text, ms, dropped) in [("aaaa", 9, &[][..]), ("bbbb", 8, &[]), ("cc", 7, &[]), ("ddddd", 6, &[9, 8])]
+    {
+        assert_eq!(add(&spool, text, ms).await, dropped);
+    }
+    assert!(add(&spool, "larger than the spool", 5).await.is_empty() && spool.failure().is_some());
+    assert_eq!(spool.close().await, Remaining { in_directory: 2, elsewhere: 0, lost: 1 });
+    assert_eq!(drain(open(dir.path(), 1).await).await, [(7, 1, "cc".into()), (6, 1, "ddddd".into())]);
+}
+
+#[tokio::test]
+async fn failing_disk_drops_nothing() {
+    let dir = tempdir().unwrap();
+    let spool = open(dir.path(), 1).await;
+    add(&spool, "aaaaaaaa", 1).await;
+    fs::create_dir(dir.path().join(TEMPORARY)).unwrap();
+    assert!(add(&spool, "bbbbbbbb", 2).await.is_empty() && spool.failure().is_some());
+    assert_eq!(drain(spool).await, [(1, 1, "aaaaaaaa".into()), (2, 1, "bbbbbbbb".into())]);
+}
+
+#[tokio::test]
+async fn pictures_in_memory_follow_those_on_a_disk_that_appears() {
+    let home = tempdir().unwrap();
+    let (dir, away) = (home.path().join("spool"), home.path().join("away"));
+    let spool = open(&away, 1).await;
+    add(&spool, "a", 1).await;
+    add(&spool, "b", 2).await;
+    spool.close().await;
+    std::os::unix::fs::symlink("disk", &dir).unwrap();
+    let spool = open(&dir, 1).await;
+    add(&spool, "c", 3).await;
+    assert!(spool.failure().is_some());
+    fs::rename(&away, home.path().join("disk")).unwrap();
+    add(&spool, "d", 4).await;
+    assert!(spool.failure().is_none());
+    assert_eq!(spool.close().await, Remaining { in_directory: 4, ..Remaining::default() });
+    let times: Vec<u64> = drain(open(&dir, 1).await).await.iter().map(|(ms, ..)| *ms).collect();
+    assert_eq!(times, [1, 2, 3, 4]);
+}
+
+#[tokio::test]
+async fn pictures_follow_the_path_to_another_directory() {
+    let home = tempdir().unwrap();
+    let (dir, covered) = (home.path().join("spool"), home.path().join("covered"));
+    let spool = open(&dir, 1).await;
+    add(&spool, "a", 1).await;
+    add(&spool, "b", 2).await;
+    fs::rename(&dir, &covered).unwrap();
+    assert_eq!(spool.close().await, Remaining { in_directory: 2, ..Remaining::default() });
+    assert!(pictures(&covered).is_empty() && spool.take_replacement());
+    assert_eq!(drain(open(&dir, 1).await).await, [(1, 1, "a".into()), (2, 1, "b".into())]);
+}
+
+#[tokio::test]
+async fn directory_of_another_capture_gets_no_pictures() {
+    let home = tempdir().unwrap();
+    let [dir, own, other] = ["spool", "own", "other"].map(|name| home.path().join(name));
+    let point_to = |target: &Path| {
+        std::os::unix::fs::symlink(target, home.path().join("link")).unwrap();
+        fs::rename(home.path().join("link"), &dir).unwrap();
+    };
+    fs::create_dir(&own).unwrap();
+    point_to(&own);
+    let (spool, second) = (open(&dir, 1).await, open_for(&other, "cams/b/", 1).await.unwrap());
+    point_to(&other);
+    add(&spool, "a", 1).await;
+    assert!(spool.failure().is_some() && pictures(&other).is_empty());
+    second.close().await;
+    point_to(&own);
+    assert_eq!(spool.close().await, Remaining { in_directory: 1, ..Remaining::default() });
+}
+
+#[tokio::test]
+async fn hung_disk_holds_up_no_new_picture_and_memory_is_bounded() {
+    let dir = tempdir().unwrap();
+    let mut spool = Spool::open(dir.path(), b"cams/a/", u64::MAX, Boot::new(1), NEVER).await.unwrap();
+    add(&spool, "on the disk", 1).await;
+    // Writes to it block, because nobody reads.
+    mkfifoat(CWD, dir.path().join(TEMPORARY), Mode::RWXU).unwrap();
+    spool.stall_timeout = Duration::from_millis(50);
+    add(&spool, &"x".repeat(2 << 20), 2).await;
+    let _opens_when_the_write_begins = fs::File::open(dir.path().join(TEMPORARY)).unwrap();
+    spool.wait_until(|_| false).await;
+    let half = "x".repeat(MEMORY_MAX_BYTES as usize / 2);
+    for (text, ms, dropped) in [(&half[..], 3, &[][..]), (&half, 4, &[2]), ("small", 5, &[3])] {
+        assert_eq!(add(&spool, text, ms).await, dropped);
+    }
+    assert!(spool.failure().unwrap().message.ends_with("does not respond"));
+    let times: Vec<u64> = drain(spool).await.iter().map(|(ms, ..)| *ms).collect();
+    assert_eq!(times, [4, 5]);
+}
+
+#[tokio::test]
+async fn unreadable_file_is_passed_and_tried_again() {
+    let home = tempdir().unwrap();
+    let (dir, saved) = (home.path().join("spool"), home.path().join("saved"));
+    let spool = open(&dir, 1).await;
+    add(&spool, "a", 1).await;
+    let file = pictures(&dir).remove(0);
+    add(&spool, "b", 2).await;
+    fs::rename(&file, &saved).and_then(|()| fs::create_dir(&file)).unwrap();
+    let before = Instant::now();
+    assert!(matches!(spool.load(1).await, Loaded::Unreadable(_)));
+    assert_eq!(spool.next(before + NEVER).unwrap().0, 2);
+    spool.remove(2);
+    fs::remove_dir(&file).and_then(|()| fs::rename(&saved, &file)).unwrap();
+    assert!(spool.next(before).is_none() && spool.next(before + NEVER).is_some());
+    assert!(matches!(spool.load(1).await, Loaded::Ready(..)));
+}
+
+#[tokio::test]
+async fn damaged_and_foreign_files_are_not_uploaded() {
+    let dir = tempdir().unwrap();
+    let foreign = ["holiday.jpg", "2026_12_20_0938.jpg", TEMPORARY].map(|name| dir.path().join(name));
+    let spool = open(dir.path(), 1).await;
+    add(&spool, "abc", 1).await;
+    spool.close().await;
+    let damaged = pictures(dir.path()).remove(0);
+    fs::write(&damaged, "ab").unwrap();
+    foreign.iter().for_each(|path| fs::write(path, "x").unwrap());
+    let spool = open(dir.path(), 1).await;
+    assert!(matches!(spool.load(spool.next(Instant::now()).unwrap().0).await, Loaded::Lost));
+    assert_eq!(spool.close().await, Remaining::default());
+    assert!(foreign.iter().all(|path| path.exists()) && !damaged.exists());
+}
+
+#[tokio::test]
+async fn spool_has_one_user_and_one_prefix() {
+    let dir = tempdir().unwrap();
+    let other = async || open_for(dir.path(), "cams/b/", 1).await.err().map(|error| error.message);
+    let spool = open(dir.path(), 1).await;
+    add(&spool, "a", 1).await;
+    assert!(other().await.unwrap().ends_with("in use by another capture"));
+    spool.close().await;
+    assert!(other().await.unwrap().ends_with("has pictures for cams/a/"));
+    drain(open(dir.path(), 1).await).await;
+    assert_eq!(other().await, None);
+}

@@ -1,0 +1,259 @@
+//! The only thread that touches the spool's disk. It makes the files match the backlog, and retries what fails.
+//!
+//! Pictures belong in the directory that is at the spool's path now, because the next start looks there. When a disk
+//! is mounted, they are moved there from the directory that it covers. Those on a disk that was unmounted stay, because
+//! its return would cover them. A former directory stays open for uploads until it is empty.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+
+use super::{
+    backlog::{Entry, File, Id, Place},
+    directory::{Directory, DirectoryId},
+    state::Shared,
+};
+use client::Error;
+
+/// How often an idle thread looks at the path, and retries.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+pub struct Worker {
+    shared: Arc<Shared>,
+    path: PathBuf,
+    prefix: Vec<u8>,
+    directories: BTreeMap<DirectoryId, Directory>,
+    current: Option<DirectoryId>,
+    /// Since the last report: the first failure, and whether a picture was written.
+    failure: Option<Error>,
+    has_written: bool,
+}
+
+impl Worker {
+    pub fn new(shared: Arc<Shared>, path: PathBuf, prefix: Vec<u8>) -> Worker {
+        let directories = BTreeMap::new();
+        Worker { shared, path, prefix, directories, current: None, failure: None, has_written: false }
+    }
+
+    pub fn run(mut self) {
+        loop {
+            let mut state = self.shared.lock();
+            let (request, wanted, is_closing) = (state.requested, state.wanted.take(), state.is_closing);
+            drop(state);
+            self.follow_path();
+            self.write_new_pictures();
+            if let Some(id) = wanted {
+                self.prepare_upload(id);
+            }
+            self.delete_garbage();
+            self.report();
+            self.shared.lock().served = request;
+            self.shared.progressed.notify_waiters();
+
+            self.move_and_rename(request);
+            self.delete_garbage();
+            self.close_former_directories();
+            self.report();
+            if is_closing {
+                self.directories.clear();
+                self.shared.lock().is_closed = true;
+                return self.shared.progressed.notify_waiters();
+            }
+            let mut state = self.shared.lock();
+            state.busy_since = None;
+            drop(
+                self.shared.requested.wait_timeout_while(state, CHECK_EVERY, |now| now.requested == request),
+            );
+        }
+    }
+
+    fn begin_step(&self) {
+        self.shared.lock().busy_since = Some(Instant::now());
+    }
+
+    /// Returns whether it is a success.
+    fn note(&mut self, result: io::Result<()>) -> bool {
+        let Err(error) = result else { return true };
+        let what = format!("cannot write to the spool {}", self.path.display());
+        self.failure.get_or_insert(Error::file(what, error));
+        false
+    }
+
+    fn report(&mut self) {
+        let has_written = std::mem::take(&mut self.has_written);
+        if has_written || self.failure.is_some() {
+            self.shared.lock().failure = self.failure.take();
+        }
+    }
+
+    fn follow_path(&mut self) {
+        self.begin_step();
+        let at_path = fs::metadata(&self.path).ok().map(|metadata| DirectoryId::of(&metadata));
+        let former = self.current;
+        self.current = at_path.filter(|id| self.directories.contains_key(id));
+        if self.current.is_none() {
+            match Directory::open(&self.path, &self.prefix) {
+                Ok((mut directory, found)) => {
+                    self.shared.lock().backlog.adopt(directory.id, found);
+                    self.note(directory.claim());
+                    self.current = Some(directory.id);
+                    self.directories.insert(directory.id, directory);
+                }
+                Err(error) => self.failure = Some(error),
+            }
+        }
+        let mut state = self.shared.lock();
+        state.current = self.current;
+        state.is_replaced |= former.zip(self.current).is_some_and(|(former, current)| former != current);
+    }
+
+    fn ids(&self, is_chosen: impl Fn(&Entry) -> bool) -> Vec<Id> {
+        self.shared.lock().backlog.entries().filter(|(_, entry)| is_chosen(entry)).map(|(id, _)| id).collect()
+    }
+
+    fn write_new_pictures(&mut self) {
+        let max_bytes = self.shared.lock().backlog.max_bytes;
+        for id in self.ids(|entry| entry.is_in_memory() && entry.size <= max_bytes) {
+            if !self.update_file(id) {
+                return;
+            }
+        }
+        if !self.ids(|entry| entry.is_in_memory() && entry.size > max_bytes).is_empty() {
+            self.note(Err(io::Error::other("the picture is larger than --spool-max")));
+        }
+    }
+
+    /// Makes the picture's name durable if the disk allows it, and reads the picture unless it is in memory.
+    fn prepare_upload(&mut self, id: Id) {
+        let file = |worker: &Worker| worker.shared.lock().backlog.get(id).and_then(Entry::file).cloned();
+        let Some(before) = file(self) else { return };
+        self.rename(id);
+        self.sync(before.directory);
+        if self.shared.lock().backlog.bytes(id).is_none()
+            && let Some(read) = file(self).and_then(|file| self.read(id, &file).transpose())
+        {
+            self.shared.lock().read = Some((id, read));
+        }
+    }
+
+    /// There may be many, so a newer request interrupts this.
+    fn move_and_rename(&mut self, request: u64) {
+        let (current, now) = (self.current, Instant::now());
+        let is_outdated = |entry: &Entry| {
+            let differs = |file: &File| self.is_misplaced(file) || file.name != entry.name;
+            entry.file().is_some_and(differs) && !entry.is_resting(now)
+        };
+        for id in self.ids(is_outdated) {
+            if !self.update_file(id) || self.shared.lock().requested != request {
+                break;
+            }
+        }
+        if let Some(current) = current {
+            self.sync(current);
+        }
+    }
+
+    fn is_misplaced(&self, file: &File) -> bool {
+        let depth = |id| self.directories[&id].mount_depth;
+        self.current
+            .is_some_and(|current| current != file.directory && depth(current) >= depth(file.directory))
+    }
+
+    /// Gives the picture a file with its name, where it belongs. Returns false if the disk fails.
+    fn update_file(&mut self, id: Id) -> bool {
+        let Some(Entry { name, size, place, .. }) = self.shared.lock().backlog.get(id).cloned() else {
+            return true;
+        };
+        if matches!(&place, Place::Disk(file) if !self.is_misplaced(file)) {
+            return self.rename(id);
+        }
+        let Some(current) = self.current else { return false };
+        self.begin_step();
+        if !self.note(self.directories[&current].check_space(size)) {
+            return false;
+        }
+        let in_memory = self.shared.lock().backlog.bytes(id).cloned();
+        let bytes = match (in_memory, place) {
+            (None, Place::Disk(file)) => self.read(id, &file).ok().flatten(),
+            (bytes, _) => bytes,
+        };
+        // The uploader reports what cannot be read.
+        let Some(bytes) = bytes else { return true };
+        let written = self.directory(current).write(&name, &bytes);
+        if written.is_ok() {
+            self.has_written = true;
+            self.shared.lock().backlog.relocate(id, Place::Disk(File { directory: current, name }));
+        }
+        self.note(written)
+    }
+
+    /// Renames the picture's file where it is. Returns false if the current directory fails.
+    fn rename(&mut self, id: Id) -> bool {
+        let entry = self.shared.lock().backlog.get(id).cloned();
+        let Some(Entry { name, place: Place::Disk(file), .. }) = entry else { return true };
+        if file.name == name {
+            return true;
+        }
+        match self.directory(file.directory).rename(&file.name, &name) {
+            Ok(()) => self.shared.lock().backlog.note_renamed(id, File { name, ..file }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.shared.lock().backlog.relocate(id, Place::Lost);
+            }
+            failed => return Some(file.directory) != self.current || self.note(failed),
+        }
+        true
+    }
+
+    fn sync(&mut self, directory: DirectoryId) {
+        let synced = self.directory(directory).sync();
+        self.note(synced);
+    }
+
+    /// `None` if the picture is lost.
+    fn read(&mut self, id: Id, file: &File) -> io::Result<Option<Bytes>> {
+        let read = self.directory(file.directory).read(&file.name);
+        let mut state = self.shared.lock();
+        state.has_last_read_failed = read.is_err();
+        match read {
+            Ok(Some(_)) => {}
+            Ok(None) => state.backlog.relocate(id, Place::Lost),
+            Err(_) => state.backlog.note_unreadable(id, Instant::now()),
+        }
+        read
+    }
+
+    fn delete_garbage(&mut self) {
+        loop {
+            let Some(file) = self.shared.lock().backlog.garbage.pop_front() else { return };
+            let removed = self.directory(file.directory).remove(&file.name);
+            // A former directory may be on a disk that is gone for good.
+            if Some(file.directory) == self.current && !self.note(removed) {
+                return self.shared.lock().backlog.garbage.push_back(file);
+            }
+        }
+    }
+
+    fn close_former_directories(&mut self) {
+        if self.directories.keys().all(|id| Some(*id) == self.current) {
+            return;
+        }
+        let state = self.shared.lock();
+        let files =
+            state.backlog.entries().filter_map(|(_, entry)| entry.file()).chain(&state.backlog.garbage);
+        let used: BTreeSet<DirectoryId> = files.map(|file| file.directory).chain(self.current).collect();
+        drop(state);
+        self.directories.retain(|id, _| used.contains(id));
+    }
+
+    /// Begins a step in this directory.
+    fn directory(&mut self, id: DirectoryId) -> &mut Directory {
+        self.begin_step();
+        self.directories.get_mut(&id).expect("a directory stays open while it has files")
+    }
+}
