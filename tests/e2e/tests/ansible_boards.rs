@@ -63,7 +63,7 @@ fn yaml(path: &Path) -> Json {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
 async fn add_replace_and_remove_boards() {
-    let testbed = match Testbed::set_up("ansible-boards", Debian::Bookworm) {
+    let testbed = match Testbed::set_up("ansible-boards", Debian::Trixie) {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };

@@ -11,7 +11,7 @@ const KEYS: &str = "rusty-kv list --json";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
 async fn check_reports_and_cleans_up() {
-    let testbed = match Testbed::set_up("ansible-check", Debian::Bookworm) {
+    let testbed = match Testbed::set_up("ansible-check", Debian::Trixie) {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };

@@ -15,7 +15,7 @@ const WITHOUT_UDEV: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/shim/without_ud
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
 async fn move_to_disks() {
-    let mut testbed = match Testbed::set_up("ansible-disks", Debian::Bookworm) {
+    let mut testbed = match Testbed::set_up("ansible-disks", Debian::Trixie) {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };

@@ -49,10 +49,20 @@ const LIST: &str = "./old -o json list | grep -e cams/front -e cams/note -e cams
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
 async fn previous_release_is_upgraded_under_load() {
+    upgrade(Debian::Trixie).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `ansible`"]
+async fn previous_release_is_upgraded_on_debian_12() {
+    upgrade(Debian::Bookworm).await;
+}
+
+async fn upgrade(debian: Debian) {
     let Some(previous) = env::var_os(PREVIOUS_VARIABLE) else {
         return skip(&format!("{PREVIOUS_VARIABLE} names no directory with the previous release's packages"));
     };
-    let testbed = match Testbed::set_up("upgrade", Debian::Bookworm) {
+    let testbed = match Testbed::set_up("upgrade", debian) {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
@@ -67,7 +77,11 @@ async fn previous_release_is_upgraded_under_load() {
         status["can_lose"] == 1 && status["feature_level"] == status["members"][0]["feature_level"]
     };
     let before = eventually(60, "three voters", async || status(&boards[0]), is_ready).await;
-    assert!(of_members(&before, "version").iter().all(|version| version != VERSION), "{before}");
+    let installed = controller.versions();
+    // Until the next release gets its number, apt would see nothing to upgrade.
+    if of_members(&before, "version") == [VERSION; 3] {
+        testbed.publish_as("99.0.0");
+    }
     boards[0].exec(&["rusty-kv", "bucket", "create", "cams", "--keep", "30d"], 0);
     let key = json(&boards[0], &["key", "new", "viewer", "--role", "read", "--allow-http"]);
     let credentials = format!("{}:{}", key["id"].as_str().unwrap(), key["secret"].as_str().unwrap());
@@ -94,6 +108,7 @@ async fn previous_release_is_upgraded_under_load() {
         level(&after)
     );
 
+    assert!(controller.versions().iter().all(|version| !installed.contains(version)), "{installed:?}");
     assert_eq!(of_members(&after, "version"), [VERSION; 3]);
     assert_eq!(of_members(&after, "node_id"), of_members(&before, "node_id"));
     assert_eq!(laptop.shell("rusty-kv --version").trim(), format!("rusty-kv {VERSION}"));

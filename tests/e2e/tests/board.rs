@@ -4,6 +4,8 @@
 mod address;
 mod cloud_init;
 mod failover;
+mod network_manager;
+mod sudo;
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -22,7 +24,7 @@ const WATCHDOG_LIMIT_S: u64 = 120;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
 async fn cluster_survives_board_failures() {
-    let testbed = match Testbed::set_up("board", Debian::Bookworm) {
+    let testbed = match Testbed::set_up("board", Debian::Trixie) {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };

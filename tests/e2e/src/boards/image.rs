@@ -13,6 +13,7 @@ use crate::scratch::Scratch;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Debian {
     Bookworm,
+    /// Also has NetworkManager, as Raspberry Pi OS does, and dnsmasq. Neither runs until a test starts it.
     Trixie,
     /// Reads `user-data` from `/boot/firmware`, as Raspberry Pi OS 13 does.
     TrixieWithCloudInit,
@@ -29,11 +30,12 @@ impl Debian {
     }
 
     /// The packages, and the script that runs on the new file system.
-    fn recipe(self) -> (&'static str, String) {
+    fn recipe(self) -> (String, String) {
         match self {
-            Debian::Bookworm | Debian::Trixie => (PACKAGES, CUSTOMIZE.into()),
-            Debian::MinimalBookworm => ("apt", MINIMAL.into()),
-            Debian::TrixieWithCloudInit => (CLOUD_INIT_PACKAGES, [CUSTOMIZE, CLOUD_INIT].concat()),
+            Debian::Bookworm => (PACKAGES.into(), CUSTOMIZE.into()),
+            Debian::Trixie => ([PACKAGES, NETWORK_PACKAGES].join(","), [CUSTOMIZE, NETWORK].concat()),
+            Debian::MinimalBookworm => ("apt".into(), MINIMAL.into()),
+            Debian::TrixieWithCloudInit => (CLOUD_INIT_PACKAGES.into(), [CUSTOMIZE, CLOUD_INIT].concat()),
         }
     }
 }
@@ -58,6 +60,14 @@ printf '[Service]\nExecStartPre=\nExecStartPre=/usr/bin/ssh-keygen -A\n' >etc/sy
 printf '[Service]\nLimitNOFILE=16384\nOOMScoreAdjust=0\n' >etc/systemd/system/rusty-kv.service.d/container.conf
 chroot . useradd --create-home --shell /bin/bash --groups sudo pi
 printf 'pi ALL=(ALL) NOPASSWD: ALL\n' >etc/sudoers.d/pi
+"#;
+
+const NETWORK_PACKAGES: &str = "network-manager,dnsmasq-base";
+
+/// The engine configures the interface, and owns /etc/resolv.conf and the host name.
+const NETWORK: &str = r#"
+chroot . systemctl disable NetworkManager.service NetworkManager-wait-online.service
+printf '[main]\ndns=none\nhostname-mode=none\nno-auto-default=*\n' >etc/NetworkManager/conf.d/container.conf
 "#;
 
 const CLOUD_INIT_PACKAGES: &str =
@@ -105,7 +115,7 @@ const START: &str = r#"CMD ["sh", "-c", "umount -R /sys/fs/cgroup; mount -t cgro
 /// cannot make it.
 pub fn flashed(engine: &Engine, debian: Debian) -> Result<String, String> {
     let (packages, script) = debian.recipe();
-    let recipe = blake3::hash([packages, &script, START].concat().as_bytes()).to_hex();
+    let recipe = blake3::hash([packages.as_str(), &script, START].concat().as_bytes()).to_hex();
     let name = format!("rusty-kv-board-{}:{}", debian.codename(), &recipe[..12]);
     if engine.ask(&["image", "inspect", &name]).is_ok() {
         return Ok(name);

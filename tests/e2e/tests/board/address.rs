@@ -1,5 +1,5 @@
-//! rusty-kv-address.service on one board: a subnet that comes late, processes that die or freeze, and another
-//! keepalived beside it.
+//! rusty-kv-address.service on one board: a subnet that comes late, a keepalived that cannot run, processes that
+//! die or freeze, another keepalived beside it, and avahi.
 
 use std::time::Duration;
 
@@ -11,12 +11,13 @@ use super::{LIMIT_S, UNIT, install};
 const ADDRESS_UNIT: &str = "rusty-kv-address";
 const SHARED: &str = "10.79.0.50";
 const OWNERS: &str = "10.79.0.60";
+const KEEPALIVED: &str = "/usr/sbin/keepalived";
 const VRRP: &str = "$(cat /run/rusty-kv-address/vrrp.pid)";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
 async fn address_service_recovers() {
-    let testbed = match Testbed::set_up("board-keepalived", Debian::Bookworm) {
+    let testbed = match Testbed::set_up("board-keepalived", Debian::Trixie) {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
@@ -32,7 +33,19 @@ async fn address_service_recovers() {
     board.exec(&["systemctl", "enable", ADDRESS_UNIT], 0);
     board.exec(&["systemctl", "restart", UNIT], 0);
     wait_for_status(board, "no connected interface").await;
+
+    board.exec(&["mv", KEEPALIVED, "/root/keepalived"], 0);
+    board.write(KEEPALIVED, b"#!/bin/sh\nsleep 3\nexit 1\n");
+    board.exec(&["chmod", "755", KEEPALIVED], 0);
     board.exec(&["ip", "address", "add", "10.79.0.2/24", "dev", "eth0"], 0);
+    let status = async || {
+        let status = board.property(ADDRESS_UNIT, "StatusText");
+        assert!(!status.contains("standing by"), "keepalived cannot run, but: {status}");
+        status
+    };
+    eventually(LIMIT_S, "the failure is shown", status, |status| status.contains("keepalived has ended"))
+        .await;
+    board.exec(&["mv", "/root/keepalived", KEEPALIVED], 0);
     wait_for_status(board, "holding").await;
 
     let owners = format!(
@@ -41,6 +54,13 @@ async fn address_service_recovers() {
     board.write("/etc/keepalived/keepalived.conf", owners.as_bytes());
     board.exec(&["systemctl", "start", "--job-mode=ignore-dependencies", "keepalived"], 0);
     eventually(LIMIT_S, "the other keepalived works", async || has(board, OWNERS), |has| *has).await;
+
+    // The board's own name leads to each of its addresses, except the one that moves to other boards.
+    let avahi = async || board.exec(&["journalctl", "--no-pager", "--unit", "avahi-daemon"], 0);
+    let has_record = |log: &str, address| log.contains(&format!("new address record for {address} "));
+    let announced =
+        eventually(LIMIT_S, "avahi sees new addresses", avahi, |log| has_record(log, OWNERS)).await;
+    assert!(!has_record(&announced, SHARED), "{announced}");
 
     let log = || board.exec(&["journalctl", "--no-pager", "--unit", ADDRESS_UNIT], 0);
     let before = log();

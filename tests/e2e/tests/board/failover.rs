@@ -17,7 +17,17 @@ const LINGER: Duration = Duration::from_millis(1_500);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs boards"]
 async fn cameras_follow_the_shared_address() {
-    let testbed = match Testbed::set_up("board-address", Debian::Bookworm) {
+    fail_over(Debian::Trixie).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs boards"]
+async fn cameras_follow_it_on_debian_12() {
+    fail_over(Debian::Bookworm).await;
+}
+
+async fn fail_over(debian: Debian) {
+    let testbed = match Testbed::set_up("board-address", debian) {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
