@@ -64,6 +64,11 @@
         name: rusty_kv.cluster.node
         tasks_from: backup
 
+    - name: Check the shared address
+      ansible.builtin.include_role:
+        name: rusty_kv.cluster.node
+        tasks_from: held
+
 - name: Let other machines use the cluster
   hosts: rusty_kv_clients
   gather_facts: false

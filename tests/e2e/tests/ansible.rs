@@ -16,7 +16,7 @@ const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run by the stage `ansible`"]
 async fn install_configure_and_upgrade() {
-    let testbed = match Testbed::set_up("ansible", Debian::Bookworm) {
+    let testbed = match Testbed::set_up("ansible", Debian::Trixie) {
         Ok(testbed) => testbed,
         Err(reason) => return skip(&reason),
     };
@@ -34,6 +34,27 @@ async fn install_configure_and_upgrade() {
     back_up_every_night(&controller);
     share_an_address(&controller).await;
     upgrade(&controller, &versions).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "run by the stage `ansible`"]
+async fn site_fails_if_nobody_takes_the_address() {
+    let testbed = match Testbed::set_up("ansible-address", Debian::Trixie) {
+        Ok(testbed) => testbed,
+        Err(reason) => return skip(&reason),
+    };
+    let mut controller = Controller::new(&testbed);
+    controller.boards = controller.flash(&["pi1"]).await;
+    controller.write_inventory();
+    let setting = ["-e", r#"{"node_voters": 1, "node_shared_address": "10.79.0.50"}"#];
+    controller
+        .play("site", &setting)
+        .assert_failure(&["No board has taken 10.79.0.50", "no connected interface is in its subnet"]);
+
+    let board = &controller.boards[0];
+    board.exec(&["ip", "address", "add", "10.79.0.2/24", "dev", "eth0"], 0);
+    controller.play("site", &setting).assert_success();
+    assert_ne!(board.exec(&["ip", "address", "show", "to", "10.79.0.50"], 0), "");
 }
 
 /// From blank boards to a stored picture, which another machine uploads and downloads. No board and no client
