@@ -2,6 +2,8 @@
 //!
 //! - It uses `write_files`, and neither `runcmd` nor `packages`, so that it can be appended to the file of
 //!   Raspberry Pi Imager: in YAML, a repeated key replaces the earlier one.
+//! - It leaves apt's sources to its script. cloud-init's own package step comes first, and would fail on a source whose
+//!   key is yet to be fetched, or that is not ready.
 //! - The scripts are constant. What the user gives is in files of its own, which no shell interprets.
 
 pub mod repository;
@@ -62,7 +64,7 @@ impl FirstBoot {
         file("/etc/rusty-kv/conf.d/10-first-boot.toml", "0644", &name);
         let sources =
             format!("Types: deb\nURIs: {url}\nSuites: stable\nComponents: main\nSigned-By: {KEYRING}");
-        file(repository::SOURCES, "0644", &sources);
+        file(&format!("{DIR}/sources"), "0644", &sources);
         match &self.repository.key {
             Key::Pinned(key) => file(KEYRING, "0644", key),
             Key::Fetched => file(&format!("{DIR}/key-url"), "0644", &format!("{url}/rusty-kv.asc")),

@@ -2,6 +2,7 @@
 # Installs rusty-kv and joins the cluster. Every step may be repeated, after a failure or a power cut.
 set -eu
 dir=/var/lib/rusty-kv-first-boot
+sources=/etc/apt/sources.list.d/rusty-kv.sources
 clock_wait_s=120
 lock_wait_s=300
 rejected=5
@@ -31,9 +32,12 @@ if [ "$(dpkg-query --show --showformat '${db:Status-Status}' rusty-kv 2>/dev/nul
         /usr/lib/apt/apt-helper -o APT::Sandbox::User=root download-file "$(cat $dir/key-url)" $dir/key
         install -D --mode 644 $dir/key /etc/apt/keyrings/rusty-kv.asc
     fi
+    install -D --mode 644 $dir/sources $sources
+    # Neither file is written again once the package is installed.
+    sync /etc/apt/keyrings/rusty-kv.asc $sources
     # Only this source, so that another one that is down does not matter.
     apt-get update --error-on=any -o APT::Get::List-Cleanup=0 -o Dir::Etc::sourceparts=- \
-        -o Dir::Etc::sourcelist=/etc/apt/sources.list.d/rusty-kv.sources
+        -o Dir::Etc::sourcelist=$sources
     # apt repairs dependencies only if no package is named.
     apt_install --fix-broken
     apt_install rusty-kv

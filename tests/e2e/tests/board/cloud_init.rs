@@ -13,6 +13,7 @@ const FIRST_BOOT: &str = "rusty-kv-first-boot";
 const IMAGER: &str = r#"#cloud-config
 hostname: raspberrypi
 manage_etc_hosts: true
+package_update: true
 runcmd:
 - touch /etc/imager-was-here
 bootcmd:
@@ -63,6 +64,9 @@ async fn blank_card_joins_once() {
     let card = [IMAGER, &user_data].concat();
     let second = flash(&testbed, "card2", &card);
     logged(&second, "waiting for the clock").await;
+    // Exit code 1 is a failed step, such as `package_update` on our repository, which is not there yet.
+    let steps = second.run(&["cloud-init", "status", "--wait", "--long"]);
+    assert_ne!(steps.status.code(), Some(1), "{}", String::from_utf8_lossy(&steps.stdout));
     second.booted().await;
     second.exec(&["test", "-e", "/etc/imager-was-here"], 0);
     // Checked before the power cut, because the engine resets the name at each start.
