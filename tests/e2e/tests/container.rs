@@ -14,6 +14,15 @@ const PHOTO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../photo/astronaut.png
 const KEY: &str = "photos/first/astronaut.png";
 const LIMIT_S: u64 = 30;
 const COMPOSE_PORTS: [u16; 3] = [50081, 50082, 50083];
+/// Accepts every POST on port 8000.
+const RECEIVER: &str = r#"exec python3 -u -c '
+from http.server import *
+class Receiver(BaseHTTPRequestHandler):
+    def do_POST(self):
+        print("received", self.path, self.rfile.read(int(self.headers["content-length"])))
+        self.send_response(204)
+        self.end_headers()
+HTTPServer(("", 8000), Receiver).serve_forever()'"#;
 
 #[tokio::test]
 #[ignore = "runs containers"]
@@ -68,6 +77,29 @@ async fn one_node_grows_to_three() {
     // Restarting the last node would not bring the quorum back.
     stop(&containers, "pi2");
     run(&mut containers.exec("pi3", &["/usr/lib/rusty-kv/health-check"]));
+}
+
+#[tokio::test]
+#[ignore = "runs containers"]
+async fn notifications_reach_a_local_name() {
+    let containers = match Containers::set_up("container-mdns") {
+        Ok(containers) => containers,
+        Err(reason) => return skip(&reason),
+    };
+    let avahi = match containers.start_avahi_host("receiver", RECEIVER) {
+        Ok(option) => option,
+        Err(reason) => return skip(&reason),
+    };
+    // No DNS query leaves the container, so none is answered. libnss-mdns first asks whether DNS has `.local`.
+    containers
+        .start_with("pi1", &[&avahi, "--dns=127.0.0.1", "--dns-option=timeout:1", "--dns-option=attempts:1"]);
+    health_becomes(&containers, "pi1", "healthy").await;
+    run(&mut containers.exec("pi1", &["rusty-kv", "cluster", "create"]));
+    succeeds_soon(&containers, "pi1", &["rusty-kv", "notify", "add", "http://receiver.local:8000/hook"])
+        .await;
+    succeeds_soon(&containers, "pi1", &["rusty-kv", "notify", "test"]).await;
+    let log = containers.docker(&["logs"], "receiver");
+    assert!(log.contains("received /hook"), "{log}");
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::engine::Engine;
-use super::lay_network;
+use super::{Debian, lay_network};
 use crate::binaries::{dist_dir, installed, target_dir};
 use crate::output::expect_exit;
 use crate::scratch::Scratch;
@@ -61,6 +61,26 @@ impl Containers {
 
     /// Starts a node in a new container, with the volume of the earlier ones of that name.
     pub fn start(&self, node: &str) {
+        self.start_with(node, &[]);
+    }
+
+    /// Starts a host of this name that runs avahi and `script`. Returns the option with which a container has avahi's
+    /// socket, or the reason if this machine cannot make the host's image.
+    pub fn start_avahi_host(&self, host: &str, script: &str) -> Result<String, String> {
+        let (image, container) = (super::image::flashed(&self.engine, Debian::Trixie)?, self.container(host));
+        let volume = format!("--volume={container}:/run/avahi-daemon");
+        let script = format!(
+            "sed -i 's/^#*enable-dbus=.*/enable-dbus=no/' /etc/avahi/avahi-daemon.conf; \
+             avahi-daemon --daemonize --no-rlimits; {script}"
+        );
+        let named = ["run", "--detach", "--name", &container, "--hostname", host, "--network", &self.name];
+        let args = [&named[..], &[&volume, &image, "sh", "-ec", &script]].concat();
+        self.engine.ask(&args).expect("a container can be started");
+        Ok(format!("{volume}:ro"))
+    }
+
+    /// Like [`start`](Self::start), with more options of `docker run`.
+    pub fn start_with(&self, node: &str, options: &[&str]) {
         let container = self.container(node);
         let volume = format!("--volume={container}:/var/lib/rusty-kv");
         let named = ["run", "--detach", "--name", &container, "--hostname", node, "--network", &self.name];
@@ -68,7 +88,7 @@ impl Containers {
         let for_tests =
             ["--health-interval=1s", "--health-timeout=3s", "--env=RUSTY_KV_STORAGE_LOW_MARK_MIB=64"];
         let image = image();
-        let args = [&named[..], OPTIONS, &for_tests, &[volume.as_str(), image.as_str()]].concat();
+        let args = [&named[..], OPTIONS, &for_tests, options, &[volume.as_str(), image.as_str()]].concat();
         self.engine.ask(&args).expect("a container can be started");
     }
 
