@@ -73,6 +73,15 @@ groups:
             Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board shows what fills a full
             disk.
 
+      - alert: RustyKvDataInMemory
+        expr: max by (subject) (rusty_kv_alert{alert="data-in-memory"})
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "The data of {{ $labels.subject }} is in memory, so a reboot loses what it has stored"
+          description: >-
+            Make a backup, then turn the overlay file system off in `sudo raspi-config` on that board, or put its data on a disk.
+
       - alert: RustyKvMemberSilent
         expr: max by (subject) (rusty_kv_alert{alert="board-down"})
         for: 2m

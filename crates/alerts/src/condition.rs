@@ -11,6 +11,7 @@ pub enum Condition {
     StatesDiffer,
     MemberSuspect,
     DiskFull,
+    DataInMemory,
     BoardDown,
     MemberBehind,
     DiskDamaged,
@@ -32,7 +33,7 @@ pub enum Severity {
 
 impl Condition {
     /// The most severe first.
-    pub const ALL: [Condition; 16] = [
+    pub const ALL: [Condition; 17] = [
         Condition::NoQuorum,
         Condition::UploadsFailing,
         Condition::AddressUnheld,
@@ -40,6 +41,7 @@ impl Condition {
         Condition::StatesDiffer,
         Condition::MemberSuspect,
         Condition::DiskFull,
+        Condition::DataInMemory,
         Condition::BoardDown,
         Condition::MemberBehind,
         Condition::DiskDamaged,
@@ -60,6 +62,7 @@ impl Condition {
             Condition::StatesDiffer => "states-differ",
             Condition::MemberSuspect => "member-suspect",
             Condition::DiskFull => "disk-full",
+            Condition::DataInMemory => "data-in-memory",
             Condition::BoardDown => "board-down",
             Condition::MemberBehind => "member-behind",
             Condition::DiskDamaged => "disk-damaged",
@@ -77,9 +80,11 @@ impl Condition {
     }
 
     pub fn severity(self) -> Severity {
-        use Condition::{DataLost, DiskFull, MemberSuspect, NoQuorum, StatesDiffer};
+        use Condition::{DataInMemory, DataLost, DiskFull, MemberSuspect, NoQuorum, StatesDiffer};
         match self {
-            NoQuorum | DataLost | StatesDiffer | MemberSuspect | DiskFull => Severity::Critical,
+            NoQuorum | DataLost | StatesDiffer | MemberSuspect | DiskFull | DataInMemory => {
+                Severity::Critical
+            }
             _ if self.stops_uploads() => Severity::Critical,
             _ => Severity::Warning,
         }
@@ -123,6 +128,10 @@ impl Condition {
             Condition::DiskFull | Condition::DiskNearlyFull => {
                 "Delete files, or limit a bucket with `rusty-kv bucket set`. `sudo rusty-kv doctor` on that board \
                  shows what fills a full disk."
+            }
+            Condition::DataInMemory => {
+                "Make a backup, then turn the overlay file system off in `sudo raspi-config` on that board, or put its \
+                 data on a disk. If you want this, set storage.allow_memory."
             }
             Condition::BoardDown => &format!(
                 "Check its power and its network, then run `sudo rusty-kv doctor` on it. If it is gone for good, \

@@ -86,6 +86,7 @@ impl Config {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Storage {
+    pub in_memory: InMemory,
     /// Free space below which writes are refused. `None`: it depends on the size of the disk.
     pub low_mark_bytes: Option<u64>,
     /// Log kept although the state no longer needs it.
@@ -94,6 +95,16 @@ pub struct Storage {
     pub block_cache_bytes: usize,
     /// For each database.
     pub write_buffer_bytes: usize,
+}
+
+/// What follows if the data directory is in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InMemory {
+    Allowed,
+    /// For a node that is started by hand, often as a trial in `/tmp`.
+    Alert,
+    /// For the packaged service: an alert, and no new node.
+    Refused,
 }
 
 /// The most that one node handles at the same time.
@@ -172,7 +183,7 @@ fn typed(
         formation: formation?,
         network: network?,
         timing: timing?,
-        storage: storage(settings)?,
+        storage: storage(settings, around)?,
         limits: limits(settings)?,
         log_level: settings.text(&options::LOG_LEVEL)?.parse().expect("every allowed level is one of log's"),
         files,
@@ -196,13 +207,19 @@ fn data_dir(settings: &mut Settings, port: Option<u16>, around: &Surroundings) -
     }
 }
 
-fn storage(settings: &Settings) -> Option<Storage> {
+fn storage(settings: &Settings, around: &Surroundings) -> Option<Storage> {
     let bytes = |mib: u64| mib << 20;
     let size = |key| {
         Some(usize::try_from(bytes(settings.integer(key)?)).expect("memory sizes fit a 64-bit machine"))
     };
     let low_mark = settings.integer(&options::LOW_MARK_MIB)?;
+    let in_memory = match settings.switch(&options::ALLOW_MEMORY)? {
+        true => InMemory::Allowed,
+        false if around.is_packaged_service() => InMemory::Refused,
+        false => InMemory::Alert,
+    };
     Some(Storage {
+        in_memory,
         low_mark_bytes: (low_mark > 0).then(|| bytes(low_mark)),
         log_keep_bytes: bytes(settings.integer(&options::LOG_KEEP_MIB)?),
         log_keep_entries: settings.integer(&options::LOG_KEEP_ENTRIES)?,

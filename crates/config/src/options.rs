@@ -56,7 +56,7 @@ pub static SECTIONS: [(&str, &str); 8] = [
 ];
 
 /// All keys, section by section.
-pub static KEYS: [&Key; 34] = [
+pub static KEYS: [&Key; 35] = [
     &PORT,
     &NODE_NAME,
     &DATA_DIR,
@@ -79,6 +79,7 @@ pub static KEYS: [&Key; 34] = [
     &ELECTION_MIN_MS,
     &ELECTION_MAX_MS,
     &DISK_STALL_MS,
+    &ALLOW_MEMORY,
     &LOW_MARK_MIB,
     &LOG_KEEP_MIB,
     &LOG_KEEP_ENTRIES,
@@ -358,6 +359,17 @@ pub static DISK_STALL_MS: Key = Key {
     flag: None,
     doc: "A leader whose disk has not finished a write for this long, while another node's disk has, steps \
           down.",
+};
+
+pub static ALLOW_MEMORY: Key = Key {
+    path: "storage.allow_memory",
+    kind: Kind::Switch,
+    default: Default::Fixed("false"),
+    packaged: None,
+    flag: None,
+    doc: "Allow a data directory in memory (tmpfs, or the overlay file system of raspi-config), where a reboot \
+          loses every write. Otherwise that is a critical alert, and rusty-kv.service does not start a new node \
+          there.",
 };
 
 pub static LOW_MARK_MIB: Key = Key {

@@ -27,6 +27,12 @@ impl Surroundings {
         }
     }
 
+    /// Whether `rusty-kv.service` has started the process. A flag would keep an older program from starting with that
+    /// unit, as after an interrupted upgrade.
+    pub(crate) fn is_packaged_service(&self) -> bool {
+        self.vars.iter().any(|(name, value)| name == "RUSTY_KV_SERVICE" && value == "1")
+    }
+
     /// With these variables only, no file and the host name `pi1`.
     #[cfg(test)]
     pub fn with_vars(vars: &[(&str, &str)]) -> Surroundings {

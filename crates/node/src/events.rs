@@ -28,6 +28,7 @@ events! {
     FAILED = "c8eda14ebf92414ba6bcc00cc3e4dc77";
     CANNOT_START = "f491f311442f4b6e9ec60f144a765e47";
     DISK_FORGOT = "4fac6cfa12de45f38f5881f72a77371b";
+    DATA_IN_MEMORY = "75198e46d23949dc97a86eb58a1593a4";
     /// RocksDB has found damage in the tables of the state.
     STATE_DAMAGED = "5a8bab027c774344ad6de55eb38214cd";
     STATES_DIFFER = "fbb117830c51455fa33740fcb83449a3";

@@ -133,6 +133,7 @@ fn snapshot(node: &Node) -> wire::StatusResponse {
         health: Some(wire::BoardHealth {
             under_voltage: node.hardware.under_voltage(Instant::now()),
             sync_p99_us: node.hardware.sync_p99_us(&node.counts.log_syncs.tally()),
+            data_in_memory: node.hardware.data_in_memory(),
             blobs_damaged: node.blobs.damaged(),
             values_repaired: node.damage.repaired.get(),
             uptime_s: node.started.elapsed().as_secs(),

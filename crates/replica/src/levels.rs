@@ -41,3 +41,5 @@ pub const KEY_ROTATION: u32 = 7;
 
 pub const MOVES: u32 = 8;
 pub const ARRIVALS: u32 = 8;
+/// Receivers with the formats of Slack, Discord and Telegram.
+pub const CHAT_RECEIVERS: u32 = 8;

@@ -114,6 +114,11 @@ impl DataDir {
         Ok(Opened { dir, log, anchor, formation, created })
     }
 
+    /// Whether [`DataDir::open`] would make a new node here.
+    pub fn is_new(path: &Path) -> bool {
+        !path.exists() || is_blank(path).unwrap_or(false)
+    }
+
     /// Gives the node a new id and withdraws its promise. Refused once other nodes may rely on this one: when
     /// its log holds an entry, when its state has applied one, or when its anchor says that either was once
     /// the case. `home` holds the states in `path`.

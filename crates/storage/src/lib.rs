@@ -44,6 +44,7 @@ mod state_home;
 mod state_store;
 mod suspicion;
 pub mod testing;
+mod volatile;
 
 pub use anchor::Anchor;
 pub use anchor_record::AnchorRecord;
@@ -61,6 +62,7 @@ pub use space::{SpaceMonitor, SpaceReport, SpaceState};
 pub use state_home::StateHome;
 pub use state_store::{Pair, Rest, Scan, StateStore, Write};
 pub use suspicion::{Suspicion, suspicion};
+pub use volatile::is_in_memory;
 
 /// Building blocks for implementing [`StateStore`] and [`StateHome`] on a disk.
 pub mod engine {

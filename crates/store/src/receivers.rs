@@ -15,6 +15,14 @@ impl Handle {
         self.view(|view| Ok(state::receivers(view.state)?)).await
     }
 
+    /// Whether receivers can be stored with the formats of Slack, Discord and Telegram.
+    pub async fn has_chat_formats(&self) -> Result<bool> {
+        match self.store.require_level(levels::CHAT_RECEIVERS).await {
+            Err(Error::NeedsUpgrade(_)) => Ok(false),
+            other => other.map(|()| true),
+        }
+    }
+
     /// Adds a receiver, or changes the one that has this URL. Returns it, and whether it existed.
     pub async fn add_receiver(&self, settings: ReceiverSettings) -> Result<(Receiver, bool)> {
         let url = settings.url.clone();

@@ -97,6 +97,8 @@ impl Nodes {
             .arg(&self.config)
             .arg("--data-dir")
             .arg(self.dir.join(name(index)))
+            // The temporary directory may be a tmpfs.
+            .env("RUSTY_KV_STORAGE_ALLOW_MEMORY", "true")
             .stdin(Stdio::null())
             .stdout(log.try_clone().map_err(|error| error.to_string())?)
             .stderr(log);

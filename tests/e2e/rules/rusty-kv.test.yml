@@ -31,6 +31,7 @@ tests:
       - {series: 'rusty_kv_alert{instance="pi1",alert="states-differ",subject="home",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="member-suspect",subject="pi2",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="disk-full",subject="pi2",severity="critical"}', values: "1x60"}
+      - {series: 'rusty_kv_alert{instance="pi1",alert="data-in-memory",subject="pi2",severity="critical"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="board-down",subject="pi2",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="disk-damaged",subject="pi2",severity="warning"}', values: "1x60"}
       - {series: 'rusty_kv_alert{instance="pi1",alert="disk-nearly-full",subject="pi2",severity="warning"}', values: "1x60"}
@@ -63,6 +64,7 @@ tests:
           - {labels: '{alertname="RustyKvOutside"}', value: 1}
           - {labels: '{alertname="RustyKvDiskLow"}', value: 1}
           - {labels: '{alertname="RustyKvDiskFull"}', value: 1}
+          - {labels: '{alertname="RustyKvDataInMemory"}', value: 1}
           - {labels: '{alertname="RustyKvSyncSlow"}', value: 1}
           - {labels: '{alertname="RustyKvLeaderUnstable"}', value: 1}
           - {labels: '{alertname="RustyKvBlobsMissing"}', value: 1}

@@ -1,7 +1,7 @@
 //! A directory for one test. It is removed if the test passes; if it fails, the directory is kept and its
 //! path is printed.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
@@ -11,13 +11,21 @@ pub struct Scratch(TempDir);
 impl Scratch {
     pub fn new(test: &str) -> Scratch {
         Scratch(
-            TempDir::with_prefix(format!("rusty-kv-{test}-")).expect("the temporary directory is writable"),
+            TempDir::with_prefix_in(format!("rusty-kv-{test}-"), on_disk())
+                .expect("the temporary directory is writable"),
         )
     }
 
     pub fn path(&self) -> &Path {
         self.0.path()
     }
+}
+
+/// Where `/tmp` is a tmpfs, as on Debian 13, every node in it would have an alert, and no sync would be real.
+fn on_disk() -> PathBuf {
+    let usual = std::env::temp_dir();
+    let is_tmpfs = rustix::fs::statfs(&usual).is_ok_and(|system| system.f_type == libc::TMPFS_MAGIC);
+    if is_tmpfs { "/var/tmp".into() } else { usual }
 }
 
 impl Drop for Scratch {

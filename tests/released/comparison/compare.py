@@ -52,7 +52,9 @@ def unpack(archive: Path, program: Path) -> Path:
 
 
 def observe_all(released: Path, new: list[Path], scripts: list[Path]) -> Runs:
-    with tempfile.TemporaryDirectory(prefix="released-") as name, ThreadPoolExecutor(PARALLEL_RUNS) as pool:
+    # /tmp may be a tmpfs, where a node has an alert that the releases lack.
+    scratch = tempfile.TemporaryDirectory(prefix="released-", dir="/var/tmp")
+    with scratch as name, ThreadPoolExecutor(PARALLEL_RUNS) as pool:
         folder = Path(name)
         shim = sandbox.build_shim(folder)
         programs = {NEW: new}

@@ -257,6 +257,12 @@ impl Fields<'_> {
         ReceiverSettings { url: self.name(), format, after_s: self.below(2) }
     }
 
+    pub fn chat_settings(&mut self) -> ReceiverSettings {
+        let format =
+            self.draw.pick(&[ReceiverFormat::Slack, ReceiverFormat::Discord, ReceiverFormat::Telegram]);
+        ReceiverSettings { format, ..self.settings() }
+    }
+
     /// Its id and its version.
     pub fn receiver(&mut self) -> (u64, u64) {
         let known = self.existing(state::receivers(self.state));

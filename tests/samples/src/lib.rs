@@ -12,7 +12,9 @@ use replica::{
     TokenGrant, TokenRecord, TrustChange,
     state::{
         self, AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
-        NewSecret, NotifyChange, UploadChange,
+        NewSecret, NotifyChange,
+        ReceiverFormat::{Discord, Heartbeat, Json, Ntfy, Slack, Telegram},
+        ReceiverSettings, UploadChange,
     },
 };
 use storage::StateStore;
@@ -167,7 +169,12 @@ kinds! { |f|
     EndIncident: Incident(IncidentChange::End { .. }) => {
         Incident(IncidentChange::End { alert: "down".into(), subject: f.name(), at_ms: f.number() })
     },
-    AddReceiver: Notify(NotifyChange::Add { .. }) => Notify(NotifyChange::Add { settings: f.settings(), at: f.time() }),
+    AddReceiver: Notify(NotifyChange::Add { settings: ReceiverSettings { format: Json | Ntfy | Heartbeat, .. }, .. }) => {
+        Notify(NotifyChange::Add { settings: f.settings(), at: f.time() })
+    },
+    AddChatReceiver: Notify(NotifyChange::Add { settings: ReceiverSettings { format: Slack | Discord | Telegram, .. }, .. }) => {
+        Notify(NotifyChange::Add { settings: f.chat_settings(), at: f.time() })
+    },
     RemoveReceiver: Notify(NotifyChange::Remove { .. }) => Notify(NotifyChange::Remove { id: f.receiver().0 }),
     AdvanceReceiver: Notify(NotifyChange::Advance { .. }) => {
         let (id, version) = f.receiver();

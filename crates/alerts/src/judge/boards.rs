@@ -142,8 +142,9 @@ struct Checked<'a> {
 
 type Check = fn(&Checked<'_>) -> AlertCheck;
 
-const CHECKS: [(Condition, Check); 5] = [
+const CHECKS: [(Condition, Check); 6] = [
     (Condition::DiskFull, disk_full),
+    (Condition::DataInMemory, data_in_memory),
     (Condition::DiskNearlyFull, disk_nearly_full),
     (Condition::DiskSlow, disk_slow),
     (Condition::DiskDamaged, disk_damaged),
@@ -160,6 +161,12 @@ impl Checked<'_> {
 fn disk_full(board: &Checked<'_>) -> AlertCheck {
     AlertCheck::when(board.status.room_low || board.has_less_than(board.status.low_mark_bytes), || {
         format!("the disk of {} is full, and accepts no new data", board.name)
+    })
+}
+
+fn data_in_memory(board: &Checked<'_>) -> AlertCheck {
+    AlertCheck::when(board.status.health.is_some_and(|health| health.data_in_memory), || {
+        format!("the data of {} is in memory, so a reboot loses what it has stored", board.name)
     })
 }
 

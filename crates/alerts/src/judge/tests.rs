@@ -122,7 +122,7 @@ fn healthy_cluster_has_no_alerts() {
 #[test]
 fn status_thresholds() {
     type Change = fn(&mut StatusResponse);
-    let cases: [(Change, &[&str]); 12] = [
+    let cases: [(Change, &[&str]); 13] = [
         (|status| status.free_bytes = 2 * GIB, &[]),
         (|status| status.free_bytes = 2 * GIB - 1, &["disk-nearly-full pi2"]),
         (|status| (status.free_bytes, status.room_low) = (GIB - 1, true), &["disk-full pi2"]),
@@ -133,6 +133,7 @@ fn status_thresholds() {
         (|status| (health(status).blobs_damaged, status.values_damaged) = (1, 1), &["disk-damaged pi2"]),
         (|status| status.database_damaged = true, &["disk-damaged pi2"]),
         (|status| health(status).under_voltage = Some(true), &["under-voltage pi2"]),
+        (|status| health(status).data_in_memory = true, &["data-in-memory pi2"]),
         (|status| status.blobs_lost = vec![LostBlob::default()], &["data-lost home"]),
         (|status| status.alarm = "they differ".into(), &["states-differ home"]),
     ];

@@ -1,19 +1,22 @@
 //! One HTTP request to a receiver.
 //!
-//! - It ends within [`TIMEOUT`]. Only the head of the response is read, up to [`HEAD_MAX_BYTES`].
+//! - It ends within [`TIMEOUT`]. It reads the head of the response up to [`HEAD_MAX_BYTES`], and the body only of
+//!   an error, up to [`BODY_MAX_BYTES`].
 //! - https is verified against the system's roots. Redirects are not followed, and no proxy is used.
-//! - No error contains a part of the URL, or text from the receiver.
+//! - No error contains a part of the URL.
 
 use std::{
     io,
+    net::SocketAddr,
     sync::{Arc, Mutex},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use http::{Method, Request, Uri, header};
-use http_body_util::Full;
+use http::{Method, Request, Response, Uri, header};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode_str;
 use replica::state::RECEIVER_URL_MAX_BYTES;
@@ -21,16 +24,21 @@ use rustls::{CertificateError, ClientConfig, RootCertStore, pki_types::ServerNam
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpStream, lookup_host},
-    task::spawn_blocking,
-    time::timeout,
+    task::{JoinSet, spawn_blocking},
+    time::{Instant, timeout, timeout_at},
 };
 use tokio_rustls::TlsConnector;
+
+use super::response::ErrorResponse;
 
 /// From the DNS lookup to the head of the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// For one of the host's addresses, so that IPv4 gets its turn where IPv6 is broken.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const HEAD_MAX_BYTES: usize = 32 << 10;
+const BODY_MAX_BYTES: usize = 4 << 10;
+/// An error whose body takes longer is reported with what has arrived.
+const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Loaded on first use, and again after a failed handshake: the owner may have installed a CA since.
 static TLS: Mutex<Option<Arc<ClientConfig>>> = Mutex::new(None);
@@ -55,15 +63,14 @@ pub enum Failure {
     Timeout,
     #[error("the connection ended without a valid HTTP response")]
     Protocol,
-    #[error("HTTP status {status}{hint}", status = .0, hint = hint(*.0))]
-    Status(u16),
+    #[error("{0}")]
+    Status(ErrorResponse),
 }
 
-fn hint(status: u16) -> &'static str {
-    match status {
-        300..=399 => "; redirects are not followed, so use the final URL",
-        401 | 403 => "; check the credentials in the URL",
-        _ => "",
+impl Failure {
+    /// For how long the receiver wants no further request.
+    pub(super) fn retry_after(&self) -> Duration {
+        if let Failure::Status(response) = self { response.retry_after } else { Duration::ZERO }
     }
 }
 
@@ -74,7 +81,10 @@ pub struct Target {
     port: u16,
     /// The value of the `Host` header.
     authority: String,
+    /// With the query.
     path: String,
+    /// `user:password`, percent-encoded.
+    login: Option<String>,
     authorization: Option<String>,
     /// `None` for plain http.
     tls_name: Option<ServerName<'static>>,
@@ -121,9 +131,40 @@ impl Target {
             port,
             authority: authority.into(),
             path,
+            login: login.map(String::from),
             authorization,
             tls_name: is_tls.then_some(name),
         })
+    }
+
+    pub fn host(&self) -> &str {
+        &self.host
+    }
+
+    pub fn segments(&self) -> impl Iterator<Item = &str> {
+        self.path.split('?').take(1).flat_map(|path| path.split('/')).filter(|segment| !segment.is_empty())
+    }
+
+    /// Names and values. What has no `=` is a value.
+    fn query(&self) -> impl Iterator<Item = (&str, &str)> {
+        let query = self.path.split_once('?').map_or("", |(_, query)| query);
+        query.split('&').map(|pair| pair.split_once('=').unwrap_or(("", pair)))
+    }
+
+    pub fn parameter(&self, name: &str) -> Option<String> {
+        self.query().find(|(known, _)| *known == name).map(|(_, value)| decoded(value))
+    }
+
+    /// Whatever may be secret, as it is sent and as the receiver may decode it.
+    fn secrets(&self) -> Vec<String> {
+        let login = self.login.iter().flat_map(|login| login.split(':'));
+        let basic = self.authorization.iter().filter_map(|value| value.strip_prefix("Basic "));
+        // Some services identify a webhook by a subdomain.
+        let subdomains =
+            self.host.rsplit('.').skip(2).filter(|_| self.host.parse::<std::net::IpAddr>().is_err());
+        let values = self.query().map(|(_, value)| value);
+        let parts = self.segments().chain(values).chain(login).chain(basic).chain(subdomains);
+        parts.flat_map(|part| [part.to_owned(), decoded(part)]).collect()
     }
 
     fn request(&self, payload: Option<Payload>) -> Result<Request<Full<Bytes>>, Failure> {
@@ -143,7 +184,8 @@ impl Target {
 
     async fn connect(&self) -> Result<TcpStream, Failure> {
         let mut failure = Failure::Dns;
-        for address in lookup_host((self.host.as_str(), self.port)).await.map_err(|_| Failure::Dns)? {
+        let addresses = lookup_host((self.host.as_str(), self.port)).await.map_err(|_| Failure::Dns)?;
+        for address in alternating(addresses) {
             failure = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) => Failure::Connect(error.kind()),
@@ -154,10 +196,28 @@ impl Target {
     }
 }
 
+fn decoded(text: &str) -> String {
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
+}
+
+/// The resolver lists all addresses of one family first, which would use up the time if that family is broken.
+fn alternating(addresses: impl Iterator<Item = SocketAddr>) -> Vec<SocketAddr> {
+    let mut counts = [0, 0];
+    let rank = |address: SocketAddr| {
+        let count = &mut counts[usize::from(address.is_ipv6())];
+        *count += 1;
+        (*count, address)
+    };
+    let mut ranked: Vec<_> = addresses.map(rank).collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, address)| address).collect()
+}
+
 /// POSTs the payload, or sends a GET without one. Succeeds on a status of 2xx.
 pub async fn send(url: &str, payload: Option<Payload>) -> Result<(), Failure> {
     let target = Target::parse(url)?;
     let request = target.request(payload)?;
+    let deadline = Instant::now() + TIMEOUT;
     let attempt = async {
         let Some(name) = target.tls_name.clone() else {
             return exchange(target.connect().await?, request).await;
@@ -165,29 +225,41 @@ pub async fn send(url: &str, payload: Option<Payload>) -> Result<(), Failure> {
         let connector = TlsConnector::from(tls_config().await?);
         exchange(connector.connect(name, target.connect().await?).await.map_err(tls_failure)?, request).await
     };
-    timeout(TIMEOUT, attempt).await.unwrap_or(Err(Failure::Timeout))
+    let (response, _connection) = timeout_at(deadline, attempt).await.unwrap_or(Err(Failure::Timeout))?;
+    let (head, body) = response.into_parts();
+    if head.status.is_success() {
+        return Ok(());
+    }
+    let body = read_start(body, deadline.min(Instant::now() + BODY_TIMEOUT)).await;
+    let (status, now) = (head.status.as_u16(), SystemTime::now());
+    Err(Failure::Status(ErrorResponse::new(status, &head.headers, &body, &target.secrets(), now)))
 }
 
+async fn read_start(mut body: Incoming, deadline: Instant) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while bytes.len() < BODY_MAX_BYTES
+        && let Ok(Some(Ok(frame))) = timeout_at(deadline, body.frame()).await
+    {
+        bytes.extend(frame.into_data().unwrap_or_default());
+    }
+    bytes.truncate(BODY_MAX_BYTES);
+    bytes
+}
+
+/// Returns the response, and the task of its connection, which ends when it is dropped.
 async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     request: Request<Full<Bytes>>,
-) -> Result<(), Failure> {
+) -> Result<(Response<Incoming>, JoinSet<hyper::Result<()>>), Failure> {
     let mut builder = hyper::client::conn::http1::Builder::new();
     // Small receivers compare header names by case.
     builder.max_buf_size(HEAD_MAX_BYTES).title_case_headers(true);
     let (mut sender, connection) =
         builder.handshake(TokioIo::new(stream)).await.map_err(|_| Failure::Protocol)?;
     let response = sender.send_request(request);
-    tokio::pin!(response);
-    let response = tokio::select! {
-        response = &mut response => response,
-        // It may have delivered the response in its last step.
-        _ = connection => response.await,
-    };
-    match response.map_err(|_| Failure::Protocol)?.status() {
-        status if status.is_success() => Ok(()),
-        status => Err(Failure::Status(status.as_u16())),
-    }
+    let mut task = JoinSet::new();
+    task.spawn(connection);
+    Ok((response.await.map_err(|_| Failure::Protocol)?, task))
 }
 
 async fn tls_config() -> Result<Arc<ClientConfig>, Failure> {
@@ -255,6 +327,13 @@ mod tests {
         }
     }
 
+    #[test]
+    fn address_families_alternate() {
+        let found = ["[::1]:1", "[::1]:2", "[::1]:3", "127.0.0.1:4", "127.0.0.1:5"];
+        let order = alternating(found.into_iter().map(|address| address.parse().unwrap()));
+        assert_eq!(order.iter().map(SocketAddr::port).collect::<Vec<_>>(), [1, 4, 2, 5, 3]);
+    }
+
     /// The result of a GET that gets this response, and the request.
     async fn get(response: &[u8]) -> (Result<(), Failure>, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -276,7 +355,8 @@ mod tests {
         let (result, request) = get(b"HTTP/1.1 200 OK\r\nContent-Length: 999999999\r\n\r\n").await;
         assert_eq!(result, Ok(()));
         assert!(request.starts_with("GET /ping?x=1 ") && request.contains("Basic bWU6cHc="), "{request}");
-        assert_eq!(get(b"HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n").await.0, Err(Failure::Status(302)));
+        let moved = Failure::Status(ErrorResponse { status: 302, ..ErrorResponse::default() });
+        assert_eq!(get(b"HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n").await.0, Err(moved));
         assert_eq!(get(b"").await.0, Err(Failure::Protocol));
         let large = format!("HTTP/1.1 200 OK\r\nA: {}\r\n\r\n", "a".repeat(4 * HEAD_MAX_BYTES));
         assert_eq!(get(large.as_bytes()).await.0, Err(Failure::Protocol));

@@ -1,17 +1,17 @@
-//! Notifications as HTTP requests, in JSON and for ntfy. Pure. Whatever a name contains, it stays text.
+//! Notifications as HTTP requests, in every format. Pure. Whatever a name contains, it stays text.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use replica::state::{Notification, ReceiverFormat};
-use serde_json::json;
+use replica::state::{Notification, ReceiverFormat, ReceiverSettings};
+use serde_json::{Value, json};
 use time::{UtcDateTime, macros::format_description};
 
-use super::http::Payload;
-use crate::{Condition, Severity};
+use super::{chat, http::Payload};
+use crate::{Condition, Severity, facts::is_plausible};
 
 /// The name of the alert in a test notification.
 const TEST: &str = "test";
 
-pub fn resolved_text(alert: &str, subject: &str) -> String {
+pub fn resolved_text(alert: &str, subject: &str, ended_ms: u64) -> String {
     let over = match Condition::from_name(alert) {
         Some(Condition::BoardDown) => format!("{subject} is up again, or was removed"),
         Some(Condition::CameraSilent) => {
@@ -22,7 +22,8 @@ pub fn resolved_text(alert: &str, subject: &str) -> String {
         Some(Condition::AddressUnheld) => "a board holds the shared address again, or none is set".into(),
         _ => format!("the alert {alert} for {subject} has ended"),
     };
-    format!("{over}. Nothing needs to be done.")
+    let ended = readable_time(ended_ms).map(|time| format!(" Ended {time}.")).unwrap_or_default();
+    format!("{over}. Nothing needs to be done.{ended}")
 }
 
 /// For a `no-quorum` that this board may have sent.
@@ -44,7 +45,7 @@ pub fn test_notification(cluster: &str, now_ms: u64) -> Notification {
 }
 
 /// `None` for a heartbeat, which has no content.
-pub fn payload(format: ReceiverFormat, cluster: &str, notification: &Notification) -> Option<Payload> {
+pub fn payload(settings: &ReceiverSettings, cluster: &str, notification: &Notification) -> Option<Payload> {
     let Notification { alert, subject, is_firing, message, since_ms, .. } = notification;
     let state = if *is_firing { "firing" } else { "resolved" };
     let (severity, priority, tag) = match Condition::from_name(alert).map(|known| known.severity()) {
@@ -52,31 +53,40 @@ pub fn payload(format: ReceiverFormat, cluster: &str, notification: &Notificatio
         _ if alert == TEST => ("info", "default", "bell"),
         _ => ("warning", "default", "warning"),
     };
-    match format {
-        ReceiverFormat::Heartbeat => None,
-        ReceiverFormat::Json => {
-            let body = json!({
-                "alert": alert, "state": state, "subject": subject, "message": message,
-                "since": timestamp(*since_ms), "severity": severity, "cluster": cluster,
-            });
-            Some(Payload {
-                headers: vec![("content-type", "application/json".into())],
-                body: body.to_string(),
-            })
-        }
+    let (prefix, priority, tag) =
+        if *is_firing { ("", priority, tag) } else { ("resolved: ", "default", "white_check_mark") };
+    let about = if subject == cluster { String::new() } else { format!(" {subject}") };
+    let title = format!("{prefix}{alert}{about} ({cluster})");
+    // A message may wait for hours. The time comes first, so that it is never cut off.
+    let began = readable_time(*since_ms).map(|time| format!("Began {time}.\n")).unwrap_or_default();
+    let text = began + &printable(message);
+    let titled = format!("{}\n{text}", printable(&title));
+    let body: Value = match chat::format_for(&settings.url, settings.format) {
+        ReceiverFormat::Heartbeat => return None,
         ReceiverFormat::Ntfy => {
-            let (prefix, priority, tag) =
-                if *is_firing { ("", priority, tag) } else { ("resolved: ", "default", "white_check_mark") };
-            let about = if subject == cluster { String::new() } else { format!(" {subject}") };
             let headers = vec![
                 ("content-type", "text/plain; charset=utf-8".into()),
-                ("title", header_text(&format!("{prefix}{alert}{about} ({cluster})"))),
+                ("title", header_text(&title)),
                 ("priority", priority.into()),
                 ("tags", tag.into()),
             ];
-            Some(Payload { headers, body: printable(message) })
+            return Some(Payload { headers, body: text });
         }
-    }
+        ReceiverFormat::Json => json!({
+            "alert": alert, "state": state, "subject": subject, "message": message,
+            "since": timestamp(*since_ms), "severity": severity, "cluster": cluster,
+        }),
+        ReceiverFormat::Slack => chat::slack(&titled),
+        ReceiverFormat::Discord => chat::discord(&titled),
+        ReceiverFormat::Telegram => chat::telegram(&settings.url, &titled),
+    };
+    Some(Payload { headers: vec![("content-type", "application/json".into())], body: body.to_string() })
+}
+
+/// `None` for the time of a clock that was never set.
+fn readable_time(ms: u64) -> Option<String> {
+    let time = UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).ok().filter(|_| is_plausible(ms))?;
+    time.format(format_description!("[year]-[month]-[day] [hour]:[minute] UTC")).ok()
 }
 
 /// RFC 3339, in UTC.
@@ -102,6 +112,34 @@ fn header_text(text: &str) -> String {
 mod tests {
     use super::*;
 
+    fn settings(format: ReceiverFormat) -> ReceiverSettings {
+        ReceiverSettings { url: "http://localhost/".into(), format, after_s: 0 }
+    }
+
+    #[test]
+    fn messages_say_when_it_happened() {
+        use ReceiverFormat::{Discord, Ntfy, Slack, Telegram};
+        let began_ms = rules::board::CLOCK_SET_FROM_MS + 3_720_000;
+        let message = resolved_text("board-down", "pi2", began_ms + 600_000);
+        let notification = Notification { message, is_firing: false, ..test_notification("home", began_ms) };
+        for format in [Ntfy, Slack, Discord, Telegram] {
+            let body = payload(&settings(format), "home", &notification).unwrap().body;
+            assert!(
+                body.contains("Began 2025-01-01 01:02 UTC") && body.contains("Ended 2025-01-01 01:12 UTC"),
+                "{body}"
+            );
+        }
+    }
+
+    #[test]
+    fn receiver_from_an_earlier_level_gets_the_format_of_its_url() {
+        let url = "https://discord.com/api/webhooks/1/x".into();
+        let stored = ReceiverSettings { url, ..settings(ReceiverFormat::Json) };
+        assert!(
+            payload(&stored, "home", &test_notification("home", 0)).unwrap().body.contains(r#""content":"#)
+        );
+    }
+
     #[test]
     fn names_stay_text() {
         let subject = "tür\r\nClick: \"x\"";
@@ -111,14 +149,14 @@ mod tests {
             message: subject.into(),
             ..test_notification("home", 86_400_000)
         };
-        let json = payload(ReceiverFormat::Json, "home", &notification).unwrap().body;
+        let json = payload(&settings(ReceiverFormat::Json), "home", &notification).unwrap().body;
         let json: serde_json::Value = serde_json::from_str(&json).unwrap();
         assert_eq!(
             [&json["subject"], &json["state"], &json["since"]],
             [subject, "firing", "1970-01-02T00:00:00Z"]
         );
 
-        let ntfy = payload(ReceiverFormat::Ntfy, "home", &notification).unwrap();
+        let ntfy = payload(&settings(ReceiverFormat::Ntfy), "home", &notification).unwrap();
         let title = STANDARD.encode(r#"camera-silent tür\r\nClick: "x" (home)"#);
         assert!(ntfy.headers.contains(&("title", format!("=?UTF-8?B?{title}?="))));
         assert_eq!(ntfy.body, r#"tür\r\nClick: "x""#);

@@ -7,6 +7,7 @@
 //! - While nothing changes, nothing is written, also if deliveries keep failing.
 //! - URLs appear in no log and no error.
 
+mod chat;
 mod http;
 mod ledger;
 mod message;
@@ -14,7 +15,10 @@ mod orphans;
 mod plan;
 #[cfg(test)]
 mod properties;
+mod response;
 mod retry;
+#[cfg(test)]
+mod service_tests;
 mod worker;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -27,8 +31,8 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-pub use self::http::Failure;
 use self::worker::Round;
+pub use self::{chat::format_for, http::Failure, response::ErrorResponse};
 use crate::Monitor;
 
 /// How long a condition lasts before it is announced, unless the owner says otherwise.
@@ -41,15 +45,19 @@ const OUTAGE: Duration = Duration::from_secs(30);
 /// After this long, a round continues with the receivers that it knows.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub fn check_url(url: &str) -> Result<(), Failure> {
-    http::Target::parse(url).map(drop)
+pub fn check_url(url: &str, format: ReceiverFormat) -> Result<(), Failure> {
+    http::Target::parse(url)?;
+    if format == ReceiverFormat::Telegram && chat::chat_id(url).is_none() {
+        return Err(Failure::Url("for Telegram it must end with /sendMessage?chat_id=ID"));
+    }
+    Ok(())
 }
 
 /// Sends a test notification or a heartbeat from this node, once.
 pub async fn send_test(node: &Node, settings: &ReceiverSettings) -> Result<(), Failure> {
     let cluster = node.config().cluster_name.as_str();
     let notification = message::test_notification(cluster, clock::now().ms);
-    http::send(&settings.url, message::payload(settings.format, cluster, &notification)).await
+    http::send(&settings.url, message::payload(settings, cluster, &notification)).await
 }
 
 /// Runs until the node stops.

@@ -86,7 +86,8 @@ impl Planner {
             let Announced { alert, subject, .. } = &announced;
             let Some(episode) = self.episodes.get_mut(&(alert.clone(), subject.clone())) else { continue };
             let is_over = !episode.is_on && now.at - episode.at >= hold(episode);
-            if is_over && enqueue(progress, &announced, false, resolved_text(alert, subject)) {
+            let ended_ms = now.wall_ms.saturating_sub((now.at - episode.at).as_millis() as u64);
+            if is_over && enqueue(progress, &announced, false, resolved_text(alert, subject, ended_ms)) {
                 progress.announced.retain(|other| *other != announced);
                 episode.lasted = Duration::ZERO;
             }

@@ -11,6 +11,7 @@ use replica::{
 use super::{
     http::Failure,
     plan::{Finding, OUTBOX_MAX, Observation, Planner},
+    response::ErrorResponse,
     retry::Attempts,
 };
 
@@ -197,13 +198,37 @@ fn failure_soon_after_the_boot_is_reported_on_time() {
     assert_eq!(world.states(), [true]);
 }
 
+fn status(status: u16, retry_after_s: u64) -> Failure {
+    Failure::Status(ErrorResponse {
+        status,
+        reason: String::new(),
+        retry_after: Duration::from_secs(retry_after_s),
+    })
+}
+
+#[test]
+fn nothing_is_sent_during_a_pause() {
+    let mut world = World { failure: Some(status(429, HOUR_S)), ..World::new() };
+    world.set("pi", true);
+    // The sixth pause drops the message, and holds up the next one.
+    world.run(5 * HOUR_S + 200);
+    assert_eq!(world.progress.dropped, 1);
+    world.failure = None;
+    world.set("pi", false);
+    world.run(HOUR_S - 200);
+    assert!(world.received.is_empty());
+    let mut other = Attempts::default();
+    other.pause_like(&world.attempts);
+    assert!(other.due(&world.progress, Duration::from_secs(world.now_s)).is_none());
+    world.run(200);
+    assert_eq!(world.states(), [false]);
+}
+
 #[test]
 fn retries_write_nothing_and_rejected_messages_do_not_block() {
-    for (failure, seconds, dropped) in [
-        (Failure::Timeout, 24 * HOUR_S, 0),
-        (Failure::Status(400), 200, 1),
-        (Failure::Status(500), 7 * HOUR_S, 1),
-    ] {
+    for (failure, seconds, dropped) in
+        [(Failure::Timeout, 24 * HOUR_S, 0), (status(400, 0), 200, 1), (status(500, 0), 7 * HOUR_S, 1)]
+    {
         let mut world = World { failure: Some(failure), ..World::new() };
         world.set("pi", true);
         world.run(seconds);

@@ -3,6 +3,7 @@
 //! - A notification leaves the outbox when the receiver has accepted it or keeps rejecting it. One that gets no
 //!   response is retried for ever.
 //! - An accepted one is not sent again by this node, even if that could not be recorded yet.
+//! - Nothing is sent during a pause that the receiver has asked for.
 //! - Retries do not change [`Progress`], so they cause no log entries. Only a new error is recorded, ever more
 //!   rarely.
 
@@ -31,25 +32,37 @@ pub struct Attempts {
     rejections: u32,
     error_responses: u32,
     due: Duration,
+    /// Applies to all notifications.
+    paused_until: Duration,
     last: Option<(Result<(), Failure>, WallTime)>,
 }
 
 impl Attempts {
     /// What to send now. Call [`Attempts::settle`] and store its changes first.
     pub fn due<'a>(&self, progress: &'a Progress, now: Duration) -> Option<&'a Notification> {
-        progress.outbox.first().filter(|first| first.number != self.number || now >= self.due)
+        let first = progress.outbox.first().filter(|_| now >= self.paused_until);
+        first.filter(|first| first.number != self.number || now >= self.due)
+    }
+
+    /// Respects the pause of another outbox of the same receiver.
+    pub fn pause_like(&mut self, other: &Attempts) {
+        self.paused_until = self.paused_until.max(other.paused_until);
     }
 
     pub fn note(&mut self, number: u64, result: Result<(), Failure>, now: Duration, wall: WallTime) {
         if number != self.number {
             *self = Attempts { number, ..Attempts::default() };
         }
-        match result {
-            // These are about the URL, the credentials or the load.
-            Err(Failure::Status(401 | 403 | 404 | 408 | 429)) => self.error_responses += 1,
-            Err(Failure::Status(400..500)) => self.rejections += 1,
-            Err(Failure::Status(_)) => self.error_responses += 1,
-            _ => {}
+        if let Err(Failure::Status(response)) = &result {
+            self.paused_until = now + response.retry_after;
+            // A pause counts as the attempts that it replaces.
+            let attempts = (response.retry_after.as_secs() / BACKOFF_MAX.as_secs()).max(1) as u32;
+            match response.status {
+                // These are about the URL, the credentials or the load.
+                401 | 403 | 404 | 408 | 429 => self.error_responses += attempts,
+                400..500 => self.rejections += 1,
+                _ => self.error_responses += attempts,
+            }
         }
         self.due = now + BACKOFF_MIN.saturating_mul(2u32.saturating_pow(self.count)).min(BACKOFF_MAX);
         self.count = self.count.saturating_add(1);

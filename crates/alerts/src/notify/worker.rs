@@ -66,7 +66,9 @@ pub async fn work(
             _ => !round.has_leader && round.is_speaker,
         };
         local.follow(&receiver).await;
+        own.attempts.pause_like(&shared.attempts);
         let mut result = own.report_alone(&mut local, &round, &receiver.progress, is_log_stuck).await;
+        shared.attempts.pause_like(&own.attempts);
         let mut has_failed = false;
         if let (Some(term), Some(report)) = (round.leads, &round.report) {
             // Other leaders have seen what this node has missed.
@@ -175,7 +177,7 @@ impl Queue {
                 continue;
             }
             let Some(next) = self.attempts.due(&progress, self.started.elapsed()) else { return Ok(()) };
-            let content = payload(settings.format, self.node.config().cluster_name.as_str(), next);
+            let content = payload(settings, self.node.config().cluster_name.as_str(), next);
             let result = send(&settings.url, content).await;
             self.attempts.note(next.number, result, self.started.elapsed(), clock::now());
         }
@@ -233,7 +235,11 @@ impl Heartbeat {
             return Ok(());
         }
         let is_recent = self.failure_recorded.is_some_and(|at| now - at < HEARTBEAT_FAILURE_PERIOD);
-        let failure = match (send(&receiver.settings.url, None).await, &receiver.progress.failure) {
+        let result = send(&receiver.settings.url, None).await;
+        if let Err(failure) = &result {
+            self.due = self.due.max(Some(Instant::now() + failure.retry_after()));
+        }
+        let failure = match (result, &receiver.progress.failure) {
             (Ok(()), Some(_)) => None,
             (Err(error), None) if !is_recent => {
                 self.failure_recorded = Some(now);

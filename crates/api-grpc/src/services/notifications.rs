@@ -1,6 +1,6 @@
 //! The service `Notifications`. Any node serves it, reading at the read index and forwarding writes to the leader.
 
-use alerts::notify::{AFTER_DEFAULT_S, check_url, send_test};
+use alerts::notify::{AFTER_DEFAULT_S, check_url, format_for, send_test};
 use node::{
     Error,
     convert::receivers::{format_from_wire, to_wire},
@@ -26,12 +26,17 @@ impl notifications_server::Notifications for Services {
     ) -> Reply<wire::AddReceiverResponse> {
         let store = self.handle(&request);
         let wire::AddReceiverRequest { url, format, after_s } = request.into_inner();
-        check_url(&url).map_err(malformed)?;
         let unknown = || malformed("a format that this node does not know");
         let format = (format != 0).then(|| format_from_wire(format).ok_or_else(unknown)).transpose()?;
         let receivers = store.receivers().await.map_err(failure)?;
         let known = receivers.into_iter().map(|known| known.settings).find(|known| known.url == url);
-        let settings = settings(url, format, after_s, known.as_ref())?;
+        let mut settings = settings(url, format, after_s, known.as_ref())?;
+        check_url(&settings.url, settings.format).map_err(malformed)?;
+        // Older nodes can store JSON, which newer ones send in the format that the URL implies.
+        let is_implied = settings.format == format_for(&settings.url, ReceiverFormat::Json);
+        if is_implied && !store.has_chat_formats().await.map_err(failure)? {
+            settings.format = ReceiverFormat::Json;
+        }
         let (receiver, existed) = store.add_receiver(settings).await.map_err(failure)?;
         Ok(Response::new(wire::AddReceiverResponse { receiver: Some(to_wire(receiver)), existed }))
     }
@@ -88,7 +93,7 @@ fn settings(
             "a URL gets either alerts or heartbeats; to change that, run `rusty-kv notify remove` first";
         return Err(malformed(message));
     }
-    let format = format.or(known.map(|known| known.format)).unwrap_or(ReceiverFormat::Json);
+    let format = format_for(&url, format.or(known.map(|known| known.format)).unwrap_or(ReceiverFormat::Json));
     let after_s = after_s.or(known.map(|known| known.after_s)).unwrap_or(AFTER_DEFAULT_S);
     Ok(ReceiverSettings { url, format, after_s: if is_heartbeat { 0 } else { after_s } })
 }
@@ -122,5 +127,11 @@ mod tests {
         assert_eq!(set(None, Some(9), Some(&known)), Some((Ntfy, 9)));
         assert_eq!(set(Some(Json), None, Some(&known)), Some((Json, 5)));
         assert_eq!(set(Some(Heartbeat), None, Some(&known)), None);
+    }
+
+    #[test]
+    fn new_receiver_gets_the_format_of_its_url() {
+        let set = settings("https://hooks.slack.com/services/T/B/x".into(), None, None, None);
+        assert_eq!(set.ok().map(|set| set.format), Some(ReceiverFormat::Slack));
     }
 }

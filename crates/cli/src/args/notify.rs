@@ -38,7 +38,7 @@ pub enum Notify {
 pub struct AddReceiver {
     /// An http or https URL; - reads it from stdin, which keeps it out of the shell's history
     pub url: String,
-    /// How the messages are sent [default: json]
+    /// How the messages are sent [default: slack, discord or telegram for their URLs, otherwise json]
     #[arg(long, value_enum)]
     pub format: Option<NotifyFormat>,
     /// How long a condition must last: 30s, 10m, 1h [default: 2m]
@@ -52,4 +52,10 @@ pub enum NotifyFormat {
     Json,
     /// Text with a title, a priority and a tag, for the URL of an ntfy topic
     Ntfy,
+    /// For an incoming webhook of Slack
+    Slack,
+    /// For the webhook of a Discord channel
+    Discord,
+    /// For a Telegram bot; the URL ends with /botTOKEN/sendMessage?chat_id=ID
+    Telegram,
 }

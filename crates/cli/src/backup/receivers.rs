@@ -4,7 +4,7 @@
 use proto::v1::{self, ReceiverFormat};
 use serde::{Deserialize, Serialize};
 
-use super::table::{Record, Table, Target};
+use super::table::{Record, Table, Target, is_unsupported};
 use client::{Error, Kind};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ impl Record for Receiver {
                         done += 1;
                         continue;
                     }
-                    Err(error) if error.kind == Kind::Rejected => error.message,
+                    Err(error) if error.kind == Kind::Rejected || is_unsupported(&error) => error.message,
                     Err(error) => return Err(error),
                 },
             };

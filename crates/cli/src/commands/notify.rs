@@ -30,6 +30,9 @@ pub async fn run(command: Notify, settings: &Settings, console: &Console) -> Res
                 None => ReceiverFormat::Unspecified,
                 Some(NotifyFormat::Json) => ReceiverFormat::Json,
                 Some(NotifyFormat::Ntfy) => ReceiverFormat::Ntfy,
+                Some(NotifyFormat::Slack) => ReceiverFormat::Slack,
+                Some(NotifyFormat::Discord) => ReceiverFormat::Discord,
+                Some(NotifyFormat::Telegram) => ReceiverFormat::Telegram,
             };
             let after_s = after.map(|time| time.as_millis().div_ceil(1_000) as u64);
             add(&operand(url, console).await?, format, after_s, settings, console).await

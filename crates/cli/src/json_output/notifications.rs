@@ -9,7 +9,7 @@ pub struct Receiver {
     pub id: u64,
     /// With its secrets.
     pub url: String,
-    /// `json`, `ntfy` or `heartbeat`.
+    /// `json`, `ntfy`, `slack`, `discord`, `telegram` or `heartbeat`.
     pub format: &'static str,
     /// Absent for a heartbeat.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,6 +37,9 @@ impl From<v1::Receiver> for Receiver {
             format: match format {
                 v1::ReceiverFormat::Json => "json",
                 v1::ReceiverFormat::Ntfy => "ntfy",
+                v1::ReceiverFormat::Slack => "slack",
+                v1::ReceiverFormat::Discord => "discord",
+                v1::ReceiverFormat::Telegram => "telegram",
                 v1::ReceiverFormat::Heartbeat => "heartbeat",
                 v1::ReceiverFormat::Unspecified => "unknown",
             },

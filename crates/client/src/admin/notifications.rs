@@ -62,7 +62,8 @@ fn advise(error: Error) -> Error {
     let next = match (error.kind, error.reason) {
         (Kind::Unknown, _) => "run the command again, or see `rusty-kv notify list`",
         (_, Reason::Busy | Reason::ProtocolVersion) => {
-            "notifications need feature level 7: try again when all members are up and have this version"
+            "notifications need feature level 7, and the formats for chats level 8: try again when all members are \
+             up and have this version"
         }
         _ => return error,
     };

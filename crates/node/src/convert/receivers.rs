@@ -11,6 +11,9 @@ pub fn to_wire(receiver: Receiver) -> wire::Receiver {
         ReceiverFormat::Json => wire::ReceiverFormat::Json,
         ReceiverFormat::Ntfy => wire::ReceiverFormat::Ntfy,
         ReceiverFormat::Heartbeat => wire::ReceiverFormat::Heartbeat,
+        ReceiverFormat::Slack => wire::ReceiverFormat::Slack,
+        ReceiverFormat::Discord => wire::ReceiverFormat::Discord,
+        ReceiverFormat::Telegram => wire::ReceiverFormat::Telegram,
     };
     wire::Receiver {
         id,
@@ -32,5 +35,8 @@ pub fn format_from_wire(format: i32) -> Option<ReceiverFormat> {
         wire::ReceiverFormat::Unspecified | wire::ReceiverFormat::Json => ReceiverFormat::Json,
         wire::ReceiverFormat::Ntfy => ReceiverFormat::Ntfy,
         wire::ReceiverFormat::Heartbeat => ReceiverFormat::Heartbeat,
+        wire::ReceiverFormat::Slack => ReceiverFormat::Slack,
+        wire::ReceiverFormat::Discord => ReceiverFormat::Discord,
+        wire::ReceiverFormat::Telegram => ReceiverFormat::Telegram,
     })
 }

@@ -1,8 +1,11 @@
-//! Recent measurements of the board: its supply voltage, and the latency of its disk.
+//! Recent measurements of the board: its supply voltage, the latency of its disk, and whether its data is on one.
 
 use std::{
     collections::VecDeque,
-    sync::Mutex,
+    sync::{
+        Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
@@ -20,6 +23,8 @@ pub struct Hardware {
     /// `None` without a sensor; otherwise the time of the last dip, if there was one.
     voltage: Mutex<Option<Option<Instant>>>,
     syncs: Mutex<VecDeque<Tally>>,
+    /// False if the configuration allows it.
+    data_in_memory: AtomicBool,
 }
 
 impl Hardware {
@@ -31,6 +36,14 @@ impl Hardware {
     pub fn under_voltage(&self, now: Instant) -> Option<bool> {
         let dip = (*self.voltage.lock().unwrap())?;
         Some(dip.is_some_and(|dip| now.duration_since(dip) < UNDER_VOLTAGE_HOLD))
+    }
+
+    pub fn note_data_in_memory(&self, is_unintended: bool) {
+        self.data_in_memory.store(is_unintended, Relaxed);
+    }
+
+    pub fn data_in_memory(&self) -> bool {
+        self.data_in_memory.load(Relaxed)
     }
 
     pub fn note_syncs(&self, tally: Tally) {

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use config::{Config, Formation};
+use config::{Config, Formation, InMemory};
 use storage::{Blobs, DataDir, Reserve, SpaceMonitor};
 use tokio::{sync::mpsc::UnboundedReceiver, task::spawn_blocking};
 
@@ -18,6 +18,7 @@ use crate::{
     Node, Parts,
     address_book::{Address, Book, Memory, Origin},
     engine::active_state::ActiveState,
+    events,
     fatal::Fatal,
     metrics,
     peers::{lan, locate},
@@ -103,6 +104,7 @@ impl Prepared {
         };
         let member = MemberParts { log, image, home, anchor, fatal };
         let node = Arc::new(Node::new(parts));
+        report_data_in_memory(&node);
         // A damaged state must not keep the node from starting: it still votes, and a snapshot will replace it.
         if let Err(error) = node.revocations.load(&*node.state.get()) {
             log::error!(error:%; "cannot read which logins are revoked, so this node accepts none");
@@ -125,6 +127,17 @@ impl Prepared {
         tokio::spawn(form(node.clone(), member.image.formation.clone(), member));
         let announcer = tokio::spawn(lan::announce(node.clone(), listen));
         Running { node, failures, draining: vec![announcer], leaving: Vec::new(), watchdog: None, _dir: dir }
+    }
+}
+
+fn report_data_in_memory(node: &Node) {
+    let Config { data_dir, storage, .. } = node.config();
+    if storage::is_in_memory(data_dir) {
+        log::warn!(
+            message_id = events::DATA_IN_MEMORY, data_dir:% = data_dir.display();
+            "the data directory is in memory: a reboot loses everything that is written from now on"
+        );
+        node.hardware.note_data_in_memory(storage.in_memory != InMemory::Allowed);
     }
 }
 

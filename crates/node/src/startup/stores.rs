@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::Config;
+use config::{Config, InMemory};
 use raft::NodeId;
 use storage::{
     Anchor, DataDir, LogImage, LogStore, Opened, Reserve, SpaceMonitor, SpaceState, StateHome, StateStore,
@@ -57,6 +57,9 @@ enum DataDirState {
 /// Opens the data directory. If the disk has lost data that it once held, the node is suspect: it must never
 /// take part again under its id, so its files are set aside and the board becomes a new node.
 pub(super) fn open(config: &Config, home: HomeFactory, accept_damage: bool) -> Result<Stores, OpenError> {
+    if DataDir::is_new(&config.data_dir) {
+        check_place_for_new_node(config)?;
+    }
     let mut set_aside = 0;
     loop {
         let (suspect, reason) = match try_open(config, home, NodeId(random()?), accept_damage) {
@@ -69,6 +72,7 @@ pub(super) fn open(config: &Config, home: HomeFactory, accept_damage: bool) -> R
         if set_aside == SET_ASIDE_MAX {
             return Err(format!("{reason}. {DAMAGE_ADVICE}").into());
         }
+        check_place_for_new_node(config).map_err(|refusal| format!("{reason}. {refusal}"))?;
         set_aside += 1;
         let new = NodeId(random()?);
         let aside = DataDir::set_aside(&config.data_dir, new).map_err(with_advice)?;
@@ -81,6 +85,19 @@ pub(super) fn open(config: &Config, home: HomeFactory, accept_damage: bool) -> R
              replace OLD NEW`; in a closed cluster, first run `rusty-kv cluster join TOKEN` on this board"
         );
     }
+}
+
+/// An existing node starts anyway: it still serves what it has, and can send the alert.
+fn check_place_for_new_node(config: &Config) -> Result<(), String> {
+    if config.storage.in_memory == InMemory::Refused && storage::is_in_memory(&config.data_dir) {
+        return Err(format!(
+            "{} is in memory (tmpfs, or an overlay file system), so a reboot would lose all data, and no new node \
+             starts there. Turn the overlay file system off in `sudo raspi-config`, or mount a disk there. If you \
+             want this, set storage.allow_memory = true",
+            config.data_dir.display()
+        ));
+    }
+    Ok(())
 }
 
 fn try_open(

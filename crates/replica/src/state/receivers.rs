@@ -67,6 +67,10 @@ pub enum ReceiverFormat {
     Json,
     Ntfy,
     Heartbeat,
+    // From level 8 on.
+    Slack,
+    Discord,
+    Telegram,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -147,6 +147,9 @@ impl<B: AsRef<[u8]>> Operation<B> {
                     ReceiverFormat::Json | ReceiverFormat::Ntfy | ReceiverFormat::Heartbeat => {
                         spec(levels::RECEIVERS, AnyNode, Alone)
                     }
+                    ReceiverFormat::Slack | ReceiverFormat::Discord | ReceiverFormat::Telegram => {
+                        spec(levels::CHAT_RECEIVERS, AnyNode, Alone)
+                    }
                 },
                 NotifyChange::Remove { .. } => spec(levels::RECEIVERS, AnyNode, Alone),
                 NotifyChange::Advance { .. } => spec(levels::RECEIVERS, Leader, Alone),

@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 use storage::SpaceMonitor;
 
-use config::Config;
+use config::{Config, InMemory};
 
 #[derive(Debug, Serialize)]
 struct Description {
@@ -34,6 +34,8 @@ struct Description {
     free_bytes: Option<u64>,
     /// Free space below which the node takes no new data.
     low_mark_bytes: Option<u64>,
+    /// Present if the data directory is in memory, and the configuration does not allow that.
+    data_in_memory: Option<bool>,
 }
 
 pub fn describe(config: &Config) -> ExitCode {
@@ -50,6 +52,9 @@ pub fn describe(config: &Config) -> ExitCode {
         shared_address: config.network.shared.address.map(|address| address.to_string()),
         free_bytes: space.map(|space| space.free_bytes),
         low_mark_bytes: space.map(|space| space.low_mark_bytes),
+        data_in_memory: (config.storage.in_memory != InMemory::Allowed
+            && storage::is_in_memory(&config.data_dir))
+        .then_some(true),
     };
     let text = toml::to_string(&described).expect("plain fields have a form");
     // The program that asked may have ended.

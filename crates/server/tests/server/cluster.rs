@@ -208,6 +208,8 @@ fn config(data_dir: &Path, port: u16, ports: &[u16]) -> Config {
     (config.port, config.board) = (port, Some(port.to_string()));
     (config.data_dir, config.socket) = (data_dir.into(), data_dir.join("control.sock"));
     config.storage.low_mark_bytes = Some(1 << 20);
+    // The temporary directory may be a tmpfs.
+    config.storage.in_memory = config::InMemory::Allowed;
     let network = &mut config.network;
     (network.mdns, network.mdns_when_closed) = (None, None);
     (network.metrics, network.http, network.ftp) = (None, None, None);

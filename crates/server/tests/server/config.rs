@@ -138,6 +138,7 @@ fn every_key_is_set_by_its_variable() {
         ("RUSTY_KV_TIMING_ELECTION_MIN_MS", "400"),
         ("RUSTY_KV_TIMING_ELECTION_MAX_MS", "900"),
         ("RUSTY_KV_TIMING_DISK_STALL_MS", "5000"),
+        ("RUSTY_KV_STORAGE_ALLOW_MEMORY", "true"),
         ("RUSTY_KV_STORAGE_LOW_MARK_MIB", "64"),
         ("RUSTY_KV_STORAGE_LOG_KEEP_MIB", "3"),
         ("RUSTY_KV_STORAGE_LOG_KEEP_ENTRIES", "1000"),
@@ -176,6 +177,7 @@ fn every_key_is_set_by_its_variable() {
     assert_eq!(config.timing.election_min, Duration::from_millis(400));
     assert_eq!(config.timing.election_max, Duration::from_millis(900));
     assert_eq!(config.timing.disk_stall, Duration::from_secs(5));
+    assert_eq!(config.storage.in_memory, config::InMemory::Allowed);
     assert_eq!(config.storage.low_mark_bytes, Some(64 << 20));
     assert_eq!((config.storage.log_keep_bytes, config.storage.log_keep_entries), (3 << 20, 1_000));
     assert_eq!((config.storage.block_cache_bytes, config.storage.write_buffer_bytes), (4 << 20, 2 << 20));

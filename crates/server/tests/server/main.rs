@@ -10,6 +10,7 @@ mod dates;
 mod failover;
 mod free_names;
 mod https;
+mod in_memory;
 mod lost_blobs;
 mod metrics;
 mod receivers;

@@ -1,7 +1,10 @@
-//! Receivers of notifications on a running cluster.
+//! Receivers of notifications on a running cluster, and the manual's recipe for pictures.
+
+use std::process::Command;
 
 use node::caller::{Caller, Proven};
 use replica::state::{ReceiverFormat, ReceiverSettings};
+use storage::testing::Scratch;
 use store::Error;
 use trust::{Grant, Role};
 
@@ -23,4 +26,26 @@ async fn only_administrators_see_and_change_receivers() {
     assert!(matches!(user.add_receiver(settings).await, Err(Error::Denied(_))));
     assert!(matches!(user.remove_receiver(added.id).await, Err(Error::Denied(_))));
     assert_eq!(retry(async || cluster.admin(followers[1]).receivers().await).await.unwrap(), [added]);
+}
+
+#[test]
+fn picture_recipe_stays_within_the_limits_of_ntfy() {
+    let manual = include_str!("../../../../docs/notifications.md");
+    let recipe = manual.split_once("# send-picture\n").unwrap().1.split_once("```").unwrap().0;
+    let home = Scratch::create();
+    let request = |bytes: u32| {
+        let script =
+            format!("rusty-kv() {{ head -c {bytes} /dev/zero; }}\ncurl() {{ echo \"$@\"; }}\n{recipe}");
+        let mut bash = Command::new("bash");
+        bash.args(["-c", &script])
+            .env("HOME", &*home)
+            .env("RUSTY_KV_TYPE", "put")
+            .env("RUSTY_KV_KEY", "1.jpg");
+        String::from_utf8(bash.output().unwrap().stdout).unwrap()
+    };
+    assert!(request(2_000_000).contains(" -T "));
+    assert_eq!(request(1), "", "during the pause");
+    let aged = Command::new("touch").args(["-d", "21 minutes ago"]).arg(home.join(".picture-sent")).status();
+    assert!(aged.unwrap().success());
+    assert!(request(2_000_001).contains("1.jpg is too large"));
 }

@@ -21,8 +21,8 @@ fn is_sampled(kind: Kind) -> bool {
         Backup | AddAuthority | DropAuthority | ShowNewest | WantVoters | MakeBucket | RemoveBucket
         | SetRules | SetCors | AddKey | RevokeKey | RotateKey | HttpsAuthority | ReplaceAuthority
         | UploadHeader | RaiseFence | AddCamera | RemoveCamera | RestoreCamera | SetCamera
-        | BeginIncident | EndIncident | AddReceiver | RemoveReceiver | AdvanceReceiver | IssueLogin
-        | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed => true,
+        | BeginIncident | EndIncident | AddReceiver | AddChatReceiver | RemoveReceiver | AdvanceReceiver
+        | IssueLogin | RevokeLogin | RestoreLogins | LoginUsed | KeyUsed => true,
     }
 }
 

@@ -101,6 +101,14 @@ pub struct LocalNode {
 }
 
 impl LocalNode {
+    pub fn has_data_in_memory(&self) -> bool {
+        match (&self.status_reply, &self.config) {
+            (Some(Ok(status)), _) => status.health.is_some_and(|health| health.data_in_memory),
+            (_, Some(Ok(config))) => config.data_in_memory == Some(true),
+            _ => false,
+        }
+    }
+
     /// The free bytes of its disk, and how many the node needs.
     pub fn space(&self) -> Option<(u64, u64)> {
         match (&self.status_reply, &self.config) {
@@ -147,6 +155,7 @@ pub struct Config {
     pub mdns_when_closed: bool,
     pub free_bytes: Option<u64>,
     pub low_mark_bytes: Option<u64>,
+    pub data_in_memory: Option<bool>,
 }
 
 /// How long small writes took until the disk confirmed them.

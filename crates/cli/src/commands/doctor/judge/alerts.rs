@@ -44,7 +44,7 @@ fn check_of(alert: &Alert) -> Option<&'static str> {
         "board-down" => Some("reach"),
         "address-unheld" => Some("failover"),
         "disk-nearly-full" | "disk-full" => Some("free space"),
-        "disk-slow" => Some("disk"),
+        "disk-slow" | "data-in-memory" => Some("disk"),
         "under-voltage" => Some("power"),
         "backup-old" => Some("backup"),
         _ => None,

@@ -174,6 +174,13 @@ fn position(status: &StatusResponse) -> String {
 
 fn disk(node: &LocalNode, has_alerts: bool) -> Option<Finding> {
     const CHECK: &str = "disk";
+    if node.has_data_in_memory() {
+        let advice = "A reboot loses what the node has stored, and the service starts no new node there. Make a \
+                      backup, then turn the overlay file system off, or put the data on a disk. If you want \
+                      this, set storage.allow_memory.";
+        let found = Finding::attention(CHECK, "the data directory is in memory", advice, "sudo raspi-config");
+        return Some(Finding { same_as: Some("data-in-memory"), ..found });
+    }
     let Some(disk) = &node.disk else {
         let why = "rusty-kvd does not report its data directory: it is older than this command, or not \
              installed";
@@ -382,6 +389,18 @@ mod tests {
             node.status_reply.as_mut().unwrap().as_mut().unwrap().health = Some(health);
         });
         assert!(measured_by_the_node.iter().all(|finding| finding.state == State::Ok));
+    }
+
+    #[test]
+    fn data_in_memory_is_found_also_while_the_node_is_down() {
+        let health = proto::v1::BoardHealth { data_in_memory: true, ..Default::default() };
+        let disk = only(|node| node.status_reply.as_mut().unwrap().as_mut().unwrap().health = Some(health));
+        assert!(disk.state == State::Attention && disk.detail.contains("in memory"), "{disk:?}");
+        let findings = found(|node| {
+            stopped(node, "failed");
+            node.config = Some(Ok(Config { data_in_memory: Some(true), ..Config::default() }));
+        });
+        assert!(findings.contains(&disk), "{findings:?}");
     }
 
     #[test]
