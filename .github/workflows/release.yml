@@ -65,7 +65,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [package, board, container, ansible, install, arm64]
+        stage: [package, board, container, ansible, install, arm64, emulated]
     uses: ./.github/workflows/xtask.yml
     with:
       artifact: release

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [unit, lint, sim, cluster, keys, http, pictures, alerts, power, lan, package, board, container, ansible, install, arm64]
+        stage: [unit, lint, sim, cluster, keys, http, pictures, alerts, power, lan, package, board, container, ansible, install, arm64, emulated]
     uses: ./.github/workflows/xtask.yml
     with:
       xtask: test ${{ matrix.stage }} --no-skips --deadline 5h

@@ -300,7 +300,8 @@ mod tests {
                 "container",
                 "ansible",
                 "install",
-                "arm64"
+                "arm64",
+                "emulated"
             ]
         );
     }

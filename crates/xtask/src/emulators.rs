@@ -1,7 +1,7 @@
 //! The emulators for the boards' programs: two versions of QEMU, and Debian 12's libraries for arm64.
 //!
 //! They conflict with each other and with versions that the machine may already have, so they are only
-//! unpacked, not installed. A separate apt configuration gives access to Debian 12 and its backports.
+//! unpacked, not installed. A separate apt configuration gives access to Debian 12 and 13.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::unpacked::Unpacked;
 /// Supports all system calls that mDNS needs. Its page size is always that of this machine, whatever its
 /// options say.
 const QEMU_10: Unpacked =
-    Unpacked { dir: "qemu-10", packages: &["qemu-user/bookworm-backports"], program: "usr/bin/qemu-aarch64" };
+    Unpacked { dir: "qemu-10", packages: &["qemu-user/trixie"], program: "usr/bin/qemu-aarch64" };
 /// Can emulate larger pages, as the kernel of a Raspberry Pi 5 has them. mDNS does not work in it.
 const QEMU_7: Unpacked = Unpacked {
     dir: "qemu-7",
@@ -21,7 +21,12 @@ const QEMU_7: Unpacked = Unpacked {
 };
 const LIBRARIES: Unpacked = Unpacked {
     dir: "arm64-libraries",
-    packages: &["libc6:arm64", "libc-bin:arm64", "libstdc++6:arm64", "libgcc-s1:arm64"],
+    packages: &[
+        "libc6:arm64/bookworm",
+        "libc-bin:arm64/bookworm",
+        "libstdc++6:arm64/bookworm",
+        "libgcc-s1:arm64/bookworm",
+    ],
     program: "usr/bin/getconf",
 };
 
@@ -30,7 +35,7 @@ pub fn fetch() -> Result<(), String> {
     if all.iter().all(|wanted| wanted.program().is_file()) {
         return Ok(());
     }
-    let config = apt::config_for("debian-12", &["bookworm", "bookworm-backports"])?;
+    let config = apt::config_for("debian", &["bookworm", "trixie"])?;
     for wanted in all {
         wanted.fetch_with(Some(&config))?;
     }

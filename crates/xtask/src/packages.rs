@@ -92,7 +92,7 @@ const DEBIAN_KEYRING: Package = Package {
 pub const CONTAINER_IMAGE: &[Package] = &[MMDEBSTRAP, DEBIAN_KEYRING];
 
 /// Needed to test it.
-pub const CONTAINER: &[Package] = &[ENGINE];
+pub const CONTAINER: &[Package] = &[ENGINE, MMDEBSTRAP];
 
 const LINTIAN: Package = Package {
     name: "lintian",
@@ -228,6 +228,23 @@ pub const ARM64_TESTS: &[Package] = &[
         why: "joins programs with their symbols",
         present: || has_tool("eu-unstrip"),
     },
+];
+
+/// Needed to make and reach whole emulated boards. QEMU itself is only unpacked.
+pub const EMULATED: &[Package] = &[
+    ENGINE,
+    MMDEBSTRAP,
+    E2FSPROGS,
+    IPROUTE2,
+    CURL,
+    Package {
+        name: "kmod",
+        why: "indexes the boards' kernel modules",
+        present: || has_system_tool("depmod"),
+    },
+    Package { name: "cpio", why: "packs their initramfs", present: || has_tool("cpio") },
+    Package { name: "openssh-client", why: "runs commands on them", present: || has_tool("ssh") },
+    Package { name: "python3", why: "runs the tests", present: || has_tool("python3") },
 ];
 
 /// Needed for a release, beside those for packages, images and the repository.

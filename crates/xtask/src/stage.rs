@@ -185,6 +185,14 @@ pub const ALL: &[Stage] = &[
         minutes: 12,
         steps: arm64,
     },
+    Stage {
+        name: "emulated",
+        about: "the arm64 packages on whole boards in QEMU, with Debian 13's kernels: the README, the shared address, \
+                power cuts, also during an upgrade; four parts of at most 45 minutes; needs root and docker",
+        packages: packages::EMULATED,
+        minutes: 90,
+        steps: emulated,
+    },
 ];
 
 /// The mDNS daemon that most boards run, with its libraries.
@@ -212,7 +220,7 @@ impl Stage {
         self.minutes
             + match self.name {
                 "sim" => 0,
-                "arm64" => profile.first_build_minutes() + cross::first_build_minutes(),
+                "arm64" | "emulated" => profile.first_build_minutes() + cross::first_build_minutes(),
                 _ => profile.first_build_minutes(),
             }
     }
@@ -456,15 +464,47 @@ fn dist_step(profile: Profile, args: [&str; 2]) -> Step {
     Step { name: "dist", command, kind: Kind::Packaging }
 }
 
-fn arm64(profile: Profile) -> Vec<Step> {
+/// Makes the packages for the boards.
+fn arm64_packages(profile: Profile) -> Step {
     let dist = dist_step(profile, ["--arch", Arch::Arm64.name()]);
-    // Without docker, this stage would install two compilers on the machine, which a test must not do
-    // unasked.
-    if ARCH != "x86_64" || !Engine::is_available() {
-        return vec![Step {
-            kind: Kind::Missing("it needs an amd64 machine with docker, running or to be started as root"),
-            ..dist
-        }];
+    // Without docker, this would install two compilers on the machine, which a test must not do unasked.
+    if ARCH == "x86_64" && Engine::is_available() {
+        return dist;
+    }
+    Step {
+        kind: Kind::Missing("it needs an amd64 machine with docker, running or to be started as root"),
+        ..dist
+    }
+}
+
+fn emulated(profile: Profile) -> Vec<Step> {
+    let dist = arm64_packages(profile);
+    if dist.kind != Kind::Packaging {
+        return vec![dist];
+    }
+    if !packages::is_root() {
+        return vec![Step { kind: Kind::Missing("the boards' card and network need root"), ..dist }];
+    }
+    let (tests, images) =
+        (workspace::root().join("tests/emulated"), workspace::target_dir().join("emulated"));
+    let mut card = Command::new(tests.join("make-card"));
+    card.arg(&images);
+    let mut steps = vec![build(profile), dist, Step { name: "card", command: card, kind: Kind::Preparation }];
+    let wanted = std::env::var("RUSTY_KV_EMULATED_PARTS").ok();
+    for name in ["cluster", "power", "turns", "pi3"] {
+        let mut command = among_packages(&dist::dir(), r#"exec python3 -B "$@""#);
+        command.arg(tests.join("run.py")).arg(name).arg(&images).arg(".").arg(profile.dir().join("client"));
+        if wanted.as_ref().is_none_or(|wanted| wanted.split(',').any(|part| part == name)) {
+            steps.push(Step { name, command, kind: Kind::Tests(&[]) });
+        }
+    }
+    steps
+}
+
+fn arm64(profile: Profile) -> Vec<Step> {
+    let dist = arm64_packages(profile);
+    if dist.kind != Kind::Packaging {
+        return vec![dist];
     }
     if let Err(message) = emulators::fetch() {
         // The tests that need the emulators report that they were skipped.

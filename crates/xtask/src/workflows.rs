@@ -83,7 +83,7 @@ fn release_tests_its_files_and_creates_no_key() {
     );
     calls.retain(|call| matches!(call, Command::Test(args) if args.from.is_some()));
     let tested = stages(&calls);
-    for stage in ["package", "board", "ansible", "arm64"] {
+    for stage in ["package", "board", "ansible", "arm64", "emulated"] {
         assert!(tested.contains(&stage), "{stage}");
     }
 }

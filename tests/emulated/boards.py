@@ -1,0 +1,113 @@
+"""Whole arm64 boards in QEMU, each with its own kernel, systemd, 512 MB and a slow card, on one bridge."""
+
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+NETWORK = "10.77.0"
+# Emulation is ten to twenty times slower than a board, and the boards share this machine's processors.
+BOOT_TIMEOUT_S = 900
+COMMAND_TIMEOUT_S = 900
+# About a card of class 10.
+THROTTLE = {"bps-read": 20_000_000, "bps-write": 10_000_000, "iops-read": 1500, "iops-write": 100}
+
+VIRT = "-M virt -m 512 -smp 2 -drive if=none,id=card,{card} -device virtio-blk-device,drive=card"
+VIRT += " -device virtio-net-device,netdev=lan,mac={mac}"
+# Each model's kernel, QEMU's options and the kernel's.
+MODELS = {
+    "a53": ("4k", f"{VIRT} -cpu cortex-a53", "console=ttyAMA0"),
+    "pi5": ("16k", f"{VIRT} -cpu cortex-a76", "console=ttyAMA0"),
+    # The first serial port belongs to Bluetooth. The power driver panics, because QEMU lacks its registers.
+    "pi3": (
+        "4k",
+        "-M raspi3ap -dtb 4k.dtb -drive if=sd,{card} -device usb-net,netdev=lan,mac={mac} -serial null",
+        "console=ttyS1,115200 initcall_blacklist=bcm2835_pm_driver_init",
+    ),
+}
+
+
+def run(command, *, check=True, stdin=None, **options):
+    """Returns the finished process, whose `text` is all that it printed."""
+    done = subprocess.run(command, input=stdin or b"", capture_output=True, timeout=COMMAND_TIMEOUT_S, check=False, **options)
+    done.text = (done.stdout + done.stderr).decode(errors="replace")
+    assert not check or done.returncode == 0, f"{command[-1]}: exit code {done.returncode}: {done.text}"
+    return done
+
+
+def eventually(what, probe, timeout_s=300):
+    """Returns the first true result of `probe`."""
+    deadline = time.monotonic() + timeout_s
+    while not (result := probe()):
+        assert time.monotonic() < deadline, f"not within {timeout_s} s: {what}"
+        time.sleep(3)
+    return result
+
+
+def each(boards, action):
+    """Runs the action for all boards at once."""
+    with ThreadPoolExecutor() as pool:
+        return list(pool.map(action, boards))
+
+
+def make_bridge():
+    """In the caller's own network namespace, which has no other interface."""
+    lines = ["link set lo up", "link add lan up type bridge mcast_snooping 0", f"address add {NETWORK}.254/24 dev lan"]
+    for number in (1, 2, 3):
+        lines += [f"tuntap add tap{number} mode tap", f"link set tap{number} master lan up"]
+    run(["ip", "-batch", "-"], stdin="\n".join(lines).encode())
+
+
+class Board:
+    """`images` is the directory of make-card. The board's card and its console log are in `cards`."""
+
+    def __init__(self, number, model, images: Path, cards: Path):
+        self.number, self.model, self.images = number, model, images
+        self.name, self.address = f"pi{number}", f"{NETWORK}.{number}"
+        self.card = cards / f"{self.name}-{model}.qcow2"
+        self.qemu = None
+
+    def _tool(self, name):
+        libraries = self.images / "qemu/usr/lib/x86_64-linux-gnu"
+        return [libraries / "ld-linux-x86-64.so.2", "--library-path", libraries, self.images / "qemu/usr/bin" / name]
+
+    def flash(self):
+        run([*self._tool("qemu-img"), "create", "-f", "qcow2", "-F", "raw", "-b", self.images / "card.img", self.card])
+
+    def power_on(self):
+        """Returns once the board has finished booting."""
+        kernel, machine, options = MODELS[self.model]
+        card = f"file={self.card},format=qcow2" + "".join(f",throttling.{key}={limit}" for key, limit in THROTTLE.items())
+        mac = f"52:54:00:77:00:0{self.number}"
+        command = [*self._tool("qemu-system-aarch64"), *(word.format(card=card, mac=mac) for word in machine.split())]
+        command += ["-kernel", f"{kernel}.kernel", "-initrd", f"{kernel}.initrd", "-display", "none", "-monitor", "none"]
+        command += ["-append", f"{options} ro systemd.hostname={self.name} systemd.default_device_timeout_sec=600"]
+        command += ["-netdev", f"tap,id=lan,ifname=tap{self.number},script=no,downscript=no", "-serial", "stdio"]
+        with self.card.with_suffix(".log").open("ab") as log:
+            self.qemu = subprocess.Popen(command, cwd=self.images, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+        def has_booted():
+            assert self.qemu.poll() is None, f"QEMU has ended; see {log.name}"
+            return self.run("systemctl is-system-running --wait", check=False).stdout.strip() in (b"running", b"degraded")
+
+        eventually(f"{self.name} boots", has_booted, BOOT_TIMEOUT_S)
+
+    def cut_power(self):
+        """The board's memory is lost, with its page cache."""
+        if self.qemu:
+            self.qemu.kill()
+            self.qemu.wait()
+        run([*self.ssh(), "-O", "exit"], check=False)
+
+    def ssh(self):
+        options = ["BatchMode=yes", "ConnectTimeout=60", "LogLevel=ERROR", "StrictHostKeyChecking=no"]
+        # One connection for all commands, because a handshake takes seconds.
+        options += ["UserKnownHostsFile=/dev/null", "ControlMaster=auto", "ControlPersist=yes", "ControlPath=/run/ssh-%h"]
+        return ["ssh", "-F", "/dev/null", "-i", self.images / "key", *(f"-o{o}" for o in options), f"pi@{self.address}"]
+
+    def run(self, script, **options):
+        """As the user `pi`. Every command must succeed."""
+        return run([*self.ssh(), f"set -e; {script}"], **options)
+
+    def write(self, path, content: bytes):
+        self.run(f"sudo mkdir -p $(dirname {path}); sudo tee {path} >/dev/null", stdin=content)
