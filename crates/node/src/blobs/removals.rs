@@ -1,6 +1,7 @@
 //! Notices blob files that are deleted or moved away while the node runs, with inotify.
 //!
-//! This only speeds up repairs. A joint phase and the scrub list the folders whatever was reported here.
+//! This only speeds up repairs, and misses a removal in the moment between a folder's creation and its watch. A joint
+//! phase and the scrub list the folders whatever was reported here.
 
 use std::{collections::BTreeSet, io, mem::MaybeUninit};
 

@@ -40,7 +40,8 @@ async fn a_running_node_fetches_what_vanishes() {
     fs::rename(files[1].parent().unwrap(), elsewhere).unwrap();
     let are_back = async || files.iter().all(|file| file.exists()).then_some(());
     wait_for("the files are back", are_back).await;
-    // One of these is in a new folder now.
+    // One of these is in a new folder now. The node watches that once it reports being complete again.
+    fill(&cluster, 0).await;
     files.iter().for_each(|file| fs::remove_file(file).unwrap());
     wait_for("the files are back again", are_back).await;
 }
