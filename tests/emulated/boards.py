@@ -29,7 +29,9 @@ MODELS = {
 
 def run(command, *, check=True, stdin=None, **options):
     """Returns the finished process, whose `text` is all that it printed."""
-    done = subprocess.run(command, input=stdin or b"", capture_output=True, timeout=COMMAND_TIMEOUT_S, check=False, **options)
+    done = subprocess.run(
+        command, input=stdin or b"", capture_output=True, timeout=COMMAND_TIMEOUT_S, check=False, **options
+    )
     done.text = (done.stdout + done.stderr).decode(errors="replace")
     assert not check or done.returncode == 0, f"{command[-1]}: exit code {done.returncode}: {done.text}"
     return done
@@ -77,10 +79,21 @@ class Board:
     def power_on(self):
         """Returns once the board has finished booting."""
         kernel, machine, options = MODELS[self.model]
-        card = f"file={self.card},format=qcow2" + "".join(f",throttling.{key}={limit}" for key, limit in THROTTLE.items())
+        card = f"file={self.card},format=qcow2" + "".join(
+            f",throttling.{key}={limit}" for key, limit in THROTTLE.items()
+        )
         mac = f"52:54:00:77:00:0{self.number}"
         command = [*self._tool("qemu-system-aarch64"), *(word.format(card=card, mac=mac) for word in machine.split())]
-        command += ["-kernel", f"{kernel}.kernel", "-initrd", f"{kernel}.initrd", "-display", "none", "-monitor", "none"]
+        command += [
+            "-kernel",
+            f"{kernel}.kernel",
+            "-initrd",
+            f"{kernel}.initrd",
+            "-display",
+            "none",
+            "-monitor",
+            "none",
+        ]
         command += ["-append", f"{options} ro systemd.hostname={self.name} systemd.default_device_timeout_sec=600"]
         command += ["-netdev", f"tap,id=lan,ifname=tap{self.number},script=no,downscript=no", "-serial", "stdio"]
         with self.card.with_suffix(".log").open("ab") as log:
@@ -88,7 +101,10 @@ class Board:
 
         def has_booted():
             assert self.qemu.poll() is None, f"QEMU has ended; see {log.name}"
-            return self.run("systemctl is-system-running --wait", check=False).stdout.strip() in (b"running", b"degraded")
+            return self.run("systemctl is-system-running --wait", check=False).stdout.strip() in (
+                b"running",
+                b"degraded",
+            )
 
         eventually(f"{self.name} boots", has_booted, BOOT_TIMEOUT_S)
 
@@ -102,7 +118,12 @@ class Board:
     def ssh(self):
         options = ["BatchMode=yes", "ConnectTimeout=60", "LogLevel=ERROR", "StrictHostKeyChecking=no"]
         # One connection for all commands, because a handshake takes seconds.
-        options += ["UserKnownHostsFile=/dev/null", "ControlMaster=auto", "ControlPersist=yes", "ControlPath=/run/ssh-%h"]
+        options += [
+            "UserKnownHostsFile=/dev/null",
+            "ControlMaster=auto",
+            "ControlPersist=yes",
+            "ControlPath=/run/ssh-%h",
+        ]
         return ["ssh", "-F", "/dev/null", "-i", self.images / "key", *(f"-o{o}" for o in options), f"pi@{self.address}"]
 
     def run(self, script, **options):

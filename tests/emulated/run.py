@@ -122,10 +122,12 @@ def flash_and_install(site):
 
 def readme_works(site):
     """No address is configured anywhere: the boards and the computer find each other by mDNS."""
-    site.computer(f"cp '{ROOT}/docs/images/page.jpg' beach.jpg; mkdir photos; cp '{ROOT}/tests/photo/astronaut.png' photos")
+    site.computer(
+        f"cp '{ROOT}/docs/images/page.jpg' beach.jpg; mkdir photos; cp '{ROOT}/tests/photo/astronaut.png' photos"
+    )
     lines = commands("README.md", "Set up a cluster")
     first, printed = site.boards[0], {}
-    for line in lines[[i for i, line in enumerate(lines) if "apt install" in line][0] + 1 :]:
+    for line in lines[next(i for i, line in enumerate(lines) if "apt install" in line) + 1 :]:
         for placeholder, value in printed.items():
             line = line.replace(placeholder, value)
         if "cluster join" in line:
@@ -157,7 +159,10 @@ def camera_follows_the_shared_address(site):
         holder = site.holder()
         other = next(board for board in site.boards if board != holder)
         for name, address in [("cams", SHARED), (holder.name, holder.address)]:
-            found = eventually(f"{name}.local resolves", lambda name=name: other.run(f"getent ahostsv4 {name}.local", check=False).stdout)
+            found = eventually(
+                f"{name}.local resolves",
+                lambda name=name: other.run(f"getent ahostsv4 {name}.local", check=False).stdout,
+            )
             assert {line.split()[0] for line in found.decode().splitlines()} == {address}, f"{name}: {found}"
         holder.run("sudo systemctl stop rusty-kv")
         site.more_uploads()
@@ -169,9 +174,12 @@ def camera_follows_the_shared_address(site):
 
 def each_board_makes_a_thumbnail(site):
     key = next(path for path in site.acknowledged if path.endswith(".jpg"))[1:]
+    path = f"/-/thumbnail?key={key}&revision={site.admin(f'list {key}')['modify_revision']}"
     for board in site.boards:
-        status, small = request(board.address, site.logins()["viewer"], "GET", f"/-/thumbnail?key={key}")
-        assert status == 200 and small.startswith(b"\xff\xd8") and len(small) < len(JPEG), f"{board.name}: {small[:200]}"
+        status, small = request(board.address, site.logins()["viewer"], "GET", path)
+        assert status == 200 and small.startswith(b"\xff\xd8") and len(small) < len(JPEG), (
+            f"{board.name}: {small[:200]}"
+        )
 
 
 def nightly_backup_works(site):
@@ -245,7 +253,10 @@ def offer_version(site, board, version):
         shutil.rmtree(files)
         data = new.read_bytes()
         board.write(f"/srv/apt/{new.name}", data)
-        index += control.strip() + f"\nFilename: ./{new.name}\nSize: {len(data)}\nSHA256: {hashlib.sha256(data).hexdigest()}\n\n".encode()
+        index += (
+            control.strip()
+            + f"\nFilename: ./{new.name}\nSize: {len(data)}\nSHA256: {hashlib.sha256(data).hexdigest()}\n\n".encode()
+        )
     board.write("/srv/apt/Packages", index)
     board.write("/etc/apt/sources.list", b"deb [trusted=yes] file:/srv/apt ./\n")
     board.run("sudo apt-get update; sync")

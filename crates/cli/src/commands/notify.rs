@@ -65,6 +65,9 @@ async fn add(
     };
     let done = if added.existed { "updated" } else { "added" };
     console.message(&format!("{done} receiver {id}: {gets}; `rusty-kv notify test {id}` tries it"));
+    if format == "json" && url.contains("://ntfy.sh/") {
+        console.message("ntfy shows JSON as it is; for readable messages, repeat this with --format ntfy");
+    }
     Ok(Exit::Done)
 }
 

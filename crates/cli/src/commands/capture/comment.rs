@@ -23,10 +23,13 @@ pub fn strip(prefix: &[u8]) -> (&[u8], Option<String>) {
             Some(format!("ignoring the comment '{}' after the prefix {}", escape(comment), escape(kept))),
         );
     }
-    let doubt = || {
-        format!("'#' is part of the folder's name in '{}'; end it with / if that is meant", escape(prefix))
+    let next = if !is_closed && prefix.contains(&b'#') {
+        Some("end it with / if that is meant")
+    } else {
+        // A comment may end with a slash too, as a URL does.
+        prefix.windows(3).any(|part| part == b" # ").then_some("if it is a comment, put a / before it")
     };
-    (prefix, (prefix.contains(&b'#') && !is_closed).then(doubt))
+    (prefix, next.map(|next| format!("'#' is part of the folder's name in '{}'; {next}", escape(prefix))))
 }
 
 #[cfg(test)]
@@ -43,7 +46,8 @@ mod tests {
             ("cams/door #2/ # north", "cams/door #2/", true),
             ("cams/door #2", "cams/door #2", true),
             ("cams/door #2/", "cams/door #2/", false),
-            ("cams/door # 2/", "cams/door # 2/", false),
+            ("cams/door # 2/", "cams/door # 2/", true),
+            ("cams/door # http://cam.lan/", "cams/door # http://cam.lan/", true),
             ("cams/#2/", "cams/#2/", false),
             ("cams/garden", "cams/garden", false),
         ] {
