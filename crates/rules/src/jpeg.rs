@@ -85,7 +85,7 @@ impl EndFinder {
 
     /// False for anything but a JPEG.
     pub fn lacks_end(&self) -> bool {
-        !matches!(self.state, State::Signature(_) | State::Done { lacks_end: false })
+        !matches!(self.state, State::Signature(0 | 1) | State::Done { lacks_end: false })
     }
 }
 
@@ -104,7 +104,7 @@ mod tests {
             for chunk in 1..=file.len() {
                 let mut finder = EndFinder::default();
                 file[..length].chunks(chunk).for_each(|bytes| finder.write(bytes));
-                let expected = (SIGNATURE.len()..JPEG.len()).contains(&length);
+                let expected = (2..JPEG.len()).contains(&length);
                 assert_eq!(finder.lacks_end(), expected, "{length} bytes in chunks of {chunk}");
             }
         }

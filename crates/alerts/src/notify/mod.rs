@@ -46,8 +46,12 @@ const OUTAGE: Duration = Duration::from_secs(30);
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub fn check_url(url: &str, format: ReceiverFormat) -> Result<(), Failure> {
-    http::Target::parse(url)?;
-    if format == ReceiverFormat::Telegram && chat::chat_id(url).is_none() {
+    // Telegram's other methods would accept a message too, and show it to nobody.
+    let sends = http::Target::parse(url)?
+        .segments()
+        .last()
+        .is_some_and(|last| last.eq_ignore_ascii_case("sendMessage"));
+    if format == ReceiverFormat::Telegram && !(sends && chat::chat_id(url).is_some()) {
         return Err(Failure::Url("for Telegram it must end with /sendMessage?chat_id=ID"));
     }
     Ok(())

@@ -147,4 +147,5 @@ fn telegram_needs_a_chat() {
     let is_valid =
         |query| check_url(&format!("http://localhost/sendMessage{query}"), ReceiverFormat::Telegram).is_ok();
     assert_eq!(["", "?chat_id=", "?a=1&chat_id=-5"].map(is_valid), [false, false, true]);
+    assert!(check_url("http://localhost/getUpdates?chat_id=5", ReceiverFormat::Telegram).is_err());
 }

@@ -90,7 +90,8 @@ pub async fn capture(args: Capture, settings: &Settings, console: &Console) -> R
     if elsewhere > 0 {
         let count = counted(elsewhere, "picture");
         console.warn(&format!(
-            "rusty-kv: keeping {count} on the disk that was at {dir} before, until it is there again"
+            "rusty-kv: keeping {count} in the directory that was at {dir} before. To upload them, run capture while \
+             it is there again: mount its disk, or unmount the disk that covers it"
         ));
     }
     if schedule.dropped + lost > 0 {

@@ -56,6 +56,9 @@ impl Directory {
         let locked = home::make(path).and_then(|()| File::open(path)).map_err(failed)?;
         let id = DirectoryId::of(&locked.metadata().map_err(failed)?);
         locked.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock if is_locked_by_zombie(id) => {
+                failed(io::Error::other("a capture that was killed still waits for its disk"))
+            }
             TryLockError::WouldBlock => {
                 taken("is in use by another capture".into(), "stop that one, or give another --spool".into())
             }
@@ -176,6 +179,19 @@ impl Directory {
         }
         Ok(())
     }
+}
+
+/// A killed process keeps its locks while one of its threads hangs on a disk.
+fn is_locked_by_zombie(DirectoryId(_, inode): DirectoryId) -> bool {
+    let is_zombie = |pid: &str| {
+        fs::read_to_string(format!("/proc/{pid}/status")).is_ok_and(|status| status.contains("\nState:\tZ"))
+    };
+    fs::read_to_string("/proc/locks").unwrap_or_default().lines().any(|line| {
+        let [_, "FLOCK", _, _, pid, file, ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            return false;
+        };
+        file.ends_with(&format!(":{inode}")) && is_zombie(pid)
+    })
 }
 
 impl Drop for Directory {

@@ -243,3 +243,21 @@ async fn spool_has_one_user_and_one_prefix() {
     drain(open(dir.path(), 1).await).await;
     assert_eq!(other().await, None);
 }
+
+#[tokio::test]
+async fn lock_of_a_killed_capture_stops_no_pictures() {
+    let dir = tempdir().unwrap();
+    // The lock outlives the process that took it, because this one shares the descriptor.
+    let shared = fs::File::open(dir.path()).unwrap();
+    let mut killed =
+        std::process::Command::new("flock").arg("0").stdin(shared.try_clone().unwrap()).spawn().unwrap();
+    while !fs::read_to_string(format!("/proc/{}/status", killed.id())).unwrap().contains("zombie") {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    let spool = open(dir.path(), 1).await;
+    add(&spool, "a", 1).await;
+    assert!(spool.failure().is_some() && spool.next(Instant::now()).is_some());
+    shared.unlock().unwrap();
+    assert_eq!(spool.close().await, Remaining { in_directory: 1, ..Remaining::default() });
+    killed.wait().unwrap();
+}

@@ -212,7 +212,10 @@ impl Worker {
 
     fn sync(&mut self, directory: DirectoryId) {
         let synced = self.directory(directory).sync();
-        self.note(synced);
+        // A former directory says nothing about new pictures.
+        if Some(directory) == self.current {
+            self.note(synced);
+        }
     }
 
     /// `None` if the picture is lost.
