@@ -29,7 +29,7 @@ VOLATILE_FIELD = re.compile(
     re.IGNORECASE,
 )
 # Text for people, and estimates that may or may not exist yet.
-IGNORED_FIELDS = {"Message", "RequestId", "line", "full_in_s", "counting"}
+IGNORED_FIELDS = {"Message", "RequestId", "line", "full_in_s", "sync_p99_us", "counting"}
 HEADERS = re.compile(
     r"content-(type|range|location|disposition|encoding)|location|etag|last-modified|accept-ranges|allow|retry-after"
     r"|cache-control|www-authenticate|access-control-.*|x-amz-(meta|checksum|mp)-.*"

@@ -9,6 +9,7 @@ import json
 import re
 import socket
 import ssl
+import time
 from pathlib import Path
 from urllib.parse import quote
 
@@ -72,6 +73,9 @@ class HttpClient:
             key_id, secret = access_key(self.home, options["as"])
             Signer(key_id, options.get("secret", secret)).sign(request)
         self._set_length(request)
+        if request.method == "POST":
+            # A posted picture is named by its millisecond, and a second one in it would get another name.
+            time.sleep(0.002)
         response, body = exchange(request, self.home / "ca.pem" if options.get("scheme") == "https" else None)
         self.carried |= carried_values(body)
         if cookie := response.headers["set-cookie"]:
