@@ -2,9 +2,9 @@
 
 use std::{env, path::PathBuf};
 
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     "error", "kv", "raft", "trust", "admin", "objects", "page", "keys", "locks", "backup", "scrub",
-    "cameras", "alerts",
+    "cameras", "alerts", "trash",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

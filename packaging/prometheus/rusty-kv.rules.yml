@@ -157,6 +157,15 @@ groups:
           description: >-
             Raise `--max` or lower `--keep` with `rusty-kv bucket set`, store less, or use larger disks.
 
+      - alert: RustyKvTrashPurged
+        expr: max by (subject) (rusty_kv_alert{alert="trash-purged"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The trash of {{ $labels.subject }} has lost files before their time, because the disks are nearly full"
+          description: >-
+            Restore what you need now: `rusty-kv trash list`. Then store less, or use larger disks.
+
       - alert: RustyKvBackupOld
         expr: max by (subject) (rusty_kv_alert{alert="backup-old"})
         for: 2m

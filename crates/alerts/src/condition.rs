@@ -20,6 +20,7 @@ pub enum Condition {
     UnderVoltage,
     CameraSilent,
     RetentionShort,
+    TrashPurged,
     BackupOld,
 }
 
@@ -33,7 +34,7 @@ pub enum Severity {
 
 impl Condition {
     /// The most severe first.
-    pub const ALL: [Condition; 17] = [
+    pub const ALL: [Condition; 18] = [
         Condition::NoQuorum,
         Condition::UploadsFailing,
         Condition::AddressUnheld,
@@ -50,6 +51,7 @@ impl Condition {
         Condition::UnderVoltage,
         Condition::CameraSilent,
         Condition::RetentionShort,
+        Condition::TrashPurged,
         Condition::BackupOld,
     ];
 
@@ -71,6 +73,7 @@ impl Condition {
             Condition::UnderVoltage => "under-voltage",
             Condition::CameraSilent => "camera-silent",
             Condition::RetentionShort => "retention-short",
+            Condition::TrashPurged => "trash-purged",
             Condition::BackupOld => "backup-old",
         }
     }
@@ -150,6 +153,10 @@ impl Condition {
             }
             Condition::RetentionShort => {
                 "Raise `--max` or lower `--keep` with `rusty-kv bucket set`, store less, or use larger disks."
+            }
+            Condition::TrashPurged => {
+                "Restore what you need now: `rusty-kv trash list`. Then store less, or use larger disks. Emptying the \
+                 trash, or setting it with `rusty-kv bucket set --trash`, ends this alert."
             }
             Condition::BackupOld => {
                 "Run `rusty-kv backup DIR`. For nightly backups, check `systemctl list-units 'rusty-kv-backup@*'` \

@@ -48,6 +48,8 @@ pub struct Data {
     pub buckets: Vec<BucketFacts>,
     /// What buckets with `delete-oldest` hold.
     pub evictable_bytes: u64,
+    /// The buckets whose trashes have lost files for space.
+    pub purged: Vec<(String, replica::state::Purged)>,
     pub last_backup_ms: Option<u64>,
 }
 

@@ -125,6 +125,7 @@ impl History {
             cameras: cameras.collect(),
             buckets: buckets.collect(),
             evictable_bytes: stored.evictable_bytes,
+            purged: stored.purged.clone(),
             last_backup_ms: stored.last_backup_ms,
         }
     }

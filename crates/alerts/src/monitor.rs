@@ -150,7 +150,7 @@ impl Monitor {
             recorder.changes(&inner.report, &inner.stored.incidents, Instant::now(), inner.reported_ms)
         };
         for change in changes {
-            let command = Command { session: None, operation: Operation::Incident(change) };
+            let command = Command { session: None, operation: Operation::Incident(change), origin: None };
             if let Err(error) = write(&self.node, command, None).await {
                 return log::debug!(reason = error.message(); "an alert cannot be recorded now");
             }

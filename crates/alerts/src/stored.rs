@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use raft::{Index, NodeId};
 use replica::{
     Error,
-    state::{self, Camera, CameraWatch, Incident, WhenFull},
+    state::{self, Camera, CameraWatch, Incident, Purged, WhenFull},
 };
 use storage::StateStore;
 
@@ -20,6 +20,8 @@ pub struct Stored {
     /// Those with `--keep` and `delete-oldest` that have values.
     pub buckets: Vec<StoredBucket>,
     pub evictable_bytes: u64,
+    /// The buckets whose trashes have lost files for space.
+    pub purged: Vec<(String, Purged)>,
     pub last_backup_ms: Option<u64>,
     pub expiry_time: u64,
 }
@@ -45,6 +47,10 @@ impl Stored {
     pub fn read(state: &dyn StateStore, oldest: &BTreeMap<String, Index>) -> Result<Stored, Error> {
         let mut stored = Stored {
             incidents: state::incidents(state)?,
+            purged: state::trashes(state)?
+                .into_iter()
+                .filter_map(|trash| Some((trash.name, trash.purged?)))
+                .collect(),
             last_backup_ms: state::last_backup(state)?.map(|note| note.at.ms),
             ..Stored::default()
         };

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 
 use proto::v1::Reason;
 use raft::NodeId;
+use replica::Actor;
 use tonic::Request;
 use trust::{Grant, Role};
 
@@ -54,6 +55,16 @@ impl Caller {
     /// The caller that sent this request.
     pub fn of<T>(request: &Request<T>) -> Caller {
         request.extensions().get::<Caller>().cloned().expect("every connection of ours says who called")
+    }
+
+    pub fn actor(&self) -> Actor {
+        match self.proven {
+            Proven::Local => Actor::Board,
+            Proven::Client { id, .. } => Actor::Login(id),
+            Proven::Open | Proven::Unauthenticated { .. } | Proven::Node(_) | Proven::Revoked => {
+                Actor::Unknown
+            }
+        }
     }
 
     /// Checks that the caller has this role. `key` is the key concerned, a listing's prefix, or `None`.

@@ -49,6 +49,6 @@ async fn step(node: &Arc<Node>) -> Result<Option<Duration>, Error> {
     }
     let started = Instant::now();
     let operation = Operation::IndexPictures { keys: STEP_KEYS };
-    write(node, Command { session: None, operation }, None).await?;
+    write(node, Command { session: None, operation, origin: None }, None).await?;
     Ok(Some(started.elapsed() * REST_FACTOR))
 }

@@ -77,7 +77,12 @@ pub(crate) async fn append(node: &Arc<Node>, used: Used) -> Result<Outcome, Erro
     if !blocking(move || is_due(&*state, &credential, at)).await? {
         return Ok(Outcome::Object(ObjectOutcome::Unchanged));
     }
-    requests::write(node, Command { session: None, operation: Operation::Used { used, at } }, None).await
+    requests::write(
+        node,
+        Command { session: None, operation: Operation::Used { used, at }, origin: None },
+        None,
+    )
+    .await
 }
 
 /// False as well if apply would ignore the use, because the same entry would then follow every request.

@@ -142,6 +142,14 @@ pub enum Bug {
     HalfTransaction,
     /// A transaction that a full bucket refuses takes effect all the same.
     RefusedTransactionStays,
+    /// A value enters the trash without a reference to its blob.
+    TrashDropsReference,
+    /// The entries of one key and one blob in a trash have one reference together.
+    TrashSharesReference,
+    /// An entry leaves the trash before its time is over.
+    TrashPurgedEarly,
+    /// What a transaction deletes or replaces does not enter the trash.
+    TransactionBypassesTrash,
     /// A lock is given to somebody else while it is held.
     LockTakenTwice,
     /// A member that was given a snapshot claims to know the changes that led to it.

@@ -43,3 +43,5 @@ pub const MOVES: u32 = 8;
 pub const ARRIVALS: u32 = 8;
 /// Receivers with the formats of Slack, Discord and Telegram.
 pub const CHAT_RECEIVERS: u32 = 8;
+/// Trashes, and the origins of commands.
+pub const TRASH: u32 = 8;

@@ -23,6 +23,7 @@ mod key;
 pub mod levels;
 mod member;
 mod object;
+mod origin;
 mod retention;
 pub mod state;
 
@@ -33,6 +34,7 @@ pub use member::{
     ApplyJob, BlobAcks, Contradiction, Effects, Failure, Input, Limits, Replica, Reply, Suspect, Ticket,
 };
 pub use object::{Etag, HEADERS_MAX_BYTES, Metadata, WallTime};
+pub use origin::{Actor, Origin};
 pub use retention::Keep;
 pub use state::{
     AuthorityRecord, TokenGrant, TokenId, TokenRecord, Trust, TrustChange, TrustOutcome,

@@ -21,6 +21,7 @@ fn samples_of(kind: Kind) -> Vec<Command> {
     let command = |number| Command {
         session: (number % 2 == 1).then_some(stamp),
         operation: kind.sample(&state, &mut draw),
+        origin: None,
     };
     (0..SAMPLES).map(command).collect()
 }
@@ -107,14 +108,18 @@ fn level_0_encoding_is_stable() {
     };
     let fixed: [(Command, &[u8]); 3] = [
         (
-            Command { session: stamp, operation: put },
+            Command { session: stamp, operation: put, origin: None },
             &[1, 1, 0xac, 2, 3, 1, 0, 3, b'k', b'e', b'y', 0, 1, b'v', 2, 9, 0],
         ),
         (
-            Command { session: None, operation: Operation::Delete { key, condition: Condition::Always } },
+            Command {
+                session: None,
+                operation: Operation::Delete { key, condition: Condition::Always },
+                origin: None,
+            },
             &[1, 0, 1, 3, b'k', b'e', b'y', 0],
         ),
-        (Command { session: None, operation: Operation::Collect }, &[1, 0, 2]),
+        (Command { session: None, operation: Operation::Collect, origin: None }, &[1, 0, 2]),
     ];
     for (command, bytes) in fixed {
         assert_eq!(command.encode(), bytes);
@@ -160,7 +165,7 @@ fn level_1_encoding_is_stable() {
         (Operation::Clock { at: 300 }, &[1, 0, 10, 0xac, 2]),
     ];
     for (operation, bytes) in fixed {
-        let command = Command { session: None, operation };
+        let command = Command { session: None, operation, origin: None };
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(bytes).unwrap().owned(), command);
     }
@@ -202,7 +207,7 @@ fn level_3_encoding_is_stable() {
         vec![1, 0, 13, 0xac, 2, 1, 0xac, 2, 1, 2],
     ];
     for (operation, bytes) in of_level_3().into_iter().zip(fixed) {
-        let command = Command { session: None, operation };
+        let command = Command { session: None, operation, origin: None };
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(&bytes).unwrap().owned(), command);
     }
@@ -223,8 +228,11 @@ fn level_3_encoding_is_stable() {
 
 #[test]
 fn level_5_has_fixed_bytes() {
-    let command: Command =
-        Command { session: None, operation: Operation::Lock(LockChange::RaiseFence { floor: 300 }) };
+    let command: Command = Command {
+        session: None,
+        operation: Operation::Lock(LockChange::RaiseFence { floor: 300 }),
+        origin: None,
+    };
     assert_eq!(command.encode(), [1, 0, 12, 3, 0xac, 2]);
     assert_eq!(Outcome::Lock(LockOutcome::FenceRaised).encode(), [10, 5]);
 }
@@ -239,7 +247,7 @@ fn picture_commands_have_fixed_bytes() {
         (restore, &[1, 0, 16, 1, b'k', 0, 1, b'v', 1, 0, 0, 0, 0, 1, 9]),
     ];
     for (operation, bytes) in fixed {
-        let command = Command { session: None, operation };
+        let command = Command { session: None, operation, origin: None };
         assert_eq!(command.encode(), bytes);
         assert_eq!(Command::decode(bytes).unwrap().owned(), command);
     }
@@ -257,7 +265,7 @@ fn cors_rules_have_fixed_bytes() {
         max_age_s: Some(9),
     };
     let operation = Operation::Bucket(BucketChange::SetCors { name: "b".into(), rules: vec![rule] });
-    let command: Command = Command { session: None, operation };
+    let command: Command = Command { session: None, operation, origin: None };
     assert_eq!(
         command.encode(),
         b"\x01\0\x07\x05\x01b\x01\x01\x01i\x01\x01o\x01\x01m\x01\x01h\x01\x01e\x01\x09"
@@ -278,7 +286,7 @@ fn no_command_gives_a_key_the_parts_of_another() {
     };
     let store = Operation::Store { key, value, condition, about, in_bucket: true };
     for operation in [put, store, restore] {
-        let bytes = Command { session: None, operation }.encode();
+        let bytes = Command { session: None, operation, origin: None }.encode();
         assert_eq!(Command::decode(&bytes).unwrap_err().to_string(), "malformed command");
     }
 }

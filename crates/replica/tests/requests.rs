@@ -136,7 +136,7 @@ impl Stage {
     }
 
     fn write(&mut self, ticket: Ticket, operation: Operation, acks: Option<BlobAcks>) {
-        self.give(Input::Write { ticket, command: Command { session: None, operation }, acks });
+        self.give(Input::Write { ticket, command: Command { session: None, operation, origin: None }, acks });
     }
 
     /// The reply to a ticket.

@@ -32,7 +32,7 @@ fn delete(name: &[u8], condition: Condition) -> Payload {
 }
 
 fn command(operation: Operation) -> Payload {
-    Payload::Command(Command { session: None, operation }.encode().into())
+    Payload::Command(Command { session: None, operation, origin: None }.encode().into())
 }
 
 /// Makes entries of the payloads, numbered from the applied index on.
@@ -311,7 +311,7 @@ fn level_0_entries_yield_a_stable_state() {
             condition: Condition::Always,
             expires: None,
         };
-        Payload::Command(Command { session: Some(stamp), operation }.encode().into())
+        Payload::Command(Command { session: Some(stamp), operation, origin: None }.encode().into())
     }));
     let store = MemState::new();
     let rules = Rules { hash_period: 16, sessions_max: 5, ..Rules::default() };

@@ -60,7 +60,7 @@ fn drop_authority(name: u8) -> TrustChange {
 }
 
 fn bare(change: TrustChange) -> Command {
-    Command { session: None, operation: Operation::Trust(change) }
+    Command { session: None, operation: Operation::Trust(change), origin: None }
 }
 
 fn put(key: &[u8], value: &[u8]) -> Command {
@@ -68,6 +68,7 @@ fn put(key: &[u8], value: &[u8]) -> Command {
     Command {
         session: None,
         operation: Operation::Put { key, value, condition: Condition::Always, expires: None },
+        origin: None,
     }
 }
 
@@ -75,6 +76,7 @@ fn delete(key: &[u8]) -> Command {
     Command {
         session: None,
         operation: Operation::Delete { key: Key::new(key).unwrap(), condition: Condition::Always },
+        origin: None,
     }
 }
 

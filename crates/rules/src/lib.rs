@@ -8,6 +8,12 @@ pub mod jpeg;
 pub mod media;
 pub mod names;
 
+/// How long the trash of a new bucket keeps its entries.
+pub const TRASH_DEFAULT_S: u64 = 7 * 24 * 3_600;
+/// Entries of a trash that one request restores, and that one request or log entry purges.
+pub const TRASH_RESTORED_MAX: usize = 64;
+pub const TRASH_PURGED_MAX: usize = 250;
+
 /// A camera whose `silent_after_s` is at least this is not watched. Older nodes simply wait that long.
 pub const SILENT_AFTER_OFF_S: u64 = u32::MAX as u64;
 

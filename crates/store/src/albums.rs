@@ -9,7 +9,7 @@ use replica::{
 };
 
 use crate::{
-    comparison::{hash, hash_of_value},
+    comparison::hash_of_value,
     error::{Error, Result},
     handle::Handle,
     keys::{OBJECT_KEY_MAX_BYTES, bucket_of, split_extension},
@@ -46,7 +46,7 @@ impl Handle {
                 if !is_unused {
                     return Err(missing);
                 }
-                self.create_bucket(&name).await?;
+                self.create_bucket_with_trash(&name).await?;
             }
             found => drop(found?),
         }
@@ -85,13 +85,13 @@ impl Handle {
     }
 
     /// The key that has the bytes with this hash already, with their revision; otherwise the best free key.
-    async fn free_name(&self, name: &str, own: [u8; 32]) -> Result<(Key, Option<Meta>)> {
+    pub(crate) async fn free_name(&self, name: &str, own: [u8; 32]) -> Result<(Key, Option<Meta>)> {
         self.principal().check(Access::Add, name.as_bytes())?;
         let allowed = names(name, own).filter(|name| self.principal().may(Access::Add, name.as_bytes()));
         let mut free = None;
         for key in allowed.filter_map(|name| Key::new(name).ok()) {
             match self.existing(&key).await? {
-                Some(head) if hash(&head) == own => return Ok((key, Some(head.meta))),
+                Some(head) if head.hash() == own => return Ok((key, Some(head.meta))),
                 Some(_) => {}
                 None => free = free.or(Some((key, None))),
             }

@@ -1,9 +1,9 @@
 //! The commands of small writes, for gRPC's batched calls, which hand them to the engine themselves.
 
-use node::Node;
+use node::{Node, caller::Caller};
 use replica::{
-    Command, Condition, Key, Metadata, Operation, Stamp, Value, WallTime,
-    state::{Meta, Outcome},
+    Command, Condition, Key, Metadata, Operation, Origin, Stamp, Value, WallTime, levels,
+    state::{Meta, Outcome, bucket_of},
 };
 
 pub use crate::write::why_not_fitting;
@@ -27,14 +27,21 @@ pub fn set(
     let about = written.map(|at| with_exif_time(node, with_mtime(Metadata::written(at), mtime_ns), &value));
     let about = about.map(|about| truncation::mark(about, rules::jpeg::lacks_end(&value)));
     let operation = put_operation(key, Value::Inline(value), condition, about, None, false);
-    Command { session, operation }
+    Command { session, operation, origin: None }
 }
 
 pub fn delete(key: Key, condition: Condition, session: Option<Stamp>) -> Command {
-    Command { session, operation: Operation::Delete { key, condition } }
+    Command { session, operation: Operation::Delete { key, condition }, origin: None }
 }
 
 /// The result of either command.
 pub fn result(outcome: Outcome) -> Result<Option<Meta>> {
     done(outcome)
+}
+
+/// Adds the origin if a trash may record it. `at`: the time of the write, if all members keep such times.
+pub fn signed(node: &Node, caller: &Caller, key: &[u8], at: Option<WallTime>, command: Command) -> Command {
+    let at = at.filter(|_| bucket_of(key).is_some() && node.features().level() >= levels::TRASH);
+    // Only a change of a bucket's rules asks for an admin.
+    Command { origin: at.map(|at| Origin { actor: caller.actor(), is_admin: false, at }), ..command }
 }

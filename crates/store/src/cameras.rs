@@ -85,6 +85,10 @@ impl Handle {
         match self.view(move |view| view.added_camera(&camera)).await {
             // The entry has taken effect, so a failed read must not be reported as "not executed".
             Err(_) | Ok(None) if is_added => Err(Error::Node(fate_unknown())),
+            Ok(Some(added)) if added.is_bucket_new => {
+                self.give_default_trash(state::CAMERA_BUCKET).await;
+                Ok(Some(added))
+            }
             found => found,
         }
     }

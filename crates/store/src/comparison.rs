@@ -1,9 +1,6 @@
 //! Compares bytes with a stored value by its hash, without reading the value or storing the bytes.
 
-use replica::{
-    Value,
-    state::{Head, HeadValue},
-};
+use replica::{Value, state::Head};
 
 pub struct Comparison {
     size: u64,
@@ -13,7 +10,7 @@ pub struct Comparison {
 
 impl Comparison {
     pub fn with(head: &Head) -> Comparison {
-        Comparison { size: head.meta.size, hash: hash(head), hasher: blake3::Hasher::new() }
+        Comparison { size: head.meta.size, hash: head.hash(), hasher: blake3::Hasher::new() }
     }
 
     pub fn update(&mut self, bytes: &[u8]) {
@@ -31,14 +28,7 @@ impl Comparison {
 }
 
 pub fn is_same_value(one: &Head, other: &Head) -> bool {
-    hash(one) == hash(other)
-}
-
-pub(crate) fn hash(head: &Head) -> [u8; 32] {
-    match &head.value {
-        HeadValue::Whole(value) => hash_of_value(value),
-        HeadValue::Hash(hash) => *hash,
-    }
+    one.hash() == other.hash()
 }
 
 pub(crate) fn hash_of_value(value: &Value) -> [u8; 32] {

@@ -44,7 +44,7 @@ impl Fixture {
     pub(crate) fn apply(&self, operations: impl IntoIterator<Item = Operation>) {
         let entry = |(index, operation)| Entry {
             id: LogId::new(Term(1), index),
-            payload: Payload::Command(Command { session: None, operation }.encode().into()),
+            payload: Payload::Command(Command { session: None, operation, origin: None }.encode().into()),
         };
         let next = self.view().revision().expect("memory does not fail") + 1;
         let entries: Vec<Entry> = (next..).zip(operations).map(entry).collect();

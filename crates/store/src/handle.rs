@@ -185,10 +185,12 @@ impl Handle {
     pub(crate) async fn commit(&self, operation: Operation, blob: Option<&mut Confirmed>) -> Result<Outcome> {
         // The leader would refuse it too, but without naming the members that need an upgrade.
         self.store.require_level(operation.spec().level).await?;
+        let origin =
+            self.node().features().origin(self.principal.actor(), self.principal.check_admin().is_ok());
         let outcome = match self.route {
-            Route::Relayed => objects::write(self.node(), operation, blob).await,
+            Route::Relayed => objects::write_as(self.node(), origin, operation, blob).await,
             Route::Direct(session) => {
-                objects::write_here(self.node(), Command { session, operation }, blob).await
+                objects::write_here(self.node(), Command { session, operation, origin }, blob).await
             }
         };
         self.is_current.store(false, Ordering::Relaxed);

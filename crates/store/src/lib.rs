@@ -36,6 +36,7 @@ mod principal;
 mod read;
 mod receivers;
 mod secrets;
+mod trash;
 mod truncation;
 mod upload;
 mod upload_ids;
@@ -62,9 +63,10 @@ pub use replica::{
     Condition, Etag, HEADERS_MAX_BYTES, Key, Metadata, Value, WallTime, levels,
     state::{
         AccessKey, AccessRole, Bucket, BucketRules, Camera, Check, CorsRule, Head, HeadValue, Meta,
-        PARTS_MAX, Part, Record, TransactionWrite, Upload as Multipart, WhenFull,
+        PARTS_MAX, Part, Record, TransactionWrite, Trash, Upload as Multipart, WhenFull,
     },
 };
+pub use trash::{Restored, Trashed};
 pub use upload::{Upload, Uploaded};
 pub use upload_ids::UploadIds;
 pub use view::View;

@@ -1,7 +1,10 @@
 //! Who makes a request, and what they may do.
 
 use node::caller::{Caller, Proven};
-use replica::state::{AccessKey, AccessRole};
+use replica::{
+    Actor,
+    state::{AccessKey, AccessRole},
+};
 use trust::Role;
 
 use crate::error::{Error, Result};
@@ -60,6 +63,13 @@ impl Principal {
         match self {
             Principal::Key(_) => Err(Error::Denied("an access key cannot manage the cluster".into())),
             Principal::Caller(caller) => caller.may(Role::Admin, None).map_err(denied),
+        }
+    }
+
+    pub(crate) fn actor(&self) -> Actor {
+        match self {
+            Principal::Key(own) => Actor::AccessKey { id: own.id.clone(), name: own.name.clone() },
+            Principal::Caller(caller) => caller.actor(),
         }
     }
 

@@ -4,9 +4,9 @@
 use replica::{
     AuthorityRecord, Condition, Etag, Key, Metadata, TokenGrant, TokenRecord, Value, WallTime,
     state::{
-        self, AccessKey, AccessRole, Announced, BucketRules, Camera, Check, Chosen, CorsRule,
-        DeliveryFailure, Incident, Lock, Login, Notification, Progress, ReceiverFormat, ReceiverSettings,
-        Record, Rotation, Transaction, TransactionWrite, UploadChange, WhenFull,
+        self, AccessKey, AccessRole, Announced, BucketChange, BucketRules, Camera, Check, Chosen, CorsRule,
+        DeliveryFailure, Incident, Lock, Login, Notification, Progress, PurgeCause, ReceiverFormat,
+        ReceiverSettings, Record, Rotation, Transaction, TransactionWrite, TrashList, UploadChange, WhenFull,
     },
 };
 use storage::StateStore;
@@ -164,6 +164,17 @@ impl Fields<'_> {
         let mut revisions: Vec<u64> = aged.iter().map(|aged| aged.revision).collect();
         revisions.dedup();
         if revisions.is_empty() { vec![1 + self.below(300)] } else { revisions }
+    }
+
+    /// The id of an entry in the bucket's trash.
+    pub fn trashed(&mut self, bucket: &str) -> u64 {
+        let ids = state::oldest_trash_ids(self.state, bucket, TrashList::All, usize::MAX);
+        self.existing(ids).unwrap_or_else(|| self.number())
+    }
+
+    pub fn purge(&mut self, cause: PurgeCause) -> BucketChange {
+        let name = self.bucket();
+        BucketChange::Purge { ids: (0..=self.below(4)).map(|_| self.trashed(&name)).collect(), name, cause }
     }
 
     pub fn cors(&mut self) -> Vec<CorsRule> {

@@ -7,12 +7,12 @@ mod draw;
 mod fields;
 
 use replica::{
-    LEVEL, Operation,
+    Actor, LEVEL, Operation,
     Operation::*,
-    TokenGrant, TokenRecord, TrustChange,
+    Origin, TokenGrant, TokenRecord, TrustChange,
     state::{
         self, AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
-        NewSecret, NotifyChange,
+        NewSecret, NotifyChange, PurgeCause,
         ReceiverFormat::{Discord, Heartbeat, Json, Ntfy, Slack, Telegram},
         ReceiverSettings, UploadChange,
     },
@@ -77,6 +77,10 @@ kinds! { |f|
         let ((from, revision), (key, condition)) = (f.source(), f.target());
         Move { from, revision, key, condition, about: f.metadata() }
     },
+    Undelete: Undelete { .. } => {
+        let (key, condition) = f.target();
+        Undelete { id: f.trashed(&String::from_utf8_lossy(&key.as_bytes()[..key.as_bytes().len().min(4)])), key, condition }
+    },
     Transact: Transact(_) => Transact(f.transaction()),
 
     Collect: Collect => Collect,
@@ -118,6 +122,13 @@ kinds! { |f|
         Bucket(BucketChange::Retire { revisions: f.oldest(&name), name })
     },
     SetCors: Bucket(BucketChange::SetCors { .. }) => Bucket(BucketChange::SetCors { name: f.bucket(), rules: f.cors() }),
+    SetTrash: Bucket(BucketChange::SetTrash { .. }) => {
+        let keep_s = f.draw.pick(&[0, 3, 8, 900]);
+        Bucket(BucketChange::SetTrash { name: f.bucket(), keep_s, may_shorten: f.one_in(2) })
+    },
+    EmptyTrash: Bucket(BucketChange::Purge { cause: PurgeCause::Asked, .. }) => Bucket(f.purge(PurgeCause::Asked)),
+    PurgeDue: Bucket(BucketChange::Purge { cause: PurgeCause::Due, .. }) => Bucket(f.purge(PurgeCause::Due)),
+    PurgeForSpace: Bucket(BucketChange::Purge { cause: PurgeCause::Space, .. }) => Bucket(f.purge(PurgeCause::Space)),
 
     AddKey: Access(AccessChange::Add(_)) => Access(AccessChange::Add(f.access_key())),
     RevokeKey: Access(AccessChange::Revoke { .. }) => Access(AccessChange::Revoke { id: f.key_id() }),
@@ -192,4 +203,12 @@ kinds! { |f|
     KeyUsed: Used { used: state::Used::AccessKey(_), .. } => {
         Used { used: state::Used::AccessKey(f.key_id()), at: f.time() }
     },
+}
+
+/// Who asks for a command. Only feature level 8 allows that.
+pub fn origin(state: &dyn StateStore, draw: &mut Draw) -> Origin {
+    let f = &mut Fields { state, draw };
+    let (login, key) = (Actor::Login(f.number()), Actor::AccessKey { id: f.text(), name: f.name() });
+    let actor = f.draw.pick(&[Actor::Unknown, Actor::Board, login, key, Actor::Rule, Actor::Backup]);
+    Origin { actor, is_admin: f.one_in(2), at: f.time() }
 }

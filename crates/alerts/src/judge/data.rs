@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use replica::state::Purged;
+
 use super::verdicts::{AlertCheck, Subject, Verdicts};
 use crate::{
     condition::Condition,
@@ -19,6 +21,8 @@ const GRACE_MAX_S: u64 = 12 * HOUR_S;
 const SAME_FILE_MS: u64 = 60_000;
 /// A bucket that deletes nothing early for this long keeps its promise again.
 const RETENTION_QUIET_S: u64 = DAY_S;
+/// The owner gets this long to learn that a trash has lost files.
+const PURGE_QUIET_S: u64 = DAY_S;
 
 pub fn judge(verdicts: &mut Verdicts<'_>) {
     let facts = verdicts.facts;
@@ -28,7 +32,12 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
             let why =
                 if stale.is_some() { "there is no leader" } else { "this board's database does not respond" };
             verdicts.unchecked(format!("cameras, retention and backups: {why}"));
-            for condition in [Condition::CameraSilent, Condition::RetentionShort, Condition::BackupOld] {
+            for condition in [
+                Condition::CameraSilent,
+                Condition::RetentionShort,
+                Condition::TrashPurged,
+                Condition::BackupOld,
+            ] {
                 verdicts.add_unknown(condition);
             }
             return;
@@ -45,6 +54,9 @@ pub fn judge(verdicts: &mut Verdicts<'_>) {
             subject,
             retention_short(bucket, verdicts.open(condition, subject).is_some()),
         );
+    }
+    for (name, purged) in &data.purged {
+        verdicts.add(Condition::TrashPurged, Subject::named(name), trash_purged(facts, name, *purged));
     }
     let (condition, subject) = (Condition::BackupOld, Subject::named(&facts.own().cluster_name));
     verdicts.add(
@@ -86,6 +98,14 @@ fn retention_short(bucket: &BucketFacts, is_open: bool) -> AlertCheck {
     AlertCheck::when(is_recent && is_short(bucket.oldest_s, bucket.keep_s), || {
         let (name, keep) = (&bucket.name, span(bucket.keep_s));
         format!("the bucket {name} should keep files for {keep}, but deletes them sooner for lack of space")
+    })
+}
+
+/// A clock that has jumped either way ends the alert, rather than keeping it for years.
+fn trash_purged(facts: &Facts, name: &str, purged: Purged) -> AlertCheck {
+    let is_recent = facts.now().is_none_or(|now| now.ms.abs_diff(purged.last.ms) < PURGE_QUIET_S * 1_000);
+    AlertCheck::when(is_recent, || {
+        format!("the disks are nearly full, so the trash of {name} has lost files before their time")
     })
 }
 

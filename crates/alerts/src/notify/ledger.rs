@@ -55,7 +55,13 @@ impl Ledger for Replicated<'_> {
 
     async fn store(&mut self, loaded: &Receiver, progress: Progress) -> Result<(), Error> {
         let change = NotifyChange::Advance { id: self.id, version: loaded.version, progress };
-        match write(self.node, Command { session: None, operation: Operation::Notify(change) }, None).await? {
+        match write(
+            self.node,
+            Command { session: None, operation: Operation::Notify(change), origin: None },
+            None,
+        )
+        .await?
+        {
             Outcome::Object(ObjectOutcome::Changed) => Ok(()),
             _ => Err(changed()),
         }

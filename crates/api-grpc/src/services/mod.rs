@@ -16,6 +16,7 @@ mod objects;
 mod page;
 mod scrub;
 mod transact;
+mod trash;
 mod trust;
 mod watch;
 

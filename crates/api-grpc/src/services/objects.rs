@@ -30,8 +30,13 @@ impl objects_server::Objects for Services {
         &self,
         request: Request<wire::CreateBucketRequest>,
     ) -> Reply<wire::CreateBucketResponse> {
-        let name = &request.get_ref().name;
-        let created = self.handle(&request).create_bucket(name).await.map_err(|error| match error {
+        let (store, wire::CreateBucketRequest { name, with_trash }) =
+            (self.handle(&request), request.into_inner());
+        let created = match with_trash {
+            true => store.create_bucket_with_trash(&name).await,
+            false => store.create_bucket(&name).await,
+        };
+        let created = created.map_err(|error| match error {
             store::Error::BucketName(rule) => {
                 malformed(format!("\"{}\" cannot be a bucket's name: {rule}", name.escape_debug()))
             }
@@ -43,7 +48,9 @@ impl objects_server::Objects for Services {
             ),
             other => failure(other),
         })?;
-        Ok(Response::new(wire::CreateBucketResponse { created }))
+        let bucket = if created && with_trash { store.bucket(&name).await.ok() } else { None };
+        let trash_s = bucket.and_then(|bucket| bucket.trash).map_or(0, |trash| trash.keep_s);
+        Ok(Response::new(wire::CreateBucketResponse { created, trash_s }))
     }
 
     async fn list_buckets(

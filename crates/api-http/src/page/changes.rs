@@ -113,7 +113,7 @@ fn about(source: &Record) -> Metadata {
 }
 
 async fn make_bucket(store: &Handle) -> Result<(), PageError> {
-    match store.create_bucket(KEPT_BUCKET).await {
+    match store.create_bucket_with_trash(KEPT_BUCKET).await {
         Err(Error::TooMany) => {
             Err(PageError::new(Why::Full, "there are too many buckets to make the bucket kept"))
         }

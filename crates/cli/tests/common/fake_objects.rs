@@ -10,6 +10,7 @@ use super::fake::{Order, Service};
 #[derive(Default)]
 pub struct Objects {
     pub buckets: BTreeMap<String, v1::BucketRules>,
+    pub trash_s: BTreeMap<String, u64>,
     /// Somebody else sets these rules right after the next list of buckets.
     pub next_rules: BTreeMap<String, v1::BucketRules>,
     /// What it says that each bucket with rules holds.
@@ -41,7 +42,7 @@ impl objects_server::Objects for Service {
         let created = !buckets.contains_key(&name);
         buckets.entry(name).or_default();
         lost(order)?;
-        Ok(Response::new(v1::CreateBucketResponse { created }))
+        Ok(Response::new(v1::CreateBucketResponse { created, trash_s: 0 }))
     }
 
     async fn list_buckets(
@@ -56,6 +57,7 @@ impl objects_server::Objects for Service {
             created,
             rules: Some(*rules),
             usage: (*rules != v1::BucketRules::default()).then_some(objects.usage),
+            trash_s: objects.trash_s.get(name).copied().unwrap_or(0),
         };
         let buckets = objects.buckets.iter().map(bucket).collect();
         objects.buckets.append(&mut objects.next_rules);

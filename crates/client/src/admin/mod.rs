@@ -1,4 +1,4 @@
-//! Administrative requests: alerts, members, buckets and access keys, cameras, logins, scrubbing, tokens.
+//! Administrative requests: alerts, members, buckets and access keys, cameras, logins, scrubbing, tokens, trashes.
 
 pub mod alerts;
 pub mod cameras;
@@ -9,3 +9,4 @@ pub mod notifications;
 pub mod objects;
 pub mod scrub;
 pub mod tokens;
+pub mod trash;

@@ -27,10 +27,18 @@ pub struct NewAccessKey {
 impl Client {
     /// Creates a bucket. Returns false if it was there before.
     pub async fn create_bucket(&self, name: &str) -> Result<bool, Error> {
-        let request = v1::CreateBucketRequest { name: name.into() };
-        let done = self
-            .manage(Effect::None, request, async |node, request| node.objects().create_bucket(request).await);
-        done.await.map(|done| done.created)
+        self.create_bucket_with(name, false).await.map(|done| done.created)
+    }
+
+    /// As [`Client::create_bucket`]. `with_trash` gives a new bucket a trash of 7 days, if the cluster supports that.
+    pub async fn create_bucket_with(
+        &self,
+        name: &str,
+        with_trash: bool,
+    ) -> Result<v1::CreateBucketResponse, Error> {
+        let request = v1::CreateBucketRequest { name: name.into(), with_trash };
+        self.manage(Effect::None, request, async |node, request| node.objects().create_bucket(request).await)
+            .await
     }
 
     /// The buckets with keys that this user may read.

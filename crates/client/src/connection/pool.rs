@@ -31,6 +31,7 @@ use proto::v1::notifications_client::NotificationsClient;
 use proto::v1::objects_client::ObjectsClient;
 use proto::v1::page_client::PageClient;
 use proto::v1::scrub_client::ScrubClient;
+use proto::v1::trash_client::TrashClient;
 use proto::v1::trust_client::TrustClient;
 use proto::v1::{Reason, StatusRequest, StatusResponse};
 use tokio::task::JoinSet;
@@ -148,6 +149,10 @@ impl Node {
 
     pub fn cameras(&self) -> CamerasClient<Channel> {
         CamerasClient::new(self.channel.clone())
+    }
+
+    pub fn trash(&self) -> TrashClient<Channel> {
+        TrashClient::new(self.channel.clone())
     }
 
     pub fn notifications(&self) -> NotificationsClient<Channel> {

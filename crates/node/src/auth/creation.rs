@@ -180,7 +180,8 @@ pub async fn found(node: Arc<Node>) {
             };
             let (voters_wanted, at) = (founding.voters, secured.credentials.time_s);
             let operation = Operation::Trust(TrustChange::Found { authority, voters_wanted, at });
-            if let Err(status) = write(&node, Command { session: None, operation }, None).await {
+            if let Err(status) = write(&node, Command { session: None, operation, origin: None }, None).await
+            {
                 log::debug!(reason = status.message(); "the authority is not in the log yet");
             } else {
                 log::info!(cluster:% = node.config.cluster_name; "made a closed cluster");

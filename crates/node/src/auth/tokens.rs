@@ -119,7 +119,9 @@ pub async fn revoke_token(node: &Arc<Node>, id: &[u8]) -> Result<wire::RevokeTok
 
 /// Writes a change of the trusted authorities or tokens to the log.
 pub async fn change(node: &Arc<Node>, change: TrustChange) -> Result<TrustOutcome, Error> {
-    match write(node, Command { session: None, operation: Operation::Trust(change) }, None).await? {
+    match write(node, Command { session: None, operation: Operation::Trust(change), origin: None }, None)
+        .await?
+    {
         Outcome::Trust(outcome) => Ok(outcome),
         _ => unreachable!("a change of trust has no other outcome"),
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use proto::v1::{Reason, RestoreResult};
 use replica::{
-    Condition, Key, Operation, Value, levels,
+    Actor, Condition, Key, Operation, Value, levels,
     state::{
         self, AccessChange, AccessKey, BlobRef, Check, Head, HeadValue, ObjectOutcome, Outcome, Transaction,
         TransactionWrite,
@@ -67,7 +67,8 @@ pub async fn restore(
             None => None,
         };
         let operation = operation(&wanted, condition, expires, node.features.level())?;
-        match objects::write(node, operation, blob.take().as_mut()).await? {
+        let origin = node.features.origin(Actor::Backup, true);
+        match objects::write_as(node, origin, operation, blob.take().as_mut()).await? {
             Outcome::Done(_) | Outcome::Committed { .. } => {
                 if let Some(at) = expires {
                     node.timekeeper.ends(at);

@@ -402,7 +402,14 @@ pub fn shown_bucket(bucket: Bucket) -> wire::Bucket {
         deleted_bytes: usage.retired_bytes,
         counting,
     });
-    wire::Bucket { name: bucket.name, created: Some(time_to_wire(bucket.made)), rules: Some(rules), usage }
+    let trash_s = bucket.trash.map_or(0, |trash| trash.keep_s);
+    wire::Bucket {
+        name: bucket.name,
+        created: Some(time_to_wire(bucket.made)),
+        rules: Some(rules),
+        usage,
+        trash_s,
+    }
 }
 
 /// An access key without its secret.

@@ -238,5 +238,6 @@ fn put(number: u64) -> Command {
             condition: Condition::Always,
             expires: None,
         },
+        origin: None,
     }
 }

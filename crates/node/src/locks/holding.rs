@@ -124,7 +124,9 @@ async fn read(node: &Arc<Node>, name: &str) -> Result<Option<Lock>, Error> {
 }
 
 async fn change_lock(node: &Arc<Node>, change: LockChange) -> Result<LockOutcome, Error> {
-    match write(node, Command { session: None, operation: Operation::Lock(change) }, None).await? {
+    match write(node, Command { session: None, operation: Operation::Lock(change), origin: None }, None)
+        .await?
+    {
         Outcome::Lock(LockOutcome::TooMany) => {
             Err(rejected(Reason::Overloaded, format!("a cluster has at most {LOCKS_MAX} locks at a time")))
         }

@@ -86,7 +86,8 @@ async fn look(node: &Arc<Node>, status: &EngineStatus, seen: &mut Option<(u64, I
 
 async fn expire(node: Arc<Node>, Silent { name, fence, term }: Silent) -> Result<(), Error> {
     let change = LockChange::Expire { name: name.clone(), fence, term };
-    let freed = write(&node, Command { session: None, operation: Operation::Lock(change) }, None).await;
+    let freed =
+        write(&node, Command { session: None, operation: Operation::Lock(change), origin: None }, None).await;
     node.locks.queue.lock().unwrap().wake(&name);
     if freed? == Outcome::Lock(LockOutcome::Freed) {
         log::info!(lock = name.as_str(), fence; "the lease of a lock expired; releasing it");

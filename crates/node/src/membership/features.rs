@@ -96,7 +96,11 @@ fn not_begun(status: Error) -> Error {
 /// A write that has no effect on any state.
 pub fn nothing() -> Command {
     let key = Key::new("-").expect("a byte is enough for a key");
-    Command { session: None, operation: Operation::Delete { key, condition: Condition::Revision(u64::MAX) } }
+    Command {
+        session: None,
+        operation: Operation::Delete { key, condition: Condition::Revision(u64::MAX) },
+        origin: None,
+    }
 }
 
 /// Follows the active level, and raises it while this node is the leader. Ends when this node's own level
@@ -132,7 +136,7 @@ async fn raise(node: &Arc<Node>) -> Result<bool, Error> {
     let turn = take_turn(node).await?;
     let now = member.engine.status();
     let Some(level) = higher_than(turn.level, &now)?.filter(|_| turn.holds(&now)) else { return Ok(false) };
-    write(node, Command { session: None, operation: Operation::Level(level) }, None).await?;
+    write(node, Command { session: None, operation: Operation::Level(level), origin: None }, None).await?;
     log::info!(level; "all members understand this feature level; it is active");
     Ok(true)
 }
@@ -186,7 +190,7 @@ mod tests {
     fn a_look_at_the_state_is_remembered_and_an_older_state_lowers_nothing() {
         let (features, state) = (Features::default(), MemState::new());
         assert_eq!(features.look(&state).unwrap(), 0);
-        let raise: Command = Command { session: None, operation: Operation::Level(LEVEL) };
+        let raise: Command = Command { session: None, operation: Operation::Level(LEVEL), origin: None };
         let entry = Entry { id: LogId::new(Term(1), 1), payload: Payload::Command(raise.encode().into()) };
         state::apply(&state, &[entry]).unwrap();
         assert_eq!(features.level(), 0);

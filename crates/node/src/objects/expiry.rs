@@ -76,7 +76,7 @@ fn has_expired(began: u64, now: u64) -> bool {
 
 async fn abort(node: &Arc<Node>, upload: u64) {
     let operation = Operation::Upload(UploadChange::Abort { upload });
-    match write(node, Command { session: None, operation }, None).await {
+    match write(node, Command { session: None, operation, origin: None }, None).await {
         Ok(_) => log::info!(upload; "aborted an upload in parts that nobody has completed for a week"),
         Err(status) => log::debug!(upload, reason = status.message(); "an old upload is not aborted yet"),
     }

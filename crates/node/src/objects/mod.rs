@@ -12,7 +12,7 @@ mod threshold;
 pub use expiry::expire_uploads;
 pub use intake::{Confirmed, Intake, Received};
 pub use outgoing::{Outgoing, outgoing, outgoing_blobs};
-pub use relay::{write, write_here};
+pub use relay::{write, write_as, write_here};
 
 /// The bucket for what users want to keep. No rule deletes anything there.
 pub const KEPT_BUCKET: &str = "kept";

@@ -13,7 +13,7 @@ use std::{future::pending, sync::Arc, time::Duration};
 use dial::Channel;
 use proto::v1::{self as wire, Reason, raft_client::RaftClient};
 use raft::NodeId;
-use replica::{BlobAcks, Command, Operation, state::Outcome};
+use replica::{BlobAcks, Command, Operation, Origin, state::Outcome};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::intake::Confirmed;
@@ -38,12 +38,22 @@ const NO_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 pub async fn write(
     node: &Arc<Node>,
     operation: Operation,
+    blob: Option<&mut Confirmed>,
+) -> Result<Outcome, Error> {
+    write_as(node, None, operation, blob).await
+}
+
+/// As [`write()`], for an operation that may delete or replace values.
+pub async fn write_as(
+    node: &Arc<Node>,
+    origin: Option<Origin>,
+    operation: Operation,
     mut blob: Option<&mut Confirmed>,
 ) -> Result<Outcome, Error> {
     let deadline = Instant::now() + Duration::from_millis(RETRY_TIMEOUT_MS);
     let mut session =
         node.relay.take().map_or_else(|| Session::open(member(node)?.engine.status().applied), Ok)?;
-    let mut command = Command { session: Some(session.next()), operation };
+    let mut command = Command { session: Some(session.next()), operation, origin };
     let mut doubt = None;
     let mut refused_since = None;
     loop {

@@ -1,5 +1,5 @@
 //! Chooses what bucket rules delete next: values that are too old, exceed the bucket's size, or must be evicted
-//! because the disks are nearly full.
+//! because the disks are nearly full. The entries of trashes take their turns as `trash` describes.
 //!
 //! The state lists the values of such buckets in write order, and deletion always starts at the head of a list.
 //! Dates do not affect the order: a value with an earlier date than its predecessors was still written after
@@ -9,7 +9,7 @@
 //! - no value is deleted before it has been kept as long as the rules say, whatever any clock said;
 //! - nothing is deleted from a bucket while values that predate its rules are not on its list yet: they are older;
 //! - only buckets whose rules allow it are evicted from for disk space, oldest values first across all of them;
-//! - a value whose bytes another bucket shares frees no space, so it does not count towards what is evicted;
+//! - a value whose bytes another bucket or a trash keeps frees no space, so it does not count as freed;
 //! - the newest value of a bucket is deleted only for its age;
 //! - a list is read only when something on it may be due for deletion.
 
@@ -17,14 +17,15 @@ use std::collections::BTreeMap;
 
 use raft::Index;
 use replica::{
-    Error, Value,
-    state::{self, Aged, Bucket, BucketChange, BucketRules, HeadValue, WhenFull},
+    Error,
+    state::{self, Aged, Bucket, BucketChange, BucketRules, Trash, WhenFull},
 };
 use storage::StateStore;
 
 use super::{
     planted::{Bug, is_planted},
     space::Quota,
+    trash::{self, Quiet, first_blob},
 };
 use crate::shared::expiry_clock::Clock;
 
@@ -48,11 +49,15 @@ pub struct Choice {
 
 /// What is known of the lists, so that they need not be read again.
 #[derive(Debug, Default)]
-pub struct Lists(BTreeMap<String, Known>);
+pub struct Lists {
+    buckets: BTreeMap<String, Known>,
+    trashes: Quiet,
+}
 
 #[derive(Debug)]
 struct Known {
     rules: BucketRules,
+    restores: u64,
     /// No value up to this revision is on the list any more.
     gone: Index,
     /// Before this time, nothing on the list is too old.
@@ -65,11 +70,15 @@ impl Lists {
         &mut self,
         state: &dyn StateStore,
         buckets: &[Bucket],
+        trashes: &[Trash],
         clock: &Clock,
         quota: Quota,
     ) -> Result<Option<Choice>, Error> {
         let listed = || buckets.iter().filter(|bucket| !bucket.is_being_listed && holds_values(bucket));
-        self.0.retain(|name, _| listed().any(|bucket| bucket.name == *name));
+        self.buckets.retain(|name, _| listed().any(|bucket| bucket.name == *name));
+        if let Some(choice) = self.trashes.next_due(state, trashes, buckets, clock)? {
+            return Ok(Some(choice));
+        }
         for bucket in listed() {
             if let Some(choice) = self.by_rules(state, bucket, clock)? {
                 return Ok(Some(choice));
@@ -82,10 +91,14 @@ impl Lists {
         }
         let unlisted =
             buckets.iter().find(|bucket| bucket.is_being_listed && bucket.rules != BucketRules::default());
-        Ok(unlisted.map(|bucket| {
+        if let Some(bucket) = unlisted {
             let change = BucketChange::ListOlder { name: bucket.name.clone() };
-            Choice { change, values: 0, bytes: 0, shared_bytes: 0 }
-        }))
+            return Ok(Some(Choice { change, values: 0, bytes: 0, shared_bytes: 0 }));
+        }
+        match quota.wanted_bytes {
+            0 => Ok(None),
+            wanted_bytes => trash::before_their_time(state, trashes, buckets, wanted_bytes),
+        }
     }
 
     fn by_rules(
@@ -114,7 +127,8 @@ impl Lists {
             let due = page.first().map(|oldest| oldest.at.saturating_add_unsigned(keep_s.unwrap_or(0)));
             known.quiet_until = due.map_or(next, |due| due.max(next));
         }
-        Ok(choice)
+        Ok(choice
+            .map(|choice| Choice { bytes: if fills_trash(bucket) { 0 } else { choice.bytes }, ..choice }))
     }
 
     fn for_space<'a>(
@@ -128,6 +142,12 @@ impl Lists {
         let mut pages = Vec::with_capacity(giving.len());
         for bucket in giving.iter().copied() {
             pages.push((bucket, self.known(bucket).oldest(state, &bucket.name, most)?));
+        }
+        let oldest = pages.iter().filter_map(|(_, page)| page.first()).map(|first| first.revision).min();
+        if let Some(choice) =
+            trash::older_than(state, giving.iter().copied(), oldest.unwrap_or(0), quota.wanted_bytes)?
+        {
+            return Ok(Some(choice));
         }
         // Beyond a full page, its bucket may have values older than those of the others.
         let is_full = |page: &&[Aged]| page.len() >= most;
@@ -161,13 +181,18 @@ impl Lists {
             let choice = take(bucket, page, |value, _| value.revision <= last)?;
             let shared = shared.iter().filter(|value| is_in(bucket, &value.key));
             let shared_bytes = shared.map(|value| value.size).sum();
-            Some(Choice { bytes: choice.bytes - shared_bytes, shared_bytes, ..choice })
+            let bytes = if fills_trash(bucket) { 0 } else { choice.bytes - shared_bytes };
+            Some(Choice { bytes, shared_bytes, ..choice })
         }))
     }
 
     fn known(&mut self, bucket: &Bucket) -> &mut Known {
-        let new = || Known { rules: bucket.rules, gone: 0, quiet_until: i64::MIN };
-        let known = self.0.entry(bucket.name.clone()).or_insert_with(new);
+        let restores = bucket.trash.as_ref().map_or(0, |trash| trash.restores);
+        let new = || Known { rules: bucket.rules, restores, gone: 0, quiet_until: i64::MIN };
+        let known = self.buckets.entry(bucket.name.clone()).or_insert_with(new);
+        if known.restores != restores {
+            *known = new();
+        }
         if known.rules != bucket.rules {
             (known.rules, known.quiet_until) = (bucket.rules, i64::MIN);
         }
@@ -189,16 +214,15 @@ impl Known {
 
 /// Whether a key outside of these buckets is a copy of this one, and so keeps its bytes on the disks.
 fn is_shared(state: &dyn StateStore, key: &[u8], giving: &[&Bucket]) -> Result<bool, Error> {
-    let hash = match state::head(state, key)?.map(|head| head.value) {
-        Some(HeadValue::Whole(Value::Blob { hash, .. })) => Some(hash),
-        Some(HeadValue::Whole(Value::Parts { list, .. })) => {
-            state::parts(state, list, 0, 1)?.first().map(|part| part.hash)
-        }
-        _ => None,
-    };
+    let hash = state::head(state, key)?.map(|head| first_blob(state, &head.value)).transpose()?.flatten();
     let Some(hash) = hash else { return Ok(false) };
     let keys = state::keys_of_blob(state, &hash, SHARING_KEYS_MAX)?;
     Ok(keys.iter().any(|key| !giving.iter().any(|bucket| is_in(bucket, key))))
+}
+
+/// Whether what the bucket's rules delete goes to its trash.
+fn fills_trash(bucket: &Bucket) -> bool {
+    bucket.trash.as_ref().is_some_and(|trash| trash.takes_retired(bucket.rules))
 }
 
 fn is_in(bucket: &Bucket, key: &[u8]) -> bool {

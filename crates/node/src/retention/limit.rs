@@ -11,7 +11,7 @@ use replica::{
     state::{self, BucketRules, PARTS_MAX, WhenFull},
 };
 
-use super::choice::held_by_giving;
+use super::{choice::held_by_giving, trash::held_by_trashes};
 use crate::{
     Error, Node,
     error::{exceeds_bucket, not_executed},
@@ -130,13 +130,15 @@ async fn check_disk(node: &Node, size: u64) -> Result<(), Error> {
     if spare_bytes.saturating_sub_unsigned(size) >= 0 {
         return Ok(());
     }
-    let held_bytes = held_by_giving(&read_state(node, state::buckets).await?);
+    let (buckets, trashes) =
+        read_state(node, |state| Ok((state::buckets(state)?, state::trashes(state)?))).await?;
+    let held_bytes = held_by_giving(&buckets).saturating_add(held_by_trashes(&trashes));
     let protected_bytes = node.disk.protected_bytes.load(Ordering::Relaxed);
     if held_bytes <= protected_bytes || fits(size, spare_bytes, held_bytes, protected_bytes) {
         return Ok(());
     }
     let message = format!(
-        "a file of {size} bytes does not fit on the disks, even if buckets delete all that they may; nothing was \
+        "a file of {size} bytes does not fit on the disks, even if buckets and trashes delete all that they may; nothing was \
          deleted for it"
     );
     Err(not_executed(Reason::NoRoom, message))

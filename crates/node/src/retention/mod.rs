@@ -7,6 +7,7 @@
 //! - `timekeeper`: advances the expiry clock (`shared::expiry_clock`), by which values, uploads and keys with a
 //!   time to live expire;
 //! - `choice`: what the rules delete next;
+//! - `trash`: what leaves the trashes;
 //! - `space`: how much to evict before disks are full, and how much other buckets may take (`shared::allowance`);
 //! - `rate`: how fast data arrives;
 //! - `members`: what the other boards report about their disks;
@@ -27,6 +28,7 @@ mod rate;
 mod scenarios;
 mod space;
 mod timekeeper;
+mod trash;
 
 use std::{
     collections::BTreeSet,
@@ -36,8 +38,8 @@ use std::{
 
 use raft::Index;
 use replica::{
-    Command, Input, Key, Operation, levels,
-    state::{self, Bucket},
+    Actor, Command, Input, Key, Operation, levels,
+    state::{self, Bucket, Trash},
 };
 use tokio::{
     task::spawn_blocking,
@@ -50,6 +52,7 @@ use self::{
     peak::Peak,
     rate::{Inflow, Totals},
     space::{Load, Making, Need, working_bytes},
+    trash::held_by_trashes,
 };
 use crate::{
     Error, Member, Node,
@@ -128,6 +131,7 @@ struct Seen {
     /// The open multipart uploads, and their keys.
     uploads: Vec<(u64, Key)>,
     buckets: Vec<Bucket>,
+    trashes: Vec<Trash>,
 }
 
 impl Seen {
@@ -136,12 +140,22 @@ impl Seen {
             applied: state.applied()?.index,
             uploads: state::uploads(state)?.into_iter().map(|upload| (upload.id, upload.key)).collect(),
             buckets: state::buckets(state)?,
+            trashes: state::trashes(state)?,
         })
     }
 
     fn pause_s(&self) -> Option<u64> {
         let holding = self.buckets.iter().filter(|bucket| bucket.is_being_listed || holds_values(bucket));
-        pause_s(holding.filter_map(|bucket| bucket.rules.keep_s).min(), !self.uploads.is_empty())
+        let of_trashes = trash::shortest_keep_s(&self.trashes, &self.buckets);
+        pause_s(
+            holding.filter_map(|bucket| bucket.rules.keep_s).chain(of_trashes).min(),
+            !self.uploads.is_empty(),
+        )
+    }
+
+    /// What may be deleted for space, and what is protected of it.
+    fn held_bytes(&self) -> u64 {
+        held_by_giving(&self.buckets).saturating_add(held_by_trashes(&self.trashes))
     }
 
     fn reservation(&self, low_mark_bytes: u64) -> Reservation {
@@ -181,7 +195,8 @@ impl Keeper {
             is_reserving && leads && membership.members().any(|id| is_newcomer(membership, id));
         node.disk.is_capacity_wanted.store(is_joining || has_newcomer, Ordering::Relaxed);
         let is_near = if leads {
-            let need = if is_reserving { self.need(node, member).await } else { Need::default() };
+            let can_free = is_reserving || self.seen.held_bytes() > 0;
+            let need = if can_free { self.need(node, member).await } else { Need::default() };
             let is_done = self.apply_rules(node, need).await?;
             if need.collect || need.bytes > 0 || self.is_collection_due(node) {
                 member.engine.inbox().complete([Input::CollectSoon]);
@@ -205,7 +220,7 @@ impl Keeper {
         self.seen = read_state(node, Seen::read).await?;
         node.counts.set_buckets(&self.seen.buckets);
         node.timekeeper.set_pause(self.seen.pause_s());
-        node.disk.is_reclaiming.store(held_by_giving(&self.seen.buckets) > 0, Ordering::Relaxed);
+        node.disk.is_reclaiming.store(self.seen.held_bytes() > 0, Ordering::Relaxed);
         let low_mark_bytes = node.disk.space.borrow().low_mark_bytes;
         node.disk.allowance.reserve(self.seen.reservation(low_mark_bytes));
         self.update_peak(node).await;
@@ -234,7 +249,7 @@ impl Keeper {
 
     fn load(&self, node: &Node, member: &Member) -> Load {
         Load {
-            held_bytes: held_by_giving(&self.seen.buckets),
+            held_bytes: self.seen.held_bytes(),
             protected_bytes: self.peak.protected_bytes(),
             quorum: member.engine.status().membership.voters.len() / 2 + 1,
             rate: self.inflow.rate.per_s(),
@@ -305,7 +320,9 @@ impl Keeper {
             self.read(node).await?;
             let Some(choice) = self.next(node, Need { bytes: left, ..need }).await? else { return Ok(true) };
             let started = Instant::now();
-            change(node, Operation::Bucket(choice.change)).await?;
+            let origin = node.features.origin(Actor::Rule, false);
+            write(node, Command { session: None, operation: Operation::Bucket(choice.change), origin }, None)
+                .await?;
             self.peak.protect(self.peak.protected_bytes().saturating_sub(choice.shared_bytes));
             if choice.values > 0 {
                 let through = read_state(node, move |state| Ok(state.applied()?.index)).await?;
@@ -324,10 +341,10 @@ impl Keeper {
 
     async fn next(&mut self, node: &Node, need: Need) -> Result<Option<Choice>, Error> {
         let quota = need.quota(held_by_giving(&self.seen.buckets), self.peak.protected_bytes());
-        let (state, clock, buckets) = (node.state.get(), node.timekeeper.clock(), self.seen.buckets.clone());
+        let (state, clock, seen) = (node.state.get(), node.timekeeper.clock(), self.seen.clone());
         let mut lists = std::mem::take(&mut self.leading.lists);
         let (lists, next) = blocking(move || {
-            let next = lists.next(&*state, &buckets, &clock, quota)?;
+            let next = lists.next(&*state, &seen.buckets, &seen.trashes, &clock, quota)?;
             Ok((lists, next))
         })
         .await?;
@@ -339,12 +356,12 @@ impl Keeper {
         let (sum, logged_at) = &mut self.leading.for_space;
         *sum += bytes;
         if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_PERIOD) {
-            log::info!(bytes = *sum; "the disks are nearly full; buckets that allow it lose their oldest values");
+            log::info!(bytes = *sum; "the disks are nearly full; buckets that allow it lose their oldest values, and then trashes their entries");
             (*sum, *logged_at) = (0, Some(Instant::now()));
         }
     }
 }
 
 async fn change(node: &Arc<Node>, operation: Operation) -> Result<(), Error> {
-    write(node, Command { session: None, operation }, None).await.map(drop)
+    write(node, Command { session: None, operation, origin: None }, None).await.map(drop)
 }

@@ -92,6 +92,7 @@ mod tests {
             rules: BucketRules { max_bytes, when_full: WhenFull::DeleteOldest, keep_s: None },
             usage: Some(BucketUsage { bytes, retired_bytes, ..BucketUsage::default() }),
             is_being_listed: false,
+            trash: None,
         }]);
         peak.protected_bytes()
     }

@@ -135,7 +135,7 @@ impl World {
     /// Returns the index of the entry, and whether it wrote or deleted a key.
     fn apply(&mut self, operation: Operation) -> (u64, bool) {
         let id = LogId::new(Term(1), self.state.applied().unwrap().index + 1);
-        let payload = Payload::Command(Command { session: None, operation }.encode().into());
+        let payload = Payload::Command(Command { session: None, operation, origin: None }.encode().into());
         let applied = state::apply(&self.state, &[Entry { id, payload }]).unwrap();
         (id.index, matches!(applied.outcomes[0].1, Some(Outcome::Done(_))))
     }
@@ -319,7 +319,7 @@ impl World {
         let (buckets, held) = (self.observe().buckets, self.held());
         let protected = self.leader.peak.protected_bytes();
         let next =
-            self.leader.lists.next(&self.state, &buckets, &Clock::new(now), need.quota(held, protected));
+            self.leader.lists.next(&self.state, &buckets, &[], &Clock::new(now), need.quota(held, protected));
         let Some(choice) = next.unwrap() else { return Ok(false) };
         let freed_at_most = (held + self.garbage_bytes()) as i64;
         let can_help = self.has_quorum(|disk| disk.spare_bytes + freed_at_most > 0);

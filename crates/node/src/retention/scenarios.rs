@@ -87,7 +87,7 @@ impl Scenario {
     }
 
     fn run(&self, operation: Operation) {
-        let command: Command = Command { session: None, operation };
+        let command: Command = Command { session: None, operation, origin: None };
         let id = LogId::new(Term(1), self.state.applied().unwrap().index + 1);
         let entry = Entry { id, payload: Payload::Command(command.encode().into()) };
         state::apply(&self.state, &[entry]).unwrap();
@@ -131,7 +131,7 @@ impl Scenario {
         loop {
             let buckets = state::buckets(&self.state).unwrap();
             let quota = Quota { wanted_bytes: needed_bytes, max_bytes: u64::MAX, blocking_bytes: u64::MAX };
-            let next = self.lists.next(&self.state, &buckets, &self.clock, quota).unwrap();
+            let next = self.lists.next(&self.state, &buckets, &[], &self.clock, quota).unwrap();
             let Some(choice) = next else { return made };
             needed_bytes = needed_bytes.saturating_sub(choice.bytes);
             self.run(Operation::Bucket(choice.change.clone()));
@@ -283,7 +283,7 @@ fn eviction_stays_within_its_quota_unless_one_value_blocks_all() {
         let quota = Quota { wanted_bytes: 5_000, max_bytes, blocking_bytes };
         scenario
             .lists
-            .next(&scenario.state, &buckets, &scenario.clock, quota)
+            .next(&scenario.state, &buckets, &[], &scenario.clock, quota)
             .unwrap()
             .map(|choice| choice.bytes)
     };
@@ -318,7 +318,7 @@ fn lists_are_read_only_when_something_may_have_to_go() {
     let before = scenario.state.scans.load(Ordering::Relaxed);
     for _ in 0..100 {
         assert_eq!(
-            scenario.lists.next(&scenario.state, &buckets, &scenario.clock, Quota::default()).unwrap(),
+            scenario.lists.next(&scenario.state, &buckets, &[], &scenario.clock, Quota::default()).unwrap(),
             None
         );
     }

@@ -63,7 +63,7 @@ pub struct Disk {
     pub is_newcomer: bool,
 }
 
-/// What is known of the buckets that allow eviction.
+/// What is known of the buckets that allow eviction, together with the trashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Load {
     pub held_bytes: u64,

@@ -144,7 +144,7 @@ mod tests {
             .take(index as usize)
             .map(|(index, operation)| Entry {
                 id: LogId { term: Term(1), index },
-                payload: Payload::Command(Command { session: None, operation }.encode().into()),
+                payload: Payload::Command(Command { session: None, operation, origin: None }.encode().into()),
             })
             .collect();
         state::apply(&state, &entries).unwrap();

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use replica::{WallTime, levels, state};
+use replica::{Actor, Origin, WallTime, levels, state};
 use storage::StateStore;
 use tokio::sync::Mutex;
 
@@ -30,5 +30,10 @@ impl Features {
     /// The timestamp to store with a value written now; `None` if not all members support timestamps.
     pub fn time_of_write(&self) -> Option<WallTime> {
         (self.level() >= levels::OBJECTS).then(clock::now)
+    }
+
+    /// For a command that is made now; `None` if not all members support origins.
+    pub fn origin(&self, actor: Actor, is_admin: bool) -> Option<Origin> {
+        (self.level() >= levels::TRASH).then(|| Origin { actor, is_admin, at: clock::now() })
     }
 }

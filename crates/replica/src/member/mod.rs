@@ -346,7 +346,7 @@ impl Replica {
         if !self.node.is_leader() {
             return Err(Failure::NotLeader(self.node.leader()));
         }
-        let spec = command.operation.spec();
+        let spec = command.spec();
         if spec.level > self.level {
             return Err(Failure::LevelInactive);
         }
@@ -487,7 +487,7 @@ impl Replica {
         {
             return;
         }
-        let collect: Command = Command { session: None, operation: Operation::Collect };
+        let collect: Command = Command { session: None, operation: Operation::Collect, origin: None };
         if let Ok(id) = self.node.propose(collect.encode().into()) {
             self.collect_proposed = id;
             self.collect_due = self.ticks + self.limits.collect_ticks;

@@ -31,7 +31,7 @@ use crate::{Error, Malformed, WallTime, levels};
 const STEP_ITEMS: usize = 1_000;
 const STEP_BYTES: usize = 16 << 20;
 /// An entry that deletes old values ends after so many writes. A value of many parts takes thousands.
-const RETIRE_WRITES_MAX: usize = 50_000;
+pub(super) const RETIRE_WRITES_MAX: usize = 50_000;
 
 /// A value that is on the list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,10 +141,7 @@ impl Run<'_> {
         if self.listing(key)?.is_none() {
             return Ok(());
         }
-        let now = match self.expiry_time {
-            Some(now) => now,
-            None => *self.expiry_time.insert(features::expiry_time(self.store)?),
-        };
+        let now = self.now()?;
         let at = kept.and_then(|kept| kept.at).unwrap_or(i64::try_from(now).unwrap_or(i64::MAX));
         let (revision, ordinal) = kept.map_or((meta.modified, ordinal), |kept| kept.arrival);
         self.add_to_list(Aged { revision, key: key.to_vec(), size: meta.size, at }, ordinal)
@@ -163,9 +160,8 @@ impl Run<'_> {
         }
         let bucket = buckets::bucket_of(key).expect("it has a list");
         let (revision, ordinal) = self.arrival(key, held.meta, held.ordinal)?;
-        let read = |record: &[u8]| decode::<Aged>(record, "age of a value");
-        let aged = self.store.peek(&aged_key(bucket, revision, ordinal), read)?;
-        Ok(Some(aged.ok_or(Malformed("age of a value"))??.at))
+        let aged = self.record_beside(key, &aged_key(bucket, revision, ordinal))?;
+        Ok(Some(decode::<Aged>(&aged.ok_or(Malformed("age of a value"))?, "age of a value")?.at))
     }
 
     /// Removes a value that is replaced or deleted.
@@ -295,7 +291,7 @@ impl BucketUsage {
 
 impl Ruled {
     /// The expiry time at which an older value was written, estimated from its date.
-    fn expiry_time_of(&self, written: Option<WallTime>) -> i64 {
+    pub(super) fn expiry_time_of(&self, written: Option<WallTime>) -> i64 {
         let written = written.filter(|written| written.is_certain).unwrap_or(self.dates_since);
         let age_ms = if self.clock.is_certain && written.is_certain {
             self.clock.ms.saturating_sub(written.ms)

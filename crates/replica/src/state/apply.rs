@@ -14,8 +14,9 @@ use super::{
     members, pictures,
     sessions::{SessionAction, Sessions},
     tally::{Tally, chain, digest},
+    trash,
 };
-use crate::{Batching, Command, Error, Operation};
+use crate::{Batching, Command, Error, Operation, Origin};
 
 /// Members compare their state hashes at every index that is a multiple of this.
 pub const HASH_PERIOD: Index = 1_024;
@@ -222,9 +223,11 @@ impl<'a> Run<'a> {
             trust: None,
             ruled: HashMap::default(),
             pictures: pictures::Pending::default(),
+            trash: trash::Pending::default(),
             expiry_time: None,
             tally,
             entry: Bytes::new(),
+            origin: Origin::default(),
             through: applied,
             stored: applied,
             writes: Vec::with_capacity(2 * entries + 1),
@@ -249,6 +252,7 @@ impl<'a> Run<'a> {
         self.keys.clear();
         self.ruled.clear();
         self.pictures.clear();
+        self.trash = trash::Pending::default();
         (self.membership, self.trust, self.expiry_time) = (None, None, None);
         Ok(())
     }
@@ -284,6 +288,7 @@ impl<'a> Run<'a> {
     }
 
     fn apply_command(&mut self, id: LogId, command: Command<&'a [u8]>) -> Result<Outcome, Error> {
+        self.origin = command.origin.unwrap_or_default();
         let Some(stamp) = command.session else { return self.execute(id, command.operation) };
         match self.judge(&stamp, id.index)? {
             SessionAction::Answer(outcome) => Ok(outcome),
@@ -324,6 +329,9 @@ impl<'a> Run<'a> {
             }
             Operation::Move { from, revision, key, condition, about } => {
                 self.move_value(id.index, (from.owned(), revision), key.borrowed(), condition, about)
+            }
+            Operation::Undelete { id: entry, key, condition } => {
+                self.undelete(id.index, entry, key.borrowed(), condition)
             }
             Operation::Collect => {
                 self.tally.collect = id.index;

@@ -8,7 +8,10 @@ use raft::Index;
 use serde::{Deserialize, Serialize};
 use storage::{Scan, StateStore, Write};
 
-use super::{CorsRule, KEYS, ObjectOutcome, Run, ages, encode, end_of_prefix, features, layout::BUCKETS};
+use super::{
+    CorsRule, KEYS, ObjectOutcome, PurgeCause, Run, Trash, ages, encode, end_of_prefix, features,
+    layout::BUCKETS, trash,
+};
 use crate::{Error, Malformed, WallTime};
 
 /// How many buckets a cluster can have.
@@ -49,6 +52,19 @@ pub enum BucketChange {
         name: String,
         rules: Vec<CorsRule>,
     },
+    /// Sets how long the trash keeps its entries; 0 turns it off.
+    SetTrash {
+        name: String,
+        keep_s: u64,
+        /// Otherwise a longer time stays.
+        may_shorten: bool,
+    },
+    /// Deletes entries of the trash for good.
+    Purge {
+        name: String,
+        ids: Vec<u64>,
+        cause: PurgeCause,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +76,7 @@ pub struct Bucket {
     pub usage: Option<BucketUsage>,
     /// Values from before the rules are still missing in `usage`, and on the list of values by age.
     pub is_being_listed: bool,
+    pub trash: Option<Trash>,
 }
 
 /// How long a bucket keeps its values, and how many.
@@ -184,6 +201,8 @@ impl Run<'_> {
                 Some(_) => self.replace_cors(&name, rules),
                 None => Ok(ObjectOutcome::NoBucket),
             },
+            BucketChange::SetTrash { name, keep_s, may_shorten } => self.set_trash(name, keep_s, may_shorten),
+            BucketChange::Purge { name, ids, cause } => self.purge(&name, &ids, cause),
         }
     }
 
@@ -194,6 +213,7 @@ impl Run<'_> {
         if name.len() > BUCKET_NAME_MAX_BYTES || buckets(self.store)?.len() >= BUCKETS_MAX {
             return Ok(ObjectOutcome::TooMany);
         }
+        self.change_trash(name, |trash| trash.admin_rules = None)?;
         self.writes.push(Write::Put(bucket_key(name.as_bytes()), encode(&at)));
         Ok(ObjectOutcome::Changed)
     }
@@ -222,6 +242,7 @@ impl Run<'_> {
         }
         self.writes.push(Write::Delete(bucket_key(name.as_bytes())));
         self.replace_cors(name, Vec::new())?;
+        self.change_trash(name, |trash| trash.outlive(bucket.rules))?;
         if bucket.usage.is_some() {
             self.writes.push(Write::Delete(ages::usage_key(name.as_bytes())));
         }
@@ -244,6 +265,8 @@ impl Run<'_> {
             None => self.first_rules(index, known.made, rules, now)?,
         };
         self.writes.push(put_ruled(name.as_bytes(), &ruled));
+        let is_admin = self.origin.is_admin;
+        self.change_trash(name, |trash| trash.note_rules(known.rules, rules, is_admin))?;
         Ok(ObjectOutcome::Changed)
     }
 
@@ -284,6 +307,7 @@ fn bucket_key(name: &[u8]) -> Vec<u8> {
 
 fn shown(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Bucket, Error> {
     let text = String::from_utf8(name.to_vec()).map_err(|_| Malformed("bucket name"))?;
+    let trash = trash(store, &text)?;
     Ok(match decode(record)? {
         Ok(ruled) => Bucket {
             name: text,
@@ -291,10 +315,11 @@ fn shown(store: &dyn StateStore, name: &[u8], record: &[u8]) -> Result<Bucket, E
             rules: ruled.rules,
             usage: Some(ages::usage(store, name)?),
             is_being_listed: ruled.listed.is_some(),
+            trash,
         },
         Err(made) => {
             let rules = BucketRules::default();
-            Bucket { name: text, made, rules, usage: None, is_being_listed: false }
+            Bucket { name: text, made, rules, usage: None, is_being_listed: false, trash }
         }
     })
 }

@@ -16,18 +16,23 @@ use super::{
     AccessChange, BackupNote, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange,
     NotifyChange, Transaction, TrustChange, UploadChange, Used,
 };
-use crate::{Key, Malformed, Metadata, NewData, WallTime};
+use crate::{Key, Malformed, Metadata, NewData, Origin, WallTime};
 
 /// Longest value kept in the database itself; larger ones are blobs.
 pub const INLINE_VALUE_MAX_BYTES: usize = 64 << 10;
 
 const FORMAT: u8 = 1;
+/// As format 1, followed by the origin.
+const ORIGIN_FORMAT: u8 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(serialize = "B: AsRef<[u8]>", deserialize = "B: Deserialize<'de> + AsRef<[u8]>"))]
 pub struct Command<B = Vec<u8>> {
     pub session: Option<Stamp>,
     pub operation: Operation<B>,
+    /// From feature level 8 on.
+    #[serde(skip)]
+    pub origin: Option<Origin>,
 }
 
 /// Identifies one write of one session. Every retry has the same stamp.
@@ -124,6 +129,12 @@ pub enum Operation<B = Vec<u8>> {
         condition: Condition,
         about: Metadata,
     },
+    /// Gives a key the value of this entry in the trash of its bucket.
+    Undelete {
+        id: u64,
+        key: Key<B>,
+        condition: Condition,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -161,12 +172,17 @@ fn as_bytes<S: Serializer>(bytes: &impl AsRef<[u8]>, serializer: S) -> Result<S:
 
 impl<'a> Command<&'a [u8]> {
     pub fn decode(bytes: &'a [u8]) -> Result<Command<&'a [u8]>, Malformed> {
-        match bytes.split_first() {
-            Some((&FORMAT, body)) => match postcard::take_from_bytes(body) {
-                Ok((command, [])) if !Command::names_parts(&command) => Ok(command),
-                _ => Err(Malformed("command")),
-            },
-            _ => Err(Malformed("command of an unknown format")),
+        let Some((&format @ (FORMAT | ORIGIN_FORMAT), body)) = bytes.split_first() else {
+            return Err(Malformed("command of an unknown format"));
+        };
+        let decoded = match format {
+            FORMAT => postcard::take_from_bytes(body),
+            _ => postcard::take_from_bytes(body)
+                .map(|((command, origin), rest)| (Command { origin: Some(origin), ..command }, rest)),
+        };
+        match decoded {
+            Ok((command, [])) if !Command::names_parts(&command) => Ok(command),
+            _ => Err(Malformed("command")),
         }
     }
 
@@ -211,6 +227,9 @@ impl<'a> Command<&'a [u8]> {
                 condition: *condition,
                 about: about.clone(),
             },
+            Operation::Undelete { id, key, condition } => {
+                Operation::Undelete { id: *id, key: key.owned(), condition: *condition }
+            }
             Operation::Bucket(change) => Operation::Bucket(change.clone()),
             Operation::Access(change) => Operation::Access(change.clone()),
             Operation::Upload(change) => Operation::Upload(change.clone()),
@@ -239,7 +258,7 @@ impl<'a> Command<&'a [u8]> {
                 expires: *expires,
             },
         };
-        Command { session: self.session, operation }
+        Command { session: self.session, operation, origin: self.origin.clone() }
     }
 }
 
@@ -269,7 +288,11 @@ impl<B: AsRef<[u8]>> Command<B> {
         let size =
             postcard::serialize_with_flavor(self, Size::default()).expect("a command always has a form");
         let mut bytes = Vec::with_capacity(1 + size);
-        bytes.push(FORMAT);
-        postcard::to_extend(self, bytes).expect("a command always has a form")
+        bytes.push(if self.origin.is_some() { ORIGIN_FORMAT } else { FORMAT });
+        let encoded = match &self.origin {
+            Some(origin) => postcard::to_extend(&(self, origin), bytes),
+            None => postcard::to_extend(self, bytes),
+        };
+        encoded.expect("a command always has a form")
     }
 }

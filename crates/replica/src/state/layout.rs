@@ -22,6 +22,8 @@ prefixes! { BYTES: u8;
     REFERENCES = b'r';
     /// blob hash, list, part number -> the blob's size; one for each part that the blob is (1).
     PART_REFERENCES = b'q';
+    /// blob hash, id, key -> the blob's size; one for each entry of a trash that refers to the blob (8).
+    TRASH_REFERENCES = b'w';
     /// list, part number -> a part of an upload or of a value; without a number: the key (1).
     LISTS = b'p';
     /// id -> an open upload (1).
@@ -78,6 +80,13 @@ prefixes! { NAMES: &[u8];
     UPLOAD_SECRET = b"auploads";
     /// bucket -> its CORS rules (6).
     CORS = b"h";
+
+    /// bucket -> its trash, which may outlive it (8).
+    TRASHES = b"gs";
+    /// key with escaped zeros, two zeros, id -> a value in a trash (8).
+    TRASH_ENTRIES = b"ge";
+    /// bucket "/" list, the arrival in the list by age, id -> the entry's key in the list of all, else nothing (8).
+    TRASH_LISTS = b"gl";
 
     /// name -> a camera (6).
     CAMERAS = b"acamera";

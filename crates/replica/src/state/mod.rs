@@ -40,6 +40,7 @@ pub(crate) mod spec;
 mod table;
 mod tally;
 mod transactions;
+mod trash;
 mod trust;
 mod uploads;
 mod uses;
@@ -95,7 +96,7 @@ use record::Held;
 pub use record::{
     Head, HeadValue, Meta, Record, get, head, heads, heads_reverse, list, records, salvaged_records,
 };
-pub use references::{BlobRef, blobs, blobs_in, keys_of_blob, refers_to, uploads_of_blob};
+pub use references::{BlobRef, blobs, blobs_in, keys_of_blob, reference_count, refers_to, uploads_of_blob};
 pub use repair::{Owner, ValueRecord, copy_destination, copy_for_peer, owners, repair};
 use sessions::Sessions;
 use table::{Table, decode, encode, end_of_prefix};
@@ -103,6 +104,10 @@ use tally::Tally;
 pub use tally::{collect, state_hash};
 pub use transactions::{
     Check, InvalidTransaction, TRANSACTION_KEYS_MAX, TRANSACTION_MAX_BYTES, Transaction, TransactionWrite,
+};
+pub use trash::{
+    Departure, PurgeCause, Purged, TRASHES_MAX, Trash, TrashEntry, TrashList, live_copy, newest_trash_ids,
+    oldest_trash_ids, trash, trash_entries, trash_entry, trashed_record, trashes,
 };
 use trust::Ledger;
 pub use trust::{
@@ -112,6 +117,8 @@ pub use trust::{
 pub use uploads::{Chosen, PARTS_MAX, Part, UPLOADS_MAX, Upload, UploadChange, parts, upload, uploads};
 pub use uses::{Credential, Used, last_use};
 use values::New;
+
+use crate::Origin;
 
 /// Entries being applied on top of the state.
 struct Run<'a> {
@@ -127,11 +134,13 @@ struct Run<'a> {
     /// The buckets of the keys that this run has written; `None` for those without rules.
     ruled: HashMap<Vec<u8>, Option<ages::Listing>, Xxh3DefaultBuilder>,
     pictures: pictures::Pending,
+    trash: trash::Pending,
     /// The time by which values expire, once this run has read it.
     expiry_time: Option<u64>,
     tally: Tally,
     /// The command of the entry that is being applied.
     entry: Bytes,
+    origin: Origin,
     /// The last entry that `tally` and `writes` include.
     through: LogId,
     /// The last entry that the store includes.

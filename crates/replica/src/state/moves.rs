@@ -7,10 +7,11 @@
 //!   the new revision. So the two lists together name everything that got a key after some revision.
 
 use raft::Index;
+use serde::{Deserialize, Serialize};
 use storage::Write;
 
 use super::{Held, Meta, New, ObjectOutcome, Outcome, Run, Why, buckets, decode, encode, get, layout::MOVES};
-use crate::{Condition, Error, Key, Malformed, Metadata, Value};
+use crate::{Condition, Error, Key, Malformed, Metadata, Value, WallTime};
 
 /// No transaction writes so many values.
 pub const MOVED_ORDINAL: u16 = u16::MAX;
@@ -18,8 +19,8 @@ pub const MOVED_ORDINAL: u16 = u16::MAX;
 /// The revision and the ordinal of the write with which a value arrived in its bucket.
 pub(super) type Arrival = (Index, u16);
 
-/// What a value keeps when it is moved.
-#[derive(Clone, Copy)]
+/// What a value keeps when it is moved, or comes back from the trash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Kept {
     pub arrival: Arrival,
     /// See [`Aged::at`](super::Aged::at). `None` if the bucket has no rules.
@@ -56,12 +57,7 @@ impl Run<'_> {
         // The value may be damaged, so it is read before anything changes.
         let source = get(self.store, &from)?.ok_or(Malformed("record"))?;
         let (from, written) = (from.as_bytes(), source.about.map(|about| about.written));
-        let arrival = self.arrival(from, held.meta, held.ordinal)?;
-        let kept = Kept {
-            arrival,
-            at: self.age_of(from, held, written)?,
-            arrival_ms: self.picture_arrival_ms(from, written)?,
-        };
+        let kept = self.kept(from, held, written)?;
         let value = match source.value {
             Value::Parts { hash, size, list } => {
                 self.copy_list(list, index, key)?;
@@ -69,11 +65,23 @@ impl Run<'_> {
             }
             value => value,
         };
-        self.remove(index, from, held, Why::Asked)?;
-        self.writes.push(Write::Put(move_key(key, index)?, encode(&arrival)));
-        let new = New::of(index, value, source.expires, Some(about));
-        let new = New { ordinal: MOVED_ORDINAL, kept: Some(kept), ..new };
+        self.remove_to(index, from, held, Why::Asked, Some(key))?;
+        let new = self.keeping(key, kept, New::of(index, value, source.expires, Some(about)))?;
         Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
+    }
+
+    pub(super) fn kept(&mut self, key: &[u8], held: Held, written: Option<WallTime>) -> Result<Kept, Error> {
+        Ok(Kept {
+            arrival: self.arrival(key, held.meta, held.ordinal)?,
+            at: self.age_of(key, held, written)?,
+            arrival_ms: self.picture_arrival_ms(key, written)?,
+        })
+    }
+
+    /// Lets a new value take the place of one that is gone. It must be the only value of its entry.
+    pub(super) fn keeping<B>(&mut self, key: &[u8], kept: Kept, new: New<B>) -> Result<New<B>, Error> {
+        self.writes.push(Write::Put(move_key(key, new.index)?, encode(&kept.arrival)));
+        Ok(New { ordinal: MOVED_ORDINAL, kept: Some(kept), ..new })
     }
 
     /// A move is the only entry of its batch, so the store has what it wrote.

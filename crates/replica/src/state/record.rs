@@ -287,7 +287,7 @@ impl<'a> Record<&'a [u8]> {
         }
     }
 
-    fn owned(&self) -> Record {
+    pub(super) fn owned(&self) -> Record {
         Record {
             created: self.created,
             modified: self.modified,
@@ -300,6 +300,15 @@ impl<'a> Record<&'a [u8]> {
 }
 
 impl Head {
+    /// The BLAKE3 hash of the value.
+    pub fn hash(&self) -> [u8; 32] {
+        match &self.value {
+            HeadValue::Whole(Value::Inline(bytes)) => blake3::hash(bytes).into(),
+            HeadValue::Whole(Value::Blob { hash, .. } | Value::Parts { hash, .. })
+            | HeadValue::Hash(hash) => *hash,
+        }
+    }
+
     /// `bytes`: a stored record.
     pub(super) fn decode(bytes: &[u8]) -> Result<Head, Malformed> {
         let (apart, record) = Apart::split(bytes)?;
@@ -329,6 +338,13 @@ pub(super) struct Held {
     pub is_apart: bool,
     /// It is stored with its key, has no headers, and does not begin like a picture.
     pub is_plain: bool,
+}
+
+impl Held {
+    /// The blob that is the whole value, unless that consists of parts.
+    pub(super) fn own_blob(&self) -> Option<[u8; 32]> {
+        self.meta.blob.filter(|_| self.list.is_none())
+    }
 }
 
 pub(super) fn record_key(key: &[u8]) -> Vec<u8> {

@@ -1,7 +1,6 @@
 //! References to blobs. A collection spares every blob that has one.
 //!
-//! Keys and parts of values refer to blobs by records of two kinds, so that the first release finds those that
-//! it knows.
+//! Keys, parts of values and entries of a trash each have their own kind of record.
 
 use std::collections::VecDeque;
 
@@ -9,7 +8,7 @@ use storage::{Scan, StateStore};
 
 use super::{
     Upload, end_of_prefix,
-    layout::{PART_REFERENCES, REFERENCES},
+    layout::{PART_REFERENCES, REFERENCES, TRASH_REFERENCES},
     upload, uploads,
 };
 use crate::{Error, Malformed};
@@ -26,17 +25,25 @@ const PARTS_LOOKED_AT_MAX: usize = 1_000;
 /// References that are read at a time.
 const PAGE_ITEMS: usize = 256;
 
-/// Whether any key or upload refers to this blob.
+const KINDS: [u8; 3] = [REFERENCES, PART_REFERENCES, TRASH_REFERENCES];
+
+/// Whether any key, upload or entry of a trash refers to this blob.
 pub fn refers_to(store: &dyn StateStore, hash: &[u8; 32]) -> Result<bool, Error> {
-    for kind in [REFERENCES, PART_REFERENCES] {
-        if !references(store, kind, hash, 1)?.is_empty() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    Ok(reference_count(store, hash, 1)? > 0)
 }
 
-/// Keys that refer to this blob, in byte order; after them those of which it is a part.
+/// Counts no further than `max`.
+pub fn reference_count(store: &dyn StateStore, hash: &[u8; 32], max: usize) -> Result<usize, Error> {
+    let mut count = 0;
+    for kind in KINDS {
+        if count < max {
+            count += references(store, kind, hash, max - count)?.len();
+        }
+    }
+    Ok(count)
+}
+
+/// Keys that refer to this blob, in byte order; after them those of which it is a part, and those in a trash.
 pub fn keys_of_blob(
     store: &dyn StateStore,
     hash: &[u8; 32],
@@ -48,6 +55,10 @@ pub fn keys_of_blob(
         // The key of an open upload may have another value, which has nothing to do with this blob.
         let owner = if upload(store, list)?.is_some() { None } else { uploads::owner(store, list)? };
         keys.extend(owner.filter(|owner| !keys.contains(owner)));
+    }
+    for entry in references(store, TRASH_REFERENCES, hash, max_items - keys.len())? {
+        let key = entry.get(size_of::<u64>()..).ok_or(Malformed("blob reference"))?.to_vec();
+        keys.extend(Some(key).filter(|key| !keys.contains(key)));
     }
     Ok(keys)
 }
@@ -113,7 +124,7 @@ fn merge(
     max_items: usize,
 ) -> Result<Vec<BlobRef>, Error> {
     let mut found = Vec::new();
-    let mut cursors = [REFERENCES, PART_REFERENCES].map(range);
+    let mut cursors = KINDS.map(range);
     while found.len() < max_items {
         for cursor in &mut cursors {
             cursor.fill(store, max_items - found.len())?;

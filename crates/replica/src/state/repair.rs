@@ -10,9 +10,10 @@ use raft::Index;
 use storage::{Scan, StateStore, Write};
 
 use super::{
-    KEYS, Record,
+    KEYS, Record, TrashEntry,
     apart::{Apart, value_key},
-    layout::VALUES,
+    end_of_prefix,
+    layout::{TRASH_ENTRIES, VALUES},
 };
 use crate::Error;
 
@@ -79,20 +80,28 @@ pub fn repair(store: &dyn StateStore, record_key: &[u8]) -> Result<(), storage::
     store.write(vec![Write::Put(record_key.to_vec(), record)], store.applied()?)
 }
 
-/// The owners of these values that lie apart, by the keys of their records. It may read the records of all keys.
+/// The owners of these values that lie apart, by the keys of their records. It may read the records of all keys, and
+/// all trashes.
 pub fn owners(store: &dyn StateStore, mut wanted: BTreeSet<Vec<u8>>) -> Result<Vec<(Vec<u8>, Owner)>, Error> {
-    let (mut found, mut start) = (Vec::new(), vec![KEYS]);
-    while !wanted.is_empty() {
-        let end = Some(vec![KEYS + 1]);
-        let page = store.scan(&Scan { start, end, max_items: PAGE_ITEMS, max_bytes: PAGE_BYTES })?;
-        let Some((last, _)) = page.last() else { break };
-        start = [&last[..], &[0]].concat();
-        for (key, record) in page {
-            if let (Some(Apart { hash, .. }), _) = Apart::split(&record)?
-                && let Some((value_key, _)) = Record::held(&record)?.apart()
-                && wanted.remove(&value_key)
-            {
-                found.push((value_key, Owner { key: key[1..].to_vec(), hash }));
+    let mut found = Vec::new();
+    for prefix in [&[KEYS], TRASH_ENTRIES] {
+        let mut start = prefix.to_vec();
+        while !wanted.is_empty() {
+            let end = end_of_prefix(prefix);
+            let page = store.scan(&Scan { start, end, max_items: PAGE_ITEMS, max_bytes: PAGE_BYTES })?;
+            let Some((last, _)) = page.last() else { break };
+            start = [&last[..], &[0]].concat();
+            for (key, record) in page {
+                let (key, record) = match key[0] {
+                    KEYS => (key[1..].to_vec(), record),
+                    _ => TrashEntry::decode(&key, &record).map(|entry| (entry.key, entry.record))?,
+                };
+                if let (Some(Apart { hash, .. }), _) = Apart::split(&record)?
+                    && let Some((value_key, _)) = Record::held(&record)?.apart()
+                    && wanted.remove(&value_key)
+                {
+                    found.push((value_key, Owner { key, hash }));
+                }
             }
         }
     }

@@ -4,9 +4,9 @@
 
 use super::{
     AccessChange, BucketChange, CameraChange, IncidentChange, LockChange, LoginChange, NotifyChange,
-    ReceiverFormat, TokenGrant, Transaction, TrustChange, UploadChange, Used,
+    PurgeCause, ReceiverFormat, TokenGrant, Transaction, TrustChange, UploadChange, Used,
 };
-use crate::{Key, Operation, Value, levels};
+use crate::{Command, Key, Operation, Value, levels};
 use Batching::{Alone, Shared};
 use Proposer::{AnyNode, Leader};
 
@@ -59,6 +59,15 @@ pub enum NewData<'a> {
     },
 }
 
+impl<B: AsRef<[u8]>> Command<B> {
+    /// That of its operation, at a level that also allows its origin.
+    pub fn spec(&self) -> Spec<'_> {
+        let spec = self.operation.spec();
+        let origin_level = if self.origin.is_some() { levels::TRASH } else { levels::BASE };
+        Spec { level: spec.level.max(origin_level), ..spec }
+    }
+}
+
 impl<B: AsRef<[u8]>> Operation<B> {
     pub fn spec(&self) -> Spec<'_> {
         match self {
@@ -75,6 +84,7 @@ impl<B: AsRef<[u8]>> Operation<B> {
                 spec(levels::OBJECTS, AnyNode, Alone).adding(NewData::Key(key.as_bytes()))
             }
             Self::Move { .. } => spec(levels::MOVES, AnyNode, Alone).adding(NewData::Rewrite),
+            Self::Undelete { .. } => spec(levels::TRASH, AnyNode, Alone).adding(NewData::Rewrite),
             Self::Transact(writes) => {
                 spec(levels::TRANSACTIONS, AnyNode, Alone).adding(NewData::Writes(writes))
             }
@@ -107,6 +117,11 @@ impl<B: AsRef<[u8]>> Operation<B> {
                     spec(levels::BUCKET_RULES, Leader, Alone)
                 }
                 BucketChange::SetCors { .. } => spec(levels::CORS, AnyNode, Alone),
+                BucketChange::SetTrash { .. } => spec(levels::TRASH, AnyNode, Alone),
+                BucketChange::Purge { cause, .. } => match cause {
+                    PurgeCause::Asked => spec(levels::TRASH, AnyNode, Alone),
+                    PurgeCause::Due | PurgeCause::Space => spec(levels::TRASH, Leader, Alone),
+                },
             },
             Self::Access(change) => match change {
                 AccessChange::Add(_) | AccessChange::Revoke { .. } | AccessChange::Authority(_) => {

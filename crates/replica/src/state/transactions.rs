@@ -160,6 +160,7 @@ impl Run<'_> {
             }
         }
         let before = (self.writes.len(), self.changes.keys.len(), self.released.len());
+        self.trash.is_bypassed = is_planted(Bug::TransactionBypassesTrash);
         for (ordinal, (key, write)) in (1..).zip(transaction.writes) {
             let old = self.held(key.as_bytes())?;
             match write {
@@ -213,5 +214,6 @@ impl Run<'_> {
         self.released.truncate(released);
         self.ruled.clear();
         self.pictures.clear();
+        self.trash = Default::default();
     }
 }

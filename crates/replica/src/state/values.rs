@@ -11,7 +11,7 @@ use storage::Write;
 use super::{
     BlobRef, Change, ObjectOutcome, Outcome, Record, Run, What, Why,
     apart::value_key,
-    buckets, get,
+    buckets, expiry_time, get,
     layout::REFERENCES,
     level, moves,
     pictures::Candidate,
@@ -95,7 +95,19 @@ impl<'a> Run<'a> {
 
     /// Deletes a key that is there.
     pub(super) fn remove(&mut self, index: Index, key: &[u8], held: Held, why: Why) -> Result<(), Error> {
-        self.release(key, held)?;
+        self.remove_to(index, key, held, why, None)
+    }
+
+    /// As [`Run::remove`]. `moved_to`: the key that gets the value.
+    pub(super) fn remove_to(
+        &mut self,
+        index: Index,
+        key: &[u8],
+        held: Held,
+        why: Why,
+        moved_to: Option<&[u8]>,
+    ) -> Result<(), Error> {
+        self.release(index, key, held, why, moved_to)?;
         self.writes.push(Write::Delete(record_key(key)));
         let key = self.share(key, key.len());
         self.changes.keys.push(Change { revision: index, key, what: What::Deleted(why) });
@@ -147,7 +159,7 @@ impl<'a> Run<'a> {
     ) -> Result<Held, Error> {
         let New { index, value, expires, about, ordinal, kept, is_restored } = new;
         if let Some(held) = old {
-            self.release(key, held)?;
+            self.release(index, key, held, Why::Asked, None)?;
         }
         if let Value::Blob { hash, size } = value {
             self.writes.push(Write::Put(reference_key(&hash, key), size.to_be_bytes().to_vec()));
@@ -203,26 +215,54 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Removes what refers to a value that goes, and what it refers to.
-    fn release(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
+    /// Removes what refers to a value that goes. What it refers to goes too, unless a trash takes it over.
+    fn release(
+        &mut self,
+        index: Index,
+        key: &[u8],
+        held: Held,
+        why: Why,
+        moved_to: Option<&[u8]>,
+    ) -> Result<(), Error> {
+        let is_trashed = self.offer_to_trash(index, key, held, why, moved_to)?;
         self.forget_age(key, held)?;
         self.forget_move(key, held)?;
         self.forget_picture(key, held)?;
         self.forget_expiry(key, held.expires)?;
+        match held.own_blob() {
+            Some(_) if is_planted(Bug::ReferenceStays) => return Ok(()),
+            Some(hash) => self.writes.push(Write::Delete(reference_key(&hash, key))),
+            None => {}
+        }
+        if is_trashed { Ok(()) } else { self.free(key, held) }
+    }
+
+    /// Gives up the bytes of a value whose record goes. The caller deletes the reference to its own blob.
+    pub(super) fn free(&mut self, key: &[u8], held: Held) -> Result<(), Error> {
         if let Some((value, size)) = held.apart() {
             self.store.expect_delete(&value, size);
             self.writes.push(Write::Delete(value));
         }
-        match (held.list, held.meta.blob) {
-            (Some(list), _) => self.forget_list(list, key)?,
-            (None, Some(_)) if is_planted(Bug::ReferenceStays) => {}
-            (None, Some(hash)) => {
-                self.writes.push(Write::Delete(reference_key(&hash, key)));
-                self.released.push(hash);
-            }
-            (None, None) => {}
+        self.released.extend(held.own_blob());
+        held.list.map_or(Ok(()), |list| self.forget_list(list, key))
+    }
+
+    /// A record that is written together with the value of `key`, as this run has left it.
+    pub(super) fn record_beside(&self, key: &[u8], record_key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        let pending = if self.keys.contains_key(key) { &self.writes[..] } else { &[] };
+        let written = pending.iter().rev().find_map(|write| match write {
+            Write::Put(key, record) => (key == record_key).then(|| Some(record.clone())),
+            Write::Delete(key) => (key == record_key).then_some(None),
+        });
+        written.map_or_else(|| Ok(self.store.get(record_key)?), Ok)
+    }
+
+    /// The expiry time, which no entry changes for the others of its batch.
+    pub(super) fn now(&mut self) -> Result<u64, Error> {
+        match self.expiry_time {
+            Some(now) => Ok(now),
+            None => Ok(*self.expiry_time.insert(expiry_time(self.store)?)),
         }
-        Ok(())
     }
 }
 

@@ -67,7 +67,7 @@ fn key_ids(store: &MemState) -> Vec<String> {
 fn encoding_is_stable() {
     let saved = Camera { silent_after_s: Some(60), request: Some(7), ..camera("n", "i") };
     let command: Command =
-        Command { session: None, operation: Operation::Camera(CameraChange::Restore(saved)) };
+        Command { session: None, operation: Operation::Camera(CameraChange::Restore(saved)), origin: None };
     assert_eq!(command.encode(), [1, 0, 17, 2, 1, b'n', 1, b'i', 1, 60, 0, 0, 1, 7]);
 }
 

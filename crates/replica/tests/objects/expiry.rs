@@ -95,7 +95,8 @@ fn overwrite_replaces_the_expiry() {
             let operations = [put_until("cams/a", inline("2"), 9), put_until("cams/a", inline("3"), 5)];
             let last = put("cams/a", inline("4"));
             let commands = operations.into_iter().chain([last]);
-            let commands = commands.map(|operation| replica::Command { session: None, operation });
+            let commands =
+                commands.map(|operation| replica::Command { session: None, operation, origin: None });
             state::apply(db, &entries(db, commands)).unwrap();
         }),
     ];

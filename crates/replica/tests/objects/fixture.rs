@@ -34,7 +34,7 @@ pub fn run_as(store: &MemState, session: Option<Stamp>, operation: Operation) ->
 }
 
 pub fn apply_as(store: &MemState, session: Option<Stamp>, operation: Operation) -> Applied {
-    state::apply(store, &entries(store, [Command { session, operation }])).unwrap()
+    state::apply(store, &entries(store, [Command { session, operation, origin: None }])).unwrap()
 }
 
 /// Applies one operation, and returns what it changed.

@@ -30,7 +30,7 @@ fn times(store: &MemState, subject: &str) -> Option<(Option<u64>, Option<u64>)> 
 fn repeated_changes_keep_the_first_times() {
     let store = MemState::new();
     let changes = [end("pi2", 1), begin("pi2", None), begin("pi2", Some(10)), begin("pi2", Some(20))];
-    let batch = entries(&store, changes.map(|operation| Command { session: None, operation }));
+    let batch = entries(&store, changes.map(|operation| Command { session: None, operation, origin: None }));
     state::apply(&store, &batch).unwrap();
     assert_eq!(times(&store, "pi2"), Some((Some(10), None)));
     run(&store, end("pi2", 30));

@@ -108,6 +108,7 @@ fn locks_are_limited_in_number_and_size() {
     let others = (1..LOCKS_MAX).map(|number| Command {
         session: None,
         operation: Operation::Lock(LockChange::Take(wanted(&number.to_string(), 1))),
+        origin: None,
     });
     state::apply(&store, &entries(&store, others)).unwrap();
     assert_eq!(take(&store, "one more", 1), LockOutcome::TooMany);

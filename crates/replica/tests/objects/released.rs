@@ -59,7 +59,7 @@ fn command(state: &MemState, draw: &mut Draw) -> Command {
     let applied = state.applied().unwrap().index;
     let stamp =
         Stamp { session: draw.below(9) as u64, opened: applied.saturating_sub(9), serial: applied / 8 };
-    Command { session: (draw.below(4) == 0).then_some(stamp), operation }
+    Command { session: (draw.below(4) == 0).then_some(stamp), operation, origin: None }
 }
 
 /// Applies the log of a seed, and returns it with the hash of the state.

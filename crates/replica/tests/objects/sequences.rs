@@ -60,7 +60,9 @@ fn payload(store: &MemState, draw: &mut Draw, last: &mut Operation) -> Payload {
         opened: applied.saturating_sub(draw.below(30) as u64),
         serial: applied / 8,
     };
-    Payload::Command(Command { session: (draw.below(4) == 0).then_some(stamp), operation }.encode().into())
+    Payload::Command(
+        Command { session: (draw.below(4) == 0).then_some(stamp), operation, origin: None }.encode().into(),
+    )
 }
 
 /// What a log led to, apart from the state itself.
@@ -195,8 +197,11 @@ fn the_limit_of_uploads_holds_within_a_batch() {
     let store = fixture();
     (1..UPLOADS_MAX).for_each(|_| _ = begin(&store, "cams/a"));
     let (key, about) = (super::fixture::key("cams/a"), replica::Metadata::default());
-    let command =
-        Command { session: None, operation: Operation::Upload(state::UploadChange::Begin { key, about }) };
+    let command = Command {
+        session: None,
+        operation: Operation::Upload(state::UploadChange::Begin { key, about }),
+        origin: None,
+    };
     let applied = state::apply(&store, &entries(&store, [command.clone(), command])).unwrap();
     assert_eq!(applied.outcomes[1].1, Some(Outcome::Object(ObjectOutcome::TooMany)));
 }

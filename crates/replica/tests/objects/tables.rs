@@ -43,7 +43,14 @@ fn authority(bytes: usize) -> AuthorityRecord {
 
 /// A bucket without rules.
 fn plain(name: &str, made: WallTime) -> Bucket {
-    Bucket { name: name.into(), made, rules: BucketRules::default(), usage: None, is_being_listed: false }
+    Bucket {
+        name: name.into(),
+        made,
+        rules: BucketRules::default(),
+        usage: None,
+        is_being_listed: false,
+        trash: None,
+    }
 }
 
 #[test]
@@ -268,7 +275,8 @@ fn neither_debug_output_nor_any_key_shows_a_secret() {
     let changes = [AccessChange::Add(access_key("a")), AccessChange::Authority(authority(9))];
     let mut shown = Vec::new();
     for change in changes {
-        let command: Command = Command { session: None, operation: Operation::Access(change.clone()) };
+        let command: Command =
+            Command { session: None, operation: Operation::Access(change.clone()), origin: None };
         shown.push(format!("{command:?} {command:#?}"));
         assert_eq!(access(&store, change), Changed);
     }
@@ -292,7 +300,7 @@ fn a_state_of_a_newer_version_is_neither_made_nor_opened() {
     let store = MemState::new();
     run(&store, Operation::Level(LEVEL));
     assert!(state::position(&store).is_ok());
-    let newer = Command { session: None, operation: Operation::Level(LEVEL + 1) };
+    let newer = Command { session: None, operation: Operation::Level(LEVEL + 1), origin: None };
     let refused = state::apply(&store, &entries(&store, [newer])).unwrap_err();
     assert!(refused.to_string().contains("newer version"), "{refused}");
     let level = Write::Put(b"mlevel".to_vec(), u64::from(LEVEL + 1).to_be_bytes().to_vec());

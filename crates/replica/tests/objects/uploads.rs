@@ -208,7 +208,7 @@ fn whatever_replaces_a_value_in_parts_leaves_none_of_them() {
         // In one batch, in which only the first entry finds the parts.
         |db| {
             let all = [put("cams/film", blob(8)), delete("cams/film"), store("cams/film", blob(9))];
-            let commands = all.map(|operation| replica::Command { session: None, operation });
+            let commands = all.map(|operation| replica::Command { session: None, operation, origin: None });
             state::apply(db, &entries(db, commands)).unwrap();
         },
     ];
@@ -248,8 +248,11 @@ fn value_with_many_parts_is_fully_stored_and_deleted() {
     const PARTS: u16 = 2_100;
     let db = fixture();
     let id = begin(&db, "cams/film");
-    let all = (1..=PARTS)
-        .map(|number| replica::Command { session: None, operation: part(id, number, number as u8) });
+    let all = (1..=PARTS).map(|number| replica::Command {
+        session: None,
+        operation: part(id, number, number as u8),
+        origin: None,
+    });
     state::apply(&db, &entries(&db, all)).unwrap();
     let even: Vec<u16> = (1..=PARTS).filter(|number| number % 2 == 0).collect();
     run(&db, complete(&db, id, &even));
@@ -289,7 +292,8 @@ fn impossible_records_are_errors() {
         (db, id)
     };
     let fails = |db: &MemState, operation: Operation| {
-        let (before, log) = (pairs(db), entries(db, [replica::Command { session: None, operation }]));
+        let (before, log) =
+            (pairs(db), entries(db, [replica::Command { session: None, operation, origin: None }]));
         let error = state::apply(db, &log).unwrap_err().to_string();
         assert!(error.contains("malformed"), "{error}");
         assert_eq!(pairs(db), before);

@@ -18,7 +18,7 @@ fn upload(stage: &mut Stage, ticket: u64, collect: Index, nodes: &[u64]) -> Opti
     let acks = Some(BlobAcks { term: Term(stage.term()), collect, nodes });
     stage.give(Input::Write {
         ticket,
-        command: replica::Command { session: None, operation: manifest() },
+        command: replica::Command { session: None, operation: manifest(), origin: None },
         acks,
     });
     stage.peers_agree();
@@ -91,7 +91,7 @@ fn collect_soon_collects_once_when_there_is_garbage() {
 #[test]
 fn whoever_leads_next_does_not_collect_again_at_once() {
     let mut stage = Stage::new(&[1, 2, 3], limits(1_000));
-    let collect = replica::Command { session: None, operation: Operation::<Vec<u8>>::Collect };
+    let collect = replica::Command { session: None, operation: Operation::<Vec<u8>>::Collect, origin: None };
     let entry = raft::Entry { id: id(1, 1), payload: raft::Payload::Command(collect.encode().into()) };
     let Message::Append(append) = noops(id(0, 0), &[], 1) else { unreachable!() };
     stage.hear(2, 1, Message::Append(raft::Append { entries: vec![entry], ..append }));

@@ -213,7 +213,11 @@ impl Stage {
     }
 
     pub fn write(&mut self, ticket: Ticket, operation: Operation) {
-        self.give(Input::Write { ticket, command: Command { session: None, operation }, acks: None });
+        self.give(Input::Write {
+            ticket,
+            command: Command { session: None, operation, origin: None },
+            acks: None,
+        });
     }
 
     /// The reply to a ticket.
@@ -247,7 +251,7 @@ pub fn put(key: &str, value: &str) -> Operation {
 }
 
 pub fn stamped(session: u64, opened: u64, serial: u64, operation: Operation) -> Command {
-    Command { session: Some(Stamp { session, opened, serial }), operation }
+    Command { session: Some(Stamp { session, opened, serial }), operation, origin: None }
 }
 
 /// Another leader's no-ops of these terms after `prev`, committed up to `commit`.

@@ -19,6 +19,7 @@ fn some_commands() -> Vec<(&'static str, Command)> {
     let put = |value, condition, session| Command {
         session,
         operation: Operation::Put { key: key(), value, condition, expires: None },
+        origin: None,
     };
     vec![
         ("set", put(Value::Inline(b"open".to_vec()), Condition::Always, Some(stamp))),
@@ -36,9 +37,10 @@ fn some_commands() -> Vec<(&'static str, Command)> {
             Command {
                 session: None,
                 operation: Operation::Delete { key: key(), condition: Condition::Always },
+                origin: None,
             },
         ),
-        ("collect", Command { session: None, operation: Operation::Collect }),
+        ("collect", Command { session: None, operation: Operation::Collect, origin: None }),
     ]
 }
 
@@ -92,7 +94,7 @@ pub fn object_commands() -> Vec<(&'static str, Command)> {
         ),
         ("add_access_key", Operation::Access(AccessChange::Add(access_key))),
     ];
-    operations.map(|(name, operation)| (name, Command { session: None, operation })).into()
+    operations.map(|(name, operation)| (name, Command { session: None, operation, origin: None })).into()
 }
 
 /// One after the other, they make a bucket with rules, values in it that have one revision, some of which
@@ -127,7 +129,7 @@ pub fn key_commands() -> Vec<(&'static str, Command)> {
         ("free_lock", Operation::Lock(LockChange::Free { name: "a".into(), fence: 4 })),
         ("backup", Operation::Backup(BackupNote { at, revision: 5, keys: 2, bytes: 2 })),
     ];
-    operations.map(|(name, operation)| (name, Command { session: None, operation })).into()
+    operations.map(|(name, operation)| (name, Command { session: None, operation, origin: None })).into()
 }
 
 pub fn some_entries() -> Vec<Entry> {
@@ -150,7 +152,7 @@ pub fn commands() {
     for kind in Kind::ALL {
         let operation = kind.sample(&MemState::new(), &mut Draw::new(1));
         let session = (*kind == Kind::Put).then_some(Stamp { session: 77, opened: 3, serial: 1 });
-        put("command", &format!("{kind:?}"), &Command { session, operation }.encode());
+        put("command", &format!("{kind:?}"), &Command { session, operation, origin: None }.encode());
     }
 }
 

@@ -114,7 +114,7 @@ pub fn requests() {
     put("client_request", "upload", &[&[3], &upload.encode_to_vec()[..]].concat());
     put("client_request", "hash", &[4; 33]);
     put("client_request", "cluster_id", &[4; 17]);
-    let bucket = wire::CreateBucketRequest { name: "cams".into() };
+    let bucket = wire::CreateBucketRequest { name: "cams".into(), with_trash: false };
     let access_key = wire::NewAccessKeyRequest {
         name: "camera".into(),
         role: wire::AccessRole::Add.into(),

@@ -34,6 +34,7 @@ pub fn client_request(bytes: &[u8]) {
                     keep(Command {
                         session: stamp,
                         operation: Operation::Put { key, value, condition, expires: None },
+                        origin: None,
                     });
                 }
             }
@@ -47,9 +48,9 @@ pub fn client_request(bytes: &[u8]) {
             }
         }
         5 => {
-            if let Ok(wire::CreateBucketRequest { name }) = wire::CreateBucketRequest::decode(bytes) {
+            if let Ok(wire::CreateBucketRequest { name, .. }) = wire::CreateBucketRequest::decode(bytes) {
                 let make = BucketChange::Make { name, at: WallTime::default() };
-                keep(Command { session: None, operation: Operation::Bucket(make) });
+                keep(Command { session: None, operation: Operation::Bucket(make), origin: None });
             }
         }
         _ => wire::NewAccessKeyRequest::decode(bytes).ok().into_iter().for_each(add_access_key),
@@ -61,7 +62,11 @@ fn set(request: wire::SetRequest) {
         (node::convert::stamp(request.session), node::convert::condition(request.condition));
     if let (Ok(key), Ok(condition)) = (Key::new(request.key), condition) {
         let value = Value::Inline(request.value.to_vec());
-        keep(Command { session: stamp, operation: Operation::Put { key, value, condition, expires: None } });
+        keep(Command {
+            session: stamp,
+            operation: Operation::Put { key, value, condition, expires: None },
+            origin: None,
+        });
     }
 }
 
@@ -69,7 +74,7 @@ fn delete(request: wire::DeleteRequest) {
     let (stamp, condition) =
         (node::convert::stamp(request.session), node::convert::condition(request.condition));
     if let (Ok(key), Ok(condition)) = (Key::new(request.key), condition) {
-        keep(Command { session: stamp, operation: Operation::Delete { key, condition } });
+        keep(Command { session: stamp, operation: Operation::Delete { key, condition }, origin: None });
     }
 }
 
@@ -83,7 +88,7 @@ fn add_access_key(request: wire::NewAccessKeyRequest) {
         allow_http: request.allow_http,
         made: WallTime::default(),
     };
-    keep(Command { session: None, operation: Operation::Access(AccessChange::Add(key)) });
+    keep(Command { session: None, operation: Operation::Access(AccessChange::Add(key)), origin: None });
 }
 
 fn keep(command: Command) {

@@ -160,7 +160,7 @@ fn command(index: u64, script: &mut Script<'_>) -> Command {
         opened: script.near(index),
         serial: script.below(4),
     });
-    Command { session, operation }
+    Command { session, operation, origin: None }
 }
 
 /// `a`, `b` or `c`, or a key in the bucket of that name.
@@ -295,7 +295,7 @@ mod tests {
         let empty_state = [0, 0, 0];
         let raise_level = [ENTRIES_MAX as u8 - 1, 3, 0, 2, LEVEL_1, LEVEL as u8, 0];
         let first = entries(LogId::ZERO, &mut Script::new(&raise_level)).remove(0);
-        let raised: Command = Command { session: None, operation: Operation::Level(LEVEL) };
+        let raised: Command = Command { session: None, operation: Operation::Level(LEVEL), origin: None };
         assert_eq!(first.payload, Payload::Command(raised.encode().into()));
 
         for seed in 0..20_000_u32 {

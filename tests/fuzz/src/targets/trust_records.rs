@@ -113,7 +113,7 @@ fn record(script: &mut Script<'_>) -> (Vec<u8>, Vec<u8>) {
 }
 
 fn entry(change: TrustChange, index: u64) -> Entry {
-    let command: Command = Command { session: None, operation: Operation::Trust(change) };
+    let command: Command = Command { session: None, operation: Operation::Trust(change), origin: None };
     Entry { id: LogId::new(Term(1), index), payload: Payload::Command(command.encode().into()) }
 }
 

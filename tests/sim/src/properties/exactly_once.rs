@@ -195,6 +195,7 @@ impl ExactlyOnce {
     fn operate(&mut self, at: LogId, operation: &Operation) -> Outcome {
         let index = at.index;
         let (key, condition) = match operation {
+            Operation::Undelete { .. } => unreachable!("no simulated client sends it yet"),
             Operation::Put { key, condition, .. }
             | Operation::Store { key, condition, .. }
             | Operation::StoreUntil { key, condition, .. }

@@ -17,7 +17,7 @@ pub struct Reference {
 impl Reference {
     pub fn apply(&mut self, operation: &Operation) -> Outcome {
         self.applied += 1;
-        let command = Command { session: None, operation: operation.clone() };
+        let command = Command { session: None, operation: operation.clone(), origin: None };
         let entry = Entry {
             id: LogId::new(Term(1), self.applied),
             payload: Payload::Command(command.encode().into()),

@@ -189,7 +189,7 @@ impl World {
             let (session, opened): (u64, Index) = *one.session.get_or_insert((session, applied));
             Stamp { session, opened, serial: one.serial }
         });
-        Some(Command { session: Some(stamp), operation })
+        Some(Command { session: Some(stamp), operation, origin: None })
     }
 }
 

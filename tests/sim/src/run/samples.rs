@@ -17,7 +17,9 @@ fn is_sampled(kind: Kind) -> bool {
         Put | PutExpiring | Store | StoreUntil | Restore | Delete | Copy | Move | Transact | Collect
         | Level | Clock | IndexPictures | Found | AddToken | AddNamedToken | RevokeToken | UseToken
         | ClusterTime | BeginUpload | Part | AbortUpload | CompleteUpload | TakeLock | FreeLock
-        | ExpireLock | ListOlder | Retire => false,
+        | ExpireLock | ListOlder | Retire | Undelete | SetTrash | EmptyTrash | PurgeDue | PurgeForSpace => {
+            false
+        }
         Backup | AddAuthority | DropAuthority | ShowNewest | WantVoters | MakeBucket | RemoveBucket
         | SetRules | SetCors | AddKey | RevokeKey | RotateKey | HttpsAuthority | ReplaceAuthority
         | UploadHeader | RaiseFence | AddCamera | RemoveCamera | RestoreCamera | SetCamera
@@ -33,7 +35,8 @@ impl World {
         let mut kind = draw.pick(&kinds);
         for _ in 0..=draw.below(BURST_MAX) {
             let Some(member) = self.boards[leader].member() else { break };
-            let command = Command { session: None, operation: kind.sample(&member.state, &mut draw) };
+            let command =
+                Command { session: None, operation: kind.sample(&member.state, &mut draw), origin: None };
             let ticket = self.ticket(Owner::Admin, leader);
             self.count(8, leader as u64);
             self.feed(leader, Input::Write { ticket, command, acks: None })?;

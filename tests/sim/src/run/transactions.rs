@@ -89,7 +89,7 @@ impl World {
         let operation = Operation::Clock { at: now + self.client_rng.between(0, STEP_MAX) };
         let ticket = self.ticket(Owner::Admin, leader);
         self.count(8, leader as u64);
-        let command = Command { session: None, operation };
+        let command = Command { session: None, operation, origin: None };
         self.feed(leader, Input::Write { ticket, command, acks: None })
     }
 }

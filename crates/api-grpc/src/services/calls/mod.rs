@@ -185,6 +185,7 @@ impl Calls {
                 let mtime_ns = request.mtime_ns;
                 messages::set(request).map(|(Put { key, condition, session }, value)| {
                     let command = batch::set(&self.node, key, value, condition, session, written, mtime_ns);
+                    let command = batch::signed(&self.node, &self.caller, &write.key, written, command);
                     self.write(write, command, arrivals)
                 })
             }
@@ -192,8 +193,11 @@ impl Calls {
                 let bytes = request.key.len();
                 let write =
                     Write { tag, kind: Kind::Delete, key: request.key.to_vec(), bytes, begun: arrivals.now };
+                let at = *arrivals.written.get_or_init(|| self.node.features().time_of_write());
                 messages::delete(request).map(|Put { key, condition, session }| {
-                    self.write(write, batch::delete(key, condition, session), arrivals)
+                    let command = batch::delete(key, condition, session);
+                    let command = batch::signed(&self.node, &self.caller, &write.key, at, command);
+                    self.write(write, command, arrivals)
                 })
             }
             Some(Call::Get(request)) => messages::key(&request.key).map(|key| {

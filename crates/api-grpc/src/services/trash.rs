@@ -1,0 +1,120 @@
+//! The service `Trash`. Any node serves it, reading at the read index and forwarding writes to the leader.
+
+use node::{
+    Error,
+    convert::time_to_wire,
+    error::{malformed, not_executed, rejected},
+    stream::Reply,
+};
+use proto::v1::{self as wire, Reason, trash_server};
+use replica::state::TRASHES_MAX;
+use rules::{TRASH_PURGED_MAX, TRASH_RESTORED_MAX};
+use store::{Restored, Trashed};
+use tonic::{Request, Response};
+
+use super::{Services, messages};
+
+const PAGE_ITEMS: usize = 1_000;
+const PAGE_BYTES: usize = 1 << 20;
+
+#[tonic::async_trait]
+impl trash_server::Trash for Services {
+    async fn list_trashes(
+        &self,
+        request: Request<wire::ListTrashesRequest>,
+    ) -> Reply<wire::ListTrashesResponse> {
+        let trashes = self.handle(&request).view(|view| view.trashes()).await.map_err(failure)?;
+        let shown = |trash: store::Trash| wire::BucketTrash {
+            keep_s: trash.keep_s,
+            files: trash.files,
+            bytes: trash.bytes,
+            bucket: trash.name,
+        };
+        Ok(Response::new(wire::ListTrashesResponse { trashes: trashes.into_iter().map(shown).collect() }))
+    }
+
+    async fn set_trash(&self, request: Request<wire::SetTrashRequest>) -> Reply<wire::SetTrashResponse> {
+        let (store, asked) = (self.handle(&request), request.into_inner());
+        let changed = store.set_trash(&asked.bucket, asked.keep_s, asked.at_least).await.map_err(failure)?;
+        Ok(Response::new(wire::SetTrashResponse { changed }))
+    }
+
+    async fn list_trash_entries(
+        &self,
+        request: Request<wire::ListTrashEntriesRequest>,
+    ) -> Reply<wire::ListTrashEntriesResponse> {
+        let (store, asked) = (self.handle(&request), request.into_inner());
+        let _permit = self.lists.acquire().await;
+        let page = store.view(move |view| {
+            let after = (!asked.after_key.is_empty()).then_some((&asked.after_key[..], asked.after_id));
+            view.trashed(&asked.prefix, after, PAGE_ITEMS, PAGE_BYTES)
+        });
+        let entries = page.await.map_err(failure)?.into_iter().map(shown_entry).collect();
+        Ok(Response::new(wire::ListTrashEntriesResponse { entries, now: Some(time_to_wire(store::now())) }))
+    }
+
+    async fn restore_trash_entries(
+        &self,
+        request: Request<wire::RestoreTrashEntriesRequest>,
+    ) -> Reply<wire::RestoreTrashEntriesResponse> {
+        let (store, asked) = (self.handle(&request), request.into_inner());
+        let ids = at_most(&asked.ids, TRASH_RESTORED_MAX)?;
+        let restored = store.restore_trashed(&asked.bucket, ids, asked.overwrite).await.map_err(failure)?;
+        let shown = |restored| match restored {
+            Restored::At { key, is_new } => wire::RestoredEntry {
+                key: key.as_bytes().to_vec().into(),
+                changed: is_new,
+                failure: String::new(),
+            },
+            Restored::Failed(why) => wire::RestoredEntry { failure: why.into(), ..Default::default() },
+        };
+        Ok(Response::new(wire::RestoreTrashEntriesResponse {
+            entries: restored.into_iter().map(shown).collect(),
+        }))
+    }
+
+    async fn purge_trash_entries(
+        &self,
+        request: Request<wire::PurgeTrashEntriesRequest>,
+    ) -> Reply<wire::PurgeTrashEntriesResponse> {
+        let (store, asked) = (self.handle(&request), request.into_inner());
+        store.purge_trashed(&asked.bucket, at_most(&asked.ids, TRASH_PURGED_MAX)?).await.map_err(failure)?;
+        Ok(Response::new(wire::PurgeTrashEntriesResponse {}))
+    }
+}
+
+fn at_most(ids: &[u64], max: usize) -> Result<&[u64], Error> {
+    if ids.len() <= max {
+        Ok(ids)
+    } else {
+        Err(malformed(format!("one request names at most {max} entries")))
+    }
+}
+
+fn shown_entry(entry: Trashed) -> wire::TrashEntry {
+    wire::TrashEntry {
+        id: entry.id,
+        key: entry.key.into(),
+        size: entry.size,
+        deleted: Some(time_to_wire(entry.deleted)),
+        written: entry.written.map(time_to_wire),
+        by: entry.by,
+        hidden: entry.is_hidden,
+        moved: entry.is_moved,
+        restored: entry.is_restored,
+    }
+}
+
+fn failure(error: store::Error) -> Error {
+    match error {
+        store::Error::NeedsUpgrade(error) => not_executed(Reason::ProtocolVersion, error.message()),
+        store::Error::NoBucket(_) => malformed("there is no such bucket; `rusty-kv bucket list` shows all"),
+        store::Error::TooMany => rejected(
+            Reason::Overloaded,
+            format!(
+                "the cluster has too many buckets, or {TRASHES_MAX} trashes; delete a bucket, and empty its trash"
+            ),
+        ),
+        other => messages::failure(other),
+    }
+}

@@ -1,0 +1,275 @@
+//! How values enter a trash, come back from it, and are purged.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::{
+    Index,
+    planted::{Bug, is_planted},
+};
+use storage::Write;
+
+use super::{
+    Departure, PurgeCause, Purged, TRASHES, TRASHES_MAX, Trash, TrashEntry, TrashList, entries::entries_of,
+    trash, trash_entry, trashed_record, trashes,
+};
+use crate::{
+    Condition, Error, Malformed, Value,
+    state::{
+        Head, New, ObjectOutcome, Outcome, Run, Why,
+        ages::RETIRE_WRITES_MAX,
+        bucket, bucket_of, has_bucket,
+        layout::TRASH_REFERENCES,
+        record::{Held, record_key},
+        rules_of,
+    },
+};
+
+/// An id is the index of a log entry, followed by this many bits that count the values which it deletes.
+const NUMBER_BITS: u32 = 16;
+
+/// What a batch has read and written of the trashes.
+#[derive(Default)]
+pub(in crate::state) struct Pending {
+    /// By the name of the bucket.
+    trashes: BTreeMap<String, Option<Trash>>,
+    /// The keys that got an entry.
+    keys: BTreeSet<Vec<u8>>,
+    last_id: u64,
+    /// Only by a planted bug.
+    pub is_bypassed: bool,
+}
+
+impl Run<'_> {
+    /// Makes an entry for a value that its key is about to lose, if it belongs in a trash. Returns whether it does.
+    pub(in crate::state) fn offer_to_trash(
+        &mut self,
+        index: Index,
+        key: &[u8],
+        held: Held,
+        why: Why,
+        moved_to: Option<&[u8]>,
+    ) -> Result<bool, Error> {
+        let Some(name) = name_of(key).filter(|_| !self.trash.is_bypassed) else { return Ok(false) };
+        let Some(mut trash) = self.trash_of(name)? else { return Ok(false) };
+        if why == Why::Rule && !trash.takes_retired(rules_of(self.store, key)?) {
+            trash.evicted_through = trash.evicted_through.max(self.arrival(key, held.meta, held.ordinal)?.0);
+            self.save_trash(trash);
+            return Ok(false);
+        }
+        if why == Why::Expired || trash.keep_s == 0 {
+            return Ok(false);
+        }
+        let record = self.record_beside(key, &record_key(key))?.ok_or(Malformed("record"))?;
+        let head = Head::decode(&record)?;
+        self.trash.last_id = (self.trash.last_id + 1).max(index << NUMBER_BITS);
+        let entry = TrashEntry {
+            id: self.trash.last_id,
+            key: key.to_vec(),
+            at: self.origin.at,
+            by: self.origin.actor.clone(),
+            departure: moved_to.map(|key| Departure { key: key.to_vec(), is_restore: false }),
+            expiry_time: self.now()?,
+            kept: self.kept(key, held, head.about.as_ref().map(|about| about.written))?,
+            head,
+            record,
+        };
+        self.writes.push(entry.put());
+        self.writes.push(Write::Put(entry.list_key(TrashList::All), key.to_vec()));
+        self.writes.push(Write::Put(entry.list_key(TrashList::ByAge), Vec::new()));
+        if !self.trash.keys.insert(key.to_vec()) || !entries_of(self.store, key, 0, 1)?.is_empty() {
+            self.writes.push(Write::Put(entry.list_key(TrashList::Later), Vec::new()));
+        }
+        if let Some(hash) = held.own_blob().filter(|_| !is_planted(Bug::TrashDropsReference)) {
+            self.writes.push(Write::Put(reference_key(&hash, &entry), held.meta.size.to_be_bytes().to_vec()));
+        }
+        trash.add(&entry);
+        self.save_trash(trash);
+        Ok(true)
+    }
+
+    /// The value gets back its headers, its times and its age.
+    pub(in crate::state) fn undelete(
+        &mut self,
+        index: Index,
+        id: u64,
+        key: &[u8],
+        condition: Condition,
+    ) -> Result<Outcome, Error> {
+        let name = name_of(key).unwrap_or_default();
+        let (Some(mut trash), Some(entry)) = (self.trash_of(name)?, trash_entry(self.store, name, id)?)
+        else {
+            return Ok(Outcome::Object(ObjectOutcome::SourceChanged));
+        };
+        if !has_bucket(self.store, key)? {
+            return Ok(Outcome::Object(ObjectOutcome::NoBucket));
+        }
+        let old = self.held(key)?;
+        if !condition.holds(old) {
+            return Ok(Outcome::ConditionFalse(old.map(|held| held.meta)));
+        }
+        if self.overfills_bucket(key, old, entry.head.meta.size)? {
+            return Ok(Outcome::Object(ObjectOutcome::BucketFull));
+        }
+        // The value may be damaged, so it is read before anything changes.
+        let source = trashed_record(self.store, &entry)?;
+        let value = match source.value {
+            Value::Parts { hash, size, list } => {
+                self.copy_list(list, index, key)?;
+                Value::Parts { hash, size, list: index }
+            }
+            value => value,
+        };
+        let about = source.about.unwrap_or_default();
+        let mut new = New { is_restored: true, ..New::of(index, value, source.expires, Some(about)) };
+        // Two values cannot have one place in the order of age, and none can have a place that the rules have passed.
+        if entry.departure.is_none() && entry.arrival() > trash.evicted_through {
+            new = self.keeping(key, entry.kept, new)?;
+        }
+        trash.subtract(&entry)?;
+        let entry =
+            TrashEntry { departure: Some(Departure { key: key.to_vec(), is_restore: true }), ..entry };
+        trash.add(&entry);
+        trash.restores = trash.restores.wrapping_add(1);
+        self.writes.push(entry.put());
+        self.save_trash(trash);
+        Ok(Outcome::Done(Some(self.replace(key, old, new)?.meta)))
+    }
+
+    pub(in crate::state) fn purge(
+        &mut self,
+        name: &str,
+        ids: &[u64],
+        cause: PurgeCause,
+    ) -> Result<ObjectOutcome, Error> {
+        let Some(mut trash) = self.trash_of(name)? else { return Ok(ObjectOutcome::Unchanged) };
+        let rules = bucket(self.store, name)?.map(|bucket| bucket.rules);
+        let now = self.now()?.saturating_add(u64::from(is_planted(Bug::TrashPurgedEarly)));
+        let elapsed_s = |since: i64| i64::try_from(now).unwrap_or(i64::MAX).saturating_sub(since);
+        let (mut purged, files): (BTreeMap<Vec<u8>, BTreeSet<u64>>, _) = (BTreeMap::new(), trash.files);
+        for id in ids.iter().copied().collect::<BTreeSet<u64>>() {
+            if self.writes.len() >= RETIRE_WRITES_MAX {
+                break;
+            }
+            let Some(entry) = trash_entry(self.store, name, id)? else { continue };
+            if cause != PurgeCause::Due || trash.is_due(&entry, rules, elapsed_s) {
+                trash.subtract(&entry)?;
+                self.remove_entry(&entry)?;
+                purged.entry(entry.key).or_default().insert(id);
+            }
+        }
+        for (key, ids) in &purged {
+            let mut earliest = entries_of(self.store, key, 0, ids.len() + 1)?.into_iter();
+            let left = earliest.find(|entry| !ids.contains(&entry.id));
+            self.writes.extend(left.map(|entry| Write::Delete(entry.list_key(TrashList::Later))));
+        }
+        match cause {
+            PurgeCause::Asked => trash.purged = None,
+            PurgeCause::Space
+                if trash.files < files && !rules.is_some_and(|rules| trash.is_evicted_by_age(rules)) =>
+            {
+                let files = trash.purged.map_or(0, |before| before.files).saturating_add(files - trash.files);
+                trash.purged = Some(Purged { last: self.origin.at, files });
+            }
+            PurgeCause::Space | PurgeCause::Due => {}
+        }
+        self.save_trash(trash);
+        Ok(if purged.is_empty() { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed })
+    }
+
+    pub(in crate::state) fn set_trash(
+        &mut self,
+        name: String,
+        keep_s: u64,
+        may_shorten: bool,
+    ) -> Result<ObjectOutcome, Error> {
+        let mut trash = match self.trash_of(&name)? {
+            Some(trash) => trash,
+            None if bucket(self.store, &name)?.is_none() => return Ok(ObjectOutcome::NoBucket),
+            None if keep_s == 0 => return Ok(ObjectOutcome::Unchanged),
+            None if !self.make_way_for_trash()? => return Ok(ObjectOutcome::TooMany),
+            None => Trash { name, ..Trash::default() },
+        };
+        let before_s = trash.keep_s;
+        trash.keep_s = if may_shorten { keep_s } else { keep_s.max(before_s) };
+        trash.purged = trash.purged.filter(|_| !may_shorten);
+        let outcome =
+            if trash.keep_s == before_s { ObjectOutcome::Unchanged } else { ObjectOutcome::Changed };
+        self.save_trash(trash);
+        Ok(outcome)
+    }
+
+    /// Does nothing if the bucket has no trash.
+    pub(in crate::state) fn change_trash(
+        &mut self,
+        name: &str,
+        change: impl FnOnce(&mut Trash),
+    ) -> Result<(), Error> {
+        if let Some(mut trash) = self.trash_of(name)? {
+            change(&mut trash);
+            self.save_trash(trash);
+        }
+        Ok(())
+    }
+
+    fn make_way_for_trash(&mut self) -> Result<bool, Error> {
+        let all = trashes(self.store)?;
+        if all.len() < TRASHES_MAX {
+            return Ok(true);
+        }
+        for trash in all {
+            if trash.entries == 0 && bucket(self.store, &trash.name)?.is_none() {
+                self.save_trash(Trash { keep_s: 0, ..trash });
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn remove_entry(&mut self, entry: &TrashEntry) -> Result<(), Error> {
+        let held = entry.held()?;
+        let lists = [TrashList::All, TrashList::ByAge, TrashList::Later].map(|list| entry.list_key(list));
+        let reference = held.own_blob().map(|hash| reference_key(&hash, entry));
+        self.writes.extend(lists.into_iter().chain(reference).chain([entry.own_key()]).map(Write::Delete));
+        self.free(&entry.key, held)
+    }
+
+    fn trash_of(&mut self, name: &str) -> Result<Option<Trash>, Error> {
+        if !self.trash.trashes.contains_key(name) {
+            self.trash.trashes.insert(name.to_owned(), trash(self.store, name)?);
+        }
+        Ok(self.trash.trashes[name].clone())
+    }
+
+    /// One that is off and empty has no record.
+    fn save_trash(&mut self, trash: Trash) {
+        let (name, is_needed) = (trash.name.clone(), trash.keep_s > 0 || trash.entries > 0);
+        self.writes.push(if is_needed { TRASHES.put(&name, &trash) } else { TRASHES.delete(&name) });
+        self.trash.trashes.insert(name, is_needed.then_some(trash));
+    }
+}
+
+impl Trash {
+    fn add(&mut self, entry: &TrashEntry) {
+        self.entries = self.entries.saturating_add(1);
+        self.files = self.files.saturating_add(entry.departure.is_none().into());
+        self.bytes = self.bytes.saturating_add(entry.own_bytes());
+    }
+
+    /// A state that counts wrongly is damaged.
+    fn subtract(&mut self, entry: &TrashEntry) -> Result<(), Malformed> {
+        let minus = |count: u64, less| count.checked_sub(less).ok_or(Malformed("size of a trash"));
+        self.entries = minus(self.entries, 1)?;
+        self.files = minus(self.files, entry.departure.is_none().into())?;
+        self.bytes = self.bytes.saturating_sub(entry.own_bytes());
+        Ok(())
+    }
+}
+
+fn name_of(key: &[u8]) -> Option<&str> {
+    bucket_of(key).and_then(|name| str::from_utf8(name).ok())
+}
+
+fn reference_key(hash: &[u8; 32], entry: &TrashEntry) -> Vec<u8> {
+    let id = if is_planted(Bug::TrashSharesReference) { 0 } else { entry.id };
+    [&[TRASH_REFERENCES], &hash[..], &id.to_be_bytes(), &entry.key].concat()
+}

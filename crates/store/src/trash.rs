@@ -1,0 +1,248 @@
+//! The trashes of the buckets. An entry has the permissions of its key, and only an admin makes a trash keep less.
+
+use proto::v1::Reason;
+use replica::{
+    Actor, Condition, Key, Operation, WallTime, levels,
+    state::{self, BucketChange, PurgeCause, Trash, TrashEntry},
+};
+use rules::TRASH_DEFAULT_S;
+use tokio::task::JoinSet;
+
+use crate::{
+    error::{Error, Result, stored},
+    handle::Handle,
+    principal::Access,
+    view::View,
+};
+
+/// A restore chooses another name if it loses a race for one, up to this many times.
+const ATTEMPTS_MAX: usize = 4;
+
+/// An entry as a principal sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Trashed {
+    pub id: u64,
+    pub key: Vec<u8>,
+    pub size: u64,
+    /// That of the value, when it was live.
+    pub revision: u64,
+    pub deleted: WallTime,
+    pub written: Option<WallTime>,
+    /// For people. It contains names that users chose.
+    pub by: String,
+    /// The same bytes are live in its bucket, where the principal can read them.
+    pub is_hidden: bool,
+    pub is_moved: bool,
+    pub is_restored: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Restored {
+    /// This key has the bytes now. `is_new`: it did not before.
+    At { key: Key, is_new: bool },
+    /// Why not, for people. Other entries are not affected.
+    Failed(&'static str),
+}
+
+const GONE: Restored = Restored::Failed("it is no longer in the trash");
+
+impl View<'_> {
+    /// The trashes that the principal may know of. Their sizes are 0 unless it may read all of the bucket.
+    pub fn trashes(self) -> Result<Vec<Trash>> {
+        self.principal.check_any(Access::Read)?;
+        let mut trashes = state::trashes(self.state)?;
+        trashes.retain(|trash| self.principal.check_bucket(&trash.name).is_ok());
+        for trash in &mut trashes {
+            if !self.principal.may(Access::Read, format!("{}/", trash.name).as_bytes()) {
+                (trash.entries, trash.files, trash.bytes, trash.purged) = (0, 0, 0, None);
+            }
+        }
+        Ok(trashes)
+    }
+
+    /// One page of the entries whose keys begin with `prefix`, after the one with this key and id.
+    pub fn trashed(
+        self,
+        prefix: &[u8],
+        after: Option<(&[u8], u64)>,
+        max_items: usize,
+        max_bytes: usize,
+    ) -> Result<Vec<Trashed>> {
+        let page =
+            state::trash_entries(self.state, self.principal.readable(prefix)?, after, max_items, max_bytes)?;
+        page.into_iter().map(|entry| self.shown_entry(entry)).collect()
+    }
+
+    pub(crate) fn shown_entry(self, entry: TrashEntry) -> Result<Trashed> {
+        let live = state::live_copy(self.state, &entry)?;
+        let is_restored = entry.departure.as_ref().map(|departure| departure.is_restore);
+        Ok(Trashed {
+            id: entry.id,
+            size: entry.head.meta.size,
+            revision: entry.head.meta.modified,
+            deleted: entry.at,
+            written: entry.head.about.map(|about| about.written),
+            by: self.actor_name(&entry.by)?,
+            is_hidden: live.is_some_and(|key| self.principal.may(Access::Read, &key)),
+            is_moved: is_restored == Some(false),
+            is_restored: is_restored == Some(true),
+            key: entry.key,
+        })
+    }
+
+    /// Names are not unique, so an admin also gets the id, with which to revoke the credential.
+    fn actor_name(self, actor: &Actor) -> Result<String> {
+        let (kind, name, id) = match actor {
+            Actor::Unknown => return Ok("unknown".into()),
+            Actor::Board => return Ok("root on a board".into()),
+            Actor::Rule => return Ok("the bucket's rules".into()),
+            Actor::Backup => return Ok("restore of a backup".into()),
+            Actor::Login(id) => {
+                let name = state::login(self.state, *id)?.map(|login| login.name);
+                ("login", name.unwrap_or_default(), format!("{id:016x}"))
+            }
+            Actor::AccessKey { id, name } => ("key", name.clone(), id.clone()),
+        };
+        let id = if self.principal.check_admin().is_ok() { format!("({id})") } else { String::new() };
+        Ok([kind, &name, &id].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" "))
+    }
+
+    /// The entry, if it can be restored. Apply needs its value, so one that no board has intact would block them all.
+    fn restorable(self, bucket: &str, id: u64) -> Result<Result<TrashEntry, Restored>> {
+        let Some(entry) = state::trash_entry(self.state, bucket, id)? else { return Ok(Err(GONE)) };
+        self.principal.check(Access::Change, &entry.key)?;
+        let now = state::expiry_time(self.state)?;
+        Ok(match state::trashed_record(self.state, &entry) {
+            Err(error) if error.is_damaged_value() => {
+                Err(Restored::Failed("it is damaged, and no board has a copy"))
+            }
+            Ok(record) if record.expires.is_some_and(|at| at <= now) => {
+                Err(Restored::Failed("its time to live is over"))
+            }
+            found => found.map(|_| Ok(entry))?,
+        })
+    }
+}
+
+impl Handle {
+    /// Returns false if the trash was so before. `at_least` leaves a longer time as it is.
+    pub async fn set_trash(&self, name: &str, keep_s: u64, at_least: bool) -> Result<bool> {
+        self.check_bucket_owner(name)?;
+        let admin = self.principal().check_admin();
+        let (name, may_shorten) = (name.to_owned(), !at_least && admin.is_ok());
+        if !at_least && let Err(denied) = admin {
+            let name = name.clone();
+            let known = self.view(move |view| Ok(state::trash(view.state, &name)?)).await?;
+            if known.is_some_and(|trash| trash.keep_s > keep_s) {
+                return Err(Error::Denied(format!(
+                    "only an admin shortens a trash or turns it off; {denied}"
+                )));
+            }
+        }
+        self.change_bucket(BucketChange::SetTrash { name, keep_s, may_shorten }).await
+    }
+
+    /// For the buckets that this product creates by itself.
+    pub async fn create_bucket_with_trash(&self, name: &str) -> Result<bool> {
+        let is_new = self.create_bucket(name).await?;
+        if is_new {
+            self.give_default_trash(name).await;
+        }
+        Ok(is_new)
+    }
+
+    /// The bucket works without one, and `doctor` then suggests it.
+    pub(crate) async fn give_default_trash(&self, name: &str) {
+        if self.node().features().level() >= levels::TRASH
+            && let Err(error) = self.set_trash(name, TRASH_DEFAULT_S, true).await
+        {
+            log::warn!(bucket = name, error:%; "a new bucket got no trash");
+        }
+    }
+
+    /// Restores these entries concurrently, and creates their bucket again if it is gone. If a key has other contents,
+    /// `overwrite` sends those to the trash; otherwise the value gets a free name beside them.
+    pub async fn restore_trashed(&self, bucket: &str, ids: &[u64], overwrite: bool) -> Result<Vec<Restored>> {
+        self.principal().check_any(Access::Change)?;
+        self.principal().check_bucket(bucket)?;
+        self.store.require_level(levels::TRASH).await?;
+        let (name, ids) = (bucket.to_owned(), ids.to_vec());
+        let (entries, has_bucket) = self
+            .view(move |view| {
+                let entries: Result<Vec<_>> = ids.iter().map(|id| view.restorable(&name, *id)).collect();
+                Ok((entries?, state::bucket(view.state, &name)?.is_some()))
+            })
+            .await?;
+        if !has_bucket && entries.iter().any(Result::is_ok) {
+            self.create_bucket(bucket).await?;
+            self.barrier().await?;
+        }
+        let mut tasks = JoinSet::new();
+        for (position, entry) in entries.into_iter().enumerate() {
+            let store = self.clone();
+            tasks.spawn(async move {
+                match entry {
+                    Ok(entry) => (position, store.restore_entry(entry, overwrite).await),
+                    Err(failed) => (position, Ok(failed)),
+                }
+            });
+        }
+        let mut results = tasks.join_all().await;
+        results.sort_by_key(|(position, _)| *position);
+        results.into_iter().map(|(_, result)| result).collect()
+    }
+
+    async fn restore_entry(&self, entry: TrashEntry, overwrite: bool) -> Result<Restored> {
+        let own =
+            Key::new(entry.key.clone()).map_err(|_| node::error::rejected(Reason::Malformed, "not a key"))?;
+        let hash = entry.head.hash();
+        for _ in 0..ATTEMPTS_MAX {
+            let (key, condition) = match (self.existing(&own).await?, str::from_utf8(&entry.key)) {
+                (None, _) => (own.clone(), Condition::Absent),
+                (Some(head), _) if head.hash() == hash => {
+                    return Ok(Restored::At { key: own, is_new: false });
+                }
+                (Some(_), _) if overwrite => (own.clone(), Condition::Always),
+                (Some(_), Ok(name)) => match self.free_name(name, hash).await {
+                    Ok((key, Some(_))) => return Ok(Restored::At { key, is_new: false }),
+                    Ok((key, None)) => (key, Condition::Absent),
+                    Err(Error::ConditionFalse(_)) => break,
+                    Err(error) => return Err(error),
+                },
+                (Some(_), Err(_)) => break,
+            };
+            let undelete = Operation::Undelete { id: entry.id, key: key.clone(), condition };
+            match stored(self.commit(undelete, None).await?) {
+                Ok(_) => return Ok(Restored::At { key, is_new: true }),
+                Err(Error::ConditionFalse(_)) => {}
+                Err(Error::SourceChanged) => return Ok(GONE),
+                Err(Error::BucketFull) => {
+                    return Ok(Restored::Failed("the bucket would be larger than its rules allow"));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Restored::Failed("its key has other contents, and there is no free name beside it"))
+    }
+
+    /// Deletes entries for good.
+    pub async fn purge_trashed(&self, bucket: &str, ids: &[u64]) -> Result<()> {
+        self.principal().check_admin()?;
+        let mut left = ids.to_vec();
+        // One log entry may not get through values of many parts.
+        loop {
+            let (name, cause) = (bucket.to_owned(), PurgeCause::Asked);
+            self.change_bucket(BucketChange::Purge { name: name.clone(), ids: left.clone(), cause }).await?;
+            let stays = move |view: View<'_>| {
+                let found = left
+                    .iter()
+                    .map(|id| Ok(state::trash_entry(view.state, &name, *id)?.map(|entry| entry.id)));
+                found.filter_map(Result::transpose).collect::<Result<Vec<u64>>>()
+            };
+            left = self.view(stays).await?;
+            if left.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+}
